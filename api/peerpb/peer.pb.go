@@ -79,7 +79,7 @@ func (x FoundRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Step.Descriptor instead.
 func (FoundRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15, 0}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18, 0}
 }
 
 // Verdict is the outcome of a record.
@@ -132,7 +132,7 @@ func (x FoundRequest_Verdict) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FoundRequest_Verdict.Descriptor instead.
 func (FoundRequest_Verdict) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15, 1}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18, 1}
 }
 
 // SnapshotHeader is the first part of a snapshot.
@@ -536,7 +536,9 @@ type InfoRequest struct {
 	// fails if no leader confirms them in time.
 	Confirmed bool `protobuf:"varint,1,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	// version is the version of a member that does not belong to the cluster yet, in the form X.Y.Z.
-	Version       string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// level is the highest format level that the caller supports. 0 means 1.
+	Level         uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -585,6 +587,13 @@ func (x *InfoRequest) GetVersion() string {
 	return ""
 }
 
+func (x *InfoRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 // InfoResponse is the response to an InfoRequest.
 type InfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -605,7 +614,41 @@ type InfoResponse struct {
 	AppliedIndex uint64 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	// blank is true if the member knows no leader and no entries that were committed since the
 	// cluster was founded. Its log may contain entries that are not committed.
-	Blank         bool `protobuf:"varint,8,opt,name=blank,proto3" json:"blank,omitempty"`
+	Blank bool `protobuf:"varint,8,opt,name=blank,proto3" json:"blank,omitempty"`
+	// level is the highest format level that the member supports. 0 means 1.
+	Level uint32 `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"`
+	// cluster_level is the format level of the cluster. 0 means 1.
+	ClusterLevel uint32 `protobuf:"varint,10,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
+	// process is a random number that the member has chosen at its start.
+	Process uint64 `protobuf:"fixed64,11,opt,name=process,proto3" json:"process,omitempty"`
+	// peer_urls contains the peer URLs in the settings of the member.
+	PeerUrls []string `protobuf:"bytes,12,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	// configured contains the addresses of other members in its settings, as URLs.
+	Configured []string `protobuf:"bytes,13,rep,name=configured,proto3" json:"configured,omitempty"`
+	// origin is the origin of its data, or 0 if they have none.
+	Origin uint64 `protobuf:"fixed64,14,opt,name=origin,proto3" json:"origin,omitempty"`
+	// predecessor is the cluster whose place its cluster has taken, if there is one.
+	Predecessor *Predecessor `protobuf:"bytes,15,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
+	// removed contains the ids of all removed members.
+	Removed []uint64 `protobuf:"varint,16,rep,packed,name=removed,proto3" json:"removed,omitempty"`
+	// changes is the number of changes of members since the cluster was founded.
+	Changes uint64 `protobuf:"varint,17,opt,name=changes,proto3" json:"changes,omitempty"`
+	// revision is the revision of its keys.
+	Revision int64 `protobuf:"varint,18,opt,name=revision,proto3" json:"revision,omitempty"`
+	// spans describes the committed entries of the latest terms, in order.
+	Spans []*Span `protobuf:"bytes,19,rep,name=spans,proto3" json:"spans,omitempty"`
+	// unused is true if the cluster was founded empty, and clients have changed nothing since.
+	Unused bool `protobuf:"varint,20,opt,name=unused,proto3" json:"unused,omitempty"`
+	// idle is true if no key has changed since the member became ready.
+	Idle bool `protobuf:"varint,21,opt,name=idle,proto3" json:"idle,omitempty"`
+	// served is true if the member has been ready since its start, and does not stand aside.
+	Served bool `protobuf:"varint,22,opt,name=served,proto3" json:"served,omitempty"`
+	// aside is true if the member stands aside.
+	Aside bool `protobuf:"varint,23,opt,name=aside,proto3" json:"aside,omitempty"`
+	// split is true if the member knows that another cluster serves beside its own.
+	Split bool `protobuf:"varint,24,opt,name=split,proto3" json:"split,omitempty"`
+	// overruled contains the clusters to which its cluster does not yield, by order of an operator.
+	Overruled     []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -696,6 +739,326 @@ func (x *InfoResponse) GetBlank() bool {
 	return false
 }
 
+func (x *InfoResponse) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetClusterLevel() uint32 {
+	if x != nil {
+		return x.ClusterLevel
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetConfigured() []string {
+	if x != nil {
+		return x.Configured
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetPredecessor() *Predecessor {
+	if x != nil {
+		return x.Predecessor
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetRemoved() []uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetChanges() uint64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetSpans() []*Span {
+	if x != nil {
+		return x.Spans
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
+}
+
+func (x *InfoResponse) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
+func (x *InfoResponse) GetServed() bool {
+	if x != nil {
+		return x.Served
+	}
+	return false
+}
+
+func (x *InfoResponse) GetAside() bool {
+	if x != nil {
+		return x.Aside
+	}
+	return false
+}
+
+func (x *InfoResponse) GetSplit() bool {
+	if x != nil {
+		return x.Split
+	}
+	return false
+}
+
+func (x *InfoResponse) GetOverruled() []*Side {
+	if x != nil {
+		return x.Overruled
+	}
+	return nil
+}
+
+// Predecessor is a cluster whose data another one has begun with.
+type Predecessor struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin is its origin, or 0 if it had none.
+	Origin uint64 `protobuf:"fixed64,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// members contains the ids and peer URLs of its members.
+	Members       []*rpcpb.Member `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Predecessor) Reset() {
+	*x = Predecessor{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Predecessor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Predecessor) ProtoMessage() {}
+
+func (x *Predecessor) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Predecessor.ProtoReflect.Descriptor instead.
+func (*Predecessor) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Predecessor) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *Predecessor) GetMembers() []*rpcpb.Member {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+// Span describes committed entries of one term. The term may have more entries.
+type Span struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// term is the term of the entries.
+	Term uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	// first and last are the indexes of the first and the last entry.
+	First uint64 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Last  uint64 `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	// sample is the index of the first entry with data, or 0 if there is none.
+	Sample uint64 `protobuf:"varint,4,opt,name=sample,proto3" json:"sample,omitempty"`
+	// sum is the CRC-32 of these data.
+	Sum           uint32 `protobuf:"fixed32,5,opt,name=sum,proto3" json:"sum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Span) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Span) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Span) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *Span) GetSample() uint64 {
+	if x != nil {
+		return x.Sample
+	}
+	return 0
+}
+
+func (x *Span) GetSum() uint32 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
+// Side identifies one of several clusters that claim the same members.
+type Side struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// cluster_id is the id of the cluster.
+	ClusterId uint64 `protobuf:"varint,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// origin is its origin.
+	Origin uint64 `protobuf:"fixed64,2,opt,name=origin,proto3" json:"origin,omitempty"`
+	// fork is 0, unless both clusters have the same id and origin. Then it is the first term in which
+	// this one has committed other entries.
+	Fork          uint64 `protobuf:"varint,3,opt,name=fork,proto3" json:"fork,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Side) Reset() {
+	*x = Side{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Side) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Side) ProtoMessage() {}
+
+func (x *Side) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Side.ProtoReflect.Descriptor instead.
+func (*Side) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Side) GetClusterId() uint64 {
+	if x != nil {
+		return x.ClusterId
+	}
+	return 0
+}
+
+func (x *Side) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *Side) GetFork() uint64 {
+	if x != nil {
+		return x.Fork
+	}
+	return 0
+}
+
 // WindowsRequest asks a member for its checksums of windows of the log.
 type WindowsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -707,7 +1070,7 @@ type WindowsRequest struct {
 
 func (x *WindowsRequest) Reset() {
 	*x = WindowsRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +1082,7 @@ func (x *WindowsRequest) String() string {
 func (*WindowsRequest) ProtoMessage() {}
 
 func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[9]
+	mi := &file_coordd_peer_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +1095,7 @@ func (x *WindowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsRequest.ProtoReflect.Descriptor instead.
 func (*WindowsRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{9}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WindowsRequest) GetAfter() uint64 {
@@ -758,7 +1121,7 @@ type WindowsResponse struct {
 
 func (x *WindowsResponse) Reset() {
 	*x = WindowsResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +1133,7 @@ func (x *WindowsResponse) String() string {
 func (*WindowsResponse) ProtoMessage() {}
 
 func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[10]
+	mi := &file_coordd_peer_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +1146,7 @@ func (x *WindowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowsResponse.ProtoReflect.Descriptor instead.
 func (*WindowsResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{10}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WindowsResponse) GetVersion() uint32 {
@@ -821,7 +1184,7 @@ type Window struct {
 
 func (x *Window) Reset() {
 	*x = Window{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +1196,7 @@ func (x *Window) String() string {
 func (*Window) ProtoMessage() {}
 
 func (x *Window) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[11]
+	mi := &file_coordd_peer_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +1209,7 @@ func (x *Window) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Window.ProtoReflect.Descriptor instead.
 func (*Window) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{11}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Window) GetSince() uint64 {
@@ -884,7 +1247,7 @@ type DataRequest struct {
 
 func (x *DataRequest) Reset() {
 	*x = DataRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -896,7 +1259,7 @@ func (x *DataRequest) String() string {
 func (*DataRequest) ProtoMessage() {}
 
 func (x *DataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[12]
+	mi := &file_coordd_peer_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -909,7 +1272,7 @@ func (x *DataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRequest.ProtoReflect.Descriptor instead.
 func (*DataRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{12}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DataRequest) GetApplied() uint64 {
@@ -941,7 +1304,7 @@ type FoundingMember struct {
 
 func (x *FoundingMember) Reset() {
 	*x = FoundingMember{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1316,7 @@ func (x *FoundingMember) String() string {
 func (*FoundingMember) ProtoMessage() {}
 
 func (x *FoundingMember) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[13]
+	mi := &file_coordd_peer_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1329,7 @@ func (x *FoundingMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingMember.ProtoReflect.Descriptor instead.
 func (*FoundingMember) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{13}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FoundingMember) GetId() uint64 {
@@ -1003,7 +1366,7 @@ type FoundingRecord struct {
 
 func (x *FoundingRecord) Reset() {
 	*x = FoundingRecord{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1378,7 @@ func (x *FoundingRecord) String() string {
 func (*FoundingRecord) ProtoMessage() {}
 
 func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[14]
+	mi := &file_coordd_peer_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1391,7 @@ func (x *FoundingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundingRecord.ProtoReflect.Descriptor instead.
 func (*FoundingRecord) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{14}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FoundingRecord) GetClusterId() uint64 {
@@ -1064,7 +1427,7 @@ type FoundRequest struct {
 
 func (x *FoundRequest) Reset() {
 	*x = FoundRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1439,7 @@ func (x *FoundRequest) String() string {
 func (*FoundRequest) ProtoMessage() {}
 
 func (x *FoundRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[15]
+	mi := &file_coordd_peer_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1452,7 @@ func (x *FoundRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundRequest.ProtoReflect.Descriptor instead.
 func (*FoundRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{15}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FoundRequest) GetRecord() *FoundingRecord {
@@ -1151,7 +1514,7 @@ type FoundResponse struct {
 
 func (x *FoundResponse) Reset() {
 	*x = FoundResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1526,7 @@ func (x *FoundResponse) String() string {
 func (*FoundResponse) ProtoMessage() {}
 
 func (x *FoundResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[16]
+	mi := &file_coordd_peer_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1539,7 @@ func (x *FoundResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundResponse.ProtoReflect.Descriptor instead.
 func (*FoundResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{16}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FoundResponse) GetMember() *FoundingMember {
@@ -1263,14 +1626,16 @@ type JoinRequest struct {
 	// id is the id of the new member.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// peer_urls contains the URLs of the new member for other members.
-	PeerUrls      []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	PeerUrls []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	// level is the highest format level that the new member supports. 0 means 1.
+	Level         uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1647,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[17]
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1660,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{17}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JoinRequest) GetId() uint64 {
@@ -1312,6 +1677,13 @@ func (x *JoinRequest) GetPeerUrls() []string {
 	return nil
 }
 
+func (x *JoinRequest) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 // JoinResponse is the response to a JoinRequest.
 type JoinResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1325,7 +1697,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1709,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[18]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1722,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{18}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinResponse) GetClusterId() uint64 {
@@ -1390,10 +1762,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\"?\n" +
 	"\x0fPromoteResponse\x12,\n" +
-	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"E\n" +
+	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"[\n" +
 	"\vInfoRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\tR\aversion\"\x8e\x02\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
+	"\x05level\x18\x03 \x01(\rR\x05level\"\x8e\x06\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1403,7 +1776,41 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0fcluster_version\x18\x05 \x01(\tR\x0eclusterVersion\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\x04R\x06leader\x12#\n" +
 	"\rapplied_index\x18\a \x01(\x04R\fappliedIndex\x12\x14\n" +
-	"\x05blank\x18\b \x01(\bR\x05blank\"&\n" +
+	"\x05blank\x18\b \x01(\bR\x05blank\x12\x14\n" +
+	"\x05level\x18\t \x01(\rR\x05level\x12#\n" +
+	"\rcluster_level\x18\n" +
+	" \x01(\rR\fclusterLevel\x12\x18\n" +
+	"\aprocess\x18\v \x01(\x06R\aprocess\x12\x1b\n" +
+	"\tpeer_urls\x18\f \x03(\tR\bpeerUrls\x12\x1e\n" +
+	"\n" +
+	"configured\x18\r \x03(\tR\n" +
+	"configured\x12\x16\n" +
+	"\x06origin\x18\x0e \x01(\x06R\x06origin\x12:\n" +
+	"\vpredecessor\x18\x0f \x01(\v2\x18.coordd.peer.PredecessorR\vpredecessor\x12\x18\n" +
+	"\aremoved\x18\x10 \x03(\x04R\aremoved\x12\x18\n" +
+	"\achanges\x18\x11 \x01(\x04R\achanges\x12\x1a\n" +
+	"\brevision\x18\x12 \x01(\x03R\brevision\x12'\n" +
+	"\x05spans\x18\x13 \x03(\v2\x11.coordd.peer.SpanR\x05spans\x12\x16\n" +
+	"\x06unused\x18\x14 \x01(\bR\x06unused\x12\x12\n" +
+	"\x04idle\x18\x15 \x01(\bR\x04idle\x12\x16\n" +
+	"\x06served\x18\x16 \x01(\bR\x06served\x12\x14\n" +
+	"\x05aside\x18\x17 \x01(\bR\x05aside\x12\x14\n" +
+	"\x05split\x18\x18 \x01(\bR\x05split\x12/\n" +
+	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\"S\n" +
+	"\vPredecessor\x12\x16\n" +
+	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
+	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
+	"\x04Span\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\x04R\x04last\x12\x16\n" +
+	"\x06sample\x18\x04 \x01(\x04R\x06sample\x12\x10\n" +
+	"\x03sum\x18\x05 \x01(\aR\x03sum\"Q\n" +
+	"\x04Side\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x16\n" +
+	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x12\n" +
+	"\x04fork\x18\x03 \x01(\x04R\x04fork\"&\n" +
 	"\x0eWindowsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"p\n" +
 	"\x0fWindowsResponse\x12\x18\n" +
@@ -1454,10 +1861,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\bpromised\x18\t \x01(\x04R\bpromised\x12\x14\n" +
 	"\x05voted\x18\n" +
 	" \x01(\x04R\x05voted\x125\n" +
-	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\":\n" +
+	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\"P\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
-	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\"[\n" +
+	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
+	"\x05level\x18\x03 \x01(\rR\x05level\"[\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +
@@ -1476,7 +1884,7 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_coordd_peer_peer_proto_goTypes = []any{
 	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
 	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
@@ -1489,35 +1897,42 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*PromoteResponse)(nil),        // 8: coordd.peer.PromoteResponse
 	(*InfoRequest)(nil),            // 9: coordd.peer.InfoRequest
 	(*InfoResponse)(nil),           // 10: coordd.peer.InfoResponse
-	(*WindowsRequest)(nil),         // 11: coordd.peer.WindowsRequest
-	(*WindowsResponse)(nil),        // 12: coordd.peer.WindowsResponse
-	(*Window)(nil),                 // 13: coordd.peer.Window
-	(*DataRequest)(nil),            // 14: coordd.peer.DataRequest
-	(*FoundingMember)(nil),         // 15: coordd.peer.FoundingMember
-	(*FoundingRecord)(nil),         // 16: coordd.peer.FoundingRecord
-	(*FoundRequest)(nil),           // 17: coordd.peer.FoundRequest
-	(*FoundResponse)(nil),          // 18: coordd.peer.FoundResponse
-	(*JoinRequest)(nil),            // 19: coordd.peer.JoinRequest
-	(*JoinResponse)(nil),           // 20: coordd.peer.JoinResponse
-	(*rpcpb.Member)(nil),           // 21: coordd.rpc.Member
+	(*Predecessor)(nil),            // 11: coordd.peer.Predecessor
+	(*Span)(nil),                   // 12: coordd.peer.Span
+	(*Side)(nil),                   // 13: coordd.peer.Side
+	(*WindowsRequest)(nil),         // 14: coordd.peer.WindowsRequest
+	(*WindowsResponse)(nil),        // 15: coordd.peer.WindowsResponse
+	(*Window)(nil),                 // 16: coordd.peer.Window
+	(*DataRequest)(nil),            // 17: coordd.peer.DataRequest
+	(*FoundingMember)(nil),         // 18: coordd.peer.FoundingMember
+	(*FoundingRecord)(nil),         // 19: coordd.peer.FoundingRecord
+	(*FoundRequest)(nil),           // 20: coordd.peer.FoundRequest
+	(*FoundResponse)(nil),          // 21: coordd.peer.FoundResponse
+	(*JoinRequest)(nil),            // 22: coordd.peer.JoinRequest
+	(*JoinResponse)(nil),           // 23: coordd.peer.JoinResponse
+	(*rpcpb.Member)(nil),           // 24: coordd.rpc.Member
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
-	21, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
-	21, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
-	13, // 3: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	15, // 4: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	16, // 5: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 6: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 7: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	15, // 8: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 9: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	21, // 10: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	24, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
+	24, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
+	11, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
+	12, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
+	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
+	24, // 6: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	16, // 7: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	18, // 8: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	19, // 9: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 10: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 11: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	18, // 12: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 13: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	24, // 14: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }
@@ -1535,7 +1950,7 @@ func file_coordd_peer_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_peer_peer_proto_rawDesc), len(file_coordd_peer_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   19,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
