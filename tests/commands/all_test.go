@@ -24,7 +24,7 @@ var notCompared = map[string]string{
 // ownCommands are commands of coordd that etcd's programs do not have. TestOwnCommands runs them, and expects an output
 // that matches the pattern. It replaces URL, FILE and PROGRAM.
 var ownCommands = map[string]struct{ line, want string }{
-	"bench":           {"bench put --operations 20 --endpoints URL", `(?m)^put +20 .*\n(.*\n)*put, up to\n +\d+ms .*\*$`},
+	"bench":           {"bench put --operations 20 --endpoints URL", `(?m)^put +20 .*\n(.*\n)*put, up to\n +\d+[µm]?s .*\*$`},
 	"lock list":       {"lock jobs --endpoints URL PROGRAM lock list jobs --endpoints URL", `^holder jobs/`},
 	"check data":      {"check data FILE", `is correct: 1 keys`},
 	"snapshot verify": {"snapshot verify FILE", `is correct: 1 keys`},
