@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/web"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -125,7 +126,8 @@ func New(cfg Config) (*Proxy, error) {
 	)
 	healthpb.RegisterHealthServer(p.grpc, p.health)
 	p.http = &http.Server{
-		Handler: p.pages(registry), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler:           web.NewOrigins(nil).GuardCertificates(p.pages(registry)),
+		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		BaseContext: func(net.Listener) context.Context { return p.draining }, // Close ends a profile early
 	}
 	p.wg.Go(func() { p.reportHealth(p.draining, healthInterval) })

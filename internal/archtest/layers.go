@@ -16,6 +16,7 @@ const toolsLayer = 8
 
 var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
+	{"internal/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},
 	{"snap", 2, "snapshot files, which are uninterpreted bytes, too"},

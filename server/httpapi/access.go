@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/coordd/coordd/internal/web"
 )
 
 // The methods and headers that CORS allows.
@@ -18,28 +20,22 @@ const (
 
 // access is a handler that applies the rules of the package comment before it calls next.
 type access struct {
-	hosts   []string                    // in lower case; nil allows all
-	origins []string                    // nil allows all without client certificates
-	foreign *http.CrossOriginProtection // finds requests from pages of origins that are not named
+	hosts   []string // in lower case; nil allows all
+	named   []string // origins; nil or "*" allows all without client certificates
+	trusted web.Origins
 	next    http.Handler
 }
 
 // newAccess returns the handler. A list that is nil or contains "*" allows everything.
-func newAccess(hosts, origins []string, next http.Handler) *access {
-	a := &access{next: next, foreign: http.NewCrossOriginProtection()}
+func newAccess(hosts, origins []string, next http.Handler) http.Handler {
+	a := &access{next: next, named: slices.Clone(origins), trusted: web.NewOrigins(origins)}
 	if !allowsAll(hosts) {
 		a.hosts = make([]string, 0, len(hosts))
 		for _, h := range hosts {
 			a.hosts = append(a.hosts, strings.ToLower(hostName(h)))
 		}
 	}
-	if !allowsAll(origins) {
-		a.origins = slices.Clone(origins)
-	}
-	for _, o := range origins {
-		_ = a.foreign.AddTrustedOrigin(o) // fails for "*" and other texts that are no origin, which no browser sends
-	}
-	return a
+	return a.trusted.GuardCertificates(a)
 }
 
 func allowsAll(list []string) bool { return list == nil || slices.Contains(list, "*") }
@@ -50,7 +46,7 @@ func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("host name %q is not allowed: add it to --host-whitelist, or use another name of this member", host), http.StatusMisdirectedRequest)
 		return
 	}
-	if (a.origins != nil || hasCertificate(r)) && a.isForeign(r) {
+	if !allowsAll(a.named) && mayChange(r) && a.trusted.Foreign(r) {
 		http.Error(w, "requests from web pages of this origin are not allowed: add it to --cors", http.StatusForbidden)
 		return
 	}
@@ -62,29 +58,25 @@ func (a *access) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.next.ServeHTTP(w, r)
 }
 
-// hasCertificate reports whether the client has sent a certificate. A browser does that for pages of all
-// origins, which would then have the access of its user.
-func hasCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) > 0 }
-
-// isForeign reports whether a request that may change something comes from a page of an origin that is not
-// named. A WebSocket connection begins with GET, but can change everything.
-func (a *access) isForeign(r *http.Request) bool {
-	if r.Header.Get("Upgrade") != "" {
-		r = r.WithContext(r.Context()) // a shallow copy
-		r.Method = http.MethodPost
-	}
-	return a.foreign.Check(r) != nil
+// mayChange reports whether a request may change something. A WebSocket connection begins with GET, but can
+// change everything.
+func mayChange(r *http.Request) bool {
+	reads := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
+	return !reads || r.Header.Get("Upgrade") != ""
 }
 
 // cors adds the headers that allow pages of the origin to read the response.
 func (a *access) cors(h http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	switch {
-	case a.origins == nil:
+	case allowsAll(a.named) && !web.HasCertificate(r):
 		h.Set("Access-Control-Allow-Origin", "*")
-	case slices.Contains(a.origins, origin):
+	case slices.Contains(a.named, origin):
 		h.Set("Access-Control-Allow-Origin", origin)
 		h.Add("Vary", "Origin")
+		if web.HasCertificate(r) {
+			h.Set("Access-Control-Allow-Credentials", "true")
+		}
 	default:
 		return
 	}

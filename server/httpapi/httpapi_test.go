@@ -281,7 +281,7 @@ func TestForeignPageWithCertificate(t *testing.T) {
 		{[]string{"*"}, "POST", "", "https://evil.example", "", "yes", 403},
 		{nil, "GET", "websocket", "https://evil.example", "", "yes", 403},
 		{nil, "GET", "websocket", "https://member.example", "", "yes", 200},
-		{nil, "GET", "", "https://evil.example", "", "yes", 200}, // the page cannot read the response
+		{nil, "GET", "", "https://evil.example", "", "yes", 403},
 		{nil, "POST", "", "https://evil.example", "", "", 200},
 		{nil, "POST", "", "https://member.example", "same-origin", "yes", 200},
 		{nil, "POST", "", "", "", "yes", 200}, // no browser

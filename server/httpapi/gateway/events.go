@@ -37,7 +37,7 @@ func (k *keyRequest) watch() error {
 		return err
 	}
 	create := &rpcpb.WatchCreateRequest{Key: k.key, StartRevision: start, ProgressNotify: true}
-	if k.query.Has("prefix") {
+	if k.on["prefix"] {
 		create.Key, create.RangeEnd = prefixRange(k.key)
 	}
 	if err := k.checkHistory(create); err != nil {

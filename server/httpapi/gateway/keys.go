@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/web"
 )
 
 // keysPrefix is the prefix of the paths of keys.
@@ -40,6 +41,7 @@ type keyRequest struct {
 	kv    services.KVClient
 	key   []byte
 	query url.Values
+	on    map[string]bool // values of the switches
 }
 
 // parameters are the names of the query parameters, by method.
@@ -49,6 +51,9 @@ var parameters = map[string][]string{
 	http.MethodPut:    {"lease"},
 	http.MethodDelete: {"prefix"},
 }
+
+// switches are the parameters that are true or false.
+var switches = []string{"prefix", "keys", "serializable", "watch"}
 
 // keys serves the paths of keys.
 func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
@@ -90,7 +95,13 @@ func (k *keyRequest) serve(known []string) ([]byte, error) {
 			return nil, badRequest("unknown parameter %q: %s has %s", name, k.Method, strings.Join(known, ", "))
 		}
 	}
-	if key == "" && !k.query.Has("prefix") {
+	k.on = make(map[string]bool, len(switches))
+	for _, name := range switches {
+		if k.on[name], err = web.Switch(k.query, name); err != nil {
+			return nil, badRequest("%v", err)
+		}
+	}
+	if key == "" && !k.on["prefix"] {
 		return nil, errs.ErrEmptyKey
 	}
 	switch {
@@ -98,9 +109,9 @@ func (k *keyRequest) serve(known []string) ([]byte, error) {
 		return k.put()
 	case k.Method == http.MethodDelete:
 		return k.delete()
-	case k.query.Has("watch"):
+	case k.on["watch"]:
 		return nil, k.watch()
-	case k.query.Has("prefix"):
+	case k.on["prefix"]:
 		return k.list()
 	}
 	return k.get()
@@ -131,7 +142,7 @@ func (k *keyRequest) get() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{Key: k.key, Revision: revision, Serializable: k.query.Has("serializable")})
+	resp, err := k.kv.Range(k.Context(), &rpcpb.RangeRequest{Key: k.key, Revision: revision, Serializable: k.on["serializable"]})
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +223,7 @@ func (k *keyRequest) list() ([]byte, error) {
 	if limit == 0 || limit > listLimit {
 		limit = listLimit
 	}
-	r := &rpcpb.RangeRequest{Limit: limit, Revision: revision, Serializable: k.query.Has("serializable"), KeysOnly: k.query.Has("keys")}
+	r := &rpcpb.RangeRequest{Limit: limit, Revision: revision, Serializable: k.on["serializable"], KeysOnly: k.on["keys"]}
 	r.Key, r.RangeEnd = prefixRange(k.key)
 	if after := k.query.Get("after"); after != "" {
 		if !strings.HasPrefix(after, string(k.key)) { // a proxy may permit only some paths
@@ -292,7 +303,7 @@ func (k *keyRequest) put() ([]byte, error) {
 // delete deletes a key, or all keys with a prefix.
 func (k *keyRequest) delete() ([]byte, error) {
 	r := &rpcpb.DeleteRangeRequest{Key: k.key}
-	if k.query.Has("prefix") {
+	if k.on["prefix"] {
 		if len(k.key) == 0 {
 			return nil, badRequest("the prefix is empty: to delete all keys, use /v3/kv/deleterange")
 		}
@@ -367,7 +378,7 @@ func (k *keyRequest) conditions() ([]*rpcpb.Compare, error) {
 	if len(all) > 1 {
 		return nil, badRequest("send only one revision in If-Match or If-None-Match")
 	}
-	if len(all) > 0 && k.query.Has("prefix") {
+	if len(all) > 0 && k.on["prefix"] {
 		return nil, badRequest("If-Match and If-None-Match are for a single key, not for a prefix")
 	}
 	return all, nil
