@@ -32,16 +32,23 @@ type ConfInfo struct {
 // changes nothing. The new position, configuration and members are committed together.
 //
 // As [Machine.Apply] does, it skips entries at or below the position. It then returns a change that
-// changes nothing.
+// changes nothing. An unknown entry stops the machine, see [Machine.Err].
 func (m *Machine) ApplyConf(e *raftpb.Entry) (raftpb.ConfChangeI, ConfInfo) {
-	if !m.advance(e) {
+	if m.unknown {
+		return member.NewNothing(), ConfInfo{Err: m.broken}
+	}
+	if !m.isNext(e) {
 		return member.NewNothing(), ConfInfo{}
 	}
 	cc, info, err := decodeConf(e)
 	if err == nil {
-		info.Member, err = m.Members.ApplyChange(cc)
+		err = knownChange(cc)
 	}
 	if err != nil {
+		return member.NewNothing(), ConfInfo{Members: m.Members.Members(), Err: m.stopAt(e, err)}
+	}
+	m.advance(e)
+	if info.Member, err = m.Members.ApplyChange(cc); err != nil {
 		cc, info.Err = member.NewNothing(), err
 	} else {
 		m.clearAlarms(info)
@@ -105,7 +112,9 @@ func decodeConf(e *raftpb.Entry) (raftpb.ConfChangeI, ConfInfo, error) {
 			info.Type = cc.GetChanges()[0].GetType()
 		}
 		return cc, info, nil
-	default:
+	case raftpb.EntryNormal:
 		panic(fmt.Sprintf("apply: entry %d of type %s given to ApplyConf", e.GetIndex(), e.GetType()))
+	default:
+		return nil, ConfInfo{}, fmt.Errorf("it has the unknown type %d", e.GetType())
 	}
 }

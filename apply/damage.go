@@ -42,7 +42,9 @@ func needsKeys(r *requestpb.InternalRaftRequest) bool {
 }
 
 // Err returns the error that stopped the machine, or nil: the data file is damaged, or cannot be
-// written. The apply loop must call it after each entry, before it publishes anything. The failed
+// written, or an entry is unknown ([ErrUnknownRequest]).
+//
+// The apply loop must call it after each entry, before it publishes anything. The failed
 // entry may be half applied in memory. None of its changes reach the file, and the entry is still
 // in the WAL.
 func (m *Machine) Err() error {

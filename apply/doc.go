@@ -30,6 +30,14 @@
 // changes nothing. Damage that only this member has, such as a row that cannot be read, must not
 // become an outcome of a write. It stops the machine instead, see [Machine.Err].
 //
+// # Unknown entries
+//
+// Other members may apply an entry that this release does not know, so skipping it would make the
+// data differ. The machine stops before such an entry. No client must be able to cause that. So only
+// the parts of an entry that members write count: its type, the kind of request or change, the fields
+// of the header, and a new format level. Unknown fields within a client's request are ignored, as in
+// etcd. A release that gives such a field an effect needs a new [member.Level] for it.
+//
 // # Transactions
 //
 // A transaction runs in three steps:

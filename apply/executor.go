@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/coordd/coordd/api/requestpb"
@@ -11,9 +10,6 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 )
-
-// ErrUnknownRequest is the outcome of an entry whose request this version does not know.
-var ErrUnknownRequest = errors.New("apply: the log entry holds a request this version does not know; run the newest version of the cluster on every member")
 
 // executor is the last link of the chain and carries out requests. Only the apply loop uses it.
 type executor struct {
@@ -81,7 +77,7 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 	case isAuth(r):
 		return x.changeUsers(r)
 	default:
-		return failed(ErrUnknownRequest)
+		return failed(errMalformed)
 	}
 }
 

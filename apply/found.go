@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -55,7 +56,13 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 // there is now learn that they must read again.
 //
 // Both kinds of clusters also get a new origin, and so does any other cluster with its first version.
+//
+// A request with a [member.Raise] in place of the version only raises the format level.
 func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
+	if raise, ok := member.ParseRaise(r.GetVer()); ok {
+		x.members.Raise(raise)
+		return Result{}
+	}
 	if x.members.Successor() || r.GetSuccessor() {
 		rev := max(r.GetRevision(), x.rev+minRaise)
 		if err := x.kv.Raise(rev); err != nil {
@@ -83,6 +90,10 @@ func (m *Machine) OriginAfter(entries []*raftpb.Entry) uint64 {
 		data, ok := requestField(e, fieldnum.InternalRaftRequestClusterVersionSet)
 		r := new(memberpb.ClusterVersionSetRequest)
 		if !ok || e.GetIndex() <= m.pos.Index || r.UnmarshalVT(data) != nil {
+			continue
+		}
+		if raise, ok := member.ParseRaise(r.GetVer()); ok {
+			origin = cmp.Or(origin, raise.Origin)
 			continue
 		}
 		if beginsOrigin(r, version) {

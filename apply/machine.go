@@ -45,8 +45,10 @@ type Machine struct {
 	chain  Applier
 	pos    backend.Position // last applied
 	events []mvcc.Event     // since the last Publish
-	broken error            // the reason why the machine stopped because of damage, see Err
+	broken error            // the reason why the machine stopped, see Err
 	damage error            // see Damage
+
+	unknown bool // the entry after pos is unknown, see stopAt
 
 	request requestpb.InternalRaftRequest // of the entry being applied; reused, since it is large
 }
@@ -80,6 +82,9 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
+	if !o.Backend.ReadOnly {
+		m.Members.FinishRaise()
+	}
 	m.exec = &executor{
 		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth,
 		rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
@@ -95,7 +100,8 @@ func (m *Machine) Position() backend.Position { return m.pos }
 
 // Apply applies the next normal entry. It skips entries at or below the position, and returns id 0
 // and an empty Result for them. It panics if an entry is missing before e. An entry without data
-// only moves the position. Each leader begins its term with such an entry.
+// only moves the position. Each leader begins its term with such an entry. An unknown entry stops
+// the machine, see [Machine.Err].
 //
 // caller returns the context of the caller on this member that waits for a result, or nil if there
 // is none. Its arguments are the proposing member and the id of the request. caller itself may be
@@ -107,15 +113,21 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	if e.GetType() != raftpb.EntryNormal {
 		panic(fmt.Sprintf("apply: entry %d of type %s given to Apply", e.GetIndex(), e.GetType()))
 	}
-	if !m.advance(e) || len(e.GetData()) == 0 {
+	if m.unknown {
+		return 0, failed(m.broken)
+	}
+	if !m.isNext(e) {
+		return 0, Result{}
+	}
+	req := &m.request
+	if err := decodeRequest(req, e.GetData()); err != nil {
+		return 0, failed(m.stopAt(e, err))
+	}
+	m.advance(e)
+	if len(e.GetData()) == 0 {
 		return 0, Result{}
 	}
 	defer m.recoverDamage(&res)
-	req := &m.request
-	req.Reset()
-	if err := req.UnmarshalVTUnsafe(e.GetData()); err != nil {
-		return 0, failed(fmt.Errorf("%w: entry %d: %s", ErrUnknownRequest, e.GetIndex(), err))
-	}
 	c := Call{Index: e.GetIndex(), Term: e.GetTerm(), Request: req}
 	if h := req.GetHeader(); caller != nil {
 		if c.Caller = caller(h.GetProposer(), h.GetID()); c.Caller != nil {
@@ -194,17 +206,19 @@ func requestField(e *raftpb.Entry, field protowire.Number) (message []byte, ok b
 	return nil, false
 }
 
-// advance moves the position to e. It reports false if e was applied before.
-func (m *Machine) advance(e *raftpb.Entry) bool {
+// isNext reports whether e follows the position. It reports false if e was applied before.
+func (m *Machine) isNext(e *raftpb.Entry) bool {
 	if e.GetIndex() <= m.pos.Index {
 		return false
 	}
 	if e.GetIndex() != m.pos.Index+1 {
 		panic(fmt.Sprintf("apply: entry %d follows entry %d", e.GetIndex(), m.pos.Index))
 	}
-	m.pos.Index, m.pos.Term = e.GetIndex(), e.GetTerm()
 	return true
 }
+
+// advance moves the position to e.
+func (m *Machine) advance(e *raftpb.Entry) { m.pos.Index, m.pos.Term = e.GetIndex(), e.GetTerm() }
 
 // Publish ends a batch of entries: readers now see all that was applied. It returns the revision
 // that they see, and the events of the batch in order for the watch hub. The caller owns the list.

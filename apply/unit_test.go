@@ -82,14 +82,6 @@ func TestEntries(t *testing.T) {
 	if id, _ = r.m.Apply(entryOf(t, 3, 3, next), ofOthers); id != 0 {
 		t.Errorf("id %d of a request that nobody waits for", id)
 	}
-	index, term := uint64(4), uint64(3)
-	garbage := &raftpb.Entry{Index: &index, Term: &term, Data: []byte("\xff\xff\xff")}
-	if _, res = r.m.Apply(garbage, nil); !errors.Is(res.Err, apply.ErrUnknownRequest) || r.m.Position().Index != 4 {
-		t.Errorf("garbage: %v at %+v", res.Err, r.m.Position())
-	}
-	if _, res = r.m.Apply(entryOf(t, 5, 3, &requestpb.InternalRaftRequest{ID: 9}), nil); !errors.Is(res.Err, apply.ErrUnknownRequest) {
-		t.Errorf("no request: %v", res.Err)
-	}
 	rev, events := r.m.Publish()
 	if rev != 3 || len(events) != 2 {
 		t.Errorf("revision %d with %d events", rev, len(events))
@@ -250,10 +242,10 @@ func TestConfigurationChanges(t *testing.T) {
 }
 
 func TestMalformedConfigurationChange(t *testing.T) {
-	r := newReplica(t)
-	r.confEntry(member.NewAdd(member.Request{Proposer: 1, ID: 1}, member.Member{ID: 1, PeerURLs: []string{"http://a:1"}}, 0))
 	for _, typ := range []raftpb.EntryType{raftpb.EntryConfChange, raftpb.EntryConfChangeV2} {
 		for _, data := range [][]byte{nil, []byte("\xff"), []byte("garbage")} {
+			r := newReplica(t)
+			r.confEntry(member.NewAdd(member.Request{Proposer: 1, ID: 1}, member.Member{ID: 1, PeerURLs: []string{"http://a:1"}}, 0))
 			e := entryOf(t, r.m.Position().Index+1, 1, nil)
 			e.Type, e.Data = typ.Enum(), data
 			cc, info := r.m.ApplyConf(e)

@@ -15,7 +15,8 @@
 // # Who calls what
 //
 // The apply loop opens the Set with the data file. Only the apply loop changes it, by
-// [Set.ApplyChange], [Set.SetAttributes], [Set.SetVersion], [Set.SetDowngrade] and [Set.Replace].
+// [Set.ApplyChange], [Set.SetAttributes], [Set.SetVersion], [Set.SetDowngrade], [Set.Raise] and
+// [Set.Replace].
 //
 // Any goroutine may read the Set at any time. An atomic pointer refers to an immutable state, so
 // readers take no lock. They must not modify what they get. The package has no goroutines and no
@@ -39,8 +40,23 @@
 //	cluster          changes         → 5
 //	cluster          successor       → true
 //	                                   (until a cluster with the data of another one has a version)
+//	cluster          origin          → 9f3c
+//	                                   or, above level 1:
+//	                                   format level 2 needs a newer release of coordd; origin 9f3c
 //
-// The field autoPromote and the keys changes and successor are not in the format of etcd.
+// The field autoPromote and the keys changes, successor and origin are not in the format of etcd.
+//
+// # Format levels
+//
+// The [Level] of a cluster never falls. A release must apply nothing after the entry that raises the
+// level above its own, and must not open the data that result. A release of level 1 has no such
+// check, and skips unknown entries and rows. So the level is written where that release fails:
+//
+//   - The entry of a [Raise] sets the cluster version to a text that is no version. The old release
+//     stops there, whether the entry comes from the leader or from its own WAL after a crash. It
+//     stores the text before it stops. [Set.FinishRaise] continues from that state.
+//   - The data file has the level in the row origin, where the old release expects a number. etcd
+//     ignores this row, so it can still restore snapshots.
 //
 // # Invariants
 //

@@ -45,11 +45,14 @@ type state struct {
 	changes   uint64 // number of changes of members since the cluster was founded
 	successor bool   // see Set.Successor
 	origin    uint64 // see Set.Origin
+	level     Level  // 0 stands for FirstLevel
+	raising   bool   // see Set.FinishRaise
 	version   string
 	downgrade Downgrade
 }
 
-// Open reads the Set from b. If a row cannot be read, the error names its bucket and key.
+// Open reads the Set from b. If a row cannot be read, the error names its bucket and key. Open
+// refuses data of a format level above [MaxLevel].
 func Open(b *backend.Backend) (*Set, error) {
 	st := &state{removed: make(map[ID]struct{})}
 	if err := b.ForEach(backend.BucketMembers, st.loadMember); err != nil {
@@ -60,6 +63,12 @@ func Open(b *backend.Backend) (*Set, error) {
 		return nil, err
 	}
 	if err := b.ForEach(backend.BucketCluster, st.loadCluster); err != nil {
+		return nil, err
+	}
+	if r, ok := ParseRaise(st.version); ok {
+		st.raise(r)
+	}
+	if err := CheckLevel(MaxLevel, st.level); err != nil {
 		return nil, err
 	}
 	s := &Set{b: b}
@@ -109,11 +118,9 @@ func (st *state) loadCluster(key, value []byte) error {
 	case successorKey:
 		st.successor = true
 	case originKey:
-		n, err := strconv.ParseUint(string(value), 16, 64)
-		if err != nil {
+		if err := st.loadOrigin(string(value)); err != nil {
 			return fmt.Errorf("bucket cluster: key %s: %w", originKey, err)
 		}
-		st.origin = n
 	}
 	return nil
 }
@@ -149,6 +156,7 @@ func (s *Set) Successor() bool { return s.cur.Load().successor }
 
 // Origin returns the random number that the cluster has got with its first version, or 0 if it has no
 // version yet. Clusters that were founded from the same input have the same ids, but not the same origin.
+// A cluster that was founded before there were origins gets one with [OriginLevel].
 func (s *Set) Origin() uint64 { return s.cur.Load().origin }
 
 // Downgrade returns the enabled downgrade, or the zero value.
@@ -262,7 +270,7 @@ func (s *Set) SetVersion(version string) {
 func (s *Set) SetOrigin(origin uint64) {
 	next := *s.cur.Load()
 	next.origin = origin
-	s.b.Put(backend.BucketCluster, []byte(originKey), strconv.AppendUint(nil, origin, 16))
+	s.putOrigin(&next)
 	s.cur.Store(&next)
 }
 
@@ -275,7 +283,7 @@ func (s *Set) SetDowngrade(d Downgrade) {
 }
 
 // Replace replaces the whole Set by the founding members of a new cluster, whose log does not refer
-// to anything before. successor is the first value of [Set.Successor].
+// to anything before. successor is the first value of [Set.Successor]. The new cluster has [FirstLevel].
 func (s *Set) Replace(members []Member, successor bool) {
 	old := s.cur.Load()
 	for _, m := range old.members {

@@ -10,9 +10,8 @@ import (
 
 // Version is a minor release of the API, such as 3.7. The zero value is no version.
 //
-// A cluster has the version of its oldest member. Members use a new kind of log entry, or a new format
-// of the data file, only if the version of the cluster includes it. So every member understands the log
-// and the files of the others.
+// A cluster has the version of its oldest member. Several releases of coordd have the same version, so
+// new kinds of entries and new formats depend on the [Level] instead.
 type Version struct{ Major, Minor int }
 
 // ParseVersion parses a version of the form X.Y or X.Y.Z. It ignores the patch release Z, and a suffix

@@ -1,0 +1,84 @@
+package apply
+
+import (
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/member"
+)
+
+// ErrUnknownRequest is wrapped by [Machine.Err] if the machine has stopped at an entry that this
+// release does not know.
+var ErrUnknownRequest = errors.New("apply: this release of coordd does not know a log entry")
+
+// errMalformed is the outcome of an entry whose request is missing or cannot be decoded.
+var errMalformed = errors.New("apply: the request is malformed")
+
+// stopAt stops the machine before the unknown entry e, and returns the new result of [Machine.Err].
+// Unlike damage, this cannot be repaired with the data of another member.
+func (m *Machine) stopAt(e *raftpb.Entry, reason error) error {
+	m.unknown, m.damage = true, nil
+	m.broken = fmt.Errorf("%w: entry %d of term %d: %w; the entry was not applied, and the data are intact: "+
+		"start this member with the newest release that its cluster has run", ErrUnknownRequest, e.GetIndex(), e.GetTerm(), reason)
+	return m.broken
+}
+
+// decodeRequest decodes the data of an entry into r, and returns an error if the entry is unknown.
+// Only parts that members write decide that. A client's message may contain any bytes. If it cannot
+// be decoded, r is empty afterwards, so the executor refuses it.
+func decodeRequest(r *requestpb.InternalRaftRequest, data []byte) error {
+	r.Reset()
+	if r.UnmarshalVTUnsafe(data) != nil {
+		r.Reset()
+		return knownFields(r.ProtoReflect(), data)
+	}
+	if err := noUnknownFields(r.ProtoReflect()); err != nil {
+		return err
+	}
+	if set := r.GetClusterVersionSet(); set != nil {
+		if raise, ok := member.ParseRaise(set.GetVer()); ok && raise.Level > member.MaxLevel {
+			return fmt.Errorf("it raises the format level to %d, and this release supports at most level %d", raise.Level, member.MaxLevel)
+		}
+	}
+	if r.Header == nil {
+		return nil
+	}
+	return noUnknownFields(r.Header.ProtoReflect())
+}
+
+func noUnknownFields(m protoreflect.Message) error { return knownFields(m, m.GetUnknown()) }
+
+// knownFields returns an error unless data consists of fields of m. It ignores their contents.
+func knownFields(m protoreflect.Message, data []byte) error {
+	for len(data) > 0 {
+		number, _, n := protowire.ConsumeField(data)
+		if n < 0 {
+			return fmt.Errorf("it cannot be decoded: %w", protowire.ParseError(n))
+		}
+		if m.Descriptor().Fields().ByNumber(number) == nil {
+			return fmt.Errorf("its %s has the unknown field %d", m.Descriptor().Name(), number)
+		}
+		data = data[n:]
+	}
+	return nil
+}
+
+// knownChange returns an error unless cc is a single operation of a known type. Whether the
+// operation is valid for its member depends on a client's request, so that is an outcome.
+func knownChange(cc raftpb.ConfChangeI) error {
+	v2 := cc.AsV2()
+	if len(v2.GetChanges()) != 1 || v2.GetTransition() != raftpb.ConfChangeTransitionAuto {
+		return fmt.Errorf("%w: %d operations with transition %s", member.ErrMalformedChange, len(v2.GetChanges()), v2.GetTransition())
+	}
+	switch typ := v2.GetChanges()[0].GetType(); typ {
+	case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode, raftpb.ConfChangeUpdateNode, raftpb.ConfChangeRemoveNode:
+		return nil
+	default:
+		return fmt.Errorf("%w: unknown type %d", member.ErrMalformedChange, typ)
+	}
+}
