@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
@@ -41,7 +42,7 @@ func TestWriteWithLargeAnswer(t *testing.T) {
 	}
 
 	free := make(chan struct{})
-	go func() { _ = n.applier.do(context.Background(), func() error { <-free; return nil }) }() // fails after the end only
+	go func() { _ = n.applier.Do(context.Background(), func(*apply.Machine) error { <-free; return nil }) }() // fails after the end only
 	result := make(chan error, 2)
 	propose := func(f func() error) { // returns when the proposal is committed
 		commit := n.raft.Status().Commit

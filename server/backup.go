@@ -20,10 +20,9 @@ func (n *Node) backUp(ctx context.Context) error {
 				return nil, 0, ctx.Err()
 			}
 			revision := n.Revision()
-			m := n.machine.Load()
-			image, err := n.Snapshot(ctx)
+			image, file, err := n.applier.Snapshot(ctx)
 			if err == nil {
-				if err = n.scrubber.verify(ctx, m, image, new(schedule.Pauses)); err != nil {
+				if err = n.scrubber.Verify(ctx, file, image, new(schedule.Pauses)); err != nil {
 					_ = image.Close() // only read
 				}
 			}

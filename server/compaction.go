@@ -19,8 +19,8 @@ type retentionMember struct{ n *Node }
 func (m retentionMember) IsLeader() bool { return m.n.Leader() == m.n.id }
 
 func (m retentionMember) Revisions() (current, compacted int64) {
-	kv := m.n.machine.Load().KV
-	return kv.Revision(), kv.CompactedRevision()
+	compacted = m.n.data.CompactedRevision()
+	return m.n.data.Revision(), compacted
 }
 
 func (m retentionMember) Compact(ctx context.Context, revision int64) error {

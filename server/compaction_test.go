@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 )
 
 // One commit removes a bounded number of compacted rows, even if the disk is slower than the apply loop.
@@ -33,8 +34,8 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 	}
 	removing := func() (rows int) {
 		t.Helper()
-		err := n.applier.do(within(t, testWait), func() error {
-			rows = n.machine.Load().Backend.Removing()
+		err := n.applier.Do(within(t, testWait), func(m *apply.Machine) error {
+			rows = m.Backend.Removing()
 			return nil
 		})
 		if err != nil {
@@ -43,7 +44,7 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 		return rows
 	}
 	c.eventually("the next commit removes as much as it may", func() error {
-		if removing() < removalSteps*batch {
+		if removing() < stepsPerCommit*batch {
 			return errors.New("less")
 		}
 		return nil
@@ -51,11 +52,14 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 	for range 20 {
 		put(t, n, "k", "v") // each batch could do a step
 	}
-	if got := removing(); got > (removalSteps+1)*batch {
+	if got := removing(); got > (stepsPerCommit+1)*batch {
 		t.Errorf("one commit removes %d rows", got)
 	}
 	close(disk)
-	if err := n.waitCompacted(within(t, testWait), n.ending); err != nil {
+	if err := n.applier.WaitCompacted(within(t, testWait)); err != nil {
 		t.Fatal(err)
 	}
 }
+
+// stepsPerCommit is the number of steps of a compaction whose rows one commit may remove.
+const stepsPerCommit = 5

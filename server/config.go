@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
+	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/retention"
 )
 
@@ -127,6 +128,15 @@ type Config struct {
 	FS         vfs.FS // file system of the WAL; nil = the operating system's
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
+
+	tuning tuning
+}
+
+// tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
+type tuning struct {
+	repair, quota   time.Duration
+	scrub           scrub.Intervals
+	maxStoppedBytes int
 }
 
 // withDefaults returns the configuration with every zero value replaced.

@@ -1,134 +1,14 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/zap/zaptest"
-
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/server/internal/replica"
 )
-
-// fakeFile is a data file whose defragmentation takes a minute, or ends with err.
-type fakeFile struct {
-	total, used int64
-	err         error
-	runs        atomic.Int32
-}
-
-func (f *fakeFile) Size() (total, inUse int64) { return f.total, f.used }
-
-func (f *fakeFile) Defragment(ctx context.Context) error {
-	f.runs.Add(1)
-	if f.err != nil {
-		return f.err
-	}
-	select {
-	case <-time.After(time.Minute):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// startDefragmenter runs a defragmenter of the file until stop is called.
-func startDefragmenter(t *testing.T, file *atomic.Pointer[fakeFile], atStart int64) (d *defragmenter, stop func()) {
-	ctx, cancel := context.WithCancel(t.Context())
-	d = &defragmenter{
-		file: func() defragFile { return file.Load() }, calls: make(chan chan<- error), ending: ctx.Done(), atStart: atStart, lg: zaptest.NewLogger(t),
-		inflight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "inflight"}), took: prometheus.NewHistogram(prometheus.HistogramOpts{}),
-	}
-	ended := make(chan error)
-	go func() { ended <- d.run(ctx) }()
-	return d, func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// A member defragments only a large data file, and only if more than half of it is free.
-func TestDefragmentsByItself(t *testing.T) {
-	for _, tc := range []struct {
-		total, used int64
-		want        bool
-	}{{1 << 30, 1 << 28, true}, {1 << 30, 1<<29 + 1, false}, {1 << 20, 1 << 10, false}} {
-		synctest.Test(t, func(t *testing.T) {
-			var file atomic.Pointer[fakeFile]
-			file.Store(&fakeFile{total: tc.total, used: tc.used})
-			d, stop := startDefragmenter(t, &file, 0)
-			reg := prometheus.NewRegistry()
-			reg.MustRegister(d.inflight)
-			time.Sleep(wasteCheck + time.Second)
-			if got := gathered(t, reg, "inflight"); got != bit(tc.want) {
-				t.Errorf("%v defragmentations are running", got)
-			}
-			stop()
-			if got := file.Load().runs.Load() > 0; got != tc.want {
-				t.Errorf("%d bytes, %d used: %v, want %v", tc.total, tc.used, got, tc.want)
-			}
-		})
-	}
-}
-
-// A member can defragment a small data file at the start, and then only if enough of it is free.
-func TestDefragmentsAtStart(t *testing.T) {
-	for free, want := range map[int64]int32{1 << 20: 0, 1<<20 + 1: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			var file atomic.Pointer[fakeFile]
-			file.Store(&fakeFile{total: 1<<20 + free, used: 1 << 20})
-			_, stop := startDefragmenter(t, &file, 1<<20)
-			synctest.Wait()
-			stop()
-			if got := file.Load().runs.Load(); got != want {
-				t.Errorf("%d free bytes: %d runs, want %d", free, got, want)
-			}
-		})
-	}
-}
-
-// A call continues with the file of a snapshot that replaces the data file. Callers that give up, errors
-// and the end of the member end a call, too.
-func TestDefragmentCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var file atomic.Pointer[fakeFile]
-		file.Store(&fakeFile{err: backend.ErrDefragStopped})
-		d, stop := startDefragmenter(t, &file, 0)
-		next := new(fakeFile)
-		time.AfterFunc(time.Second, func() { file.Store(next) })
-		if err := d.Defragment(t.Context()); err != nil || next.runs.Load() != 1 {
-			t.Errorf("over a snapshot: %v, %d runs", err, next.runs.Load())
-		}
-
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := d.Defragment(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a caller that gives up: %v", err)
-		}
-		broken := errors.New("no room")
-		file.Store(&fakeFile{err: broken}) // for the call after the running one
-		if err := d.Defragment(t.Context()); !errors.Is(err, broken) {
-			t.Errorf("a failure: %v", err)
-		}
-
-		file.Store(new(fakeFile))
-		time.AfterFunc(time.Second, stop)
-		if err := d.Defragment(t.Context()); !errors.Is(err, errs.ErrStopped) {
-			t.Errorf("at the end of the member: %v", err)
-		}
-		if err := d.Defragment(t.Context()); !errors.Is(err, errs.ErrStopped) {
-			t.Errorf("after the end of the member: %v", err)
-		}
-		synctest.Wait()
-	})
-}
 
 // The copy of a defragmentation never replaces the data file that a snapshot has brought.
 func TestSnapshotDuringDefragmentation(t *testing.T) {
@@ -144,13 +24,22 @@ func TestSnapshotDuringDefragmentation(t *testing.T) {
 	}
 	n := c.run().nodes[0]
 	put(t, n, "k", "v")
-	install := prepareSnapshot(t, n) // everything is in the file, so the next commit is the last step of the copy
-	commit := make(chan struct{})
-	begun.Store(&commit)
 	defragmented, installed := make(chan error, 1), make(chan error, 1)
-	go func() { defragmented <- n.Defragment(within(t, testWait)) }()
+	commit, ctx := make(chan struct{}), within(t, testWait)
+	go func() {
+		installed <- n.applier.Replace(ctx, func(_ uint64, store replica.Store) error {
+			flushed := n.applier.Flush(ctx) // so the next commit is the last step of the copy
+			meta, data, err := copyOf(n)
+			begun.Store(&commit)
+			go func() { defragmented <- n.Defragment(ctx) }()
+			<-commit
+			if err = errors.Join(flushed, err); err != nil {
+				return err
+			}
+			return store(meta, int64(data.Len()), data)
+		})
+	}()
 	<-commit
-	go func() { installed <- n.applier.do(within(t, testWait), install) }()
 	select {
 	case err := <-installed:
 		t.Errorf("installed a snapshot while a copy was replacing the data file: %v", err)
@@ -162,7 +51,7 @@ func TestSnapshotDuringDefragmentation(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, n, "k", "w")
-	applied := n.appliedIndex.Load()
+	applied := n.data.AppliedIndex()
 	c.stop(0)
 	if pos, err := backend.PositionOf(c.cfgs[0].dir().Data()); err != nil || pos.Index < applied {
 		t.Errorf("the data file is at entry %d, but had %d: %v", pos.Index, applied, err)

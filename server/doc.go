@@ -8,20 +8,20 @@
 //	storage              opens the data directory, or creates a member there (bootstrap.go). It can turn
 //	                     a member into a cluster of its own (force.go)
 //	proposer             replicates requests and returns their results (propose.go)
-//	applyLoop            applies committed entries and installs snapshots (applyloop.go, snapshot.go)
-//	releaser             deletes WAL segments and received snapshots that are not needed (release.go)
+//	replica.Loop         applies committed entries, and installs or replaces the data (replica.go)
+//	replica.State        lets the other parts read the data
 //	readIndexer          makes local reads linearizable (read.go)
 //	rights               decides on this member what callers may do (rights.go)
 //	access.Access        verifies the credentials of callers
 //	Keys                 reads and writes keys (kv.go)
 //	Contents             reads the whole data file: checksums and snapshots (contents.go)
 //	handover             transfers the leadership to another voter (handover.go)
-//	space                enforces the quota (space.go)
-//	defragmenter         returns free space of the data file to the file system (defrag.go)
+//	space.Quota          enforces the quota (space.go)
+//	space.Defragmenter   returns free space of the data file to the file system (space.go)
 //	snapshots            exchanges data files with other members (snapshot.go)
 //	integrity.Checker    compares the data of the members while this member is the leader (integrity.go)
-//	scrubber             finds data that have changed on the disk (scrub.go)
-//	repairer             replaces the data of this member if they are wrong (repair.go)
+//	scrub.Scrubber       finds data that have changed on the disk
+//	repair.Repairer      replaces the data of this member if they are wrong (integrity.go)
 //	retention            compacts the history automatically (compaction.go)
 //	backup               saves snapshots at intervals (backup.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
@@ -74,7 +74,7 @@
 //	tickLoop        advances Raft's time
 //	firstElection   starts an early election after the start if there is no leader
 //	yield           stops a member whose place another cluster has taken, in its first seconds
-//	applyLoop       applies entries, commits to the data file, removes compacted rows
+//	applier         applies entries, commits to the data file, removes compacted rows
 //	jobs            runs background jobs that wait for the disk
 //	readIndexer     runs the rounds of linearizable reads
 //	lessor          renews and expires leases
@@ -90,7 +90,6 @@
 //
 // # Locks
 //
-// No mutex of this package is held during a blocking call of another package. Only the apply loop
-// replaces the atomic pointer published.machine. readRounds.mu guards the round that new readers
-// join, and leadership.mu the current leader.
+// No mutex of this package is held during a blocking call of another package. readRounds.mu guards
+// the round that new readers join, and leadership.mu the current leader.
 package server

@@ -12,6 +12,32 @@ import (
 	"github.com/coordd/coordd/server/membership"
 )
 
+// place is what a member knows about its place in the cluster.
+type place struct {
+	fresh  bool // at the start, the WAL had no entries and at most a vote
+	origin origin
+	part   chan struct{} // closed when this member may take part in the cluster, see membership.Joining
+	gone   chan struct{} // closed when this member has applied its own removal
+	claims chan claim    // a call of another cluster, see yield
+}
+
+// newPlace returns the place of n at its start. n.store and n.data must be set.
+func newPlace(n *Node) *place {
+	return &place{
+		fresh: n.store.start.Fresh(), origin: newOrigin(n.data, n.store),
+		part: make(chan struct{}), gone: make(chan struct{}), claims: make(chan claim, 1),
+	}
+}
+
+// placeLoops prepares the first election, and returns the loops that take and keep the place of this member. The node
+// runs each on a goroutine of its own, and stops at the first error.
+func (n *Node) placeLoops() []func(context.Context) error {
+	if n.cfg.InitialTickAdvance && !n.fresh && len(n.data.Members().Members()) > 1 {
+		_ = n.raft.FastForward() // fails only if Raft has stopped
+	}
+	return []func(context.Context) error{n.runRaft, n.firstElection, n.yield, n.removal().Wait}
+}
+
 // runRaft waits until this member may take part in the cluster, and then runs the drive loop of
 // Raft. Its error ends the member.
 func (n *Node) runRaft(ctx context.Context) error {
@@ -35,7 +61,7 @@ func (n *Node) runRaft(ctx context.Context) error {
 func (n *Node) joining() *membership.Joining {
 	return &membership.Joining{
 		ID: n.id, OwnID: n.store.ownID, ClusterID: n.clusterID, Name: n.cfg.Name, DataDir: n.cfg.DataDir, Peers: n.transport,
-		Members: n.machine.Load().Members.Members(), Callers: n.transport.Callers,
+		Members: n.data.Members().Members(), Callers: n.transport.Callers,
 		ElectionTimeout: n.cfg.electionTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
 	}
 }
@@ -58,7 +84,7 @@ func (n *Node) takesPart() bool {
 // heartbeats each. An existing leader is not disturbed: it would have sent a heartbeat on the new
 // connection, and PreVote does not raise the term.
 func (n *Node) firstElection(ctx context.Context) error {
-	turn := slices.Index(n.machine.Load().Members.ConfState().GetVoters(), n.id)
+	turn := slices.Index(n.data.Members().ConfState().GetVoters(), n.id)
 	if !n.cfg.InitialTickAdvance || !n.cfg.PreVote || turn < 0 {
 		return nil
 	}

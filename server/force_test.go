@@ -19,7 +19,7 @@ import (
 )
 
 // members returns the number of members that member i knows.
-func (c *cluster) members(i int) int { return len(c.nodes[i].machine.Load().Members.Members()) }
+func (c *cluster) members(i int) int { return len(c.nodes[i].data.Members().Members()) }
 
 // follower returns the index of a member that is not the leader.
 func (c *cluster) follower() int {
@@ -125,7 +125,7 @@ func TestForceKeepsWholeLog(t *testing.T) {
 	}
 	c.cfgs[0].ForceNewCluster = true
 	c.ready(c.start(0))
-	if got := get(t, c.nodes[0], "last", false); got != "v" || c.members(0) != 1 || !c.nodes[0].machine.Load().Members.Removed(99) {
+	if got := get(t, c.nodes[0], "last", false); got != "v" || c.members(0) != 1 || !c.nodes[0].data.Members().Removed(99) {
 		t.Errorf("%q, %d members", got, c.members(0))
 	}
 }

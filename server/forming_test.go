@@ -188,7 +188,7 @@ func TestLearnerIsReplacedByLearner(t *testing.T) {
 	}
 	for range 2 {
 		c.form(i)
-		m := c.nodes[0].machine.Load().Members.Get(member.ID(c.nodes[i].ID()))
+		m := c.nodes[0].data.Members().Get(member.ID(c.nodes[i].ID()))
 		if m == nil || !m.IsLearner || m.AutoPromote {
 			t.Errorf("the new member is %+v", m)
 		}

@@ -8,7 +8,9 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/repair"
 )
 
 // newChecker returns the part that compares the data of the members.
@@ -24,20 +26,26 @@ func (n *Node) newChecker() *integrity.Checker {
 }
 
 // dataSource returns the part that sends the data file to members whose data are wrong.
-func (n *Node) dataSource() *dataSource {
-	return &dataSource{
-		published: n.published, turn: make(chan struct{}, 1), contents: n.Contents,
-		isLeader: func() bool { return n.Leader() == n.id }, agreed: func() uint64 { return n.checker.Agreed() }, // set later
-		proven: func() uint64 { return n.checker.Proven() },
-		files:  n.snapshots,
+func (n *Node) dataSource() *repair.Source {
+	return &repair.Source{
+		Data: n.data, IsLeader: leaderView{n}.IsSelf,
+		Agreed: func() uint64 { return n.checker.Agreed() }, // n.checker is set later
+		Proven: func() uint64 { return n.checker.Proven() },
+		Snapshot: func(ctx context.Context) (*peer.Snapshot, error) {
+			image, file, err := n.applier.Snapshot(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return n.snapshots.prepare(ctx, file, image)
+		},
 	}
 }
 
 // repairer returns the part that replaces the data of this member if they are wrong.
-func (n *Node) repairer() *repairer {
-	return &repairer{
-		published: n.published, raft: n.raft, loop: n.applier, files: n.store.snaps, peers: n.transport,
-		resign: n.retire, propose: n.propose, timeout: n.cfg.requestTimeout(), lg: n.lg,
+func (n *Node) repairer() *repair.Repairer {
+	return &repair.Repairer{
+		Data: n.data, Loop: n.applier, Leader: n.Leader, Fetch: n.transport.Data,
+		Resign: n.retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
 	}
 }
 
@@ -46,21 +54,21 @@ type checkedMember struct{ n *Node }
 
 func (m checkedMember) IsLeader() bool { return m.n.Leader() == m.n.id }
 
-func (m checkedMember) AppliedIndex() uint64 { return m.n.appliedIndex.Load() }
+func (m checkedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
 
-func (m checkedMember) Members() []*member.Member { return m.n.machine.Load().Members.Members() }
+func (m checkedMember) Members() []*member.Member { return m.n.data.Members().Members() }
 
-func (m checkedMember) Alarms() *apply.Alarms { return m.n.machine.Load().Alarms }
+func (m checkedMember) Alarms() *apply.Alarms { return m.n.data.Alarms() }
 
 func (m checkedMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest, later bool) error {
 	_, err := m.n.proposer.propose(auth.AsMember(ctx), r, later)
 	return err
 }
 
-func (m checkedMember) Copied() uint64 { return m.n.machine.Load().Backend.Copied() }
+func (m checkedMember) Copied() uint64 { return m.n.data.File().Copied() }
 
 func (m checkedMember) HashKV(ctx context.Context, revision int64) (*rpcpb.HashKVResponse, error) {
 	return m.n.HashKV(ctx, revision)
 }
 
-func (m checkedMember) CompactedRevision() int64 { return m.n.machine.Load().KV.CompactedRevision() }
+func (m checkedMember) CompactedRevision() int64 { return m.n.data.CompactedRevision() }

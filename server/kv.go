@@ -11,18 +11,21 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
+	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/space"
 )
 
 // Keys reads and writes the keys of a cluster through one member. It belongs to a Node. The caller
 // must have checked the requests with package apply/check. Any goroutine may call its methods.
 type Keys struct {
-	*published
+	data     *replica.State
 	rights   *rights
 	reads    *readIndexer
 	proposer *proposer
-	space    *space
+	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
 }
@@ -32,7 +35,7 @@ type Keys struct {
 func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (res query.Result, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("Range", begin, err) }()
-	if err := k.trusted(); err != nil {
+	if err := k.data.Trusted(); err != nil {
 		return query.Result{}, err
 	}
 	if !r.Serializable {
@@ -45,16 +48,11 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 	defer trace.Step(ctx, "read", reading)
 	defer func() { k.metrics.rangeTime[int(bit(err == nil))].Observe(time.Since(reading).Seconds()) }()
 	mayRead := func(st *auth.State, c auth.Caller) error { return st.Read(c, r.GetKey(), r.GetRangeEnd()) }
-	err = k.rights.read(ctx, mayRead, func() (err error) {
-		for {
-			if err := k.trusted(); err != nil {
-				return err
-			}
-			m := k.machine.Load()
-			if res, err = query.Range(ctx, m.KV, r, visit); !k.replaced(m, err) {
-				return err
-			}
-		}
+	err = k.rights.read(ctx, mayRead, func() error {
+		return k.data.ReadKeys(func(kv *mvcc.Store) (err error) {
+			res, err = query.Range(ctx, kv, r, visit)
+			return err
+		})
 	})
 	return res, err
 }
@@ -65,19 +63,13 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 // context.
 func (k *Keys) LinearizableWait(ctx context.Context) error { return k.reads.wait(ctx) }
 
-// replaced reports whether a read of m failed only because a snapshot of the leader has replaced m.
-// A closed machine refuses a read before the first row, so the read can be repeated.
-func (k *Keys) replaced(m *apply.Machine, err error) bool {
-	return errors.Is(err, errs.ErrStopped) && k.machine.Load() != m
-}
-
 // Put sets the value of a key.
 func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
 	req := &requestpb.InternalRaftRequest{Put: r}
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}
-	if err := k.space.admit(ctx, check.PutCost(r), r); err != nil {
+	if err := k.space.Admit(ctx, check.PutCost(r), r); err != nil {
 		return nil, err
 	}
 	return response[*rpcpb.PutResponse](k.proposer.propose(ctx, req, false))
@@ -90,7 +82,7 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 		return nil, err
 	}
 	op := &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
-	if err := apply.Reserve(ctx, k.machine.Load().KV, &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{op}}); err != nil {
+	if err := k.data.Reserve(ctx, &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{op}}); err != nil {
 		return nil, err
 	}
 	return response[*rpcpb.DeleteRangeResponse](k.proposer.propose(ctx, req, false))
@@ -121,10 +113,10 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}
-	if err := apply.Reserve(ctx, k.machine.Load().KV, r); err != nil {
+	if err := k.data.Reserve(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := k.space.admit(ctx, check.TxnCost(r), r); err != nil {
+	if err := k.space.Admit(ctx, check.TxnCost(r), r); err != nil {
 		return nil, err
 	}
 	return response[*rpcpb.TxnResponse](k.proposer.propose(ctx, req, later))
@@ -133,7 +125,7 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("ReadonlyTxn", begin, err) }()
-	if err := k.trusted(); err != nil {
+	if err := k.data.Trusted(); err != nil {
 		return nil, err
 	}
 	if !check.Serializable(r) {
@@ -144,16 +136,11 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 	defer trace.Step(ctx, "read", time.Now())
 	req := &requestpb.InternalRaftRequest{Txn: r}
 	mayRead := func(st *auth.State, c auth.Caller) error { return apply.Check(st, c, nil, req) }
-	err = k.rights.read(ctx, mayRead, func() (err error) {
-		for {
-			if err := k.trusted(); err != nil {
-				return err
-			}
-			m := k.machine.Load()
-			if resp, err = apply.ReadTxn(ctx, m.KV, r); !k.replaced(m, err) {
-				return err
-			}
-		}
+	err = k.rights.read(ctx, mayRead, func() error {
+		return k.data.ReadKeys(func(kv *mvcc.Store) (err error) {
+			resp, err = apply.ReadTxn(ctx, kv, r)
+			return err
+		})
 	})
 	if err != nil {
 		return nil, err
@@ -166,7 +153,7 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 func (k *Keys) Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.CompactionResponse, error) {
 	resp, err := k.proposer.propose(ctx, &requestpb.InternalRaftRequest{Compaction: r}, false)
 	if r.Physical && (err == nil || errors.Is(err, errs.ErrCompacted)) {
-		if err := k.contents.waitCompacted(ctx, k.proposer.ending); err != nil {
+		if err := k.contents.loop.WaitCompacted(ctx); err != nil {
 			return nil, err
 		}
 	}

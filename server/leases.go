@@ -20,7 +20,7 @@ func newLessor(n *Node) (*lessor.Lessor, error) {
 		now = clock.New().Now
 	}
 	return lessor.New(lessor.Options{
-		Member: leaseMember{n}, Peers: n.transport, Applied: n.applied, Clock: now,
+		Member: leaseMember{n}, Peers: n.transport, Applied: n.data.Applied(), Clock: now,
 		ElectionTimeout: n.cfg.electionTimeout(), RequestTimeout: n.cfg.requestTimeout(),
 		NoCheckpoints: n.cfg.NoLeaseCheckpoints, Ending: n.ending, Registerer: n.cfg.Registerer, Logger: n.lg,
 	})
@@ -33,10 +33,10 @@ func (m leaseMember) Status() raftnode.Status { return m.n.raft.Status() }
 
 func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.changed() }
 
-func (m leaseMember) Leases() *lease.Table { return m.n.machine.Load().Leases }
+func (m leaseMember) Leases() *lease.Table { return m.n.data.Leases() }
 
 func (m leaseMember) Admit(ctx context.Context, cost int64, r *rpcpb.LeaseGrantRequest) error {
-	return m.n.space.admit(ctx, cost, r)
+	return m.n.space.Admit(ctx, cost, r)
 }
 
 func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
@@ -57,7 +57,7 @@ func (m leaseMember) LinearizableWait(ctx context.Context) error {
 	if err := m.n.reads.wait(ctx); err != nil {
 		return err
 	}
-	return m.n.trusted()
+	return m.n.data.Trusted()
 }
 
 // ReadIndex returns the same error.
@@ -66,7 +66,7 @@ func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return index, m.n.trusted()
+	return index, m.n.data.Trusted()
 }
 
 // Leases are the leases of a member for its callers. A lease may have keys that the caller has no
@@ -104,7 +104,7 @@ func (l *Leases) LeaseRenewNow(ctx context.Context, id int64) (ttl int64, finish
 
 func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 	return l.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error {
-		return apply.CheckLease(st, c, l.rights.machine.Load().Leases, id, st.Write)
+		return apply.CheckLease(st, c, l.rights.data.Leases(), id, st.Write)
 	})
 }
 
@@ -115,7 +115,7 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 		return l.Lessor.LeaseTimeToLive(ctx, r)
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {
-		return apply.CheckLease(st, c, l.rights.machine.Load().Leases, r.GetID(), st.Read)
+		return apply.CheckLease(st, c, l.rights.data.Leases(), r.GetID(), st.Read)
 	}
 	if err := l.rights.Allow(ctx, mayRead); err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesRespon
 		if st.Admin(c) == nil {
 			return nil
 		}
-		leases := l.rights.machine.Load().Leases
+		leases := l.rights.data.Leases()
 		for _, known := range leases.List() {
 			if err := apply.CheckLease(st, c, leases, int64(known.ID), st.Read); err != nil {
 				return err

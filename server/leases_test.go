@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/peer"
 )
 
@@ -50,8 +50,8 @@ func TestLeaseThroughEveryMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	for {
-		next := n.applied.Wait(n.appliedIndex.Load() + 1)
-		if len(n.machine.Load().Leases.List()) == 0 {
+		next := n.data.Applied().Wait(n.data.AppliedIndex() + 1)
+		if len(n.data.Leases().List()) == 0 {
 			break
 		}
 		select {
@@ -60,7 +60,7 @@ func TestLeaseThroughEveryMember(t *testing.T) {
 			t.Fatal("the lease does not end")
 		}
 	}
-	if got, err := n.machine.Load().KV.Range([]byte("k"), nil, mvcc.RangeOptions{}, func([]byte) error { return nil }); err != nil || got.Count != 0 {
+	if got, err := n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, func([]byte) error { return nil }); err != nil || got.Count != 0 {
 		t.Errorf("the lease's key is there: %v, %v", got, err)
 	}
 	for _, n := range c.nodes {
@@ -124,7 +124,7 @@ func TestLeaseAnswersWaitForWhatIsCommitted(t *testing.T) {
 	id := grant(t, leader, 60)
 	held, free := make(chan struct{}), make(chan struct{})
 	go func() {
-		_ = leader.applier.do(context.Background(), func() error { close(held); <-free; return nil }) // fails after the end only
+		_ = leader.applier.Do(context.Background(), func(*apply.Machine) error { close(held); <-free; return nil }) // fails after the end only
 	}()
 	<-held
 	if _, err := other.Leases().LeaseRevoke(within(t, testWait), &rpcpb.LeaseRevokeRequest{ID: id}); err != nil {
@@ -169,7 +169,7 @@ func TestRenewalPassesSlowApply(t *testing.T) {
 	for _, n := range c.nodes {
 		held := make(chan struct{})
 		go func() {
-			_ = n.applier.do(context.Background(), func() error { close(held); <-free; return nil }) // fails after the end only
+			_ = n.applier.Do(context.Background(), func(*apply.Machine) error { close(held); <-free; return nil }) // fails after the end only
 		}()
 		<-held
 	}
@@ -178,7 +178,7 @@ func TestRenewalPassesSlowApply(t *testing.T) {
 		_, err := c.nodes[0].Put(within(t, testWait), putRequest("k", "v"))
 		written <- err
 	}()
-	for c.leader().raft.Status().Commit <= c.leader().appliedIndex.Load() {
+	for c.leader().raft.Status().Commit <= c.leader().data.AppliedIndex() {
 		runtime.Gosched()
 	}
 	for _, n := range c.nodes {
@@ -209,7 +209,7 @@ func TestNoSpaceClearsItself(t *testing.T) {
 	for i := 0; err == nil && i < 100; i++ {
 		_, err = n.Put(t.Context(), putRequest(string(rune('a'+i%26)), value))
 		if i%5 == 4 && err == nil {
-			err = n.applier.do(t.Context(), func() error { return n.machine.Load().Commit(true) })
+			err = n.applier.Do(t.Context(), func(m *apply.Machine) error { return m.Commit(true) })
 		}
 	}
 	if !errors.Is(err, errs.ErrNoSpace) || !n.Alarmed(rpcpb.AlarmType_NOSPACE) {
@@ -226,7 +226,7 @@ func TestNoSpaceClearsItself(t *testing.T) {
 	}
 	for n.Alarmed(rpcpb.AlarmType_NOSPACE) {
 		select {
-		case <-n.applied.Wait(n.appliedIndex.Load() + 1):
+		case <-n.data.Applied().Wait(n.data.AppliedIndex() + 1):
 		case <-within(t, testWait).Done():
 			t.Fatal("the alarm stays")
 		}

@@ -49,8 +49,8 @@ func TestLeasesOutliveLostLeader(t *testing.T) {
 func awaitCheckpoint(t *testing.T, n *Node, id int64, step func()) {
 	t.Helper()
 	for {
-		next := n.applied.Wait(n.appliedIndex.Load() + 1)
-		switch l, ok := n.machine.Load().Leases.Get(lease.ID(id)); {
+		next := n.data.Applied().Wait(n.data.AppliedIndex() + 1)
+		switch l, ok := n.data.Leases().Get(lease.ID(id)); {
 		case !ok:
 			t.Fatal("the lease has ended, and no checkpoint has come")
 		case l.Remaining != 0:

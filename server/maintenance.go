@@ -22,20 +22,20 @@ const (
 
 // Status returns the status of this member. It does not ask other members.
 func (n *Node) Status() *rpcpb.StatusResponse {
-	m, st := n.machine.Load(), n.raft.Status()
-	total, used := m.Backend.Size()
-	downgrade := m.Members.Downgrade()
+	st := n.raft.Status()
+	total, used := n.data.File().Size()
+	downgrade := n.data.Members().Downgrade()
 	resp := &rpcpb.StatusResponse{
 		Header: n.Header(0), Version: n.cfg.Version, StorageVersion: StorageVersion,
 		DbSize: total, DbSizeInUse: used, DbSizeQuota: n.cfg.QuotaBytes,
-		Leader: st.Leader, RaftTerm: st.Term, RaftIndex: st.Commit, RaftAppliedIndex: n.appliedIndex.Load(),
+		Leader: st.Leader, RaftTerm: st.Term, RaftIndex: st.Commit, RaftAppliedIndex: n.data.AppliedIndex(),
 		IsLearner:     n.IsLearner(),
 		DowngradeInfo: &rpcpb.DowngradeInfo{Enabled: downgrade.Enabled, TargetVersion: downgrade.TargetVersion},
 	}
 	if st.Leader == 0 {
 		resp.Errors = append(resp.Errors, errs.ErrNoLeader.Error())
 	}
-	for _, a := range m.Alarms.List() {
+	for _, a := range n.data.Alarms().List() {
 		text := fmt.Sprintf("memberID:%d alarm:%s", a.Member, a.Type)
 		switch {
 		case a.Since != 0:
@@ -45,7 +45,7 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 		}
 		resp.Errors = append(resp.Errors, text)
 	}
-	if err := n.scrubber.unrepaired(); err != nil {
+	if err := n.scrubber.Unrepaired(); err != nil {
 		resp.Errors = append(resp.Errors, err.Error())
 	}
 	if file := n.snapshots.arriving.Load(); file != nil {
@@ -60,12 +60,12 @@ func (n *Node) Downgrade(ctx context.Context, action rpcpb.DowngradeRequest_Down
 }
 
 // ClusterVersion returns the cluster version, or "" if none was set yet.
-func (n *Node) ClusterVersion() string { return n.machine.Load().Members.Version() }
+func (n *Node) ClusterVersion() string { return n.data.Members().Version() }
 
 // Alarmed reports whether the cluster has an alarm of the type, or whether the data of this member have
 // diverged, as far as this member has applied the log.
 func (n *Node) Alarmed(typ rpcpb.AlarmType) bool {
-	return n.machine.Load().Alarms.Active(typ) || typ == rpcpb.AlarmType_CORRUPT && n.trusted() != nil
+	return n.data.Alarms().Active(typ) || typ == rpcpb.AlarmType_CORRUPT && n.data.Trusted() != nil
 }
 
 // Alarm lists, raises or clears alarms.

@@ -83,7 +83,7 @@ func (n *Node) removal() *membership.Removal {
 // noteRemoval closes gone if this member has applied its removal. The apply loop calls it after each
 // change of members, and newNode at the start.
 func (n *Node) noteRemoval() {
-	if !n.machine.Load().Members.Removed(member.ID(n.id)) {
+	if !n.data.Members().Removed(member.ID(n.id)) {
 		return
 	}
 	select {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/peer"
 )
 
@@ -312,7 +313,7 @@ func TestNoSnapshotWithoutNewMember(t *testing.T) {
 	n := c.nodes[0]
 	commit := func() {
 		t.Helper()
-		if err := n.applier.do(t.Context(), func() error { return n.machine.Load().Commit(true) }); err != nil {
+		if err := n.applier.Do(t.Context(), func(m *apply.Machine) error { return m.Commit(true) }); err != nil {
 			t.Fatal(err)
 		}
 	}

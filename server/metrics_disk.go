@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/coordd/coordd/apply"
 )
 
 // disk are the metrics of files.
@@ -52,7 +50,7 @@ func (d *disk) phases(rebalance, spill, write time.Duration) {
 	d.write.Observe(write.Seconds())
 }
 
-// compaction does the steps of compactions and has their metrics. Only the apply loop uses it.
+// compaction has the metrics of compactions. Only the apply loop uses it.
 type compaction struct {
 	rows                     prometheus.Counter
 	last                     prometheus.Gauge
@@ -71,10 +69,8 @@ func newCompaction(r *registry) compaction {
 	}
 }
 
-// step does one step of the running compaction, if there is one, and records it.
-func (c *compaction) step(m *apply.Machine, rows int) {
-	begin, before := time.Now(), m.KV.Removed()
-	more := m.CompactStep(rows)
+// step records one step of the running compaction, if there is one.
+func (c *compaction) step(begin time.Time, removed int64, more bool) {
 	if !more && c.begin.IsZero() {
 		return
 	}
@@ -83,7 +79,7 @@ func (c *compaction) step(m *apply.Machine, rows int) {
 	}
 	end := time.Now()
 	pause := c.ixPause
-	if removed := m.KV.Removed() - before; removed > 0 {
+	if removed > 0 {
 		c.rows.Add(float64(removed))
 		pause = c.rowPause
 	}

@@ -147,7 +147,7 @@ func (c peersCollector) Describe(out chan<- *prometheus.Desc) {
 func (c peersCollector) Collect(out chan<- prometheus.Metric) {
 	local := member.ID(c.n.id)
 	known, active := knownDesc(), activeDesc()
-	for _, m := range c.n.machine.Load().Members.Members() {
+	for _, m := range c.n.data.Members().Members() {
 		out <- prometheus.MustNewConstMetric(known, prometheus.GaugeValue, 1, local.String(), m.ID.String())
 		if m.ID != local {
 			on := bit(!c.n.transport.ActiveSince(uint64(m.ID)).IsZero())
@@ -174,7 +174,7 @@ func (c alarmsCollector) Collect(out chan<- prometheus.Metric) {
 	raised := map[alarm]bool{
 		{own, rpcpb.AlarmType_NOSPACE.String()}: false, {own, rpcpb.AlarmType_CORRUPT.String()}: false,
 	}
-	for _, a := range c.n.machine.Load().Alarms.List() {
+	for _, a := range c.n.data.Alarms().List() {
 		raised[alarm{member.ID(a.Member).String(), a.Type.String()}] = true
 	}
 	for a, on := range raised {

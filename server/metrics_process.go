@@ -4,7 +4,6 @@ import (
 	"math"
 	"os"
 
-	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -52,9 +51,9 @@ func registerUnused(r *registry) {
 
 // countKeys returns the number of keys, or NaN if it is unknown.
 func (n *Node) countKeys() float64 {
-	res, err := n.machine.Load().KV.Range([]byte{0}, []byte{0}, mvcc.RangeOptions{CountOnly: true}, nil)
+	count, err := n.data.CountKeys()
 	if err != nil {
 		return math.NaN() // the store is closed or damaged
 	}
-	return float64(res.Count)
+	return float64(count)
 }

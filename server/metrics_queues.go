@@ -40,8 +40,7 @@ func (n *Node) registerQueues(r *registry) {
 	r.gaugeFunc("coordd_proposals_queued", "Number of proposals that Raft has not accepted yet.", func() float64 { count, _ := n.raft.Waiting(); return float64(count) })
 	r.gaugeFunc("coordd_proposals_queued_bytes", "Size of the proposals that Raft has not accepted yet.", func() float64 { _, bytes := n.raft.Waiting(); return float64(bytes) })
 	r.gaugeFunc("coordd_data_file_lag_entries", "Number of applied entries that are not in the data file yet. A restart applies them again.", func() float64 {
-		m := n.machine.Load()
-		return float64(n.appliedIndex.Load()) - float64(m.Backend.Position().Index)
+		return float64(n.data.AppliedIndex()) - float64(n.data.File().Position().Index)
 	})
 }
 
@@ -57,7 +56,7 @@ func (c peerQueues) Describe(out chan<- *prometheus.Desc) { out <- peerQueueDesc
 
 // Collect implements prometheus.Collector.
 func (c peerQueues) Collect(out chan<- prometheus.Metric) {
-	for _, m := range c.n.machine.Load().Members.Members() {
+	for _, m := range c.n.data.Members().Members() {
 		if uint64(m.ID) != c.n.id {
 			out <- prometheus.MustNewConstMetric(peerQueueDesc(), prometheus.GaugeValue, float64(c.n.transport.Queued(uint64(m.ID))), m.ID.String())
 		}

@@ -16,15 +16,16 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/internal/scrub"
+	"github.com/coordd/coordd/server/internal/space"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
 	"github.com/coordd/coordd/watch"
@@ -38,6 +39,7 @@ type Node struct {
 	*defragmenter
 	*rights
 	*Members
+	*place
 
 	cfg       Config
 	lg        *zap.Logger
@@ -45,11 +47,9 @@ type Node struct {
 	clusterID uint64
 	started   time.Time
 	metrics   *metrics
-	*published
+	data      *replica.State
 
-	fresh     bool // at the start, the WAL had no entries and at most a vote
 	store     *storage
-	origin    origin
 	raft      *raftnode.Node
 	transport Transport
 	hub       *watch.Hub
@@ -58,11 +58,11 @@ type Node struct {
 	proposer  *proposer
 	members   *membership.Membership
 	versions  *membership.Versions
-	applier   *applyLoop
+	applier   *replica.Loop
 	jobs      *schedule.Queue // background jobs that wait for the disk
 	snapshots *snapshots
-	scrubber  *scrubber
-	space     *space
+	scrubber  *scrub.Scrubber
+	space     *space.Quota
 	checker   *integrity.Checker
 
 	ids        *idutil.Generator
@@ -71,9 +71,6 @@ type Node struct {
 	leadership *leadership
 
 	group  *errgroup.Group
-	part   chan struct{} // closed when this member may take part in the cluster, see membership.Joining
-	gone   chan struct{} // closed when this member has applied its own removal
-	claims chan claim    // a call of another cluster, see yield
 	ending chan struct{} // closed when the node begins to stop
 	done   chan struct{} // closed when the node has stopped
 	cancel context.CancelFunc
@@ -121,38 +118,30 @@ func newNode(cfg Config, store *storage, m *metrics) *Node {
 	now := time.Now()
 	n := &Node{
 		cfg: cfg, lg: cfg.Logger, id: store.meta.MemberID, clusterID: store.meta.ClusterID,
-		started: now, metrics: m, fresh: store.start.Fresh(), store: store,
-		ids:       idutil.New(uint16(store.meta.MemberID), now),
-		published: newPublished(store.machine, store.meta.MemberID), waits: wait.New[apply.Result](),
+		started: now, metrics: m, store: store,
+		ids:  idutil.New(uint16(store.meta.MemberID), now),
+		data: replica.NewState(store.machine, store.meta.MemberID), waits: wait.New[apply.Result](),
 		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
-		part: make(chan struct{}), gone: make(chan struct{}), claims: make(chan claim, 1), ending: make(chan struct{}), done: make(chan struct{}),
+		ending: make(chan struct{}), done: make(chan struct{}),
 	}
-	n.origin = newOrigin(n.published, store)
-	n.Contents = &Contents{published: n.published, header: n.Header, metrics: m}
+	n.place = newPlace(n)
+	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposer{
 		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),
 		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.gone,
-		trusted: n.trusted, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
+		trusted: n.data.Trusted, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
 	}
-	n.scrubber = &scrubber{published: n.published, propose: n.propose, lg: n.lg}
+	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Logger: n.lg}
 	n.snapshots = &snapshots{
-		published: n.published, files: store.snaps, saved: m.disk.snapSave,
+		data: n.data, files: store.snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
-		settle: func(index uint64) { n.applier.releaser.settleSnapshot(index) },
+		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
 		pace:   newPacer(cfg.SnapshotRate), scrub: n.scrubber,
 	}
 	n.snapshots.pace.leads = func() bool { return n.Leader() == n.id }
 	n.snapshots.pace.hurried = func() bool { return n.raft.Hurried() }
-	n.space = &space{
-		published: n.published, id: n.id, quota: cfg.QuotaBytes, maxRequestBytes: cfg.MaxRequestBytes, alarms: n, lg: n.lg,
-		leads:     func() bool { return n.Leader() == n.id },
-		connected: func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
-	}
-	n.defragmenter = &defragmenter{
-		file: func() defragFile { return n.machine.Load().Backend }, calls: make(chan chan<- error), ending: n.ending, atStart: cfg.StartDefrag,
-		inflight: m.disk.defragInflight, took: m.disk.defrag, lg: n.lg,
-	}
-	n.rights = &rights{published: n.published, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
+	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
+	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
 	n.proposer.advance(appliedTerm{term: store.machine.Position().Term})
 	n.noteRemoval()
 	return n
@@ -189,17 +178,17 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.proposer.raft = n.raft
 	n.store.start.Entries = nil
 	n.reads = &readIndexer{
-		raft: n.raft, ids: n.ids, leadership: n.leadership, applied: n.applied,
+		raft: n.raft, ids: n.ids, leadership: n.leadership, applied: n.data.Applied(),
 		timeout: n.cfg.requestTimeout(), ending: n.ending,
 		slow: n.metrics.readIndexSlow, fail: n.metrics.readIndexFailed, shared: n.metrics.batches.reads,
 		rounds: readRounds{wake: make(chan struct{}, 1)},
 	}
 	n.Keys = &Keys{
-		published: n.published, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
+		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
-		State: func() *member.Set { return n.machine.Load().Members }, Begun: n.applied.Wait(raftnode.FoundingIndex + 1),
+		State: n.data.Members, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
 		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
 	})
 	n.Members = newMembers(n)
@@ -210,15 +199,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases,
 		electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
-	n.applier = &applyLoop{
-		published: n.published, id: n.id, cfg: n.cfg, metrics: n.metrics, raft: n.raft, hub: n.hub, waits: n.waits,
-		caller: n.proposer.caller,
-		snaps:  n.store.snaps, observer: applied{n}, calls: make(chan applyCall), ending: n.ending,
-		releaser: &releaser{
-			published: n.published, raft: n.raft, snaps: n.store.snaps, jobs: n.jobs, lg: n.lg,
-			count: n.cfg.SnapshotCount, released: n.appliedIndex.Load(),
-		},
-	}
+	n.applier = n.newApplier()
 	n.Contents.loop = n.applier
 	n.checker = n.newChecker()
 	return n.registerNode(reg)
@@ -234,13 +215,11 @@ func (n *Node) start() {
 	for _, ln := range n.cfg.PeerListeners {
 		n.group.Go(func() error { return n.transport.Serve(ln) }) // returns when the transport is closed
 	}
-	if n.cfg.InitialTickAdvance && !n.fresh && len(n.machine.Load().Members.Members()) > 1 {
-		_ = n.raft.FastForward() // fails only if Raft has stopped
-	}
-	for _, loop := range []func(context.Context) error{
-		n.runRaft, n.tickLoop, n.firstElection, n.yield, n.applier.run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.run, n.checker.Run, n.checker.RunRows, n.repairer().run, n.scrubber.run, n.defragmenter.run, n.compactHistory, n.backUp,
-		n.Members.changes.Run, n.removal().Wait, n.versions.Run,
-	} {
+	for _, loop := range append(n.placeLoops(),
+		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
+		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
+		n.Members.changes.Run, n.versions.Run,
+	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
 	go func() { // ends with the group
@@ -261,38 +240,6 @@ type replicatedLog struct{ *Node }
 
 func (l replicatedLog) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
 	return l.propose(auth.AsMember(ctx), r)
-}
-
-// applied implements applyObserver. It notifies the other parts of the node.
-type applied struct{ n *Node }
-
-func (a applied) leasesChanged(changes []lease.Change) { a.n.leases.Observe(changes) }
-
-func (a applied) loggedIn(l *apply.Login) { a.n.access.LoggedIn(l) }
-
-func (a applied) usersChanged(st *auth.State) {
-	a.n.access.UsersChanged(st)
-	a.n.hub.Recheck()
-}
-
-func (a applied) reached(index, term uint64) {
-	a.n.proposer.reached(term)
-	a.n.leases.Applied(index, term)
-}
-
-func (a applied) windowEnded(w backend.Window) { a.n.checker.Windows.Add(w) }
-
-func (a applied) membersChanged() {
-	a.n.members.UpdatePeers()
-	a.n.noteRemoval()
-}
-
-func (a applied) replaced(term uint64) {
-	a.n.proposer.skipped(term)
-	a.n.checker.Windows.Forget()
-	a.n.leases.Demote()
-	a.n.access.Forget()
-	a.n.members.UpdatePeers()
 }
 
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
@@ -318,10 +265,8 @@ func (n *Node) closeParts() error {
 	if n.hub != nil {
 		n.hub.Close()
 	}
-	n.store.machine = n.machine.Load()
-	if n.store.machine.Err() == nil { // then the next start need not apply the last entries again
-		errs = append(errs, n.store.machine.Commit(true))
-	}
+	errs = append(errs, n.data.Close())
+	n.store.machine = nil // n.data has closed it
 	return errors.Join(append(errs, n.store.close())...)
 }
 
@@ -329,7 +274,7 @@ func (n *Node) closeParts() error {
 // first transfers the leadership. The error is that of Err. Further calls return the same.
 func (n *Node) Close() error {
 	n.close.Do(func() {
-		if len(n.machine.Load().Members.ConfState().GetVoters()) > 1 {
+		if len(n.data.Members().ConfState().GetVoters()) > 1 {
 			n.retire()
 		}
 		n.cancel()
@@ -372,7 +317,7 @@ func (n *Node) Leader() uint64 { return n.raft.Status().Leader }
 func (n *Node) Term() uint64 { return n.raft.Status().Term }
 
 // Revision returns the published revision of the store.
-func (n *Node) Revision() int64 { return n.machine.Load().KV.Revision() }
+func (n *Node) Revision() int64 { return n.data.Revision() }
 
 // IsLearner reports whether this member has no vote.
 func (n *Node) IsLearner() bool { return n.members.IsLearner() }

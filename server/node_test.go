@@ -104,11 +104,11 @@ func (c *cluster) listen(i int) {
 func (c *cluster) voters(n int) {
 	c.t.Helper()
 	for end := time.Now().Add(testWait); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
-		if len(c.nodes[0].machine.Load().Members.ConfState().Voters) == n {
+		if len(c.nodes[0].data.Members().ConfState().Voters) == n {
 			return
 		}
 	}
-	c.t.Fatalf("the members are %v", c.nodes[0].machine.Load().Members.ConfState())
+	c.t.Fatalf("the members are %v", c.nodes[0].data.Members().ConfState())
 }
 
 // run starts all members and waits until they are ready.

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // origin knows the origin of a member's data, see member.Set.Origin.
@@ -12,13 +14,13 @@ import (
 // origin. The member must know it before it exchanges messages with the others. Otherwise, it could vote
 // for a member of another cluster with the same ids, although it has acknowledged writes of its own.
 type origin struct {
-	*published
+	data      *replica.State
 	committed uint64 // index of the last entry that was known to be committed at the start
 	atStart   uint64 // origin after that entry
 }
 
-func newOrigin(p *published, s *storage) origin {
-	o := origin{published: p, committed: s.start.HardState.GetCommit()}
+func newOrigin(data *replica.State, s *storage) origin {
+	o := origin{data: data, committed: s.start.HardState.GetCommit()}
 	entries := s.start.Entries
 	for i, e := range slices.Backward(entries) {
 		if e.GetIndex() <= o.committed {
@@ -31,16 +33,16 @@ func newOrigin(p *published, s *storage) origin {
 
 // get returns the origin, or 0 if the member has no data yet.
 func (o origin) get() uint64 {
-	if o.atStart != 0 && o.appliedIndex.Load() < o.committed {
+	if o.atStart != 0 && o.data.AppliedIndex() < o.committed {
 		return o.atStart
 	}
-	return o.machine.Load().Members.Origin()
+	return o.data.Members().Origin()
 }
 
 // withoutBlindVotes removes votes from messages of this member while it has no origin, but has yet to apply
 // committed entries. The origin may be in one of them, see above.
 func (o origin) withoutBlindVotes(msgs []*raftpb.Message, committed uint64) []*raftpb.Message {
-	if o.get() != 0 || o.appliedIndex.Load() >= committed {
+	if o.get() != 0 || o.data.AppliedIndex() >= committed {
 		return msgs
 	}
 	return slices.DeleteFunc(msgs, func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgVoteResp && !m.GetReject() })

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -99,8 +100,8 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 			fmt.Fprintln(&text, e.Message, e.ContextMap())
 		}
 		if s := text.String(); strings.Contains(s, "coordd member remove") &&
-			strings.Contains(s, fmt.Sprintf("%x", c.nodes[0].machine.Load().Members.Origin())) &&
-			strings.Contains(s, fmt.Sprintf("%x", late.machine.Load().Members.Origin())) {
+			strings.Contains(s, fmt.Sprintf("%x", c.nodes[0].data.Members().Origin())) &&
+			strings.Contains(s, fmt.Sprintf("%x", late.data.Members().Origin())) {
 			break
 		}
 		if time.Now().After(end) {
@@ -140,7 +141,7 @@ func TestOriginInTheWAL(t *testing.T) {
 	if applied := s.machine.Members.Origin(); applied != 0 {
 		t.Fatalf("the data file has the origin %x, so this test shows nothing", applied)
 	}
-	if got, want := newOrigin(newPublished(s.machine, s.meta.MemberID), s).get(), n.machine.Load().Members.Origin(); got != want || got == 0 {
+	if got, want := newOrigin(replica.NewState(s.machine, s.meta.MemberID), s).get(), n.data.Members().Origin(); got != want || got == 0 {
 		t.Errorf("the origin is %x, want %x", got, want)
 	}
 }
@@ -160,7 +161,7 @@ func TestOriginOfNewCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := opened(t, cfg)
-		if got, want := s.machine.Members.Origin(), n.machine.Load().Members.Origin(); got != want || got == 0 {
+		if got, want := s.machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
 			t.Errorf("member %d: the origin is %x, want %x", i, got, want)
 		}
 	}
@@ -171,8 +172,8 @@ func TestOriginOfNewCluster(t *testing.T) {
 func TestNoVoteBeforeOrigin(t *testing.T) {
 	c := newCluster(t, 1)
 	s := opened(t, c.cfgs[0])
-	p := newPublished(s.machine, s.meta.MemberID)
-	o, applied := newOrigin(p, s), p.appliedIndex.Load()
+	p := replica.NewState(s.machine, s.meta.MemberID)
+	o, applied := newOrigin(p, s), p.AppliedIndex()
 	if o.get() != 0 {
 		t.Fatal("a new member has an origin, so this test shows nothing")
 	}
@@ -191,7 +192,7 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 	if got := types(applied + 1); !slices.Equal(got, []raftpb.MessageType{raftpb.MsgAppResp, raftpb.MsgVoteResp}) {
 		t.Errorf("a member that does not know its origin sends %v", got)
 	}
-	p.machine.Load().Members.SetOrigin(7)
+	p.Members().SetOrigin(7)
 	if got := types(applied + 1); len(got) != 3 {
 		t.Errorf("a member that knows its origin sends %v", got)
 	}

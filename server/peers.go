@@ -49,7 +49,7 @@ func (n *Node) peerConfig() peer.Config {
 	return peer.Config{
 		ClusterID: n.clusterID, MemberID: n.id,
 		Raft: raftEnd{n}, Service: peerService{n},
-		Source: n.snapshots.open, Store: n.snapshots.store, Data: n.dataSource().open,
+		Source: n.snapshots.open, Store: n.snapshots.store, Data: n.dataSource().Open,
 		Admit:   func(from uint64) error { return n.members.Admit(from) }, // n.members is set later
 		URLs:    n.peerURLs,
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
@@ -63,7 +63,7 @@ func (n *Node) peerConfig() peer.Config {
 
 // peerURLs returns the peer URLs at which the others know this member, and those in the configuration.
 func (n *Node) peerURLs() (urls []string) {
-	if me := n.machine.Load().Members.Get(member.ID(n.id)); me != nil {
+	if me := n.data.Members().Get(member.ID(n.id)); me != nil {
 		urls = slices.Clone(me.PeerURLs)
 	}
 	for _, u := range n.cfg.PeerURLs {
@@ -172,7 +172,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 	st := s.n.raft.Status()
 	return &peerpb.InfoResponse{
 		ClusterId: s.n.clusterID, MemberId: s.n.id, Members: members, Version: s.n.cfg.Version,
-		ClusterVersion: s.n.ClusterVersion(), Leader: st.Leader, AppliedIndex: s.n.appliedIndex.Load(),
+		ClusterVersion: s.n.ClusterVersion(), Leader: st.Leader, AppliedIndex: s.n.data.AppliedIndex(),
 		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex,
 	}, nil
 }

@@ -19,9 +19,9 @@ func TestRepairNeedsComparedRows(t *testing.T) {
 		agreed, proven uint64
 		want           codes.Code
 	}{{2, 1, codes.Unavailable}, {1, 2, codes.Unavailable}, {2, 2, codes.OK}} {
-		s.agreed = func() uint64 { return test.agreed }
-		s.proven = func() uint64 { return test.proven }
-		file, err := s.open(t.Context(), &peerpb.DataRequest{Applied: 1, Agreed: 2})
+		s.Agreed = func() uint64 { return test.agreed }
+		s.Proven = func() uint64 { return test.proven }
+		file, err := s.Open(t.Context(), &peerpb.DataRequest{Applied: 1, Agreed: 2})
 		if status.Code(err) != test.want {
 			t.Errorf("%+v: %v", test, err)
 		}

@@ -47,7 +47,7 @@ type proposer struct {
 	timedOut func(begin time.Time) error // returns the error for a request without a result
 	ending   <-chan struct{}
 	gone     <-chan struct{} // closed when this member has applied its own removal
-	trusted  func() error    // see published
+	trusted  func() error    // see replica.State.Trusted
 
 	noRetry, priorityRevoke bool // see [Config]
 }

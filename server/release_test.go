@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -44,11 +45,11 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 			c.cfgs[0].SegmentBytes, c.cfgs[0].UnsafeNoFsync = 64<<10, true
 			n := c.run().nodes[0]
 			if tc.alarm {
-				if err := n.space.setAlarm(t.Context(), n.id, rpcpb.AlarmRequest_ACTIVATE); err != nil {
+				if err := raiseNoSpace(t.Context(), n, n.id); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if _, err := n.applier.flush(t.Context()); err != nil { // nothing is left that would be committed in time
+			if err := n.applier.Flush(t.Context()); err != nil { // nothing is left that would be committed in time
 				t.Fatal(err)
 			}
 			for range tc.entries {
@@ -57,14 +58,13 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 				}
 			}
 			released := func() bool {
-				m := n.machine.Load()
-				return m.Backend.Position().Index+tc.behind >= n.appliedIndex.Load() && segments(t, n) <= int(tc.behind)+4
+				return n.data.File().Position().Index+tc.behind >= n.data.AppliedIndex() && segments(t, n) <= int(tc.behind)+4
 			}
 			ctx := within(t, testWait)
 			for !released() {
-				if err := n.applier.do(ctx, func() error { return nil }); err != nil {
+				if err := n.applier.Do(ctx, func(*apply.Machine) error { return nil }); err != nil {
 					t.Fatalf("the data file is at entry %d of %d, and the WAL has %d segments",
-						n.machine.Load().Backend.Position().Index, n.appliedIndex.Load(), segments(t, n))
+						n.data.File().Position().Index, n.data.AppliedIndex(), segments(t, n))
 				}
 			}
 		})

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -10,26 +9,20 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/quorum"
-	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
-
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/watch"
 )
 
 // diverge changes the data of one member without the log, like a program error or broken memory.
 func diverge(t *testing.T, n *Node, key, value string) {
 	t.Helper()
-	err := n.applier.do(t.Context(), func() error {
-		m := n.machine.Load()
+	err := n.applier.Do(t.Context(), func(m *apply.Machine) error {
 		txn := m.KV.Begin()
 		txn.Put([]byte(key), []byte(value), 0)
 		txn.End()
@@ -45,7 +38,7 @@ func diverge(t *testing.T, n *Node, key, value string) {
 func (c *cluster) sameRows() error {
 	var want *rpcpb.HashKVResponse
 	for i, n := range c.nodes {
-		if alarms := n.machine.Load().Alarms.List(); len(alarms) > 0 {
+		if alarms := n.data.Alarms().List(); len(alarms) > 0 {
 			return fmt.Errorf("%s has alarms %+v", c.cfgs[i].Name, alarms)
 		}
 		if err := n.LinearizableWait(c.t.Context()); err != nil {
@@ -85,7 +78,7 @@ func TestDivergedMemberIsRepaired(t *testing.T) {
 			})
 			diverge(t, c.nodes[victim], "k", "wrong")
 			c.eventually("the alarm", func() error {
-				if c.nodes[victim].replacedAt.Load() > 0 { // raised and perhaps cleared already
+				if c.nodes[victim].data.ReplacedAt() > 0 { // raised and perhaps cleared already
 					return nil
 				}
 				_, _ = c.nodes[(victim+1)%3].Put(t.Context(), &rpcpb.PutRequest{Key: []byte("l"), Value: []byte("2")})
@@ -119,7 +112,7 @@ func TestRowChangedOnDisk(t *testing.T) {
 	if err := c.nodes[victim].LinearizableWait(t.Context()); err != nil { // a later row would restore the page
 		t.Fatal(err)
 	}
-	if _, err := c.nodes[victim].applier.flush(t.Context()); err != nil {
+	if err := c.nodes[victim].applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	changeFile(t, c.cfgs[victim].dir().Data(), "some value", "none value")
@@ -127,13 +120,13 @@ func TestRowChangedOnDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.eventually("the replacement", func() error {
-		if c.nodes[victim].replacedAt.Load() == 0 {
+		if c.nodes[victim].data.ReplacedAt() == 0 {
 			return errors.New("not replaced yet")
 		}
 		return nil
 	})
 	c.eventually("no alarm", func() error {
-		if alarms := c.nodes[victim].machine.Load().Alarms.List(); len(alarms) > 0 {
+		if alarms := c.nodes[victim].data.Alarms().List(); len(alarms) > 0 {
 			return fmt.Errorf("alarms %+v", alarms)
 		}
 		return nil
@@ -159,7 +152,7 @@ func TestUnreadableRowIsRepaired(t *testing.T) {
 			if err := patiently(func() error { return c.nodes[victim].LinearizableWait(t.Context()) }); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := c.nodes[victim].applier.flush(t.Context()); err != nil {
+			if err := c.nodes[victim].applier.Flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			changeFile(t, c.cfgs[victim].dir().Data(), "\x0asome value", "\x7fsome value") // the length of the value
@@ -173,7 +166,7 @@ func TestUnreadableRowIsRepaired(t *testing.T) {
 					t.Fatal(c.nodes[victim].Err())
 				default:
 				}
-				if c.nodes[victim].replacedAt.Load() == 0 {
+				if c.nodes[victim].data.ReplacedAt() == 0 {
 					return errors.New("not replaced yet")
 				}
 				return nil
@@ -193,7 +186,7 @@ func TestUnreadableRowWithoutOthers(t *testing.T) {
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
 	put(t, n, "l", strings.Repeat("another value", 200)) // as above
-	if _, err := n.applier.flush(t.Context()); err != nil {
+	if err := n.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	changeFile(t, c.cfgs[0].dir().Data(), "\x0asome value", "\x7fsome value")
@@ -211,7 +204,11 @@ func TestUnreadableRowWithoutOthers(t *testing.T) {
 // A member cannot read a row that a write needs, and cannot be repaired because another one is down. It still helps the
 // leader to write, until it has kept too many entries.
 func TestUnreadableRowWithoutRepair(t *testing.T) {
-	c := newCluster(t, 3).run()
+	c := newCluster(t, 3)
+	for i := range c.cfgs {
+		c.cfgs[i].tuning.maxStoppedBytes = 1 << 20
+	}
+	c.run()
 	put(t, c.nodes[0], "k", "some value")
 	put(t, c.nodes[0], "l", strings.Repeat("another value", 200)) // as above
 	leader, victim, away := c.leader(), c.follower(), 0
@@ -222,7 +219,7 @@ func TestUnreadableRowWithoutRepair(t *testing.T) {
 	if err := patiently(func() error { return n.LinearizableWait(t.Context()) }); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.applier.flush(t.Context()); err != nil {
+	if err := n.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(away)
@@ -232,16 +229,14 @@ func TestUnreadableRowWithoutRepair(t *testing.T) {
 		return err
 	}
 	c.eventually("the damage", func() error {
-		if err := write(); err != nil || n.trusted() != nil {
+		if err := write(); err != nil || n.data.Trusted() != nil {
 			return err
 		}
 		return errors.New("not found")
 	})
 	c.eventually("a write without the row", write)
-	if err := n.applier.do(t.Context(), func() error { n.applier.releaser.bytes = maxStoppedBytes; return nil }); err != nil {
-		t.Fatal(err)
-	}
-	_ = write() // has no majority any more if the member ends at once
+	// The write has no majority any more if the member ends at once.
+	_, _ = leader.Put(t.Context(), putRequest("large", strings.Repeat("x", 1<<20)))
 	<-n.Done()
 	err := n.Close()
 	c.nodes[victim], c.cfgs[victim].PeerListeners = nil, nil
@@ -258,11 +253,10 @@ func TestLeaseMissingInWrongData(t *testing.T) {
 	n := c.nodes[c.follower()]
 	id := lease.ID(grant(t, n, 600))
 	c.eventually("the lease", func() error { return leader.LinearizableWait(t.Context()) })
-	err := leader.applier.do(t.Context(), func() error {
-		m := leader.machine.Load()
+	err := leader.applier.Do(t.Context(), func(m *apply.Machine) error {
 		change, err := m.Leases.Revoke(id)
-		leader.applier.observer.leasesChanged([]lease.Change{change})
-		leader.suspect.Store(&damage{machine: m, err: errors.New("lacks a lease"), at: time.Now()})
+		leader.leases.Observe([]lease.Change{change})
+		leader.data.Suspect(&replica.Damage{File: m.Backend, Err: errors.New("lacks a lease")})
 		return err
 	})
 	if err != nil {
@@ -276,7 +270,7 @@ func TestLeaseMissingInWrongData(t *testing.T) {
 		return err
 	})
 	c.eventually("the repair", func() error {
-		if _, ok := leader.machine.Load().Leases.Get(id); !ok {
+		if _, ok := leader.data.Leases().Get(id); !ok {
 			return errors.New("the former leader still lacks the lease")
 		}
 		return c.sameRows()
@@ -289,8 +283,8 @@ func TestCopyIsReplaced(t *testing.T) {
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "v")
 	n := c.nodes[c.follower()]
-	copied, until := n.machine.Load(), n.appliedIndex.Load()
-	n.replacedAt.Store(until)
+	c.eventually("a copy", func() error { return replaceByOwn(t.Context(), n) })
+	copied, until := n.data.File(), n.data.ReplacedAt()
 	alarm := &requestpb.InternalRaftRequest{Divergence: &requestpb.DivergenceRequest{Member: n.id, Until: until}}
 	err := patiently(func() error {
 		_, err := n.propose(auth.AsMember(t.Context()), alarm)
@@ -300,7 +294,7 @@ func TestCopyIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.eventually("the end of the alarm", c.sameRows)
-	if n.machine.Load() == copied {
+	if n.data.File() == copied {
 		t.Error("the alarm has ended, but the data are still the same")
 	}
 }
@@ -380,11 +374,11 @@ func TestDivergedMemberServesNobody(t *testing.T) {
 		t.Errorf("the status does not name the window: %q", text)
 	}
 	put(t, leader, "k", "2")
-	if r, err := leader.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_DEACTIVATE, MemberID: victim.ID(), Alarm: rpcpb.AlarmType_CORRUPT}); err != nil || len(r.Alarms) > 0 || victim.trusted() == nil {
+	if r, err := leader.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_DEACTIVATE, MemberID: victim.ID(), Alarm: rpcpb.AlarmType_CORRUPT}); err != nil || len(r.Alarms) > 0 || victim.data.Trusted() == nil {
 		t.Errorf("a client has cleared the alarm: %v, %v", r, err)
 	}
 	report(&requestpb.DivergenceRequest{Until: 7, Repaired: true}) // late, for an earlier alarm
-	if _, diverged := leader.machine.Load().Alarms.Diverged(victim.ID()); !diverged {
+	if _, diverged := leader.data.Alarms().Diverged(victim.ID()); !diverged {
 		t.Error("the repair of an earlier difference has cleared the alarm")
 	}
 	report(&requestpb.DivergenceRequest{Until: math.MaxUint64, Repaired: true})
@@ -420,7 +414,7 @@ func TestDifferentDataWithoutMajority(t *testing.T) {
 		return nil
 	})
 	want := apply.Alarm{Type: rpcpb.AlarmType_CORRUPT}
-	if a := c.nodes[0].machine.Load().Alarms.List(); len(a) != 1 || a[0].Member != want.Member || a[0].Until <= a[0].Since {
+	if a := c.nodes[0].data.Alarms().List(); len(a) != 1 || a[0].Member != want.Member || a[0].Until <= a[0].Since {
 		t.Errorf("alarms %+v", a)
 	}
 }
@@ -453,43 +447,6 @@ func TestInitialCheck(t *testing.T) {
 	}
 }
 
-// raftWith is the Raft of a member with the configuration of a test. All entries are committed.
-type raftWith tracker.Config
-
-func (raftWith) Status() raftnode.Status { return raftnode.Status{Commit: math.MaxUint64} }
-
-func (c raftWith) Progress(context.Context) (raft.Status, error) {
-	return raft.Status{Config: tracker.Config(c)}, nil
-}
-
-// The apply loop skips the changes of members that a received data file includes. So a member must not
-// install a file with other members than Raft has, also if their number is the same.
-func TestRepairNeedsSameMembers(t *testing.T) {
-	ids := func(ids ...uint64) map[uint64]struct{} {
-		set := map[uint64]struct{}{}
-		for _, id := range ids {
-			set[id] = struct{}{}
-		}
-		return set
-	}
-	r := &repairer{timeout: testWait, raft: raftWith{Voters: quorum.JointConfig{ids(1, 2, 3)}, Learners: ids(4)}}
-	for _, test := range []struct {
-		voters, learners []uint64
-		same             bool
-	}{
-		{[]uint64{3, 2, 1}, []uint64{4}, true},
-		{[]uint64{1, 2, 3}, []uint64{5}, false}, // a new learner has replaced a lost one
-		{[]uint64{1, 2, 5}, []uint64{4}, false},
-		{[]uint64{1, 2, 3}, nil, false},
-		{[]uint64{1, 2, 3, 4}, nil, false},
-	} {
-		err := r.awaitLog(t.Context(), &raftpb.SnapshotMetadata{ConfState: &raftpb.ConfState{Voters: test.voters, Learners: test.learners}})
-		if (err == nil) != test.same {
-			t.Errorf("a file with the voters %v and the learners %v: %v", test.voters, test.learners, err)
-		}
-	}
-}
-
 // A member that has copied its data since others differ does not say which of them are right, also after a
 // restart. When a client has cleared the alarm, it takes part in comparisons again.
 func TestCopiedMemberDoesNotDecide(t *testing.T) {
@@ -501,7 +458,7 @@ func TestCopiedMemberDoesNotDecide(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	index := c.nodes[0].appliedIndex.Load()
+	index := c.nodes[0].data.AppliedIndex()
 	change(&requestpb.InternalRaftRequest{Divergence: &requestpb.DivergenceRequest{Since: index, Until: index + 1}})
 	i := c.join()
 	answers := func(i int) error {

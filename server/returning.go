@@ -17,7 +17,7 @@ const yieldTime = 30 * time.Second
 // returning returns the part that finds out whether another cluster has taken the place of this
 // member's cluster.
 func (n *Node) returning() *membership.Returning {
-	members := n.machine.Load().Members
+	members := n.data.Members()
 	// The configuration is not needed to restart a member, so an invalid list is no error.
 	configured, _ := member.ParseInitialCluster(n.cfg.InitialCluster, n.cfg.ClusterToken)
 	return &membership.Returning{
@@ -55,7 +55,7 @@ func (n *Node) claimed(from, cluster uint64, verified bool) {
 // A caller without a certificate may be anybody, and must not stop this member. Its call is only a reason to
 // ask the members that the configuration lists once more.
 func (n *Node) yield(ctx context.Context) error {
-	if len(n.machine.Load().Members.Members()) != 1 || len(n.cfg.PeerListeners) == 0 {
+	if len(n.data.Members().Members()) != 1 || len(n.cfg.PeerListeners) == 0 {
 		return nil
 	}
 	end := time.NewTimer(yieldTime)

@@ -7,18 +7,19 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // rights decides on this member whether callers may do something. The caller is that of the context,
 // see package auth. Any goroutine may call its methods.
 type rights struct {
-	*published
+	data   *replica.State
 	leader func() uint64
 	wait   func(ctx context.Context) error // see readIndexer.wait
 }
 
 // Users returns the published users and roles.
-func (r *rights) Users() *auth.State { return r.machine.Load().Auth.Published() }
+func (r *rights) Users() *auth.State { return r.data.Users() }
 
 // Allow returns nil if check does for the published users and the caller of ctx. This member may not
 // have applied the latest changes of users. So before Allow returns an error, it calls check again
@@ -46,7 +47,7 @@ func (r *rights) MayRead(ctx context.Context, key, end []byte) error {
 // names is read.
 func (r *rights) mayPropose(ctx context.Context, req *requestpb.InternalRaftRequest) error {
 	return r.Allow(ctx, func(st *auth.State, c auth.Caller) error {
-		return apply.Check(st, c, r.machine.Load().Leases, req)
+		return apply.Check(st, c, r.data.Leases(), req)
 	})
 }
 

@@ -4,21 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/watch"
 )
@@ -41,7 +31,7 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 			away = i
 		}
 	}
-	if _, err := leader.applier.flush(t.Context()); err != nil {
+	if err := leader.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	changeFile(t, c.cfgs[led].dir().Data(), "some value", "none value")
@@ -52,22 +42,22 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 				return err // the damage was found already, and the leader changes
 			}
 		}
-		if _, err := c.leader().applier.flush(t.Context()); err != nil {
+		if err := c.leader().applier.Flush(t.Context()); err != nil {
 			return err
 		}
 		n := c.start(away)
 		if err := n.LinearizableWait(t.Context()); err != nil {
 			return err
 		}
-		if n.replacedAt.Load() == 0 {
+		if n.data.ReplacedAt() == 0 {
 			return errors.New("the member has received entries")
 		}
 		return nil
 	})
 	c.eventually("equal members", func() error {
-		if n := c.nodes[led]; n != c.leader() && n.replacedAt.Load() == 0 {
+		if n := c.nodes[led]; n != c.leader() && n.data.ReplacedAt() == 0 {
 			// A busy machine may have elected another leader, so nobody has asked for this file.
-			_ = n.scrubber.scrub(t.Context(), n.machine.Load()) // the alarm is an error
+			_ = n.scrubber.Scrub(t.Context(), n.data.File()) // the alarm is an error
 		}
 		return c.sameRows()
 	})
@@ -76,7 +66,7 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 			t.Errorf("%s reads %q", c.cfgs[i].Name, got)
 		}
 	}
-	if c.nodes[led].replacedAt.Load() == 0 {
+	if c.nodes[led].data.ReplacedAt() == 0 {
 		t.Error("the damage was not found")
 	}
 }
@@ -86,14 +76,14 @@ func TestDamageWithoutMajority(t *testing.T) {
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
-	if _, err := n.applier.flush(t.Context()); err != nil {
+	if err := n.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.scrubber.scrub(t.Context(), n.machine.Load()); err != nil {
+	if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil {
 		t.Fatal(err)
 	}
 	changeFile(t, c.cfgs[0].dir().Data(), "some value", "none value")
-	if err := n.scrubber.scrub(t.Context(), n.machine.Load()); err != nil {
+	if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil {
 		t.Fatal(err)
 	}
 	if text := strings.Join(n.Status().Errors, "; "); !strings.Contains(text, c.cfgs[0].dir().Data()) || !strings.Contains(text, "backup") {
@@ -107,12 +97,12 @@ func TestScrubFindsDamage(t *testing.T) {
 	c := newCluster(t, 3).run()
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
-	if _, err := n.applier.flush(t.Context()); err != nil {
+	if err := n.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	changeFile(t, c.cfgs[0].dir().Data(), "some value", "none value")
 	c.eventually("the damage", func() error {
-		if err := n.scrubber.scrub(t.Context(), n.machine.Load()); err == nil && n.replacedAt.Load() == 0 {
+		if err := n.scrubber.Scrub(t.Context(), n.data.File()); err == nil && n.data.ReplacedAt() == 0 {
 			return errors.New("not found")
 		}
 		return nil
@@ -132,22 +122,22 @@ func TestSameDamageEverywhere(t *testing.T) {
 		if err := n.LinearizableWait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.applier.flush(t.Context()); err != nil {
+		if err := n.applier.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		changeFile(t, c.cfgs[i].dir().Data(), "some value", "none value")
 	}
 	n := c.nodes[0]
 	c.eventually("a replacement", func() error {
-		if err := n.scrubber.scrub(t.Context(), n.machine.Load()); err == nil && n.replacedAt.Load() == 0 {
+		if err := n.scrubber.Scrub(t.Context(), n.data.File()); err == nil && n.data.ReplacedAt() == 0 {
 			return errors.New("not replaced")
 		}
 		return nil
 	})
 	c.eventually("equal members", c.sameRows)
-	replaced := n.replacedAt.Load()
-	if err := n.scrubber.scrub(t.Context(), n.machine.Load()); err != nil || replaced == 0 || n.scrubber.unrepaired() != nil {
-		t.Errorf("the new data, of entry %d: %v, %v", replaced, err, n.scrubber.unrepaired())
+	replaced := n.data.ReplacedAt()
+	if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil || replaced == 0 || n.scrubber.Unrepaired() != nil {
+		t.Errorf("the new data, of entry %d: %v, %v", replaced, err, n.scrubber.Unrepaired())
 	}
 }
 
@@ -161,7 +151,7 @@ func TestKnownDamageIsNotServed(t *testing.T) {
 	if got := get(t, n, "k", false); got != "some value" {
 		t.Fatalf("reads %q", got)
 	}
-	if _, err := n.applier.flush(t.Context()); err != nil {
+	if err := n.applier.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	stream := n.Hub().Open(watch.StreamOptions{})
@@ -176,9 +166,9 @@ func TestKnownDamageIsNotServed(t *testing.T) {
 	changeFile(t, c.cfgs[victim].dir().Data(), "some value", "none value")
 	ctx, cancel := context.WithCancel(t.Context())
 	scrubbed := make(chan error, 1)
-	go func() { scrubbed <- n.scrubber.scrub(ctx, n.machine.Load()) }()
+	go func() { scrubbed <- n.scrubber.Scrub(ctx, n.data.File()) }()
 	c.eventually("the damage", func() error {
-		if n.suspected() == nil {
+		if n.data.Suspected() == nil {
 			return errors.New("not found")
 		}
 		return nil
@@ -201,7 +191,7 @@ func TestKnownDamageIsNotServed(t *testing.T) {
 		c.start(i)
 	}
 	c.eventually("the repair", func() error {
-		if n.replacedAt.Load() == 0 {
+		if n.data.ReplacedAt() == 0 {
 			return errors.New("not repaired")
 		}
 		return c.sameRows()
@@ -209,98 +199,4 @@ func TestKnownDamageIsNotServed(t *testing.T) {
 	if got := get(t, n, "k", false); got != "some value" {
 		t.Errorf("reads %q", got)
 	}
-}
-
-// If the cluster cannot decide about the damage of a member, the log names what the operator can do, once.
-func TestDamageWithoutDecision(t *testing.T) {
-	m := machineOf(t, 3, 1)
-	synctest.Test(t, func(t *testing.T) {
-		core, logs := observer.New(zap.ErrorLevel)
-		calls := 0
-		propose := func(context.Context, *requestpb.InternalRaftRequest) (any, error) {
-			calls++
-			return nil, errs.ErrTimeout
-		}
-		s := &scrubber{published: newPublished(m, 1), lg: zap.New(core), propose: propose}
-		s.suspect.Store(&damage{machine: m, err: backend.ErrChanged, at: time.Now()})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := s.run(ctx); err != nil {
-			t.Error(err)
-		}
-		if s.trusted() == nil || calls < 30 {
-			t.Errorf("the member serves wrong data, or has stopped to report them after %d calls", calls)
-		}
-		if all := logs.All(); len(all) != 1 || !strings.Contains(all[0].Message, "members are down, start them") {
-			t.Errorf("the log contains %+v", all)
-		}
-	})
-}
-
-// A member that cannot apply entries any more ends if the cluster decides that nobody can replace its data.
-func TestStoppedWithoutMajority(t *testing.T) {
-	m := machineOf(t, 3, 1)
-	synctest.Test(t, func(t *testing.T) {
-		s := &scrubber{published: newPublished(m, 1), lg: zap.NewNop()}
-		s.propose = func(context.Context, *requestpb.InternalRaftRequest) (any, error) { return nil, nil } // no alarm
-		unreadable := errors.New("row 1 cannot be read")
-		s.suspect.Store(&damage{machine: m, err: unreadable, at: time.Now(), stopped: true})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if err := s.run(ctx); !errors.Is(err, unreadable) || !strings.Contains(err.Error(), "backup") || s.trusted() == nil {
-			t.Errorf("the member ends with %v, trusted: %v", err, s.trusted())
-		}
-	})
-}
-
-// A member that has found damage stops to serve only if others can replace its data. When the disk can be read again,
-// the member reports no damage.
-func TestWhoServesDamage(t *testing.T) {
-	for _, x := range []struct {
-		voters int
-		self   uint64 // a learner if it is greater than voters
-		serves bool
-	}{{1, 1, true}, {2, 1, true}, {3, 1, false}, {1, 2, false}, {2, 3, false}, {3, 4, false}} {
-		m := machineOf(t, x.voters, x.self)
-		s := &scrubber{published: newPublished(m, x.self), lg: zap.NewNop()}
-		s.propose = func(context.Context, *requestpb.InternalRaftRequest) (any, error) {
-			if serves := s.trusted() == nil; serves != x.serves {
-				t.Errorf("member %d of %d voters serves its data before the cluster decides: %v", x.self, x.voters, serves)
-			}
-			return nil, nil // no alarm
-		}
-		scrub := func() {
-			if err := s.scrub(t.Context(), m); err != nil {
-				t.Error(err)
-			}
-		}
-		file := m.Backend.Path()
-		changeFile(t, file, "http://m1:1", "http://m1:2")
-		scrub()
-		if s.trusted() != nil || s.unrepaired() == nil {
-			t.Errorf("member %d of %d voters cannot be repaired: %v, %v", x.self, x.voters, s.trusted(), s.unrepaired())
-		}
-		changeFile(t, file, "http://m1:2", "http://m1:1")
-		if scrub(); s.unrepaired() != nil {
-			t.Errorf("the damage has vanished: %v", s.unrepaired())
-		}
-	}
-}
-
-// machineOf returns the machine of a member of a cluster with a number of voters. It is a learner if its id is greater.
-func machineOf(t *testing.T, voters int, self uint64) *apply.Machine {
-	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{Member: self}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = m.Close() }) // the files are deleted
-	var members []member.Member
-	for id := range max(member.ID(voters), member.ID(self)) {
-		x := member.Member{ID: id + 1, PeerURLs: []string{fmt.Sprintf("http://m%d:1", id+1)}, IsLearner: int(id) >= voters}
-		members = append(members, x)
-	}
-	if err := m.Found(1, 1, members, false); err != nil {
-		t.Fatal(err)
-	}
-	return m
 }

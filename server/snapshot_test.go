@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/watch"
 )
@@ -47,7 +48,7 @@ func TestMemberCatchesUpBySnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%100 == 99 { // the log is released once the file has it
-			if err := leader.applier.do(t.Context(), func() error { return leader.machine.Load().Commit(true) }); err != nil {
+			if err := leader.applier.Do(t.Context(), func(m *apply.Machine) error { return m.Commit(true) }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -59,7 +60,7 @@ func TestMemberCatchesUpBySnapshot(t *testing.T) {
 	c.ready(n)
 	for range 2 {
 		wantSame(t, leader, n)
-		if got := n.machine.Load().Leases.Keys(1); got != nil {
+		if got := n.data.Leases().Keys(1); got != nil {
 			t.Errorf("a lease that does not exist has keys %q", got)
 		}
 		resp, err := n.Leases().LeaseTimeToLive(t.Context(), &rpcpb.LeaseTimeToLiveRequest{ID: lease.ID, Keys: true})
@@ -82,7 +83,9 @@ func TestWatchGoesOnOverSnapshot(t *testing.T) {
 	if _, err := s.Create(watch.CreateOptions{Key: []byte("k")}); err != nil {
 		t.Fatal(err)
 	}
-	n.Hub().Swap(n.machine.Load().KV) // as after an installation
+	if err := replaceByOwn(t.Context(), n); err != nil {
+		t.Fatal(err)
+	}
 	put(t, n, "k", "2")
 	for got := first; got < first+1; {
 		rs, err := s.Next(within(t, testWait))
@@ -115,8 +118,7 @@ func TestReaderOfOldFileHoldsNothingUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	install := prepareSnapshot(t, n)
-	if err := n.applier.do(ctx, install); err != nil {
+	if err := replaceByOwn(ctx, n); err != nil {
 		t.Fatal(err)
 	}
 	put(t, n, "k", "2")
@@ -128,117 +130,32 @@ func TestReaderOfOldFileHoldsNothingUp(t *testing.T) {
 	}
 }
 
-// prepareSnapshot stores a snapshot of n as if the leader had sent it, and returns the function
-// that installs it. That function must run on the apply loop.
-func prepareSnapshot(t *testing.T, n *Node) (install func() error) {
-	t.Helper()
-	ctx := within(t, testWait)
-	if _, err := n.applier.flush(ctx); err != nil {
-		t.Fatal(err)
-	}
-	file, err := n.snapshots.open(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.snapshots.commit = func() uint64 { return 0 } // as if the snapshot were newer than this member
-	var data bytes.Buffer
-	_, err = file.Data.WriteTo(&data)
-	if err = errors.Join(err, file.Close(), n.snapshots.store(ctx, file.Metadata, file.Size, &data)); err != nil {
-		t.Fatal(err)
-	}
-	return func() error {
-		defer n.store.snaps.Done(file.Metadata.GetIndex())
-		return n.applier.installSnapshot(&raftpb.Snapshot{Metadata: file.Metadata})
-	}
-}
-
-// installLate is an apply loop that installs a snapshot right after the first flush.
-type installLate struct {
-	*applyLoop
-	install func() error
-}
-
-func (l *installLate) flush(ctx context.Context) (*apply.Machine, error) {
-	m, err := l.applyLoop.flush(ctx)
-	if install := l.install; install != nil && err == nil {
-		l.install = nil
-		err = l.do(ctx, func() error {
-			txn := m.KV.Begin()
-			txn.Put([]byte("k"), []byte("not in the file"), 0)
-			txn.End()
-			return install()
-		})
-		err = errors.Join(err, m.Close()) // returns once it is closed
-	}
-	return m, err
-}
-
-// A read of the whole data file may run while a leader's snapshot is installed, which closes that
-// file. It then reads the new file.
-func TestReadsOfContentsMeetSnapshot(t *testing.T) {
-	c := newCluster(t, 1).run()
-	n := c.nodes[0]
-	put(t, n, "k", "1")
-	want, err := n.HashKV(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	reads := map[string]func(ctx context.Context, c *Contents) error{
-		"Hash":    func(ctx context.Context, c *Contents) error { _, _, err := c.Hash(ctx); return err },
-		"Compact": func(ctx context.Context, c *Contents) error { return c.waitCompacted(ctx, n.ending) },
-		"Snapshot": func(ctx context.Context, c *Contents) error {
-			image, err := c.Snapshot(ctx)
-			if err != nil {
-				return err
-			}
-			return image.Close()
-		},
-		"HashKV": func(ctx context.Context, c *Contents) error {
-			if _, err := c.loop.flush(ctx); err != nil {
-				return err
-			}
-			got, err := c.HashKV(ctx, 0)
-			if err == nil && got.Hash != want.Hash {
-				err = fmt.Errorf("hash %x, want %x", got.Hash, want.Hash)
-			}
-			return err
-		},
-	}
-	for name, read := range reads {
-		contents := *n.Contents
-		contents.loop = &installLate{applyLoop: n.applier, install: prepareSnapshot(t, n)}
-		if err := read(within(t, testWait), &contents); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-// A wait for a compaction ends when a leader's snapshot replaces the compacted store.
-func TestWaitForCompactionMeetsSnapshot(t *testing.T) {
-	c := newCluster(t, 1).run()
-	n := c.nodes[0]
-	for i := range 5 {
-		put(t, n, "k", fmt.Sprint(i))
-	}
-	install, done := prepareSnapshot(t, n), make(chan error, 1)
-	ctx := within(t, testWait)
-	err := n.applier.do(ctx, func() error { // no step of the compaction runs until this returns
-		kv := n.machine.Load().KV
-		if err := kv.Compact(4); err != nil {
+// replaceByOwn replaces the data of n by a copy of them, as if another member had sent it.
+func replaceByOwn(ctx context.Context, n *Node) error {
+	return n.applier.Replace(ctx, func(_ uint64, store replica.Store) error {
+		if err := n.applier.Flush(ctx); err != nil {
 			return err
 		}
-		kv.Publish()
-		compacted := kv.CompactDone(4)
-		go func() { done <- n.waitCompacted(ctx, n.ending) }()
-		if err := install(); err != nil {
+		meta, data, err := copyOf(n)
+		if err != nil {
 			return err
 		}
-		<-compacted
-		return nil
+		return store(meta, int64(data.Len()), data)
 	})
-	if err = errors.Join(err, <-done); err != nil {
-		t.Error(err)
+}
+
+// copyOf returns the data file of n.
+func copyOf(n *Node) (*raftpb.SnapshotMetadata, *bytes.Buffer, error) {
+	image, err := n.data.File().Snapshot()
+	if err != nil {
+		return nil, nil, err
 	}
+	var data bytes.Buffer
+	at, err := positionSnapshot(image.Position())
+	if err == nil {
+		_, err = image.WriteTo(&data)
+	}
+	return at.GetMetadata(), &data, errors.Join(err, image.Close())
 }
 
 // A received snapshot that will not be installed is deleted: at the start, when Raft has refused
@@ -275,7 +192,7 @@ func TestUnusedSnapshotsAreDeleted(t *testing.T) {
 		}
 		return names
 	}
-	for _, index := range []uint64{n.appliedIndex.Load(), n.appliedIndex.Load() + 1000, n.appliedIndex.Load() + 2000} {
+	for _, index := range []uint64{n.data.AppliedIndex(), n.data.AppliedIndex() + 1000, n.data.AppliedIndex() + 2000} {
 		receive(index)
 	}
 	for ctx := within(t, testWait); len(left()) > 0; {
@@ -368,7 +285,7 @@ func TestUnneededSnapshotIsNotStored(t *testing.T) {
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "1")
-	index, term := n.appliedIndex.Load(), n.Term()
+	index, term := n.data.AppliedIndex(), n.Term()
 	data := bytes.NewReader(make([]byte, 1000))
 	meta := &raftpb.SnapshotMetadata{Index: &index, Term: &term}
 	if err := n.snapshots.store(t.Context(), meta, int64(data.Len()), data); err != nil || data.Len() > 0 {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -17,7 +18,7 @@ func TestAlarmOfMemberThatIsDown(t *testing.T) {
 			continue
 		}
 		c.stop(i)
-		if err := leader.space.setAlarm(t.Context(), n.ID(), rpcpb.AlarmRequest_ACTIVATE); err != nil {
+		if err := raiseNoSpace(t.Context(), leader, n.ID()); err != nil {
 			t.Fatal(err)
 		}
 		break
@@ -29,4 +30,10 @@ func TestAlarmOfMemberThatIsDown(t *testing.T) {
 		return nil
 	})
 	put(t, leader, "k", "v")
+}
+
+// raiseNoSpace raises the alarm NOSPACE of a member through n.
+func raiseNoSpace(ctx context.Context, n *Node, of uint64) error {
+	_, err := n.Alarm(ctx, &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_ACTIVATE, MemberID: of, Alarm: rpcpb.AlarmType_NOSPACE})
+	return err
 }

@@ -83,9 +83,9 @@ func (c *cluster) release() {
 		if n == nil || n.Err() != nil {
 			continue
 		}
-		m, err := n.applier.flush(within(c.t, testWait))
+		err := n.applier.Flush(within(c.t, testWait))
 		if err == nil {
-			err = n.raft.Compact(m.Backend.Position().Index)
+			err = n.raft.Compact(n.data.File().Position().Index)
 		}
 		if err != nil {
 			c.t.Fatal(err)

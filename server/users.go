@@ -30,4 +30,4 @@ func (m accessMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequ
 
 func (m accessMember) LinearizableWait(ctx context.Context) error { return m.n.reads.wait(ctx) }
 
-func (m accessMember) Applied() uint64 { return m.n.appliedIndex.Load() }
+func (m accessMember) Applied() uint64 { return m.n.data.AppliedIndex() }

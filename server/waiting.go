@@ -26,3 +26,9 @@ func (n *Node) Waiting() string {
 	}
 	return "it waits until the cluster has stored its name and client URLs"
 }
+
+// asideReason returns why this member stands aside, or "" if it does not. Every request calls it.
+func (n *Node) asideReason() string { return "" }
+
+// splitReason describes the two clusters between which an operator must choose, or returns "" if there is only one.
+func (n *Node) splitReason() string { return "" }

@@ -33,6 +33,7 @@ var layers = []layer{
 	{"snapshot", 5, "snapshot files for users: write, verify, restore"},
 	{"recovery", 5, "a new cluster from the data of stopped members"},
 	{"server", 6, "a member, assembled from all lower layers"},
+	{"server/internal", 6, "parts of a member that other programs cannot import"},
 	{"server/lessor", 6, "the leases of a running member, over a small interface of its own"},
 	{"server/access", 6, "credentials of callers, over a small interface of its own"},
 	{"server/audit", 6, "the audit log, over messages and callers"},
@@ -80,6 +81,7 @@ var alsoAllowed = []edge{
 	{from: []string{"server"}, to: []string{"server/membership"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/integrity"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/founding"}, why: "the server assembles a member from its parts"},
+	{from: []string{"server"}, to: []string{"server/internal"}, why: "the server and its services share these parts"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 }
@@ -87,9 +89,10 @@ var alsoAllowed = []edge{
 // never are imports that are forbidden regardless of the layers. The table names those that are
 // tempting.
 var never = []edge{
+	{from: []string{"server/internal/replica"}, to: []string{"server"}, why: "the other parts of a member use the replica, and it knows none of them"},
 	{from: []string{"mvcc"}, to: []string{"lease", "watch", "raftnode"}, why: "mvcc does not depend on lease, watch or raftnode: a key stores its lease as a number, and events are results"},
 	{from: []string{"wal", "snap"}, to: []string{"mvcc"}, why: "wal and snap do not depend on mvcc: they store bytes, so recovery does not depend on the data model"},
-	{from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership", "server/lessor", "server/access", "server/retention", "server/integrity", "server/founding"}, to: []string{"server"}, exact: true, why: "services depend on small interfaces instead of the server, so they can be tested and reused without a node"},
+	{from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership", "server/lessor", "server/access", "server/retention", "server/integrity", "server/founding", "server/internal"}, to: []string{"server"}, exact: true, why: "services depend on small interfaces instead of the server, so they can be tested and reused without a node"},
 	{from: []string{"server/rpc", "server/httpapi", "server/lock", "server/membership"}, to: []string{"server/lessor"}, why: "services use leases through small interfaces"},
 	{from: []string{"server", "apply", "mvcc", "watch", "lease", "auth", "member", "raftnode", "peer"}, to: []string{"client", "proxy"}, why: "the server is not a client of itself: such calls would wait for their own locks and lose the types of errors"},
 }

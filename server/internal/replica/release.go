@@ -1,9 +1,8 @@
-package server
+package replica
 
 import (
 	"context"
 
-	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/apply"
@@ -11,29 +10,16 @@ import (
 	"github.com/coordd/coordd/snap"
 )
 
-// backgroundJobs is the number of background jobs that may wait.
-const backgroundJobs = 16
-
 // releaseBytes is the size of applied entries, in bytes, after which the WAL is released even if
-// they are fewer than SnapshotCount.
+// they are fewer than ReleaseEntries.
 const releaseBytes = 8 << 20
-
-// releaseRaft is the part of Raft that a releaser uses.
-type releaseRaft interface {
-	// Compact removes the entries up to index from the WAL, except those that other members may
-	// need.
-	Compact(index uint64) error
-	// Progress returns the status of Raft. It includes the effect of all messages that were passed
-	// to Raft before the call.
-	Progress(ctx context.Context) (raft.Status, error)
-}
 
 // releaser deletes files that are no longer needed: WAL segments whose entries are in the data
 // file, and received snapshots that will not be installed. Background jobs delete the files, since
 // that waits for the disk.
 type releaser struct {
-	*published
-	raft  releaseRaft
+	state *State
+	raft  Raft
 	snaps *snap.Store
 	jobs  *schedule.Queue
 	lg    *zap.Logger
@@ -74,10 +60,11 @@ func (r *releaser) releaseWAL(ctx context.Context, durable uint64) {
 	r.purgeSnapshots(ctx)
 }
 
-// settleSnapshot deletes a received snapshot if Raft has refused it, for example because the leader
+// SettleSnapshot deletes a received snapshot if Raft has refused it, for example because the leader
 // has changed. It must be called after the MsgSnap of the snapshot was passed to Raft, or when that
 // message will not come.
-func (r *releaser) settleSnapshot(index uint64) {
+func (l *Loop) SettleSnapshot(index uint64) {
+	r := l.releaser
 	_ = r.jobs.Add(context.Background(), func(ctx context.Context) { // if the member has stopped, the next start deletes it
 		if _, err := r.raft.Progress(ctx); err == nil { // Raft has processed the message
 			r.snaps.Done(index)
@@ -91,7 +78,7 @@ func (r *releaser) settleSnapshot(index uint64) {
 func (r *releaser) purgeSnapshots(ctx context.Context) {
 	err := r.snaps.Purge(func(index uint64) bool {
 		st, err := r.raft.Progress(ctx)
-		return err != nil || r.appliedIndex.Load() < index && index <= st.GetCommit()
+		return err != nil || r.state.AppliedIndex() < index && index <= st.GetCommit()
 	})
 	if err != nil {
 		r.lg.Warn("failed to delete received snapshots; will retry", zap.Error(err))

@@ -1,0 +1,22 @@
+// Package replica keeps a member's copy of the replicated data. Its [Loop] applies committed entries, and its
+// [State] lets all other goroutines read the result.
+//
+// # Terms
+//
+// The machine is the apply.Machine of the current data file. A snapshot that Raft has accepted is installed. Data
+// that are wrong are replaced, without Raft, see [Loop.Replace]. Both put a new machine in the place of the old one.
+//
+// # Invariants
+//
+//   - Only the goroutine of [Loop.Run] writes the machine, or puts another one in its place.
+//   - The effect of an entry can be read before its caller gets the result.
+//   - Reads of an old machine finish on the old file. A read that fails because that file was closed is repeated on
+//     the new one. So users of this package never check whether the machine has changed.
+//   - The data file is never ahead of the WAL, and the WAL is released only up to the position of the data file.
+//
+// # Goroutines and locks
+//
+// Besides that of Run, one goroutine for each old machine waits for its readers and closes it. Files are deleted by
+// the jobs of Options.Jobs, so that the loop does not wait for that. There are no locks: State consists of atomic
+// values, and everything else belongs to the loop.
+package replica

@@ -1,0 +1,91 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/snap"
+)
+
+// installSnapshot replaces the data file by a snapshot of the leader. The peer layer has stored the
+// snapshot, and the WAL already begins at its position.
+func (l *Loop) installSnapshot(s *raftpb.Snapshot) error {
+	pos := snap.Position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+	if err := l.replaceData(pos); err != nil {
+		return err
+	}
+	l.o.Raft.Applied(pos.Index)
+	return nil
+}
+
+// replaceData replaces the data file by a received one, and publishes the machine of the new file. Reads of
+// the old machine finish on the old file.
+func (l *Loop) replaceData(pos snap.Position) error {
+	l.o.Meter.Installing(true)
+	defer l.o.Meter.Installing(false)
+	begin := time.Now()
+	lg := l.o.Logger
+	lg.Info("applying snapshot", zap.Uint64("index", pos.Index), zap.Uint64("term", pos.Term))
+	path, err := l.o.Snaps.Find(pos)
+	if err != nil {
+		return fmt.Errorf("server: find the leader's snapshot at entry %d: %w", pos.Index, err)
+	}
+	old := l.state.machine.Load()
+	old.Backend.StopDefragment() // or it might replace the new file by the old data
+	m, err := l.o.Install(path)
+	if err != nil {
+		return err
+	}
+	lg.Info("applySnapshot: opened snapshot backend")
+	if err := l.checkVersion(m); err != nil {
+		return errors.Join(err, m.Close())
+	}
+	l.state.replacedAt.Store(pos.Index)
+	l.state.machine.Store(m)
+	l.releaser.released = pos.Index
+	l.state.appliedIndex.Store(pos.Index)
+	l.publishTrust()
+	l.publishUsers(m) // before Swap, which brings newer events
+	l.o.Hub.Swap(m.KV)
+	l.state.applied.Trigger(pos.Index)
+	l.o.Observer.Replaced(pos.Term)
+	// Close waits for the readers of the old file, such as a slow client that receives a snapshot.
+	l.closing.Go(func() {
+		if err := old.Close(); err != nil {
+			lg.Warn("failed to close the data file that a snapshot has replaced", zap.Error(err))
+		}
+	})
+	lg.Info("applied snapshot", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(begin)))
+	return nil
+}
+
+// Receive stores a received data file. After success, the caller must call Done of files.
+func Receive(ctx context.Context, files *snap.Store, h snap.Header, data io.Reader) error {
+	r, w := io.Pipe()
+	sent := make(chan struct{})
+	go func() { // ends when Receive has read everything, or when the pipe is closed
+		defer close(sent)
+		w.CloseWithError(snap.Send(ctx, w, h, data))
+	}()
+	_, err := files.Receive(ctx, h.Position, h.Size, r)
+	r.CloseWithError(errors.New("server: the snapshot is no longer wanted"))
+	<-sent
+	return err
+}
+
+// SameMembers reports whether two configurations have the same voters and the same learners.
+func SameMembers(a, b *raftpb.ConfState) bool {
+	return sameIDs(a.GetVoters(), b.GetVoters()) && sameIDs(a.GetLearners(), b.GetLearners())
+}
+
+// sameIDs reports whether two lists contain the same ids in any order.
+func sameIDs(a, b []uint64) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}

@@ -1,0 +1,257 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/raftnode"
+)
+
+// idleTick is the interval of upkeep while there are no new entries.
+const idleTick = 20 * time.Millisecond
+
+// removalSteps is the number of steps of a compaction whose rows one commit removes. Otherwise, a commit
+// could take so long that it delays writes by its use of the disk and of a processor.
+const removalSteps = 5
+
+// Loop applies committed entries, publishes their effects and returns the results to their
+// callers. Any goroutine may call its methods.
+type Loop struct {
+	o     Options
+	state *State
+	calls chan applyCall
+
+	// The fields below belong to the loop's goroutine.
+	answers  []answer    // memory for the answers of a run
+	users    *auth.State // the state of the last call of UsersChanged
+	releaser *releaser
+	closing  sync.WaitGroup // data files that snapshots have replaced
+	held     bool           // no entries are applied, see hold
+	distrust bool           // the result of the last call of publishTrust
+	failed   error          // replacing the data file has failed, so the loop must end
+	origin   uint64         // the origin in the data file, see member.Set.Origin
+}
+
+// NewLoop returns the loop that writes s. The caller must call Run.
+func NewLoop(s *State, o Options) *Loop {
+	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
+	return &Loop{o: o, state: s, calls: make(chan applyCall), releaser: &releaser{
+		state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
+		count: o.ReleaseEntries, released: s.AppliedIndex(),
+	}}
+}
+
+// answer is the result for a caller on this member.
+type answer struct {
+	id     uint64
+	result apply.Result
+}
+
+// Run applies committed entries until ctx ends or the state machine fails.
+func (l *Loop) Run(ctx context.Context) error {
+	defer l.closing.Wait()
+	tick := time.NewTicker(idleTick)
+	defer tick.Stop()
+	committed := l.o.Raft.Committed()
+	l.origin = l.state.machine.Load().Members.Origin()
+	l.publishTrust()
+	for {
+		next := committed
+		if l.held {
+			next = nil
+		}
+		select {
+		case batch, ok := <-next:
+			if !ok {
+				committed = nil
+				continue
+			}
+			if err := l.applyBatch(batch); err != nil {
+				return err
+			}
+		case call := <-l.calls:
+			call.done <- call.do(l.state.machine.Load())
+			if l.failed != nil {
+				return l.failed
+			}
+		case <-tick.C:
+			l.publishTrust() // the scrubber may have found damage
+			if err := l.upkeep(l.state.machine.Load()); err != nil {
+				return err
+			}
+		case <-l.state.machine.Load().Backend.Fatal():
+			return fmt.Errorf("server: %w", l.state.machine.Load().Backend.Err())
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// applyBatch installs the snapshot, if there is one, and applies the entries in runs, see
+// [apply.BeginsRun].
+func (l *Loop) applyBatch(b raftnode.Batch) error {
+	if b.Snapshot != nil {
+		if err := l.installSnapshot(b.Snapshot); err != nil {
+			return err
+		}
+	}
+	begin := time.Now()
+	for rest := b.Entries; len(rest) > 0; {
+		end := 1
+		for end < len(rest) && !apply.BeginsRun(rest[end]) {
+			end++
+		}
+		if err := l.applyRun(rest[:end]); err != nil {
+			return err
+		}
+		rest = rest[end:]
+	}
+	if took := time.Since(begin); took > l.o.WarnApply && len(b.Entries) > 0 {
+		l.o.Meter.Slow()
+		l.o.Logger.Warn("apply request took too long", zap.Duration("took", took), zap.Duration("expected-duration", l.o.WarnApply), zap.Int("entries", len(b.Entries)))
+	}
+	return nil
+}
+
+// applyRun applies entries one by one, publishes their effects together, and then answers their
+// callers. So a caller that has an answer can read the effect.
+func (l *Loop) applyRun(entries []*raftpb.Entry) error {
+	m := l.state.machine.Load()
+	answers := l.answers[:0]
+	for _, e := range entries {
+		l.releaser.bytes += len(e.GetData())
+		a, err := l.applyEntry(m, e)
+		if err != nil {
+			return err
+		}
+		if a.id != 0 {
+			answers = append(answers, a)
+		}
+	}
+	before := m.KV.Revision()
+	rev, events := m.Publish()
+	l.publishTrust()
+	l.publishUsers(m)
+	if err := l.keepOrigin(m); err != nil {
+		return err
+	}
+	pos := m.Position() // after the last entry, if the data file came from another member
+	l.state.appliedIndex.Store(pos.Index)
+	if rev != before {
+		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))
+	}
+	l.o.Meter.Published(len(entries))
+	l.state.applied.Trigger(pos.Index)
+	for _, a := range answers {
+		l.o.Waits.Trigger(a.id, a.result)
+	}
+	clear(answers)
+	l.answers = answers
+	l.o.Raft.Applied(entries[len(entries)-1].GetIndex())
+	l.o.Observer.Reached(pos.Index, pos.Term)
+	return l.upkeep(m)
+}
+
+// keepOrigin writes a new origin to the data file at once. This member gets it before it serves clients. So after a
+// crash, a member that has served clients knows to which cluster it belongs.
+func (l *Loop) keepOrigin(m *apply.Machine) error {
+	origin := m.Members.Origin()
+	if origin == l.origin {
+		return nil
+	}
+	l.origin = origin
+	if err := m.Commit(true); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return nil
+}
+
+// publishUsers notifies the observer if users or roles have changed.
+func (l *Loop) publishUsers(m *apply.Machine) {
+	if st := m.Auth.Published(); st != l.users {
+		l.users = st
+		l.o.Observer.UsersChanged(st)
+	}
+}
+
+// upkeep does one step of a compaction and commits to the data file if that is due. Then it
+// releases the part of the WAL that is in the data file.
+func (l *Loop) upkeep(m *apply.Machine) error {
+	if m.Damage() != nil { // see endures
+		return nil
+	}
+	if m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
+		begin, before := time.Now(), m.KV.Removed()
+		more := m.CompactStep(l.o.CompactionBatch)
+		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
+	}
+	if err := errors.Join(m.CommitIfDue(), l.releaser.step(m)); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return nil
+}
+
+// applyEntry applies one entry.
+func (l *Loop) applyEntry(m *apply.Machine, e *raftpb.Entry) (answer, error) {
+	if e.GetType() != raftpb.EntryNormal {
+		return l.applyConf(m, e), nil
+	}
+	begin := time.Now()
+	id, res := m.Apply(e, l.o.Caller)
+	res.Begin = begin
+	if err := m.Err(); err != nil && !l.endures(m) {
+		return answer{}, fmt.Errorf("server: %w", err)
+	}
+	l.o.Meter.Entry(res)
+	if res.Request != nil {
+		if res.Request.GetClusterVersionSet() != nil {
+			if err := l.checkVersion(m); err != nil {
+				return answer{}, err
+			}
+		}
+		res.Request = nil // valid only until the next call of Apply
+	}
+	l.o.Observer.LeasesChanged(res.Leases)
+	if res.Login != nil {
+		l.o.Observer.LoggedIn(res.Login)
+	}
+	if res.Window != nil {
+		l.o.Observer.WindowEnded(*res.Window)
+	}
+	return answer{id, res}, nil
+}
+
+// checkVersion returns an error if this member does not support the version of the cluster. It may not
+// understand the entries that follow.
+func (l *Loop) checkVersion(m *apply.Machine) error {
+	if err := member.CheckVersion(l.o.Version, m.Members.Version()); err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	return nil
+}
+
+// applyConf applies a change of members. If the membership refuses the change, Raft's configuration
+// stays as it is, too.
+func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) answer {
+	cc, info := m.ApplyConf(e)
+	if _, err := l.o.Raft.ApplyConf(cc); err != nil {
+		return answer{} // Raft has stopped; the entry is applied again after a restart
+	}
+	if info.Err == nil {
+		l.o.Observer.MembersChanged()
+	}
+	if uint64(info.Request.Proposer) != l.state.self {
+		return answer{}
+	}
+	return answer{info.Request.ID, apply.Result{Response: info.Members, Err: info.Err}}
+}

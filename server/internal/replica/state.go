@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/wait"
+)
+
+// State is what the apply loop publishes. Any goroutine may call its methods. The tables that they return belong to
+// the current machine, so callers must not keep them.
+type State struct {
+	self         uint64 // id of this member
+	machine      atomic.Pointer[apply.Machine]
+	appliedIndex atomic.Uint64
+	applied      *wait.WaitTime
+	replacedAt   atomic.Uint64
+	suspect      atomic.Pointer[Damage]
+}
+
+// NewState returns the state of the member self, which begins with m. The State owns m from now on.
+func NewState(m *apply.Machine, self uint64) *State {
+	s := &State{applied: wait.NewWaitTime(), self: self}
+	s.machine.Store(m)
+	s.appliedIndex.Store(m.Position().Index)
+	s.applied.Trigger(m.Position().Index)
+	return s
+}
+
+// Close closes the data file. The loop must have ended.
+func (s *State) Close() (err error) {
+	m := s.machine.Load()
+	if m.Err() == nil { // then the next start need not apply the last entries again
+		err = m.Commit(true)
+	}
+	return errors.Join(err, m.Close())
+}
+
+// ID returns the id of this member.
+func (s *State) ID() uint64 { return s.self }
+
+// AppliedIndex returns the index of the last entry whose effect can be read.
+func (s *State) AppliedIndex() uint64 { return s.appliedIndex.Load() }
+
+// Applied lets callers wait for an applied index.
+func (s *State) Applied() *wait.WaitTime { return s.applied }
+
+// ReplacedAt returns the position of the last data file from another member since the start, or 0.
+func (s *State) ReplacedAt() uint64 { return s.replacedAt.Load() }
+
+// Members returns the table of members.
+func (s *State) Members() *member.Set { return s.machine.Load().Members }
+
+// Alarms returns the table of alarms.
+func (s *State) Alarms() *apply.Alarms { return s.machine.Load().Alarms }
+
+// Leases returns the table of leases.
+func (s *State) Leases() *lease.Table { return s.machine.Load().Leases }
+
+// Users returns the users and roles.
+func (s *State) Users() *auth.State { return s.machine.Load().Auth.Published() }
+
+// Revision returns the current revision of the keys.
+func (s *State) Revision() int64 { return s.machine.Load().KV.Revision() }
+
+// CompactedRevision returns the revision of the last compaction.
+func (s *State) CompactedRevision() int64 { return s.machine.Load().KV.CompactedRevision() }
+
+// File returns the current data file.
+func (s *State) File() File { return s.machine.Load().Backend }
+
+// File is what other goroutines than the loop may do with a data file. [backend.Backend] describes the methods. Two
+// values are equal unless the data were replaced between them.
+type File interface {
+	Path() string
+	Position() backend.Position
+	Size() (total, inUse int64)
+	OpenReads() int
+	Copied() uint64
+	Image() (*backend.Snapshot, error)
+	Snapshot() (*backend.Snapshot, error)
+	Defragment(ctx context.Context) error
+}

@@ -1,0 +1,107 @@
+// Package space limits the size of a member's data file, and returns its free space to the file system.
+package space
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/internal/replica"
+)
+
+// clearAt is the fraction of the quota below which a member clears its alarm.
+const clearAt = 0.9
+
+// Quota enforces the quota of this member's data file. Only live data counts. The file reuses the
+// pages that a compaction has freed. So nobody has to rewrite the file to clear the alarm NOSPACE.
+//
+// The alarm is replicated: when one member has reached its quota, all members refuse writes. The
+// member that has raised the alarm clears it when there is enough space again. If that member is down,
+// the leader clears the alarm when its own file has enough space. All files contain the same live data.
+type Quota struct {
+	Data            *replica.State
+	Bytes           int64 // negative means no quota
+	MaxRequestBytes uint
+	Leads           func() bool              // reports whether this member is the leader
+	Connected       func(member uint64) bool // reports whether another member can be reached
+	Alarm           func(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error)
+	Interval        time.Duration // between two checks whether an alarm can be cleared; 0 = 1 s
+	Logger          *zap.Logger
+}
+
+// Admit returns ErrNoSpace if there is no space for a request that adds cost bytes, and raises the
+// alarm. While the alarm is active, requests are refused when they are applied.
+//
+// A request that is too large gets ErrRequestTooLarge even if there is no space. So its error does
+// not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
+// first.
+func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
+	if cost == 0 || !q.reached(float64(q.Bytes-cost)) {
+		return nil
+	}
+	if uint(r.SizeVT()) > q.MaxRequestBytes {
+		return errs.ErrRequestTooLarge
+	}
+	if !q.alarmed() {
+		q.Logger.Warn("message exceeded backend quota; raising alarm", zap.Int64("quota-bytes", q.Bytes))
+		if err := q.setAlarm(ctx, q.Data.ID(), rpcpb.AlarmRequest_ACTIVATE); err != nil {
+			q.Logger.Warn("failed to raise the alarm NOSPACE", zap.Error(err))
+		}
+	}
+	return errs.ErrNoSpace
+}
+
+// reached reports whether there is a quota and at least limit bytes of live data.
+func (q *Quota) reached(limit float64) bool {
+	_, used := q.Data.File().Size()
+	return q.Bytes >= 0 && float64(used) >= limit
+}
+
+// alarmed reports whether this member's own alarm NOSPACE is active.
+func (q *Quota) alarmed() bool {
+	_, found := q.Data.Alarms().Find(q.Data.ID(), rpcpb.AlarmType_NOSPACE)
+	return found
+}
+
+// setAlarm raises or clears the alarm NOSPACE of a member.
+func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmRequest_AlarmAction) error {
+	_, err := q.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: action, MemberID: of, Alarm: rpcpb.AlarmType_NOSPACE})
+	return err
+}
+
+// Run clears the alarms for which this member is responsible when there is enough space again, until ctx
+// ends.
+func (q *Quota) Run(ctx context.Context) error {
+	tick := time.NewTicker(cmp.Or(q.Interval, time.Second))
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		for _, a := range q.Data.Alarms().List() {
+			if a.Type != rpcpb.AlarmType_NOSPACE || !q.responsible(a.Member) || q.reached(clearAt*float64(q.Bytes)) {
+				continue
+			}
+			if err := q.setAlarm(ctx, a.Member, rpcpb.AlarmRequest_DEACTIVATE); err == nil {
+				q.Logger.Info("cleared the alarm NOSPACE: the data file has enough space again", zap.Stringer("alarmed-member-id", member.ID(a.Member)))
+			}
+		}
+	}
+}
+
+// responsible reports whether this member clears the alarm of a member. Alarms of members that do not exist
+// were raised by a client, who must clear them.
+func (q *Quota) responsible(of uint64) bool {
+	if of == q.Data.ID() {
+		return true
+	}
+	return q.Leads() && !q.Connected(of) && q.Data.Members().Get(member.ID(of)) != nil
+}

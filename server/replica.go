@@ -1,0 +1,93 @@
+package server
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/server/internal/replica"
+)
+
+// backgroundJobs is the number of background jobs that may wait.
+const backgroundJobs = 16
+
+// newApplier returns the apply loop. n.raft and n.hub must be set.
+func (n *Node) newApplier() *replica.Loop {
+	return replica.NewLoop(n.data, replica.Options{
+		Raft: n.raft, Hub: n.hub, Waits: n.waits, Caller: n.proposer.caller,
+		Observer: applied{n}, Meter: applyMeter{n.metrics},
+		Snaps: n.store.snaps, Install: n.install, Jobs: n.jobs,
+		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
+		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: n.cfg.tuning.maxStoppedBytes,
+		Ending: n.ending, Logger: n.lg,
+	})
+}
+
+// install makes a received file the data file, and opens it.
+func (n *Node) install(path string) (*apply.Machine, error) {
+	if err := n.cfg.CommitBy(func() error { return n.cfg.dir().Install(path) }); err != nil {
+		return nil, err
+	}
+	m, err := apply.Open(n.cfg.dir().Data(), n.cfg.applyOptions(n.metrics, n.id))
+	if err != nil {
+		return nil, fmt.Errorf("server: open the leader's snapshot: %w", err)
+	}
+	return m, nil
+}
+
+// applied implements [replica.Observer]. It notifies the other parts of the node.
+type applied struct{ n *Node }
+
+func (a applied) LeasesChanged(changes []lease.Change) { a.n.leases.Observe(changes) }
+
+func (a applied) LoggedIn(l *apply.Login) { a.n.access.LoggedIn(l) }
+
+func (a applied) UsersChanged(st *auth.State) {
+	a.n.access.UsersChanged(st)
+	a.n.hub.Recheck()
+}
+
+func (a applied) Reached(index, term uint64) {
+	a.n.proposer.reached(term)
+	a.n.leases.Applied(index, term)
+}
+
+func (a applied) WindowEnded(w backend.Window) { a.n.checker.Windows.Add(w) }
+
+func (a applied) MembersChanged() {
+	a.n.members.UpdatePeers()
+	a.n.noteRemoval()
+}
+
+func (a applied) Replaced(term uint64) {
+	a.n.proposer.skipped(term)
+	a.n.checker.Windows.Forget()
+	a.n.leases.Demote()
+	a.n.access.Forget()
+	a.n.members.UpdatePeers()
+}
+
+// applyMeter implements [replica.Meter].
+type applyMeter struct{ *metrics }
+
+func (m applyMeter) Entry(res apply.Result) {
+	if res.Request != nil {
+		m.apply.observe(kindOf(res.Request), res.Begin, res.Err)
+	}
+	m.count(res)
+}
+
+func (m applyMeter) Published(entries int) { m.batches.applied.Observe(float64(entries)) }
+
+func (m applyMeter) Delivered(events int) { m.batches.deliveries.Observe(float64(events)) }
+
+func (m applyMeter) Slow() { m.slowApply.Inc() }
+
+func (m applyMeter) Installing(active bool) { m.snapshotApply.Set(bit(active)) }
+
+func (m applyMeter) Compacted(begin time.Time, rows int64, more bool) {
+	m.compaction.step(begin, rows, more)
+}
