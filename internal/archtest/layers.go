@@ -28,6 +28,7 @@ var layers = []layer{
 	{"watch", 4, "event streams, from the history in mvcc and the results of apply"},
 	{"raftnode", 4, "Raft over wal and snap, without interpreting entries"},
 	{"peer", 4, "transport of messages and snapshots, without interpreting them"},
+	{"internal/standing", 4, "the decision which cluster is the real one, over what a member knows and hears"},
 	{"apply", 5, "the only package that imports both mvcc and lease"},
 	{"datadir", 5, "the files of a member, and how they are created"},
 	{"snapshot", 5, "snapshot files for users: write, verify, restore"},

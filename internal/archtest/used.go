@@ -26,6 +26,8 @@ var exportedAnyway = map[string]string{
 	"auth Root":               "tests of several packages need the user root",
 	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
 	"raftnode NoCatchUp":      "tests of several packages force snapshots",
+
+	"server/internal/scrub Scrubber.Scrub": "tests of clusters scrub at a chosen moment",
 }
 
 // fromOutside are methods that packages outside this repository call through interfaces.

@@ -40,6 +40,7 @@ type Loop struct {
 	distrust bool           // the result of the last call of publishTrust
 	failed   error          // replacing the data file has failed, so the loop must end
 	origin   uint64         // the origin in the data file, see member.Set.Origin
+	level    member.Level   // the format level in the data file
 }
 
 // NewLoop returns the loop that writes s. The caller must call Run.
@@ -63,7 +64,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	tick := time.NewTicker(idleTick)
 	defer tick.Stop()
 	committed := l.o.Raft.Committed()
-	l.origin = l.state.machine.Load().Members.Origin()
+	l.origin, l.level = l.state.Members().Origin(), l.state.Members().Level()
 	l.publishTrust()
 	for {
 		next := committed
@@ -163,13 +164,14 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 }
 
 // keepOrigin writes a new origin to the data file at once. This member gets it before it serves clients. So after a
-// crash, a member that has served clients knows to which cluster it belongs.
+// crash, a member that has served clients knows to which cluster it belongs. A new format level is written at once,
+// too.
 func (l *Loop) keepOrigin(m *apply.Machine) error {
-	origin := m.Members.Origin()
-	if origin == l.origin {
+	origin, level := m.Members.Origin(), m.Members.Level()
+	if origin == l.origin && level == l.level {
 		return nil
 	}
-	l.origin = origin
+	l.origin, l.level = origin, level
 	if err := m.Commit(true); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
@@ -204,7 +206,7 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 // applyEntry applies one entry.
 func (l *Loop) applyEntry(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 	if e.GetType() != raftpb.EntryNormal {
-		return l.applyConf(m, e), nil
+		return l.applyConf(m, e)
 	}
 	begin := time.Now()
 	id, res := m.Apply(e, l.o.Caller)
@@ -242,16 +244,19 @@ func (l *Loop) checkVersion(m *apply.Machine) error {
 
 // applyConf applies a change of members. If the membership refuses the change, Raft's configuration
 // stays as it is, too.
-func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) answer {
+func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 	cc, info := m.ApplyConf(e)
+	if err := m.Err(); err != nil && !l.endures(m) {
+		return answer{}, fmt.Errorf("server: %w", err)
+	}
 	if _, err := l.o.Raft.ApplyConf(cc); err != nil {
-		return answer{} // Raft has stopped; the entry is applied again after a restart
+		return answer{}, nil // Raft has stopped; the entry is applied again after a restart
 	}
 	if info.Err == nil {
 		l.o.Observer.MembersChanged()
 	}
 	if uint64(info.Request.Proposer) != l.state.self {
-		return answer{}
+		return answer{}, nil
 	}
-	return answer{info.Request.ID, apply.Result{Response: info.Members, Err: info.Err}}
+	return answer{info.Request.ID, apply.Result{Response: info.Members, Err: info.Err}}, nil
 }
