@@ -72,9 +72,10 @@ type Config struct {
 	// a DNS name. A member without data then joins or founds their cluster by itself, and ignores the
 	// three fields above.
 	Join                []string
-	Expect              int  // number of members that found a cluster by Join; 0 if this member may only join one
-	StrictReconfigCheck bool // whether to refuse changes of members that would lose the quorum
-	MaxLearners         int  // maximum number of learners in the cluster
+	Expect              int    // number of members that found a cluster by Join; 0 if this member may only join one
+	StrictReconfigCheck bool   // whether to refuse changes of members that would lose the quorum
+	MaxLearners         int    // maximum number of learners in the cluster
+	MaxFormatLevel      uint32 // highest format level to which the cluster may rise; 0 stands for the newest
 
 	Discovery         DiscoveryOptions // cluster that helps to find the members of a new one
 	DiscoverySRV      string           // DNS domain whose SRV records list the members

@@ -338,6 +338,7 @@ func TestLoadErrors(t *testing.T) {
 		{false, "--backup-interval is 0s", "--backup-interval 0", nil},
 		{false, "--backup-keep is 0", "--backup-keep 0", nil},
 		{false, "--compact-hash-check-time must be >0", "--compact-hash-check-time 0", nil},
+		{false, "--max-format-level is 99", "--max-format-level 99", nil},
 		{false, "--downgrade-check-time must be >0", "--downgrade-check-time 0", nil},
 		{false, "multiple discovery or bootstrap flags are set", "--discovery-srv x --initial-cluster default=" + c, nil},
 		{false, "both --discovery-token and --discovery-endpoints", "--discovery-token x", nil},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed/inproc"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/server/audit"
@@ -213,7 +214,8 @@ func (n *Node) serverConfig() server.Config {
 		InitialTickAdvance: c.InitialTickAdvance, PreVote: c.PreVote,
 		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.CatchUpEntries, SnapshotRate: int64(c.MaxSnapshotRate),
 		QuotaBytes: c.QuotaBytes, MaxRequestBytes: c.MaxRequestBytes, MaxLearners: c.MaxLearners, VersionInterval: c.DowngradeCheckTime, NoStrictChanges: !c.StrictReconfigCheck,
-		BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, CompactionBatch: c.CompactionBatch,
+		MaxFormatLevel: member.Level(c.MaxFormatLevel),
+		BatchInterval:  c.BatchInterval, BatchOps: c.BatchOps, CompactionBatch: c.CompactionBatch,
 		Mlock: c.MemoryLock, StartDefrag: int64(c.BootstrapDefragMegabyte) << 20, UnsafeNoFsync: c.UnsafeNoFsync, WatchProgressInterval: c.WatchProgressInterval, WarnApply: c.WarnApply,
 		PeerListeners: peers, PeerDialer: c.PeerDialer, PlainSockets: !c.enabled(directSockets),
 		CorruptCheck: c.CorruptCheckTime, CompactCheck: c.CompactHashCheckTime,

@@ -56,6 +56,7 @@ func clusterSettings(t *table, c *Config) {
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster")
+	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
 }
 
 func discoverySettings(t *table, c *Config) {

@@ -88,6 +88,8 @@ func (c *Config) checkLimits() error {
 		return fmt.Errorf("--max-request-bytes is %d: set it to a number from 1 to %d", c.MaxRequestBytes, largestRequest)
 	case c.MaxLearners < 0:
 		return fmt.Errorf("--max-learners is %d: set it to 0 or more", c.MaxLearners)
+	case member.Level(c.MaxFormatLevel) > member.MaxLevel:
+		return fmt.Errorf("--max-format-level is %d: set it to a level from 1 to %d, or to 0 for the newest", c.MaxFormatLevel, member.MaxLevel)
 	case c.BatchInterval < 0:
 		return fmt.Errorf("--backend-batch-interval is %v: set it to 0 or more", c.BatchInterval)
 	case c.BatchOps < 0:

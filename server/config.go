@@ -54,6 +54,7 @@ type Config struct {
 
 	Version         string        // of this member; "" = APIVersion. Tests use it to mix releases
 	VersionInterval time.Duration // between two checks whether the cluster can use a newer version; 0 = 5 s
+	MaxFormatLevel  member.Level  // highest format level to which the cluster may rise; 0 = the newest
 
 	MaxLearners     int  // 0 = 1
 	NoStrictChanges bool // allow changes of members that may cost the cluster its quorum
@@ -165,7 +166,7 @@ func (c Config) withDefaults() Config {
 	if c.FetchInfo == nil {
 		dialing, version := c.dialing(), c.Version
 		c.FetchInfo = func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-			return peer.FetchInfo(ctx, url, &peerpb.InfoRequest{Version: version}, dialing)
+			return peer.FetchInfo(ctx, url, &peerpb.InfoRequest{Version: version, Level: uint32(member.MaxLevel)}, dialing)
 		}
 	}
 	if c.CommitBy == nil {

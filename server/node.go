@@ -194,6 +194,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.Members = newMembers(n)
 	n.versions = &membership.Versions{
 		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
+		Accepted: n.cfg.acceptedLevel(),
 	}
 	n.handover = &handover{
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases,
@@ -218,7 +219,7 @@ func (n *Node) start() {
 	for _, loop := range append(n.placeLoops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
-		n.Members.changes.Run, n.versions.Run,
+		n.Members.changes.Run, n.versions.Run, n.versions.RunLevels,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
@@ -169,7 +170,12 @@ func (a *API) writeVersion(w http.ResponseWriter, r *http.Request, cluster strin
 		Cluster string `json:"etcdcluster"`
 		Storage string `json:"storage"`
 		Coordd  string `json:"coordd"`
-	}{a.cfg.Versions.Server, cluster, a.cfg.Versions.Storage, a.cfg.Versions.Coordd}
+		// Clients of etcd expect that all values are strings.
+		Level member.Level `json:"format_level,string,omitempty"`
+	}{a.cfg.Versions.Server, cluster, a.cfg.Versions.Storage, a.cfg.Versions.Coordd, 0}
+	if n, ok := a.cfg.Node.(interface{ FormatLevel() member.Level }); ok {
+		v.Level = n.FormatLevel()
+	}
 	if v.Cluster == "" {
 		v.Cluster = "not_decided"
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -15,83 +14,75 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
-// Levels raises the format level of the cluster when all members, learners included, accept the next
-// one. So one member that has an older release, holds the level, or does not answer keeps the level
-// where it is. A member may get an older release after its answer. It then stops at the entry that
-// raises the level, see package member.
-type Levels struct {
-	*Membership
-	Accepted  member.Level // the highest level that this member accepts
-	Informant Informants
-	IsLeader  func() bool
-	Interval  time.Duration // longest time between two checks
-}
-
-// Run raises the level while this member is the leader, and logs the level. It returns nil when ctx
-// ends, or when the cluster has the highest level that this member accepts.
-func (l *Levels) Run(ctx context.Context) error {
+// RunLevels raises the format level while this member is the leader, and logs the level. It returns
+// nil when ctx ends, or when the cluster has the level Accepted.
+//
+// All members, learners included, must accept the next level. So one member that has an older
+// release, holds the level, or does not answer keeps the level where it is. A member may get an older
+// release after its answer. It then stops at the entry that raises the level, see package member.
+func (v *Versions) RunLevels(ctx context.Context) error {
 	select {
-	case <-l.Ready():
+	case <-v.Ready():
 	case <-ctx.Done():
 		return nil
 	}
 	logged := ""
-	for wait := l.Pause; l.State().Level() < l.Accepted; wait = min(2*wait, l.Interval) {
-		err := l.raise(ctx)
+	for wait := v.Pause; v.State().Level() < v.Accepted; wait = min(2*wait, v.Interval) {
+		err := v.raise(ctx)
 		if err != nil && ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
-			l.Logger.Info("the format level cannot be raised yet", zap.Uint32("format-level", uint32(l.State().Level())), zap.String("reason", logged))
+			v.Logger.Info("the format level cannot be raised yet", zap.Uint32("format-level", uint32(v.State().Level())), zap.String("reason", logged))
 		}
 		if pause(ctx, wait); ctx.Err() != nil {
 			return nil
 		}
 	}
-	level := l.State().Level()
-	fields := []zap.Field{zap.Uint32("format-level", uint32(level)), zap.Uint32("max-format-level", uint32(l.Accepted))}
+	level := v.State().Level()
+	fields := []zap.Field{zap.Uint32("format-level", uint32(level)), zap.Uint32("max-format-level", uint32(v.Accepted))}
 	switch {
-	case level > l.Accepted:
-		l.Logger.Warn("the format level is already above --max-format-level, and is never lowered; older releases cannot run in this cluster", fields...)
+	case level > v.Accepted:
+		v.Logger.Warn("the format level is already above --max-format-level, and is never lowered; older releases cannot run in this cluster", fields...)
 	case level < member.MaxLevel:
-		l.Logger.Info("this member holds the format level; remove --max-format-level to finish the upgrade", fields...)
+		v.Logger.Info("this member holds the format level; remove --max-format-level to finish the upgrade", fields...)
 	default:
-		l.Logger.Info("the cluster has the newest format level of this release", fields...)
+		v.Logger.Info("the cluster has the newest format level of this release", fields...)
 	}
 	return nil
 }
 
 // raise raises the level by one if this member is the leader. The error is the reason why it cannot.
-func (l *Levels) raise(ctx context.Context) error {
-	if !l.IsLeader() {
+func (v *Versions) raise(ctx context.Context) error {
+	if !v.IsLeader() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, v.Timeout)
 	defer cancel()
-	changes, next := l.State().Changes(), min(l.State().Level()+1, l.Accepted)
-	if err := l.allAccept(ctx, next); err != nil {
+	changes, next := v.State().Changes(), min(v.State().Level()+1, v.Accepted)
+	if err := v.allAccept(ctx, next); err != nil {
 		return err
 	}
-	if err := l.Log.LinearizableWait(ctx); err != nil { // a new leader may not have applied all changes
+	if err := v.Log.LinearizableWait(ctx); err != nil { // a new leader may not have applied all changes
 		return err
 	}
-	if l.State().Changes() != changes {
+	if v.State().Changes() != changes {
 		return member.ErrOutdated
 	}
-	r := member.Raise{Level: next, Origin: NewOrigin(), Version: l.State().Version()}
-	_, err := l.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{Ver: r.String()}})
+	r := member.Raise{Level: next, Origin: NewOrigin(), Version: v.State().Version()}
+	_, err := v.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{Ver: r.String()}})
 	return err
 }
 
 // allAccept asks the other members, and returns an error that names each one that does not accept a level.
-func (l *Levels) allAccept(ctx context.Context, level member.Level) error {
-	members := l.State().Members()
+func (v *Versions) allAccept(ctx context.Context, level member.Level) error {
+	members := v.State().Members()
 	reasons := make([]error, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
-		if uint64(m.ID) == l.ID {
+		if uint64(m.ID) == v.ID {
 			continue
 		}
 		asking.Go(func() {
-			switch info, err := l.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{}); {
+			switch info, err := v.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{}); {
 			case err != nil || info.MemberId != uint64(m.ID):
 				reasons[i] = fmt.Errorf("member %q (%v) does not answer", m.Name, m.ID)
 			case member.Level(info.Level) < level:

@@ -70,14 +70,14 @@ func TestLevels(t *testing.T) {
 			core, logs := observer.New(zap.InfoLevel)
 			m.Log, m.Logger = &c.leveled, zap.New(core)
 			close(m.ready)
-			l := &Levels{Membership: m, Accepted: 2, Informant: &c.leveled, IsLeader: func() bool { return !c.follows }, Interval: 5 * time.Second}
+			l := &Versions{Membership: m, Accepted: 2, Informant: &c.leveled, IsLeader: func() bool { return !c.follows }, Interval: 5 * time.Second}
 			if c.holds {
 				l.Accepted = 1
 			}
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if err := l.Run(ctx); err != nil {
+				if err := l.RunLevels(ctx); err != nil {
 					t.Fatal(err)
 				}
 			})

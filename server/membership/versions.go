@@ -24,6 +24,7 @@ import (
 type Versions struct {
 	*Membership
 	Own       member.Version // of this member
+	Accepted  member.Level   // the highest format level that this member accepts, see RunLevels
 	Informant Informants
 	IsLeader  func() bool
 	Interval  time.Duration // between two checks

@@ -148,6 +148,8 @@ coordd_backup_last_success_timestamp_seconds gauge
 coordd_client_calls_refused_total counter flag
 coordd_data_file_lag_entries gauge
 coordd_lock_waiting_calls gauge
+coordd_format_level gauge
+coordd_format_level_max gauge
 coordd_peer_queue_bytes gauge To
 coordd_proposals_queued gauge
 coordd_proposals_queued_bytes gauge
