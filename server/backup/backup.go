@@ -9,6 +9,11 @@
 // a member that was down for a long time saves a snapshot at once. A file is read again and compared
 // with its checksum before older files are deleted. So a full disk or a failed disk leaves the older
 // files as they are.
+//
+// A member deletes only its own files: those whose data it continues. The names cannot show that. A cluster that
+// is founded or restored twice has the same id, and an old copy of a disk soon reaches the revisions of newer
+// files. So the ledger, a file in the data directory, lists the own files. It is lost or outdated exactly when the
+// data are. A member without a ledger takes over the files that have its origin and are not ahead of it.
 package backup
 
 import (
@@ -18,6 +23,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -42,6 +48,7 @@ type Options struct {
 	Policy
 	Member  string    // name of the member
 	Cluster member.ID // id of its cluster
+	Data    Data
 	// Snapshot opens a snapshot of the member's data, and returns its revision. The caller closes it.
 	Snapshot func(ctx context.Context) (image *backend.Snapshot, revision int64, err error)
 	Metrics  Metrics
@@ -65,12 +72,20 @@ const (
 	syncBytes = 8 << 20
 )
 
+// saver is the state of Run.
+type saver struct {
+	Options
+	ledger ledger
+}
+
 // Run saves snapshots until ctx ends. It returns nil.
 func Run(ctx context.Context, o Options) error {
 	if o.Dir == "" {
 		return nil
 	}
-	for pause := o.untilNext(time.Now()); ; {
+	s := &saver{Options: o}
+	s.openLedger(ctx)
+	for pause := s.untilNext(time.Now()); ; {
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
@@ -80,7 +95,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		pause = o.Interval
 		begin := time.Now()
-		path, size, err := o.save(ctx, begin)
+		path, size, err := s.save(ctx, begin)
 		switch {
 		case err == nil:
 			o.Logger.Info("saved a backup", zap.String("path", path), zap.Int64("bytes", size), zap.Duration("took", time.Since(begin)))
@@ -95,36 +110,39 @@ func Run(ctx context.Context, o Options) error {
 
 // untilNext returns the time until the next snapshot is due. It also sets the metrics of the newest
 // file.
-func (o *Options) untilNext(now time.Time) time.Duration {
-	files, err := o.files(now)
+func (s *saver) untilNext(now time.Time) time.Duration {
+	files, err := s.ownFiles(now)
 	if err != nil || len(files) == 0 || files[len(files)-1].at.After(now) {
 		return 0
 	}
 	newest := files[len(files)-1]
-	o.Metrics.Last.Set(float64(newest.at.Unix()))
-	if info, err := os.Stat(filepath.Join(o.Dir, newest.name)); err == nil {
-		o.Metrics.Bytes.Set(float64(info.Size()))
+	s.Metrics.Last.Set(float64(newest.at.Unix()))
+	if info, err := os.Stat(filepath.Join(s.Dir, newest.name)); err == nil {
+		s.Metrics.Bytes.Set(float64(info.Size()))
 	}
-	return newest.at.Add(o.Interval).Sub(now)
+	return newest.at.Add(s.Interval).Sub(now)
 }
 
 // save saves a snapshot, verifies it, and deletes files that are too old.
-func (o *Options) save(ctx context.Context, now time.Time) (path string, size int64, err error) {
-	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+func (s *saver) save(ctx context.Context, now time.Time) (path string, size int64, err error) {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return "", 0, err
 	}
-	if err := o.removeParts(); err != nil {
+	if err := s.removeParts(); err != nil {
 		return "", 0, err
 	}
-	image, revision, err := o.Snapshot(ctx)
+	image, revision, err := s.Snapshot(ctx)
 	if err != nil {
 		return "", 0, err
 	}
 	defer func() { _ = image.Close() }() // always returns nil
-	if err := vfs.CheckSpace(vfs.OS().Free, o.Dir, image.Size()); err != nil {
+	if err := vfs.CheckSpace(vfs.OS().Free, s.Dir, image.Size()); err != nil {
 		return "", 0, err
 	}
-	path = filepath.Join(o.Dir, fmt.Sprintf("%s%s-%d%s", o.prefix(), now.UTC().Format(timeFormat), revision, suffix))
+	path = filepath.Join(s.Dir, fmt.Sprintf("%s%s-%d%s", s.prefix(), now.UTC().Format(timeFormat), revision, suffix))
+	if err := s.record(filepath.Base(path), now); err != nil {
+		return "", 0, err
+	}
 	err = snapshot.Write(path, func(w io.Writer) error {
 		return snapshot.WriteSum(&steady{ctx: ctx, to: w}, image)
 	})
@@ -135,14 +153,14 @@ func (o *Options) save(ctx context.Context, now time.Time) (path string, size in
 		_ = os.Remove(path) // the first error matters
 		return "", 0, err
 	}
-	o.Metrics.Last.Set(float64(now.Unix()))
-	o.Metrics.Bytes.Set(float64(image.Size()))
-	files, err := o.files(now)
-	for i := 0; err == nil && i < len(files)-o.Keep; i++ {
-		err = os.Remove(filepath.Join(o.Dir, files[i].name))
+	s.Metrics.Last.Set(float64(now.Unix()))
+	s.Metrics.Bytes.Set(float64(image.Size()))
+	files, err := s.ownFiles(now)
+	for i := 0; err == nil && i < len(files)-s.Keep; i++ {
+		err = os.Remove(filepath.Join(s.Dir, files[i].name))
 	}
 	if err != nil {
-		o.Logger.Warn("failed to delete old backups", zap.Error(err))
+		s.Logger.Warn("failed to delete old backups", zap.Error(err))
 	}
 	return path, image.Size(), nil
 }
@@ -160,8 +178,9 @@ func (o *Options) prefix() string {
 
 // file is a snapshot in the directory.
 type file struct {
-	name string
-	at   time.Time
+	name     string
+	at       time.Time
+	revision int64
 }
 
 // files returns the snapshots of this member, the oldest first. A time after now is from a clock that was
@@ -173,8 +192,8 @@ func (o *Options) files(now time.Time) ([]file, error) {
 	}
 	var list []file
 	for _, e := range entries {
-		if at, ok := o.parse(e.Name()); ok {
-			list = append(list, file{e.Name(), at})
+		if f, ok := o.parse(e.Name()); ok {
+			list = append(list, f)
 		}
 	}
 	slices.SortStableFunc(list, func(a, b file) int {
@@ -189,18 +208,19 @@ func (o *Options) files(now time.Time) ([]file, error) {
 	return list, nil
 }
 
-// parse returns the time in the name of a snapshot of this member.
-func (o *Options) parse(name string) (at time.Time, ok bool) {
+// parse returns the time and the revision in the name of a snapshot of this member.
+func (o *Options) parse(name string) (f file, ok bool) {
 	rest, ok := strings.CutPrefix(name, o.prefix())
 	if !ok {
-		return time.Time{}, false
+		return file{}, false
 	}
 	text, revision, ok := strings.Cut(strings.TrimSuffix(rest, suffix), "-")
 	if !ok || !strings.HasSuffix(rest, suffix) || revision == "" || strings.Trim(revision, "0123456789") != "" {
-		return time.Time{}, false
+		return file{}, false
 	}
 	at, err := time.Parse(timeFormat, text)
-	return at, err == nil
+	n, tooLarge := strconv.ParseInt(revision, 10, 64)
+	return file{name, at, n}, err == nil && tooLarge == nil
 }
 
 // removeParts deletes incomplete files of this member, which a crash has left.

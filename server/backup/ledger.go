@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/snapshot"
+)
+
+// Data describes the data of a member when it becomes ready.
+type Data struct {
+	Ledger   string // path of the ledger, in the data directory; "" = all files with the member's names are its own
+	Origin   uint64 // see member.Set.Origin
+	Index    uint64 // of the last applied entry
+	Revision int64
+}
+
+// ledger lists the own files of a member, see the package comment.
+type ledger struct {
+	Origin uint64   `json:"origin,string"`
+	Files  []string `json:"files"`
+}
+
+// owns reports whether the data of the member continue those of a file.
+func (s *saver) owns(f file) bool {
+	return s.Data.Ledger == "" || slices.Contains(s.ledger.Files, f.name)
+}
+
+// ownFiles is like files, but returns only the own ones.
+func (s *saver) ownFiles(now time.Time) ([]file, error) {
+	files, err := s.files(now)
+	return slices.DeleteFunc(files, func(f file) bool { return !s.owns(f) }), err
+}
+
+// openLedger reads the ledger, or creates it from the contents of the files. In doubt, a file is not listed.
+func (s *saver) openLedger(ctx context.Context) {
+	if s.Data.Ledger == "" {
+		return
+	}
+	files, _ := s.files(time.Now()) // save reports a directory that cannot be read
+	text, err := os.ReadFile(s.Data.Ledger)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		for _, f := range files {
+			if ctx.Err() != nil {
+				return
+			}
+			if f.revision <= s.Data.Revision && s.Data.continues(filepath.Join(s.Dir, f.name)) {
+				s.ledger.Files = append(s.ledger.Files, f.name)
+			}
+		}
+		s.writeLedger() // at a later start, the member may have overtaken the other files
+	case err != nil, json.Unmarshal(text, &s.ledger) != nil, s.ledger.Origin != 0 && s.ledger.Origin != s.Data.Origin:
+		s.ledger.Files = nil
+	}
+	if others := slices.DeleteFunc(files, s.owns); len(others) > 0 {
+		s.Logger.Warn("found backups that may have data which this member lacks; keeping them",
+			zap.Int("files", len(others)), zap.String("newest", filepath.Join(s.Dir, others[len(others)-1].name)),
+			zap.String("next-step", "if the cluster has lost data, restore it from that file"))
+	}
+}
+
+// continues reports whether the snapshot at path has the origin of d, and no later entries.
+func (d Data) continues(path string) bool {
+	b, err := backend.Open(path, backend.Options{ReadOnly: true})
+	if err != nil {
+		return false
+	}
+	defer func() { _ = b.Close() }() // only read
+	members, err := member.Open(b)
+	return err == nil && members.Origin() == d.Origin && b.Position().Index <= d.Index
+}
+
+// record adds a file to the ledger before it is written, and drops the files that do not exist.
+func (s *saver) record(name string, now time.Time) error {
+	if s.Data.Ledger == "" {
+		return nil
+	}
+	files, err := s.files(now)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, f := range files {
+		if s.owns(f) {
+			names = append(names, f.name)
+		} else if f.name == name {
+			return &os.PathError{Op: "create", Path: filepath.Join(s.Dir, name), Err: os.ErrExist}
+		}
+	}
+	s.ledger.Files = append(names, name)
+	s.writeLedger()
+	return nil
+}
+
+// writeLedger makes the ledger durable. It only logs a failure, because a bad data disk must not prevent a backup.
+func (s *saver) writeLedger() {
+	s.ledger.Origin = s.Data.Origin
+	err := snapshot.Write(s.Data.Ledger, func(w io.Writer) error { return json.NewEncoder(w).Encode(s.ledger) })
+	if err != nil {
+		s.Logger.Warn("failed to write the list of backups; after a restart, more of them may be kept", zap.Error(err))
+	}
+}
