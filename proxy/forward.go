@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -15,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 )
@@ -176,6 +178,9 @@ func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 	out := callerOf(ctx).outgoing(ctx)
 	if v := metadata.ValueFromIncomingContext(ctx, versionKey); len(v) > 0 {
 		out = metadata.AppendToOutgoingContext(out, versionKey, v[0])
+	}
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
+		out = metadata.AppendToOutgoingContext(out, headers.AcceptDamage, "true")
 	}
 	if needsLeader(req) || len(metadata.ValueFromIncomingContext(ctx, leaderKey)) > 0 {
 		out = metadata.AppendToOutgoingContext(out, leaderKey, "true")

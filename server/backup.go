@@ -1,7 +1,10 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"path/filepath"
 
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -11,22 +14,42 @@ import (
 
 // backUp saves snapshots of this member, if that is configured, until ctx ends.
 func (n *Node) backUp(ctx context.Context) error {
+	select { // otherwise the first snapshot of a new member would be empty
+	case <-n.members.Ready():
+	case <-ctx.Done():
+		return nil
+	}
 	return backup.Run(ctx, backup.Options{
 		Policy: n.cfg.Backup, Member: n.cfg.Name, Cluster: member.ID(n.clusterID), Metrics: n.metrics.backup, Logger: n.lg,
+		Data: backup.Data{
+			Ledger: filepath.Join(n.cfg.dir().Member(), "backups.json"),
+			Origin: n.Origin(), Index: n.data.AppliedIndex(), Revision: n.Revision(),
+		},
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {
-			select { // otherwise the first snapshot of a new member would be empty
-			case <-n.members.Ready():
-			case <-ctx.Done():
-				return nil, 0, ctx.Err()
-			}
 			revision := n.Revision()
-			image, file, err := n.applier.Snapshot(ctx)
-			if err == nil {
-				if err = n.scrubber.Verify(ctx, file, image, new(schedule.Pauses)); err != nil {
-					_ = image.Close() // only read
-				}
-			}
+			image, err := n.VerifiedSnapshot(ctx)
 			return image, revision, err
 		},
 	})
 }
+
+// VerifiedSnapshot is like Snapshot, but first compares the data with their checksum. If they are damaged and no
+// other member replaces them, the error wraps [backend.ErrChanged].
+func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+	image, file, err := n.applier.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err = image.Verify(ctx, new(schedule.Pauses)); err == nil {
+		return image, nil
+	}
+	if errors.Is(err, backend.ErrChanged) {
+		_ = n.scrubber.Verify(ctx, file, image, nil) // reports the damage, and logs its errors
+		err = cmp.Or(n.data.Trusted(), err)
+	}
+	_ = image.Close() // only read
+	return nil, err
+}
+
+// Origin returns the origin of this member's data, or 0 if they have none. See [member.Set.Origin].
+func (n *Node) Origin() uint64 { return n.data.Members().Origin() }

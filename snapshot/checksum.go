@@ -92,7 +92,7 @@ func copyData(w io.Writer, path string, needSum bool, progress Progress) ([]byte
 	}
 	sum := hash.Sum(nil)
 	if needSum && !bytes.Equal(sum, f.sum) {
-		return nil, fmt.Errorf("snapshot %s is damaged: expected sha256 %x, got %x; use another one", path, f.sum, sum)
+		return nil, fmt.Errorf("snapshot %s %w: expected sha256 %x, got %x; use another one", path, ErrDamaged, f.sum, sum)
 	}
 	return sum, nil
 }

@@ -1,9 +1,11 @@
 package snapshot
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -24,6 +26,10 @@ type Restoring struct {
 	// KeepRevisions continues at the revision of the snapshot, instead of above all revisions that
 	// the old cluster can have used. Clients of the old cluster must not use the new one then.
 	KeepRevisions bool
+
+	// Force, if it is set, accepts a damaged file that can still be read, and is called with the damage. The
+	// new cluster takes the data for correct. Without Force, the error of Restore wraps [ErrDamaged].
+	Force func(damage error)
 }
 
 // Restore creates a founding member of a new cluster that begins with the data of a snapshot, see
@@ -49,13 +55,31 @@ func Restore(r Restoring) (_ datadir.New, err error) {
 		return datadir.New{}, err
 	}
 	n.Successor = !r.KeepRevisions
-	n.Fill = func(path string) error {
-		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			return err
-		}
-		_, err = copyData(f, r.Path, !r.NoSum, r.Progress)
-		return errors.Join(err, f.Close())
-	}
+	n.Fill = r.fill
 	return n, r.Dir.Restore(n, datadir.Options{})
+}
+
+// fill copies the data of the snapshot to path, and checks them.
+func (r Restoring) fill(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = copyData(f, r.Path, !r.NoSum, r.Progress)
+	if failed := f.Close(); failed != nil {
+		return failed
+	}
+	if err == nil {
+		err = Check(context.Background(), r.Path)
+	}
+	if r.Force == nil || !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	readable, failed := Open(r.Path, time.Second)
+	if failed != nil {
+		return fmt.Errorf("the damage is too great to restore the data: %w", failed)
+	}
+	_ = readable.Close() // only read
+	r.Force(err)
+	return backend.AcceptContents(path, backend.Options{})
 }

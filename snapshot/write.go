@@ -14,6 +14,12 @@ import (
 //
 // If path is a pipe, a device or the like, Write writes to it and does not replace it.
 func Write(path string, fill func(w io.Writer) error) error {
+	return WriteChecked(path, fill, func(string) error { return nil })
+}
+
+// WriteChecked is like [Write], but calls check with the complete temporary file. After an error of check, an
+// existing file is as before. Pipes and devices are not checked.
+func WriteChecked(path string, fill func(w io.Writer) error, check func(temp string) error) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return writeInto(path, fill)
 	}
@@ -28,7 +34,10 @@ func Write(path string, fill func(w io.Writer) error) error {
 		}
 		return fmt.Errorf("cannot create the file: %w", err)
 	}
-	if err := complete(f, fill); err != nil {
+	if err = complete(f, fill); err == nil {
+		err = check(f.Name())
+	}
+	if err != nil {
 		_ = os.Remove(f.Name()) // the first error matters
 		return err
 	}

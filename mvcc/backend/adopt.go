@@ -11,7 +11,20 @@ import (
 // Adopt prepares a copy of another data file for the first member of a new cluster. It removes the
 // position, which refers to the log of another cluster, and sets the version of the layout. The file
 // may come from etcd 3.5 or later. Adopt makes the file durable, so a copy need not be synced before.
-func Adopt(path string, o Options) (err error) {
+func Adopt(path string, o Options) error { return edit(path, o, adopt) }
+
+// AcceptContents makes the checksum in a closed file match its contents, whatever has changed them.
+func AcceptContents(path string, o Options) error {
+	return edit(path, o, func(tx *bbolt.Tx) error {
+		if meta := tx.Bucket([]byte(BucketMeta.String())); meta != nil {
+			return meta.Delete([]byte(metaSum)) // Open computes it again
+		}
+		return nil
+	})
+}
+
+// edit changes a closed file in one transaction.
+func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	o = o.withDefaults()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -30,7 +43,7 @@ func Adopt(path string, o Options) (err error) {
 		_ = f.Close() // closed already if bbolt got that far
 		return describe(path, err)
 	}
-	if err := errors.Join(update(db, adopt), db.Close()); err != nil {
+	if err := errors.Join(update(db, change), db.Close()); err != nil {
 		return describe(path, err)
 	}
 	return nil

@@ -3,10 +3,16 @@ package rpc
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"hash"
+	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -18,7 +24,7 @@ const snapshotChunk = 64 << 10
 // message contains the SHA-256 sum of the file. The messages have no headers.
 func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
-	snap, err := s.snapshots.Snapshot(ctx)
+	snap, err := s.openSnapshot(ctx)
 	if err != nil {
 		cancel()
 		return err
@@ -41,6 +47,25 @@ func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.Serv
 		return in.err
 	}
 	return out.finish()
+}
+
+// verifier is an optional method of [Snapshots].
+type verifier interface {
+	VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error)
+}
+
+// openSnapshot opens a snapshot. It refuses damaged data unless the client asks for them, because their SHA-256
+// would be correct.
+func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+	v, ok := s.snapshots.(verifier)
+	if !ok || slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
+		return s.snapshots.Snapshot(ctx)
+	}
+	snap, err := v.VerifiedSnapshot(ctx)
+	if errors.Is(err, backend.ErrChanged) {
+		return nil, status.Errorf(codes.DataLoss, "coordd: the data of this member are damaged: %v", err)
+	}
+	return snap, err
 }
 
 // snapshotReader reads the data file in a goroutine of its own. The file cannot be closed during a

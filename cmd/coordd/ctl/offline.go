@@ -231,6 +231,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 	cluster := f.String("initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
 	token := f.String("initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
+	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
 	keep := f.Bool("keep-revisions", false, "continue at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
 	bump := f.Uint64("bump-revision", 0, "accepted for scripts; the revision is always raised")
 	mark := f.Bool("mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
@@ -253,11 +254,21 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 			return fail(exitArguments, "--mark-compacted and --bump-revision must be set together; omit both, since this is the default")
 		}
 		p := newProgress(cmd)
+		var accept func(error)
+		if *force {
+			accept = func(damage error) {
+				p.end()
+				warnOfDamage(cmd, damage)
+			}
+		}
 		made, err := snapshot.Restore(snapshot.Restoring{
 			Path: args[0], Dir: datadir.Dir{Root: *dir, WAL: *walDir}, NoSum: *noSum, Progress: p.update,
-			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep,
+			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Force: accept,
 		})
 		p.end()
+		if errors.Is(err, snapshot.ErrDamaged) {
+			return fail(exitError, "%w; if there is no better copy, add --force", err)
+		}
 		if errors.Is(err, snapshot.ErrNoChecksum) {
 			return fail(exitError, "%w; if it is a data file, add --skip-hash-check", err)
 		}

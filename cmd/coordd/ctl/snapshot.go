@@ -10,7 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -21,10 +25,11 @@ func newSnapshot(s *settings) *cobra.Command {
 }
 
 func newSnapshotSave(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	c := &cobra.Command{
 		Use:   "save <file>",
 		Short: "Save the data of one member to a file",
-		Long: "Saves the data of one member to a file. The file only appears when the data is complete and its checksum is correct.\n" +
+		Long: "Saves the data of one member to a file. The file only appears when the data is complete and not damaged.\n" +
 			"The file - is the standard output. Pipes and devices are written to. --command-timeout has no effect.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
 		Args:    arguments(1, 1, "a file name"),
@@ -36,7 +41,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				return fail(exitArguments, "the standard output is a terminal: redirect it, or name a file")
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				version, err := save(ctx, c, s.endpoints[0], args[0], cmd)
+				version, err := save(ctx, c, s.endpoints[0], args[0], force, cmd)
 				if info, statErr := os.Stat(args[0]); err != nil || statErr != nil || !info.Mode().IsRegular() {
 					return err // other commands may read what was written, so there must be nothing else
 				}
@@ -51,12 +56,35 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().BoolVar(&force, "force", false, "save damaged data, too, if they are the only copy")
+	return c
+}
+
+// warnOfDamage names the damage that --force has accepted.
+func warnOfDamage(cmd *cobra.Command, damage error) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %v\nContinuing because of --force. Keys and values may be wrong or missing.\n", damage) //nolint:errcheck // there is no other place to report it
 }
 
 // save receives a snapshot into the file at path, or into the standard output if path is "-". It
 // returns the version of the server.
-func save(ctx context.Context, c *client.Client, endpoint, path string, cmd *cobra.Command) (version string, err error) {
+func save(ctx context.Context, c *client.Client, endpoint, path string, force bool, cmd *cobra.Command) (version string, err error) {
+	warned := false
+	accept := func(damage error) error {
+		if !force {
+			return fail(exitError, "%v; save the data of another member, or add --force if there is no better copy", damage)
+		}
+		if !warned {
+			warnOfDamage(cmd, damage)
+		}
+		warned = true
+		return nil
+	}
 	snap, err := c.Snapshot(ctx, endpoint)
+	if status.Code(err) == codes.DataLoss {
+		if err = accept(err); err == nil {
+			snap, err = c.Snapshot(metadata.AppendToOutgoingContext(ctx, headers.AcceptDamage, "true"), endpoint)
+		}
+	}
 	if err != nil {
 		return "", err
 	}
@@ -70,7 +98,15 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, cmd *cob
 	if path == "-" {
 		return snap.Version(), fileError(receive(cmd.OutOrStdout()))
 	}
-	return snap.Version(), fileError(snapshot.Write(path, receive))
+	check := func(temp string) error { // etcd and older members send their data unchecked
+		p.end()
+		err := snapshot.Check(ctx, temp)
+		if err != nil && ctx.Err() == nil {
+			return accept(err)
+		}
+		return err
+	}
+	return snap.Version(), fileError(snapshot.WriteChecked(path, receive, check))
 }
 
 // received shows the progress of a snapshot while it is read.

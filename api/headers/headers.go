@@ -1,0 +1,11 @@
+// Package headers names the gRPC metadata that coordd adds to the API of etcd.
+package headers
+
+const (
+	// Origin is in the header of a response to Status or AuthStatus. Its value is a hexadecimal number that distinguishes
+	// clusters with the same id. It is missing if the member knows none.
+	Origin = "coordd-origin"
+	// AcceptDamage, with the value "true" in a call of Snapshot, asks for the data even if they are damaged.
+	// Without it, such a call fails with the code DataLoss.
+	AcceptDamage = "coordd-accept-damage"
+)

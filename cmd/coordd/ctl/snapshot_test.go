@@ -1,0 +1,53 @@
+package ctl
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// Damaged data are saved and restored only with --force, and the new cluster can be backed up again.
+func TestRescueDamagedData(t *testing.T) {
+	tl := newTool(t)
+	expect := func(line string, want int, text string) {
+		t.Helper()
+		out, errOut, code := tl.run(t.Context(), "", strings.Fields(strings.ReplaceAll(line, "DIR", tl.dir))...)
+		if code != want || !strings.Contains(out+errOut, text) {
+			t.Fatalf("%s: exit code %d, want %d and %q:\n%.300s%s", line, code, want, text, out, errOut)
+		}
+	}
+	start := func(dir string) {
+		n, err := embed.Start(t.Context(), embed.NewTestConfig(filepath.Join(tl.dir, dir)))
+		testnode.Must(t, err)
+		t.Cleanup(func() { _ = n.Close() })
+		testnode.Must(t, n.WaitReady(t.Context()))
+		tl.node = n
+	}
+	expect("put k CANARY", 0, "OK")
+	expect("snapshot save DIR/s.db", 0, "saved")
+	testnode.Must(t, tl.node.Close())
+	path := datadir.Dir{Root: filepath.Join(tl.dir, "data")}.Data()
+	data, err := os.ReadFile(path)
+	testnode.Must(t, err)
+	testnode.Must(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("CANARY"), []byte("BANARY")), 0o600))
+	expect("snapshot restore "+path+" --skip-hash-check --data-dir DIR/new", exitError, "--force")
+	start("data")
+
+	const damage = "changed since they were written"
+	expect("snapshot save DIR/s.db", exitError, "--force")
+	expect("snapshot save -", exitError, damage)
+	expect("snapshot verify DIR/s.db", 0, "is correct") // the earlier one
+	expect("snapshot save DIR/s.db --force", 0, damage)
+	expect("snapshot verify DIR/s.db", exitError, damage)
+	expect("snapshot restore DIR/s.db --data-dir DIR/new", exitError, damage)
+	expect("snapshot restore DIR/s.db --data-dir DIR/new --force", 0, damage)
+	start("new")
+	expect("get k", 0, "BANARY")
+	expect("snapshot save DIR/s.db", 0, "saved")
+}

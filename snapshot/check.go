@@ -1,0 +1,26 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+	"time"
+)
+
+// ErrDamaged is wrapped by the errors for a snapshot whose checksum or contents are wrong.
+var ErrDamaged = errors.New("is damaged")
+
+// Check opens the file at path and calls [File.Check]. The SHA-256 of a snapshot cannot replace that: it also
+// matches data that were damaged before the snapshot was saved.
+func Check(ctx context.Context, path string) error {
+	f, err := Open(path, time.Second)
+	if err == nil {
+		err = errors.Join(f.Check(ctx), f.Close())
+	}
+	if err == nil || ctx.Err() != nil || errors.As(err, new(*fs.PathError)) || errors.As(err, new(syscall.Errno)) {
+		return err
+	}
+	return fmt.Errorf("the snapshot %w: %w", ErrDamaged, err)
+}
