@@ -45,6 +45,9 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 	if c.opts.autoSync > 0 {
 		c.wg.Go(c.autoSync)
 	}
+	if c.opts.log.Core().Enabled(zap.ErrorLevel) {
+		c.wg.Go(c.compareEndpoints)
+	}
 	return c, nil
 }
 

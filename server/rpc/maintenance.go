@@ -2,7 +2,12 @@ package rpc
 
 import (
 	"context"
+	"strconv"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -45,10 +50,18 @@ func newMaintenance(ops Operations, snapshots Snapshots, id Identity) *Maintenan
 }
 
 // Status returns the status of this member.
-func (s *MaintenanceService) Status(context.Context, *rpcpb.StatusRequest) (*rpcpb.StatusResponse, error) {
+func (s *MaintenanceService) Status(ctx context.Context, _ *rpcpb.StatusRequest) (*rpcpb.StatusResponse, error) {
+	sendOrigin(ctx, s.id)
 	resp := s.ops.Status()
 	resp.Header = complete(s.id, resp.Header)
 	return resp, nil
+}
+
+// sendOrigin adds the origin of the member to the header of the response, if it has one.
+func sendOrigin(ctx context.Context, id Identity) {
+	if m, ok := id.(interface{ Origin() uint64 }); ok && m.Origin() != 0 {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(headers.Origin, strconv.FormatUint(m.Origin(), 16))) // fails without gRPC
+	}
 }
 
 // Alarm lists, raises or clears alarms.

@@ -38,7 +38,8 @@ type tool struct {
 	dir  string
 	mute atomic.Bool // what is sent gets lost, as if the member were paused
 
-	stdin string // of runWith
+	stdin string      // of runWith
+	other *embed.Node // the member at the endpoint "other", or nil
 }
 
 func newTool(t *testing.T) *tool {
@@ -78,6 +79,9 @@ func (tl *tool) run(ctx context.Context, stdin string, args ...string) (stdout, 
 func (tl *tool) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	if strings.HasPrefix(address, "down:") {
 		return nil, fmt.Errorf("connection refused")
+	}
+	if tl.other != nil && strings.HasPrefix(address, "other:") {
+		return tl.other.Dialer()(ctx, address)
 	}
 	conn, err := tl.node.Dialer()(ctx, address)
 	return mutable{conn, &tl.mute}, err

@@ -87,7 +87,7 @@ type healthResult struct {
 func newEndpointHealth(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "health",
-		Short:   "Check that members serve linearizable reads and have no alarms",
+		Short:   "Check that members serve linearizable reads, have no alarms and form one cluster",
 		Example: "  coordd endpoint health --cluster",
 		Args:    arguments(0, 0, "no arguments"),
 	}
@@ -107,12 +107,41 @@ func newEndpointHealth(s *settings) *cobra.Command {
 		if err := p.show(healthView(results)); err != nil {
 			return err
 		}
+		if err := s.sameCluster(cmd.Context(), results); err != nil {
+			return err
+		}
 		if bad {
 			return fail(exitError, "unhealthy cluster")
 		}
 		return nil
 	}
 	return c
+}
+
+// sameCluster returns an error if the endpoints belong to different clusters.
+func (s *settings) sameCluster(ctx context.Context, results []healthResult) error {
+	if len(results) < 2 {
+		return nil
+	}
+	var endpoints []string
+	timeout := s.commandTimeout
+	for _, r := range results {
+		endpoints = append(endpoints, r.Endpoint)
+		if !r.Health { // the command fails anyway, and may have waited for this endpoint already
+			timeout = min(timeout, time.Second)
+		}
+	}
+	c, err := s.connect(endpoints...)
+	if err != nil {
+		return err
+	}
+	defer c.Close() //nolint:errcheck // always returns nil
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := c.CheckEndpoints(ctx); err != nil {
+		return fail(exitError, "unhealthy cluster: %w", err)
+	}
+	return nil
 }
 
 // health checks one endpoint. A server that denies permission is healthy.
