@@ -177,6 +177,15 @@
 // restarts the WAL at the position of the snapshot, hands the snapshot to the apply loop, and
 // acknowledges it. The apply loop opens the file.
 //
+// # The configuration
+//
+// The invariant: raft's configuration equals that of the state machine at the same index. The apply
+// loop passes each change to both. But raft takes the configuration of a snapshot at once, while older
+// changes may still wait for the apply loop. Applied on top of the snapshot, they could demote a voter
+// or bring back a removed one, and two disjoint sets of members would both count as a majority. So
+// [Node.ApplyConf] ignores changes until the apply loop has reached the snapshot. [Node.CheckConf]
+// verifies the invariant.
+//
 // # The start of a new cluster
 //
 // All founding members start as if they had received the same snapshot, at index 1 and term 1

@@ -9,6 +9,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 )
 
 // loopState is the state of the drive loop. No other goroutine uses it.
@@ -40,8 +42,9 @@ type loopState struct {
 	answers []*raftpb.Message // answers to reads of other members
 }
 
-// setConf updates the fields that depend on the configuration.
-func (n *Node) setConf(cs *raftpb.ConfState) {
+// setConf updates the fields that depend on the configuration. restored is the index of the last snapshot.
+func (n *Node) setConf(cs *raftpb.ConfState, restored uint64) {
+	n.conf.Store(&conf{state: proto.CloneOf(cs), restored: restored})
 	n.loop.sole = len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == n.cfg.ID && len(cs.GetVotersOutgoing()) == 0
 	n.loop.joint = len(cs.GetVotersOutgoing()) > 0
 	n.loop.pairs = nil
@@ -76,6 +79,12 @@ func (n *Node) turn() error {
 	w := n.inbox.swap(n.loop.spare)
 	n.acknowledge(w.applied)
 	props := n.step(w.msgs, n.loop.props[:0])
+	if slices.ContainsFunc(w.msgs, isSnapshot) {
+		// raft may have the configuration of the snapshot now. The calls must know that, see applyConf.
+		if err := n.serveAll(); err != nil {
+			return err
+		}
+	}
 	for _, f := range w.calls {
 		f()
 	}
@@ -98,6 +107,8 @@ func (n *Node) turn() error {
 	n.inbox.awaitApplied(n.waitsForApply())
 	return nil
 }
+
+func isSnapshot(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgSnap }
 
 // step passes messages to raft. Proposals of other members are appended to props instead, for the
 // queue.
@@ -163,6 +174,11 @@ func (n *Node) campaign() {
 // applyConf does the work of ApplyConf on the drive loop. It refuses a configuration without
 // voters, since raft would panic.
 func (n *Node) applyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
+	now := n.conf.Load()
+	if n.overtaken(now) {
+		n.cfg.Logger.Info("skipped a change of members that a newer snapshot includes", zap.Uint64("snapshot-index", now.restored))
+		return proto.CloneOf(now.state), nil
+	}
 	voters := n.rn.Status().Config.Voters[0]
 	v2 := cc.AsV2()
 	for _, c := range v2.GetChanges() {
@@ -176,7 +192,7 @@ func (n *Node) applyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 		return nil, errors.New("raftnode: this change would leave the cluster without a voting member")
 	}
 	cs := n.rn.ApplyConfChange(cc)
-	n.setConf(cs)
+	n.setConf(cs, now.restored)
 	return cs, nil
 }
 

@@ -30,8 +30,9 @@ type Node struct {
 	done   chan struct{} // closed when Run has ended
 
 	role    atomic.Pointer[role] // written by the drive loop
+	conf    atomic.Pointer[conf] // written by the drive loop
 	commit  atomic.Uint64        // written by the drive loop
-	applied atomic.Uint64        // written by Applied and, for a snapshot, by the drive loop
+	applied atomic.Uint64        // written by Applied
 	hurried atomic.Bool          // written by the drive loop
 
 	loop loopState
@@ -79,7 +80,7 @@ func New(cfg Config) (*Node, error) {
 	n.applied.Store(cfg.Start.Applied)
 	n.loop.term, n.loop.vote, n.loop.commit = hs.GetTerm(), hs.GetVote(), hs.GetCommit()
 	n.loop.applied, n.loop.handed = cfg.Start.Applied, cfg.Start.Applied
-	n.setConf(mem.start.ConfState)
+	n.setConf(mem.start.ConfState, 0)
 	n.cfg.Start.Entries = nil // mem has them, and removes them when it compacts
 	return n, nil
 }
@@ -244,6 +245,9 @@ func (n *Node) Hurried() bool { return n.hurried.Load() }
 // ApplyConf makes raft use the configuration after cc, a committed change of members, and returns
 // that configuration. The apply loop calls it before Applied, unless it refuses the change.
 // ApplyConf waits for the drive loop.
+//
+// If a snapshot waits for the apply loop, it includes cc. Then ApplyConf changes nothing, and returns
+// the configuration of the snapshot.
 func (n *Node) ApplyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 	var cs *raftpb.ConfState
 	var err error

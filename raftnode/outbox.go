@@ -34,7 +34,7 @@ func newOutbox() *outbox { return &outbox{ch: make(chan Batch, 1)} }
 func (o *outbox) entries(ents []*raftpb.Entry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if n := len(o.pending); n > 0 {
+	if n := len(o.pending); n > 0 && o.pending[n-1].Snapshot == nil { // see Node.overtaken
 		last := &o.pending[n-1]
 		last.Entries = append(last.Entries, ents...)
 	} else {

@@ -142,7 +142,7 @@ func TestPairs(t *testing.T) {
 		"four":                 {&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}, 0},
 		"changing from others": {&raftpb.ConfState{Voters: []uint64{1, 2, 3}, VotersOutgoing: []uint64{1, 4, 5}}, 0},
 	} {
-		if n.setConf(tt.conf); len(n.loop.pairs) != tt.want {
+		if n.setConf(tt.conf, 0); len(n.loop.pairs) != tt.want {
 			t.Errorf("%s: pairs among %v, want %d", name, n.loop.pairs, tt.want)
 		}
 	}

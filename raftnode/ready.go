@@ -146,7 +146,7 @@ func (n *Node) storeSnapshot(s *raftpb.Snapshot) error {
 	}
 	n.loop.applied = max(n.loop.applied, meta.GetIndex())
 	n.loop.handed = max(n.loop.handed, meta.GetIndex())
-	n.setConf(meta.GetConfState())
+	n.setConf(meta.GetConfState(), meta.GetIndex())
 	n.outbox.snapshot(s)
 	return nil
 }

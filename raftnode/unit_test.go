@@ -424,7 +424,7 @@ func TestOutbox(t *testing.T) {
 	o.snapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &index}})
 	put(10, 10)
 	var got []string
-	for range 3 {
+	for range 4 {
 		b := <-o.ch
 		o.next()
 		s := ""
@@ -436,7 +436,7 @@ func TestOutbox(t *testing.T) {
 		}
 		got = append(got, s)
 	}
-	if want := []string{"1 2 ", "3 4 5 ", "snap 9 10 "}; !slices.Equal(got, want) {
+	if want := []string{"1 2 ", "3 4 5 ", "snap 9 ", "10 "}; !slices.Equal(got, want) {
 		t.Errorf("batches %q, want %q", got, want)
 	}
 	o.close()

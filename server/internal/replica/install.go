@@ -18,11 +18,14 @@ import (
 // snapshot, and the WAL already begins at its position.
 func (l *Loop) installSnapshot(s *raftpb.Snapshot) error {
 	pos := snap.Position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
-	if err := l.replaceData(pos); err != nil {
-		return err
+	// Replace may have installed a newer file while the snapshot waited. The data must not go back.
+	if pos.Index > l.state.AppliedIndex() {
+		if err := l.replaceData(pos); err != nil {
+			return err
+		}
 	}
 	l.o.Raft.Applied(pos.Index)
-	return nil
+	return l.checkConf()
 }
 
 // replaceData replaces the data file by a received one, and publishes the machine of the new file. Reads of

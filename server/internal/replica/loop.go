@@ -249,8 +249,12 @@ func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 	if err := m.Err(); err != nil && !l.endures(m) {
 		return answer{}, fmt.Errorf("server: %w", err)
 	}
-	if _, err := l.o.Raft.ApplyConf(cc); err != nil {
-		return answer{}, nil // Raft has stopped; the entry is applied again after a restart
+	_, err := l.o.Raft.ApplyConf(cc)
+	if errors.Is(err, raftnode.ErrStopped) {
+		return answer{}, nil // after a restart, Raft begins with the members of the data file
+	}
+	if err := errors.Join(err, l.checkConf()); err != nil {
+		return answer{}, err
 	}
 	if info.Err == nil {
 		l.o.Observer.MembersChanged()
@@ -259,4 +263,9 @@ func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 		return answer{}, nil
 	}
 	return answer{info.Request.ID, apply.Result{Response: info.Members, Err: info.Err}}, nil
+}
+
+// checkConf returns an error if Raft counts other voters or learners than the data contain.
+func (l *Loop) checkConf() error {
+	return l.o.Raft.CheckConf(l.state.machine.Load().Members.ConfState())
 }

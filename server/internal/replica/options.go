@@ -51,6 +51,7 @@ type Raft interface {
 	Committed() <-chan raftnode.Batch
 	Applied(index uint64)
 	ApplyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error)
+	CheckConf(cs *raftpb.ConfState) error
 	Compact(index uint64) error
 	Status() raftnode.Status
 	// Progress includes the effect of all messages that were passed to Raft before the call.

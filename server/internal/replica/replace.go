@@ -49,7 +49,9 @@ func (l *Loop) Replace(ctx context.Context, fetch func(applied uint64, store Sto
 		return err
 	}
 	return l.Do(ctx, func(*apply.Machine) error {
-		l.failed = l.replaceData(pos)
+		if l.failed = l.replaceData(pos); l.failed == nil {
+			l.failed = l.checkConf()
+		}
 		return l.failed
 	})
 }
