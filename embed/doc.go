@@ -47,8 +47,8 @@
 // # Lifecycle
 //
 // [Start] binds the listeners and opens the member (package server). Then it starts the goroutine
-// of Node.run, which waits until the member is ready and serves it to clients. Before that, health checks and
-// metrics are answered, and calls are refused with the reason why the member is not ready (waiting.go). The node ends
+// of Node.run, which waits until the member is ready and serves it to clients. Before that, health checks, Status
+// and metrics are answered, and other calls are refused with the reason (waiting.go). The node ends
 // when [Node.Close] is called. It also ends when the member is removed from the cluster, or cannot
 // continue because of an error, such as a failed disk. It ends in this order:
 //

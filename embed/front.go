@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,25 +24,27 @@ import (
 )
 
 // front serves the listeners of a node from their opening on. At first, it answers all clients with the reason why the
-// member is not ready (waiting.go). After open, they get the services of the member. HTTP connections remain open, and
+// member is not ready (waiting.go). After attach, they get the services of the member. HTTP connections remain open, and
 // no new connection is refused meanwhile.
 type front struct {
 	lg        *zap.Logger
 	listeners *listeners
 	http      *http.Server
-	metrics   *http.Server    // for the metrics URLs
-	pages     page            // handler of http
-	checks    page            // handler of metrics
-	refusing  *grpc.Server    // answers gRPC clients that cannot wait any longer, see admit
-	service   *service        // nil without a member
-	failed    chan error      // receives the first error of a listener
-	serving   errgroup.Group  // one goroutine for each listener and protocol; they end with the servers
-	split     []net.Listener  // listeners made by package transport
-	callers   []net.Listener  // those of them for the gRPC server of the member
-	reason    atomic.Value    // a func() string, see waitFor
-	ready     chan struct{}   // closed by open
-	ending    context.Context // ends when the front begins to end
-	end       func()          // ends ending
+	metrics   *http.Server                // for the metrics URLs
+	pages     page                        // handler of http
+	checks    page                        // handler of metrics
+	refusing  *grpc.Server                // answers gRPC clients while there is no member, see admit
+	service   *service                    // nil without a member
+	failed    chan error                  // receives the first error of a listener
+	serving   errgroup.Group              // one goroutine for each listener and protocol; they end with the servers
+	split     []net.Listener              // listeners made by package transport
+	callers   []net.Listener              // those of them for the gRPC server of the member
+	reason    atomic.Value                // a func() string, see waitFor
+	member    atomic.Pointer[server.Node] // set by attach
+	started   chan struct{}               // closed when the member is ready or stands aside, see endStart
+	start     sync.Once                   // of endStart
+	ending    context.Context             // ends when the front begins to end
+	end       func()                      // ends ending
 }
 
 // service is the part of a front that needs a member.
@@ -68,7 +71,7 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embed: create log of HTTP server: %w", err)
 	}
-	f := &front{lg: lg, listeners: ls, failed: make(chan error, 1), ready: make(chan struct{})}
+	f := &front{lg: lg, listeners: ls, failed: make(chan error, 1), started: make(chan struct{})}
 	f.ending, f.end = context.WithCancel(context.Background())
 	f.waitFor(func() string { return "" })
 	pages, err := httpapi.NewWaiting(c.pages(lg), f.notReady)
@@ -134,7 +137,7 @@ func (f *front) serve(what string, serve func(net.Listener) error, ln net.Listen
 	})
 }
 
-// attach prepares the services of the member of n.
+// attach serves the member of n. From now on, its state decides what clients get.
 func (f *front) attach(n *Node) error {
 	c := n.cfg
 	s := &service{memory: n.memory, drained: make(chan struct{})}
@@ -142,7 +145,7 @@ func (f *front) attach(n *Node) error {
 	pages.Node, pages.Registerer, pages.Handlers = n.member, c.Registerer, map[string]http.Handler{}
 	pages.Pprof, pages.RequestTimeout = c.Pprof || c.Log.Level == "debug", 5*time.Second+2*c.ElectionTimeout
 	for path, newHandler := range c.Handlers {
-		pages.Handlers[path] = newHandler(n.conn)
+		pages.Handlers[path] = f.afterStart(newHandler(n.conn))
 	}
 	var err error
 	if c.EnableGateway {
@@ -157,6 +160,12 @@ func (f *front) attach(n *Node) error {
 	s.conns = n.services.TrackConnections(transport.Credentials())
 	s.grpc = n.services.NewServer(grpc.ChainStreamInterceptor(n.drain.intercept), grpc.Creds(s.conns))
 	f.service = s
+	f.pages.set(s.pages.Handler())
+	f.checks.set(s.pages.MetricsHandler())
+	for _, ln := range f.callers {
+		f.serve("gRPC", s.grpc.Serve, ln)
+	}
+	f.member.Store(n.member)
 	return nil
 }
 
@@ -168,14 +177,17 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 	})
 }
 
-// open serves the member, which is ready. Clients that wait for it continue.
+// endStart lets the clients continue that wait for the start of the member.
+func (f *front) endStart() {
+	f.start.Do(func() {
+		f.serve("gRPC", f.service.grpc.Serve, f.service.memory)
+		close(f.started)
+	})
+}
+
+// open announces that the member is ready.
 func (f *front) open() {
-	f.pages.set(f.service.pages.Handler())
-	f.checks.set(f.service.pages.MetricsHandler())
-	for _, ln := range append(f.callers, f.service.memory) {
-		f.serve("gRPC", f.service.grpc.Serve, ln)
-	}
-	close(f.ready)
+	f.endStart()
 	for _, l := range f.listeners.clients {
 		f.lg.Info("ready to serve client requests")
 		how := "serving client traffic insecurely; this is strongly discouraged!"

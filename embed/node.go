@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -249,11 +250,11 @@ func (n *Node) assemble() (err error) {
 		return err
 	}
 	n.conn = inproc.New(inproc.Options{
-		Ready: n.ready, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
+		Ready: n.front.started, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
 	})
 	n.services.RegisterTrusted(n.conn)
 	n.web = inproc.New(inproc.Options{
-		Ready: n.ready, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
+		Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
 		Forwards: true, Hold: gateway.Hold,
 	})
 	n.services.Register(n.web)
@@ -279,18 +280,33 @@ func forever(d time.Duration) time.Duration {
 func (n *Node) run() {
 	defer close(n.done)
 	defer func() { _ = n.closeLog() }() // fails only if nobody reads the standard error
-	select {
-	case <-n.member.Ready():
-		n.front.open()
-		close(n.ready)
-	case <-n.stopping:
-	case <-n.member.Ending():
-	}
+	n.awaitReady()
 	err := n.wait()
 	if err != nil {
 		n.lg.Error("a listener has failed; stopping the member", zap.Error(err))
 	}
 	n.err = errors.Join(err, n.shutdown())
+}
+
+// awaitReady waits until the member is ready or ends. Clients do not wait for a member that stands aside.
+func (n *Node) awaitReady() {
+	tick := time.NewTicker(n.cfg.Heartbeat)
+	defer tick.Stop()
+	for {
+		if n.member.Health().Aside != "" {
+			n.front.endStart()
+		}
+		select {
+		case <-tick.C:
+			continue
+		case <-n.member.Ready():
+			n.front.open()
+			close(n.ready)
+		case <-n.stopping:
+		case <-n.member.Ending():
+		}
+		return
+	}
 }
 
 // wait waits for the end of the node, and returns the error of a failed listener. Once a day, and
@@ -351,7 +367,7 @@ func (n *Node) release() {
 
 // Ready returns a channel that is closed when this member has joined its cluster, knows a leader
 // and serves its listeners. If the node ends before that, the channel is never closed, so wait for
-// Done, too.
+// Done, too. It also stays open while the member stands aside. WaitReady reports both.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Done returns a channel that is closed when the node has ended completely, after Close or because
@@ -369,16 +385,30 @@ func (n *Node) Err() error {
 	}
 }
 
+// ErrAside means that a member serves nobody, because it may not belong to the real cluster. It keeps running. That
+// can end by itself, but usually needs an operator.
+var ErrAside = errors.New("stands aside")
+
 // WaitReady waits until the node is ready, as described at Ready. It returns an error if the node
-// or ctx ends before that.
+// or ctx ends before that. While the member stands aside, it returns at once with [ErrAside] and the reason.
 func (n *Node) WaitReady(ctx context.Context) error {
-	select {
-	case <-n.ready:
-		return nil
-	case <-n.done:
-		return errors.Join(errClosed, n.err)
-	case <-ctx.Done():
-		return fmt.Errorf("embed: member %s is not ready: check that a majority of the members runs: %w", n.cfg.Name, ctx.Err())
+	tick := time.NewTicker(n.cfg.Heartbeat)
+	defer tick.Stop()
+	for {
+		s := n.member.Health()
+		if s.Aside != "" {
+			return fmt.Errorf("embed: member %s %w: %s", n.cfg.Name, ErrAside, s.Aside)
+		}
+		select {
+		case <-tick.C:
+		case <-n.ready:
+			return nil
+		case <-n.done:
+			return errors.Join(errClosed, n.err)
+		case <-ctx.Done():
+			return fmt.Errorf("embed: member %s is not ready: check that a majority of the members runs (%s): %w",
+				n.cfg.Name, cmp.Or(s.Absent(), "it is starting"), ctx.Err())
+		}
 	}
 }
 

@@ -14,14 +14,16 @@ import (
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 
-// Before its member is ready, a front answers health checks and metrics at once. Clients of the API wait for patience,
-// because most members are ready soon after their start. Then they get the reason why the member is not.
+// A front answers health checks and metrics at once. While its member starts, clients of the API wait for patience,
+// because most members are ready soon. Then they get the reason why the member is not.
 //
 // A gRPC client with several endpoints uses all to which it is connected, also one that refuses all calls. So a refused
-// client is connected only for refusalTime. For most of the time it waits for the next connection, and uses the
-// other members.
+// client has to connect again: after the first call that a member refuses, or after refusalTime if there is no member.
+// For most of the time it waits for the next connection, and uses the other members. If the member is not about to
+// serve, that wait is headStart, which is longer than a client waits before it tries its next address.
 const (
 	patience    = 1500 * time.Millisecond
+	headStart   = 400 * time.Millisecond
 	refusalTime = 50 * time.Millisecond
 )
 
@@ -40,10 +42,23 @@ func (f *front) notReady() string {
 	return errs.NotReady + why
 }
 
-// admit waits until the member is ready. It reports false if that takes too long, or if done is closed.
+// admit delays a new gRPC connection while the member does not serve. It reports whether there is a member to answer.
 func (f *front) admit(done <-chan struct{}) bool {
+	if f.awaitStart(done) && f.member.Load().Health().Absent() != "" {
+		select {
+		case <-time.After(headStart):
+		case <-done:
+		case <-f.ending.Done():
+		}
+	}
+	return f.member.Load() != nil
+}
+
+// awaitStart waits until the start of the member has a result. It reports false if that takes too long, or if done is
+// closed.
+func (f *front) awaitStart(done <-chan struct{}) bool {
 	select {
-	case <-f.ready: // as for almost all clients
+	case <-f.started: // as for almost all clients
 		return true
 	default:
 	}
@@ -51,7 +66,7 @@ func (f *front) admit(done <-chan struct{}) bool {
 	defer tick.Stop()
 	for {
 		select {
-		case <-f.ready:
+		case <-f.started:
 			return true
 		case <-done:
 			return false
@@ -65,11 +80,23 @@ func (f *front) admit(done <-chan struct{}) bool {
 	}
 }
 
+// afterStart returns a handler that refuses requests until the start of the member has a result.
+func (f *front) afterStart(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-f.started:
+			next.ServeHTTP(w, r)
+		default:
+			http.Error(w, f.notReady(), http.StatusServiceUnavailable)
+		}
+	})
+}
+
 // patient returns a handler that lets calls of the API wait as long as gRPC clients.
 func (f *front) patient(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if gateway.Serves(r.URL.Path) {
-			f.admit(r.Context().Done())
+			f.awaitStart(r.Context().Done())
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -83,6 +83,10 @@ func TestWaitingMember(t *testing.T) {
 	if text := status.Convert(err).Message(); status.Code(err) != codes.Unavailable || !strings.HasPrefix(text, errs.NotReady) || !strings.Contains(text, reason) {
 		t.Errorf("a call: %v", err)
 	}
+	st, err := services.NewMaintenanceClient(conn).Status(testContext(t), &rpcpb.StatusRequest{})
+	if err != nil || !strings.Contains(strings.Join(st.Errors, "; "), reason) {
+		t.Errorf("the status: %v, %v", st, err)
+	}
 	start(t, memberConfig(t, network, t.TempDir(), 1))
 	ready(t, n)
 	if code, body := get(t, url+"/readyz"); code != 200 {

@@ -135,6 +135,9 @@ type Config struct {
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
 type tuning struct {
+	standing func() (aside, split string) // replaces what the member has decided about its cluster
+
+	stall           time.Duration // limit of a write of the WAL
 	repair, quota   time.Duration
 	scrub           scrub.Intervals
 	maxStoppedBytes int

@@ -26,6 +26,8 @@
 //	backup               saves snapshots at intervals (backup.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
 //	membership           connects to the other members, and publishes this one
+//	stall.Guard          finds disks that hang (stall.go)
+//	health.State         decides what the member serves and reports (health.go)
 //	leadership           records the current leader (leadership.go)
 //	peerService          answers the requests of other members (peers.go)
 //
@@ -75,6 +77,8 @@
 //	firstElection   starts an early election after the start if there is no leader
 //	yield           stops a member whose place another cluster has taken, in its first seconds
 //	applier         applies entries, commits to the data file, removes compacted rows
+//	disks           finds disks that hang, and then asks whether other members serve
+//	followHealth    tells changes of the state to those that wait
 //	jobs            runs background jobs that wait for the disk
 //	readIndexer     runs the rounds of linearizable reads
 //	lessor          renews and expires leases
@@ -91,5 +95,6 @@
 // # Locks
 //
 // No mutex of this package is held during a blocking call of another package. readRounds.mu guards
-// the round that new readers join, and leadership.mu the current leader.
+// the round that new readers join, and leadership.mu the current leader. announced.mu is taken before the
+// lock of the watch hub.
 package server

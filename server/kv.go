@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -28,6 +29,8 @@ type Keys struct {
 	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
+
+	withdrawal *withdrawal
 }
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only
@@ -35,7 +38,7 @@ type Keys struct {
 func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (res query.Result, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("Range", begin, err) }()
-	if err := k.data.Trusted(); err != nil {
+	if err := cmp.Or(k.withdrawal.err(), k.data.Trusted()); err != nil {
 		return query.Result{}, err
 	}
 	if !r.Serializable {
@@ -125,7 +128,7 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("ReadonlyTxn", begin, err) }()
-	if err := k.data.Trusted(); err != nil {
+	if err := cmp.Or(k.withdrawal.err(), k.data.Trusted()); err != nil {
 		return nil, err
 	}
 	if !check.Serializable(r) {

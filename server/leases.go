@@ -74,7 +74,8 @@ func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
 // goroutine may call its methods.
 type Leases struct {
 	*lessor.Lessor
-	rights *rights
+	rights     *rights
+	withdrawal *withdrawal
 }
 
 // LeaseRevoke is [lessor.Lessor.LeaseRevoke] for a caller that may write all keys of the lease. That is
@@ -103,6 +104,9 @@ func (l *Leases) LeaseRenewNow(ctx context.Context, id int64) (ttl int64, finish
 }
 
 func (l *Leases) mayRenew(ctx context.Context, id int64) error {
+	if err := l.withdrawal.err(); err != nil {
+		return err
+	}
 	return l.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error {
 		return apply.CheckLease(st, c, l.rights.data.Leases(), id, st.Write)
 	})
@@ -111,6 +115,9 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 // LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys of the lease, the caller must be
 // allowed to read them.
 func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+	if err := l.withdrawal.err(); err != nil {
+		return nil, err
+	}
 	if !r.GetKeys() {
 		return l.Lessor.LeaseTimeToLive(ctx, r)
 	}
@@ -139,6 +146,9 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 
 // LeaseLeases is [lessor.Lessor.LeaseLeases] for a caller that may read the keys of all leases.
 func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesResponse, err error) {
+	if err := l.withdrawal.err(); err != nil {
+		return nil, err
+	}
 	mayRead := func(st *auth.State, c auth.Caller) error {
 		if st.Admin(c) == nil {
 			return nil

@@ -3,10 +3,11 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Versions that clients see. Clients parse them as three numbers and derive features from them. So
@@ -28,13 +29,11 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 	resp := &rpcpb.StatusResponse{
 		Header: n.Header(0), Version: n.cfg.Version, StorageVersion: StorageVersion,
 		DbSize: total, DbSizeInUse: used, DbSizeQuota: n.cfg.QuotaBytes,
-		Leader: st.Leader, RaftTerm: st.Term, RaftIndex: st.Commit, RaftAppliedIndex: n.data.AppliedIndex(),
+		Leader: n.Leader(), RaftTerm: st.Term, RaftIndex: st.Commit, RaftAppliedIndex: n.data.AppliedIndex(),
 		IsLearner:     n.IsLearner(),
 		DowngradeInfo: &rpcpb.DowngradeInfo{Enabled: downgrade.Enabled, TargetVersion: downgrade.TargetVersion},
 	}
-	if st.Leader == 0 {
-		resp.Errors = append(resp.Errors, errs.ErrNoLeader.Error())
-	}
+	resp.Errors = n.Health().Errors(n.id)
 	for _, a := range n.data.Alarms().List() {
 		text := fmt.Sprintf("memberID:%d alarm:%s", a.Member, a.Type)
 		switch {
@@ -44,9 +43,6 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 			text += fmt.Sprintf(" (rows differ, found at log entry %d)", a.Until)
 		}
 		resp.Errors = append(resp.Errors, text)
-	}
-	if err := n.scrubber.Unrepaired(); err != nil {
-		resp.Errors = append(resp.Errors, err.Error())
 	}
 	if file := n.snapshots.arriving.Load(); file != nil {
 		resp.Errors = append(resp.Errors, file.String())
@@ -62,17 +58,30 @@ func (n *Node) Downgrade(ctx context.Context, action rpcpb.DowngradeRequest_Down
 // ClusterVersion returns the cluster version, or "" if none was set yet.
 func (n *Node) ClusterVersion() string { return n.data.Members().Version() }
 
-// Alarmed reports whether the cluster has an alarm of the type, or whether the data of this member have
-// diverged, as far as this member has applied the log.
+// Alarmed reports whether the cluster has an alarm of the type, as far as this member has applied the log,
+// or whether this member has one of its own.
 func (n *Node) Alarmed(typ rpcpb.AlarmType) bool {
-	return n.data.Alarms().Active(typ) || typ == rpcpb.AlarmType_CORRUPT && n.data.Trusted() != nil
+	return n.data.Alarms().Active(typ) || n.Health().Alarmed(typ)
 }
 
-// Alarm lists, raises or clears alarms.
+// Alarm lists, raises or clears alarms. The list includes those that only this member knows. They end with their
+// cause, so a request to raise or clear SPLIT changes nothing.
 func (n *Node) Alarm(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error) {
-	resp, err := n.propose(ctx, &requestpb.InternalRaftRequest{Alarm: r})
-	if err != nil {
-		return nil, err
+	resp := &rpcpb.AlarmResponse{Header: n.Header(0)}
+	if r.GetAlarm() != health.AlarmSplit {
+		var err error
+		if resp, err = response[*rpcpb.AlarmResponse](n.propose(ctx, &requestpb.InternalRaftRequest{Alarm: r})); err != nil {
+			return nil, err
+		}
 	}
-	return resp.(*rpcpb.AlarmResponse), nil
+	if r.GetAction() != rpcpb.AlarmRequest_GET {
+		return resp, nil
+	}
+	for _, typ := range n.Health().Alarms() {
+		listed := func(a *rpcpb.AlarmMember) bool { return a.MemberID == n.id && a.Alarm == typ }
+		if (r.GetAlarm() == rpcpb.AlarmType_NONE || r.GetAlarm() == typ) && !slices.ContainsFunc(resp.Alarms, listed) {
+			resp.Alarms = append(resp.Alarms, &rpcpb.AlarmMember{MemberID: n.id, Alarm: typ})
+		}
+	}
+	return resp, nil
 }

@@ -127,6 +127,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.add(alarmsCollector{n})
 	r.add(versionCollector{n})
 	n.registerQueues(r)
+	n.registerHealth(r)
 	registerProcess(r)
 	registerUnused(r)
 	r.info("etcd_server_id", "Id of this member.", "server_id", member.ID(n.id).String())

@@ -177,6 +177,9 @@ func (c alarmsCollector) Collect(out chan<- prometheus.Metric) {
 	for _, a := range c.n.data.Alarms().List() {
 		raised[alarm{member.ID(a.Member).String(), a.Type.String()}] = true
 	}
+	for _, typ := range c.n.Health().Alarms() {
+		raised[alarm{own, typ.String()}] = true
+	}
 	for a, on := range raised {
 		out <- prometheus.MustNewConstMetric(alarmDesc(), prometheus.GaugeValue, bit(on), a.member, a.typ)
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
+	"github.com/coordd/coordd/server/internal/stall"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
 	"github.com/coordd/coordd/watch"
@@ -65,6 +66,10 @@ type Node struct {
 	space     *space.Quota
 	checker   *integrity.Checker
 
+	disks      *stall.Guard
+	withdrawal *withdrawal
+	announced  announced
+
 	ids        *idutil.Generator
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
 	reads      *readIndexer
@@ -92,7 +97,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg = cfg.withDefaults()
+	cfg, disks := cfg.withDefaults().watchDisks()
 	if len(cfg.Join) > 0 {
 		cfg.PeerListeners = relays(cfg.PeerListeners)
 	}
@@ -101,7 +106,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n := newNode(cfg, store, m)
+	n := newNode(cfg, store, m, disks)
 	if err := n.assemble(ctx, reg); err != nil {
 		return nil, errors.Join(err, n.closeParts())
 	}
@@ -114,7 +119,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-func newNode(cfg Config, store *storage, m *metrics) *Node {
+func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
 	now := time.Now()
 	n := &Node{
 		cfg: cfg, lg: cfg.Logger, id: store.meta.MemberID, clusterID: store.meta.ClusterID,
@@ -124,12 +129,14 @@ func newNode(cfg Config, store *storage, m *metrics) *Node {
 		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
+	n.disks, disks.Relieve = disks, n.relieve
+	n.withdrawal, n.announced.ready = newWithdrawal(n.presence), make(chan struct{})
 	n.place = newPlace(n)
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposer{
 		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),
 		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.gone,
-		trusted: n.data.Trusted, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
+		trusted: n.data.Trusted, withdrawal: n.withdrawal, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
 	}
 	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Logger: n.lg}
 	n.snapshots = &snapshots{
@@ -179,12 +186,13 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.store.start.Entries = nil
 	n.reads = &readIndexer{
 		raft: n.raft, ids: n.ids, leadership: n.leadership, applied: n.data.Applied(),
-		timeout: n.cfg.requestTimeout(), ending: n.ending,
+		timeout: n.cfg.requestTimeout(), ending: n.ending, withdrawal: n.withdrawal,
 		slow: n.metrics.readIndexSlow, fail: n.metrics.readIndexFailed, shared: n.metrics.batches.reads,
 		rounds: readRounds{wake: make(chan struct{}, 1)},
 	}
 	n.Keys = &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
+		withdrawal: n.withdrawal,
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
@@ -212,6 +220,7 @@ func (n *Node) start() {
 	n.cancel = cancel
 	n.group, ctx = errgroup.WithContext(ctx)
 	n.members.UpdatePeers()
+	n.announce()
 	n.transport.Start()
 	for _, ln := range n.cfg.PeerListeners {
 		n.group.Go(func() error { return n.transport.Serve(ln) }) // returns when the transport is closed
@@ -219,7 +228,7 @@ func (n *Node) start() {
 	for _, loop := range append(n.placeLoops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
-		n.Members.changes.Run, n.versions.Run, n.versions.RunLevels,
+		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
@@ -241,6 +250,15 @@ type replicatedLog struct{ *Node }
 
 func (l replicatedLog) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
 	return l.propose(auth.AsMember(ctx), r)
+}
+
+// LinearizableWait fails while a disk of this member hangs. Others take a confirmed list of members as a sign that they
+// can send their clients here.
+func (l replicatedLog) LinearizableWait(ctx context.Context) error {
+	if why, _ := l.disks.Hanging(); why != "" {
+		return errs.Refusal(why)
+	}
+	return l.reads.wait(ctx)
 }
 
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
@@ -285,8 +303,9 @@ func (n *Node) Close() error {
 }
 
 // Ready returns a channel that is closed when this member can serve requests: the cluster has a
-// leader, and this member's name and URLs are published.
-func (n *Node) Ready() <-chan struct{} { return n.members.Ready() }
+// leader, this member's name and URLs are published, and it has its vote if it was added as a voter. Until then,
+// the errors of Status have the reason. That may need an operator, see Health.
+func (n *Node) Ready() <-chan struct{} { return n.announced.ready }
 
 // Ending returns a channel that is closed when the node begins to stop.
 func (n *Node) Ending() <-chan struct{} { return n.ending }
@@ -311,8 +330,14 @@ func (n *Node) ID() uint64 { return n.id }
 // ClusterID returns the id of the cluster.
 func (n *Node) ClusterID() uint64 { return n.clusterID }
 
-// Leader returns the id of the current leader, or 0 if there is none.
-func (n *Node) Leader() uint64 { return n.raft.Status().Leader }
+// Leader returns the id of the current leader, or 0 if there is none. A member that stands aside, or that the others
+// have relieved because its disk hangs, knows none.
+func (n *Node) Leader() uint64 {
+	if n.presence().Withdrawn() != "" {
+		return 0
+	}
+	return n.raft.Status().Leader
+}
 
 // Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.Status().Term }
@@ -327,7 +352,9 @@ func (n *Node) IsLearner() bool { return n.members.IsLearner() }
 func (n *Node) Hub() *watch.Hub { return n.hub }
 
 // Leases returns the leases for callers of this member.
-func (n *Node) Leases() *Leases { return &Leases{Lessor: n.leases, rights: n.rights} }
+func (n *Node) Leases() *Leases {
+	return &Leases{Lessor: n.leases, rights: n.rights, withdrawal: n.withdrawal}
+}
 
 // ElectionTimeout returns the time without a message of the leader after which an election starts.
 func (n *Node) ElectionTimeout() time.Duration { return n.cfg.electionTimeout() }
@@ -346,9 +373,7 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
-	if n.cfg.OnLeader != nil {
-		n.cfg.OnLeader(leader)
-	}
+	n.announceLeader(leader)
 	n.metrics.leaderChanges.Inc()
 	if !isSelf {
 		n.leases.Demote()

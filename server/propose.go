@@ -29,6 +29,7 @@ const maxRevokeLag = 2 * maxApplyLag
 type raftLog interface {
 	Propose(p *raftnode.Proposal) error
 	Withdraw(p *raftnode.Proposal)
+	Recall(p *raftnode.Proposal) bool
 	Status() raftnode.Status
 }
 
@@ -48,6 +49,8 @@ type proposer struct {
 	ending   <-chan struct{}
 	gone     <-chan struct{} // closed when this member has applied its own removal
 	trusted  func() error    // see replica.State.Trusted
+
+	withdrawal *withdrawal
 
 	noRetry, priorityRevoke bool // see [Config]
 }
@@ -145,6 +148,9 @@ func (p *proposer) caller(proposer, id uint64) context.Context {
 // enqueue proposes a request and returns without waiting for the result. The caller must call wait.
 // ctx may contain the budget share of the response.
 func (p *proposer) enqueue(ctx context.Context, req *requestpb.InternalRaftRequest, later bool) (*proposed, error) {
+	if err := p.withdrawal.err(); err != nil {
+		return nil, err
+	}
 	select {
 	case <-p.gone: // the leader ignores this member, so clients may safely repeat the request elsewhere
 		return nil, errs.ErrNoLeader
@@ -212,6 +218,8 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 			default:
 				err = w.reconsider(w.proposal.Term())
 			}
+		case <-w.withdrawal.wakeup():
+			err = w.recall()
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-timeout.C:
@@ -223,6 +231,18 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 	w.raft.Withdraw(w.proposal)
 	w.cancel()
 	return nil, err
+}
+
+// recall returns the refusal of a withdrawn member if Raft has not seen the request, so that the client can repeat it
+// elsewhere. Otherwise the request goes on waiting for a hanging disk, but not at a member that stands aside.
+func (w *proposed) recall() error {
+	switch refusal := w.withdrawal.err(); {
+	case refusal != nil && w.raft.Recall(w.proposal):
+		return refusal
+	case w.withdrawal.state().Aside != "":
+		return w.timedOut(w.begin)
+	}
+	return nil
 }
 
 // reconsider proposes the request again if it was lost with a leader. term is the term that its

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Two members that use the same request ids get their own results.
@@ -76,6 +77,7 @@ func tokenOfCollision(t *testing.T, cfgs []Config) (token string, first, second 
 type laggingLog struct{ lag uint64 }
 
 func (l laggingLog) Propose(*raftnode.Proposal) error { return raftnode.ErrStopped }
+func (l laggingLog) Recall(*raftnode.Proposal) bool   { return false }
 func (l laggingLog) Withdraw(*raftnode.Proposal)      {}
 func (l laggingLog) Status() raftnode.Status          { return raftnode.Status{Commit: l.lag} }
 
@@ -99,6 +101,8 @@ func TestOverload(t *testing.T) {
 		{maxRevokeLag + 1, true, revoke, errs.ErrTooManyRequests},
 	} {
 		p := &proposer{
+			withdrawal: newWithdrawal(health.Of(nil)),
+
 			raft: laggingLog{test.lag}, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](),
 			metrics: m, maxBytes: 1 << 20, priorityRevoke: test.priority,
 		}

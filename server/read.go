@@ -33,6 +33,7 @@ type readIndexer struct {
 	applied    *wait.WaitTime  // the applied index
 	timeout    time.Duration   // of a round
 	ending     <-chan struct{} // closed when the member begins to stop
+	withdrawal *withdrawal
 	slow, fail prometheus.Counter
 	shared     prometheus.Observer // number of readers of each round
 
@@ -42,15 +43,24 @@ type readIndexer struct {
 
 // wait waits until this member has applied and published everything that was committed in the
 // cluster before the call. The errors are ErrTimeout if there is no leader or quorum, ErrStopped if
-// the member stops, and that of ctx.
+// the member stops, that of the withdrawal, and that of ctx.
 func (r *readIndexer) wait(ctx context.Context) error {
 	defer trace.Step(ctx, "linearize", time.Now())
+	if err := r.withdrawal.err(); err != nil {
+		return err
+	}
 	round := r.rounds.join()
-	select {
-	case <-round.done:
-		return round.err
-	case <-ctx.Done():
-		return ctx.Err()
+	for {
+		select {
+		case <-round.done:
+			return round.err
+		case <-r.withdrawal.wakeup():
+			if err := r.withdrawal.err(); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
@@ -116,6 +126,9 @@ func (r *readIndexer) readIndex(ctx context.Context, timeout <-chan time.Time) (
 	retry := time.NewTimer(readRetry)
 	defer retry.Stop()
 	for {
+		if err := r.withdrawal.err(); err != nil {
+			return 0, err
+		}
 		id, changed := r.ids.Next(), r.leadership.changed()
 		ids = append(ids, id)
 		r.answers.Store(id, answer)

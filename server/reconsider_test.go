@@ -14,12 +14,14 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // proposals is a log that records the proposals.
 type proposals []*raftnode.Proposal
 
 func (l *proposals) Propose(p *raftnode.Proposal) error { *l = append(*l, p); return nil }
+func (l *proposals) Recall(*raftnode.Proposal) bool     { return false }
 func (l *proposals) Withdraw(*raftnode.Proposal)        {}
 func (l *proposals) Status() raftnode.Status            { return raftnode.Status{} }
 
@@ -48,6 +50,8 @@ func TestReconsider(t *testing.T) {
 			m, _ := newMetrics(prometheus.NewRegistry())
 			var log proposals
 			p := &proposer{
+				withdrawal: newWithdrawal(health.Of(nil)),
+
 				raft: &log, member: 1, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](), metrics: m,
 				maxBytes: 1000, timedOut: func(time.Time) error { return unknown },
 			}

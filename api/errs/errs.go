@@ -7,7 +7,7 @@ import (
 )
 
 // Error is an error of the wire API. Its values are the variables of this package, which can be
-// compared with errors.Is.
+// compared with errors.Is, and the results of [Refusal].
 type Error struct {
 	kind Kind
 	wire Kind

@@ -1,8 +1,27 @@
 package errs
 
-// NotReady is the beginning of the text with which a member refuses all calls until it is ready. The reason follows. The
+import (
+	"errors"
+	"strings"
+)
+
+// NotReady is the beginning of the text with which a member refuses calls while it is not ready. The reason follows. The
 // code is Unavailable. Unlike after other errors of this kind, no write was applied.
 const NotReady = "coordd: this member is not ready: "
+
+// NotSent is the text of the code Unavailable after which etcd's Go client repeats a write, at its next endpoint. After
+// any text with a reason it assumes that the write may have been applied. So a member refuses its writes with
+// this text. The details of the status contain the refusal.
+const NotSent = "there is no connection available"
+
+// Refusal returns the error with which a member refuses a call for a reason, see [NotReady].
+func Refusal(reason string) error { return newError(Unavailable, NotReady+reason) }
+
+// IsRefusal reports whether err is or wraps a result of [Refusal].
+func IsRefusal(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && strings.HasPrefix(e.text, NotReady)
+}
 
 // Errors of the server as a whole.
 var (

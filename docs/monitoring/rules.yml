@@ -41,6 +41,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the data of member {{ $labels.server_id }} differ from those of the majority."
+      - alert: CoorddSplit
+        expr: max by (job, instance) (etcd_debugging_server_alarms{alarm_type="SPLIT"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} knows of two clusters that have both served. Choose one."
+      - alert: CoorddDiskHangs
+        expr: max by (job, instance) (coordd_disk_hangs) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has a disk that hangs."
       - alert: CoorddSpaceFull
         expr: max by (job, server_id) (etcd_debugging_server_alarms{alarm_type="NOSPACE"}) == 1
         labels: {severity: critical}
@@ -59,6 +69,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer. One more failure may stop the cluster."
+      - alert: CoorddStandsAside
+        expr: max by (job, instance) (coordd_stands_aside) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} stands aside and serves nobody."
       - alert: CoorddMemberWithoutLeader
         expr: etcd_server_has_leader == 0 and on (job) max by (job) (etcd_server_has_leader) == 1
         for: 2m

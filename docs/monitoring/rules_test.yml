@@ -102,6 +102,42 @@ tests:
           - exp_labels: {severity: critical, job: coordd, server_id: "7b"}
             exp_annotations: {summary: "coordd: the data of member 7b differ from those of the majority."}
 
+  - name: CoorddSplit
+    interval: 1m
+    input_series:
+      - {series: 'etcd_debugging_server_alarms{alarm_type="SPLIT", job="coordd", instance="a"}', values: '0 1x9'}
+    alert_rule_test:
+      - {alertname: CoorddSplit, eval_time: 0m}
+      - alertname: CoorddSplit
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: coordd, instance: a}
+            exp_annotations: {summary: "coordd: a knows of two clusters that have both served. Choose one."}
+
+  - name: CoorddDiskHangs
+    interval: 1m
+    input_series:
+      - {series: 'coordd_disk_hangs{job="coordd", instance="a"}', values: '0 1x9'}
+    alert_rule_test:
+      - {alertname: CoorddDiskHangs, eval_time: 0m}
+      - alertname: CoorddDiskHangs
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: coordd, instance: a}
+            exp_annotations: {summary: "coordd: a has a disk that hangs."}
+
+  - name: CoorddStandsAside
+    interval: 1m
+    input_series:
+      - {series: 'coordd_stands_aside{job="coordd", instance="a"}', values: '0 1x9'}
+    alert_rule_test:
+      - {alertname: CoorddStandsAside, eval_time: 0m}
+      - alertname: CoorddStandsAside
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "coordd: a stands aside and serves nobody."}
+
   - name: CoorddSpaceFull
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
@@ -25,8 +26,28 @@ var (
 	errLearner = errors.New("not supported for learner")
 )
 
-// livez returns the checks for whether the process is alive.
-func (a *API) livez() []check { return []check{a.canRead()} }
+// livez returns the checks for whether the process is alive. A member that refuses reads on purpose is alive, since a
+// restart would not help.
+func (a *API) livez() []check {
+	read := a.canRead()
+	return []check{{read.name, func(ctx context.Context) error {
+		if a.state().Absent() != "" {
+			return nil
+		}
+		if err := read.run(ctx); !errs.IsRefusal(err) && !errors.Is(err, errs.ErrDiverged) {
+			return err
+		}
+		return nil // the state has changed meanwhile
+	}}}
+}
+
+// unfit returns why the member is neither ready nor healthy, whatever a request excludes, or "".
+func (a *API) unfit() string {
+	if why := a.state().Unfit(); why != "" {
+		return errs.NotReady + why
+	}
+	return ""
+}
 
 // readyz returns the checks for whether the member should receive requests.
 func (a *API) readyz() []check {
@@ -59,11 +80,25 @@ func (a *API) canRead() check {
 	return check{"serializable_read", func(ctx context.Context) error { return a.read(ctx, true) }}
 }
 
-// addChecks adds the path /<kind> for all checks, and the path /<kind>/<name> for each check.
-func (a *API) addChecks(mux *http.ServeMux, kind string, checks []check) {
-	mux.HandleFunc("/"+kind, func(w http.ResponseWriter, r *http.Request) { a.runChecks(w, r, kind, checks) })
+// addChecks adds the path /<kind> for all checks, and the path /<kind>/<name> for each check. All of them fail at once
+// while veto returns a reason.
+func (a *API) addChecks(mux *http.ServeMux, kind string, checks []check, veto func() string) {
+	add := func(path string, checks ...check) {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			why := veto()
+			if why == "" {
+				a.runChecks(w, r, kind, checks)
+			} else if onlyGet(w, r) {
+				for _, c := range checks {
+					a.results.record(kind, c.name, errors.New(why))
+				}
+				http.Error(w, "[-]member failed: "+why, http.StatusServiceUnavailable)
+			}
+		})
+	}
+	add("/"+kind, checks...)
 	for _, c := range checks {
-		mux.HandleFunc("/"+kind+"/"+c.name, func(w http.ResponseWriter, r *http.Request) { a.runChecks(w, r, kind, []check{c}) })
+		add("/"+kind+"/"+c.name, c)
 	}
 }
 

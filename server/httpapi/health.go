@@ -4,10 +4,13 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // healthStatus is the response of /health. As in etcd, Health is the text "true" or "false".
@@ -33,7 +36,9 @@ func (a *API) writeHealth(w http.ResponseWriter, reason string) {
 	} else {
 		a.results.unhealthy.Inc()
 		v.Health = "false"
-		a.cfg.Logger.Warn("health check failed", zap.String("reason", reason))
+		if !strings.HasPrefix(reason, errs.NotReady) { // the member logs that itself
+			a.cfg.Logger.Warn("health check failed", zap.String("reason", reason))
+		}
 	}
 	body, err := json.Marshal(v)
 	switch {
@@ -48,8 +53,11 @@ func (a *API) writeHealth(w http.ResponseWriter, reason string) {
 
 // unhealthyReason returns the reason why the member is unhealthy, or "" if it is healthy.
 func (a *API) unhealthyReason(r *http.Request) string {
+	if why := a.unfit(); why != "" {
+		return why
+	}
 	excluded := r.URL.Query()["exclude"]
-	for _, alarm := range []rpcpb.AlarmType{rpcpb.AlarmType_NOSPACE, rpcpb.AlarmType_CORRUPT} {
+	for _, alarm := range []rpcpb.AlarmType{rpcpb.AlarmType_NOSPACE, rpcpb.AlarmType_CORRUPT, health.AlarmSplit} {
 		if a.cfg.Node.Alarmed(alarm) && !slices.Contains(excluded, alarm.String()) {
 			return "ALARM " + alarm.String()
 		}

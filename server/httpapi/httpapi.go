@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Node is the member whose health is reported. Any goroutine may call its methods.
@@ -73,6 +74,7 @@ type API struct {
 	cfg     Config
 	metrics http.Handler
 	results *checkMetrics
+	state   func() health.State
 }
 
 // New returns an API and registers its metrics.
@@ -105,6 +107,7 @@ func New(cfg Config) (*API, error) {
 		cfg:     cfg,
 		metrics: promhttp.InstrumentMetricHandler(cfg.Registerer, promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{})),
 		results: results,
+		state:   health.Of(cfg.Node),
 	}, nil
 }
 
@@ -150,8 +153,8 @@ func (a *API) monitoring() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", a.metrics)
 	mux.HandleFunc("/health", a.health)
-	a.addChecks(mux, "livez", a.livez())
-	a.addChecks(mux, "readyz", a.readyz())
+	a.addChecks(mux, "livez", a.livez(), func() string { return "" })
+	a.addChecks(mux, "readyz", a.readyz(), a.unfit)
 	return mux
 }
 

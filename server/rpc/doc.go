@@ -22,7 +22,8 @@
 // The wrapper has the task of a chain of interceptors. It looks up everything that depends on the
 // method only once, at registration, and a call allocates nothing for it. In each call:
 //
-//  1. The wrapper finds out who calls (callers.go), if authentication is enabled.
+//  1. The state of the member may refuse the call (refusal.go). Otherwise the wrapper
+//     finds out who calls (callers.go), if authentication is enabled.
 //  2. gRPC decodes the request.
 //  3. The wrapper counts the call (metrics.go).
 //  4. The limits for one client may refuse the call (clients.go).

@@ -6,11 +6,11 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/grpc/metadata"
-	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // State is the part of a member's state that decides whether it can answer calls. All methods
@@ -36,19 +36,17 @@ const (
 	learnerReadsLocally // answers a rpcpb.RangeRequest if it is serializable
 )
 
-// learnerRules has the methods that a learner answers. It refuses all others, since its data may be
-// far behind that of the voters.
+// learnerRules has the methods that a learner answers besides inquiries. It refuses all others, since its
+// data may be far behind that of the voters.
 var learnerRules = map[string]learnerRule{
 	services.KV_Range_FullMethodName:             learnerReadsLocally,
-	services.Maintenance_Status_FullMethodName:   learnerAnswers,
 	services.Maintenance_Snapshot_FullMethodName: learnerAnswers,
-
-	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName: learnerAnswers,
 }
 
 // gate decides which calls are served. Any goroutine may use it.
 type gate struct {
 	state   State
+	health  func() health.State
 	metrics *metrics
 
 	capable atomic.Bool // the cluster has a version; this stays so
@@ -59,7 +57,7 @@ type gate struct {
 // or nil for a stream. requireLeader reports whether the client wants the call to end when the
 // leader is lost.
 func (g *gate) admit(ctx context.Context, m *method, req any) (requireLeader bool, err error) {
-	if !g.voter.Load() {
+	if !g.voter.Load() && m.class != health.Inquiry {
 		if err := g.admitMember(m, req); err != nil {
 			return false, err
 		}

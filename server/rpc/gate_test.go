@@ -98,7 +98,7 @@ func wantFrom(t *testing.T, s *served, want error, fine map[string]bool, md ...s
 func TestLearner(t *testing.T) {
 	s := serve(t, nil)
 	s.learner.Store(true)
-	fine := map[string]bool{"local range": true, "status": true, "snapshot": true}
+	fine := map[string]bool{"local range": true, "status": true, "health": true, "snapshot": true}
 	wantFrom(t, s, errs.ErrNotSupportedForLearner, fine)
 	s.learner.Store(false) // promoted
 	wantFrom(t, s, nil, nil)
@@ -108,7 +108,7 @@ func TestNotCapable(t *testing.T) {
 	s := serve(t, nil)
 	none, some := "", "3.7.0"
 	s.version.Store(&none)
-	wantFrom(t, s, errs.ErrNotCapable, nil)
+	wantFrom(t, s, errs.ErrNotCapable, map[string]bool{"status": true, "health": true})
 	s.version.Store(&some)
 	wantFrom(t, s, nil, nil)
 }

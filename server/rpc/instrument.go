@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // method is everything about a method that is looked up at registration.
@@ -28,6 +29,7 @@ type method struct {
 	stream  bool
 	many    bool // the client can send any number of requests
 	learner learnerRule
+	class   health.Call
 	permission
 	urgent bool              // see urgent
 	waits  bool              // see waiting
@@ -80,6 +82,7 @@ func (h *handlers) method(service, name string, stream, clientStreams, serverStr
 		name:     "/" + service + "/" + name, stream: stream, many: clientStreams, status: grpcerr.ToStatus,
 	}
 	m.learner, m.permission, m.urgent, m.waits = learnerRules[m.name], permissions[m.name], urgent[m.name], waiting[m.name]
+	m.class = classOf(m.name)
 	if strings.HasPrefix(service, "v3lockpb.") || strings.HasPrefix(service, "v3electionpb.") {
 		m.status = grpcerr.ToUnknown // as in etcd
 	}
@@ -94,7 +97,7 @@ type call struct {
 	ctx   context.Context
 	dec   func(v any) error // gRPC's
 	users *auth.State       // the published users and roles at the start
-	who   error             // why the caller could not be identified, or nil
+	who   error             // why the caller was not identified, or nil
 	req   any               // the decoded request; nil before
 	from  *client           // nil unless the call is counted for its client
 	begin time.Time
@@ -121,7 +124,7 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 			ctx = trace.NewContext(ctx, c.span)
 		}
 		c.m, c.ctx, c.dec, c.users = m, ctx, dec, h.rights.Users()
-		if c.users.Enabled {
+		if c.who = h.gate.refusal(m); c.who == nil && c.users.Enabled {
 			c.ctx, c.who = h.identify(ctx, m)
 		}
 		reply, err := next(srv, c.ctx, c.read, interceptor)
@@ -130,7 +133,7 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 			reply, err = c.repeat(srv, next, interceptor)
 		}
 		if err != nil {
-			reply, err = nil, m.status(err)
+			reply, err = nil, h.gate.answer(ctx, m, err)
 		}
 		c.end(reply, err)
 		return reply, err
@@ -240,6 +243,9 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		// resetting it.
 		return m.status(err)
 	}
+	if err := h.gate.refusal(m); err != nil {
+		return h.gate.answer(ctx, m, err)
+	}
 	users := h.rights.Users()
 	ctx, who := h.identify(ctx, m)
 	from, err := h.limits.enter(ctx, m, nil)
@@ -268,7 +274,7 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		ctx = context.WithValue(ctx, clientKey{}, from)
 	}
 	counted := &countedStream{ServerStream: stream, h: h, m: m, ctx: ctx, users: users}
-	err = m.status(next(srv, counted))
+	err = h.gate.answer(ctx, m, next(srv, counted))
 	h.audit.StreamEnd(ctx, m.name, counted.req, err)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -103,6 +104,7 @@ type trackedConn struct {
 	alive context.Context // ends when the connection is closed
 	end   context.CancelFunc
 	long  budget.Sender
+	locks atomic.Bool // lock sessions may belong to it
 }
 
 // RemoteAddr implements net.Conn.
@@ -145,7 +147,18 @@ func connectionOf(ctx context.Context) lock.Connection {
 		return lock.Connection{Alive: context.Background()}
 	}
 	if a, ok := p.Addr.(trackedAddr); ok {
+		a.conn.locks.Store(true)
 		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping}
 	}
 	return lock.Connection{}
+}
+
+// dismiss asks the client of a call to connect again, so that it or its load balancer chooses a member anew. A
+// connection that has asked for locks stays: its end could release a lock without the knowledge of the holder.
+func dismiss(ctx context.Context) {
+	if p, ok := peer.FromContext(ctx); ok {
+		if a, ok := p.Addr.(trackedAddr); ok && !a.conn.locks.Load() {
+			a.conn.goAway()
+		}
+	}
 }

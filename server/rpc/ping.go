@@ -16,9 +16,11 @@ type pingConn struct {
 	net.Conn
 	received frames      // used by Read only
 	due      atomic.Bool // a ping must be written after the current frame
+	away     atomic.Bool // goAway was called
 
-	writing sync.Mutex // guards sent; held while something is written
+	writing sync.Mutex // guards sent and left; held while something is written
 	sent    frames
+	left    bool // the GOAWAY frame is written
 
 	mu sync.Mutex // guards the fields below
 	// current is closed when the client responds to the last ping. It is nil if there is none.
@@ -38,6 +40,8 @@ const (
 	// pingFrame is a PING frame: the length of the payload, type 6, no flags, stream 0, and the
 	// payload.
 	pingFrame = "\x00\x00\x08\x06\x00\x00\x00\x00\x00" + pingData
+	// goAwayFrame is a GOAWAY frame, type 7, with the highest stream id and no error. So open calls continue.
+	goAwayFrame = "\x00\x00\x08\x07\x00\x00\x00\x00\x00" + "\x7f\xff\xff\xff\x00\x00\x00\x00"
 )
 
 // ping pings the client. The returned channel is closed when the client has received everything that
@@ -80,6 +84,10 @@ func (c *pingConn) writePing() {
 	}
 }
 
+// goAway tells the client with the next write to use another connection for new calls. gRPC can only do that for all
+// connections of a server, and for good.
+func (c *pingConn) goAway() { c.away.Store(true) }
+
 // Write implements net.Conn.
 func (c *pingConn) Write(p []byte) (int, error) {
 	c.writing.Lock()
@@ -87,6 +95,10 @@ func (c *pingConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.sent.add(p[:n])
 	c.writePing()
+	if c.away.Load() && !c.left && c.sent.complete() {
+		c.left = true
+		_, _ = c.Conn.Write([]byte(goAwayFrame)) // as in writePing
+	}
 	return n, err
 }
 

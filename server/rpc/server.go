@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
@@ -26,6 +25,7 @@ import (
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
 )
@@ -121,7 +121,7 @@ type Services struct {
 	locks    *lock.Service
 	metrics  *metrics
 	handlers *handlers
-	health   *health.Server
+	health   *healthService
 
 	descriptors protodesc.Resolver
 }
@@ -153,7 +153,7 @@ func New(cfg Config) (*Services, error) {
 	n := cfg.Node
 	h := &handlers{
 		callers: callers{rights: n, credentials: cfg.Credentials},
-		gate:    &gate{state: n, metrics: m},
+		gate:    &gate{state: n, health: health.Of(n), metrics: m},
 		limits:  limits,
 		slow:    &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
 		audit:   cfg.Audit,
@@ -189,7 +189,7 @@ func New(cfg Config) (*Services, error) {
 		locks:       locks,
 		metrics:     m,
 		handlers:    h,
-		health:      health.NewServer(),
+		health:      newHealthService(h.gate.health),
 		descriptors: descriptors,
 	}, nil
 }
@@ -225,15 +225,12 @@ func (s *Services) register(r grpc.ServiceRegistrar) {
 	healthpb.RegisterHealthServer(r, s.health)
 }
 
-// SetServing sets the health status of the whole server, which is SERVING at first. Any goroutine
-// may call it.
+// SetServing with false makes the health status of the whole server NOT_SERVING. At first, and with true, it
+// follows the state of the member. Any goroutine may call it.
 func (s *Services) SetServing(serving bool) {
-	st := healthpb.HealthCheckResponse_NOT_SERVING
-	if serving {
-		st = healthpb.HealthCheckResponse_SERVING
-	}
-	s.health.SetServingStatus("", st)
-	s.cfg.Logger.Info("grpc service status changed", zap.Stringer("status", st))
+	s.health.off.Store(!serving)
+	s.health.refresh()
+	s.cfg.Logger.Info("grpc service status changed", zap.Stringer("status", servingStatus(serving)))
 }
 
 // EndWaits ends all calls that wait for a lock or an election with an error, and all later ones. So

@@ -147,6 +147,8 @@ coordd_backup_last_size_bytes gauge
 coordd_backup_last_success_timestamp_seconds gauge
 coordd_client_calls_refused_total counter flag
 coordd_data_file_lag_entries gauge
+coordd_disk_hangs gauge
+coordd_stands_aside gauge
 coordd_lock_waiting_calls gauge
 coordd_format_level gauge
 coordd_format_level_max gauge

@@ -25,6 +25,7 @@ type Options struct {
 	Hub      *watch.Hub
 	Waits    *wait.Wait[apply.Result]                  // callers of proposals, by request id
 	Caller   func(proposer, id uint64) context.Context // see apply.Machine.Apply
+	Admit    func() error                              // returns why the member hands out no snapshot now, or nil
 	Observer Observer
 	Meter    Meter
 
@@ -74,6 +75,8 @@ type Observer interface {
 	WindowEnded(w backend.Window)
 	// MembersChanged is called when a change of members has been applied.
 	MembersChanged()
+	// TrustChanged is called when the result of State.Trusted has changed, before any later event is delivered.
+	TrustChanged()
 	// Replaced is called when a snapshot that ends with an entry of the given term has replaced the
 	// state. The results of the entries before it are unknown.
 	Replaced(term uint64)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -75,7 +76,7 @@ func (l *Loop) Hash(ctx context.Context) (hash uint32, revision int64, err error
 // Snapshot opens a snapshot with everything that is applied now, unless the data are not trusted. It also returns the
 // file of the snapshot. The caller must close the snapshot.
 func (l *Loop) Snapshot(ctx context.Context) (image *backend.Snapshot, of File, err error) {
-	if err := l.state.Trusted(); err != nil {
+	if err := cmp.Or(l.o.Admit(), l.state.Trusted()); err != nil {
 		return nil, nil, err
 	}
 	err = l.readFlushed(ctx, func(m *apply.Machine) error {

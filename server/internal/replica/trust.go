@@ -71,11 +71,11 @@ func (l *Loop) endures(m *apply.Machine) bool {
 	return true
 }
 
-// publishTrust ends all watch streams if the data of this member are known to be wrong from now on, and
-// allows new ones if that has ended.
+// publishTrust notifies the observer if the data of this member are known to be wrong from now on, or if
+// that has ended.
 func (l *Loop) publishTrust() {
 	if distrust := l.state.Trusted() != nil; distrust != l.distrust {
 		l.distrust = distrust
-		l.o.Hub.Suspend(distrust)
+		l.o.Observer.TrustChanged()
 	}
 }

@@ -1,0 +1,141 @@
+// Package stall finds disks that hang, and decides whether the clients of their member are better off elsewhere.
+//
+// A [Disk] knows the operations that are running on it. It hangs while one of them has been running for longer than
+// its limit. Time is counted in looks of the [Guard], so a process that was paused does not blame its disk.
+//
+// The member is relieved while a disk hangs and another member serves. Otherwise it keeps its clients: a slow
+// answer is better than none.
+//
+// [Guard.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
+// Disk.mu is never held during an operation.
+package stall
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// Disk records the running operations of a disk. Any goroutine may call its methods.
+type Disk struct {
+	Name  string        // for people, such as "the disk with /data"
+	Limit time.Duration // of an operation
+
+	mu      sync.Mutex      // guards the fields below
+	now     time.Duration   // sum of the intervals of all looks
+	running []time.Duration // now at the beginning of each operation, in ascending order
+}
+
+// Do runs an operation.
+func (d *Disk) Do(operation func() error) error {
+	defer d.end(d.begin())
+	return operation()
+}
+
+func (d *Disk) begin() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.running = append(d.running, d.now)
+	return d.now
+}
+
+func (d *Disk) end(begun time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i := slices.Index(d.running, begun)
+	d.running = slices.Delete(d.running, i, i+1)
+}
+
+// hangs advances the time, and reports whether an operation has exceeded the limit.
+func (d *Disk) hangs(interval time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.now += interval
+	return len(d.running) > 0 && d.now-d.running[0] > d.Limit
+}
+
+// Guard watches the disks of a member.
+type Guard struct {
+	Disks []*Disk
+	// Relieve reports whether another member serves, under another leader than this member. It is called again and
+	// again while a disk hangs.
+	Relieve  func(ctx context.Context) bool
+	Interval time.Duration // between two looks, and between two calls of Relieve
+	Logger   *zap.Logger
+
+	current atomic.Pointer[hang] // nil while the disks work
+}
+
+// hang is a time in which a disk hangs.
+type hang struct {
+	reason   string
+	since    time.Time
+	relieved atomic.Bool
+}
+
+// Hanging describes the disk that hangs, or returns "". Any goroutine may call it.
+func (g *Guard) Hanging() (reason string, relieved bool) {
+	if h := g.current.Load(); h != nil {
+		return h.reason, h.relieved.Load()
+	}
+	return "", false
+}
+
+// Run watches the disks until ctx ends.
+func (g *Guard) Run(ctx context.Context) error {
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	tick := time.NewTicker(g.Interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if h := g.look(); h != nil {
+			asking.Go(func() { g.ask(ctx, h) })
+		}
+	}
+}
+
+// look looks at the disks once. It returns the hang that begins now, or nil.
+func (g *Guard) look() *hang {
+	var stuck *Disk
+	for _, d := range g.Disks {
+		if d.hangs(g.Interval) && stuck == nil {
+			stuck = d
+		}
+	}
+	switch h := g.current.Load(); {
+	case stuck != nil && h == nil:
+		h = &hang{
+			reason: fmt.Sprintf("%s hangs: a write has not finished within %v; check that disk", stuck.Name, stuck.Limit),
+			since:  time.Now().Add(-stuck.Limit),
+		}
+		g.current.Store(h)
+		g.Logger.Error("a disk of this member hangs", zap.String("reason", h.reason))
+		return h
+	case stuck == nil && h != nil:
+		g.current.Store(nil)
+		g.Logger.Warn("the disks of this member work again", zap.Duration("after", time.Since(h.since)))
+	}
+	return nil
+}
+
+// ask keeps h.relieved up to date as long as h lasts.
+func (g *Guard) ask(ctx context.Context, h *hang) {
+	for g.current.Load() == h {
+		h.relieved.Store(g.Relieve(ctx))
+		select {
+		case <-time.After(g.Interval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}

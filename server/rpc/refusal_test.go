@@ -1,0 +1,75 @@
+package rpc
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/lockpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/server/internal/health"
+)
+
+// asideNode is a member that stands aside when a test says so.
+type asideNode struct {
+	Node
+	aside atomic.Bool
+}
+
+func (n *asideNode) Health() health.State {
+	if n.aside.Load() {
+		return health.State{Aside: "a reason"}
+	}
+	return health.State{}
+}
+
+// A refused client has to connect again, and its open calls continue. But a connection with a lock stays.
+func TestRefusalDismisses(t *testing.T) {
+	for _, locks := range []bool{false, true} {
+		n := new(asideNode)
+		s := serve(t, func(c *Config) { n.Node, c.Node = c.Node, n })
+		conn, ctx := dialServer(t, s.NewServer()), with(t)
+		lock := func() error {
+			_, err := services.NewLockClient(conn).Lock(ctx, &lockpb.LockRequest{Name: []byte("l"), Lease: 7})
+			return err
+		}
+		if locks {
+			if _, err := s.LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 7, TTL: 600}); err != nil {
+				t.Fatal(err)
+			}
+			if err := lock(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		changes, err := healthpb.NewHealthClient(conn).Watch(ctx, &healthpb.HealthCheckRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		set := func(aside bool) {
+			t.Helper()
+			n.aside.Store(aside)
+			if r, err := changes.Recv(); r.GetStatus() != servingStatus(!aside) {
+				t.Fatalf("aside: %v; the health is %v, %v", aside, r, err)
+			}
+		}
+		set(false)
+		set(true)
+		if st := status.Convert(lock()); st.Code() != codes.Unavailable || st.Message() != errs.NotReady+"a reason" {
+			t.Errorf("refused with %v", st)
+		}
+		set(false)
+		if !locks {
+			conn.WaitForStateChange(ctx, connectivity.Ready)
+		}
+		if stays := conn.GetState() == connectivity.Ready; stays != locks {
+			t.Errorf("has a lock: %v, stays: %v", locks, stays)
+		}
+		s.Close()
+	}
+}
