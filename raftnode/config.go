@@ -73,6 +73,12 @@ type Config struct {
 	// does. So they are not committed yet. It may also receive other entries. The drive loop calls
 	// it, so it must not block. nil = none.
 	OnAppend func(entries []*raftpb.Entry)
+	// OnCommit receives committed entries before the apply loop does, and the position of a snapshot as an entry
+	// without data. The drive loop calls it, so it must not block. nil = none.
+	OnCommit func(entries []*raftpb.Entry)
+	// Floor returns an index that the cluster is known to have committed. While the log ends before it, this
+	// member votes but does not campaign. It must not block. nil = 0.
+	Floor func() uint64
 
 	Logger *zap.Logger // nil = none
 }

@@ -39,6 +39,7 @@ type loopState struct {
 	// raft forgets regularly whom it has heard from. So only a member that is silent twice is down.
 	silent  map[uint64]bool
 	lastAck lastAck
+	behind  behind
 	answers []*raftpb.Message // answers to reads of other members
 }
 
@@ -90,7 +91,7 @@ func (n *Node) turn() error {
 	}
 	if w.tick {
 		n.loop.blocked = false
-		n.rn.Tick()
+		n.tick()
 	}
 	n.sendAnswers()
 	n.askReads(w.reads, w.tick)
@@ -123,6 +124,9 @@ func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 		}
 		if m.GetType() == raftpb.MsgApp && len(m.GetEntries()) > 0 && n.lagging() {
 			continue // the leader sends them again
+		}
+		if m = n.screen(m); m == nil {
+			continue
 		}
 		// The only other error is about a response of a member that was removed, which does not
 		// matter.
@@ -168,7 +172,9 @@ func (n *Node) campaignIfSole() {
 }
 
 func (n *Node) campaign() {
-	_ = n.rn.Campaign() // raft returns no error for this message
+	if !n.held() {
+		_ = n.rn.Campaign() // raft returns no error for this message
+	}
 }
 
 // applyConf does the work of ApplyConf on the drive loop. It refuses a configuration without

@@ -216,7 +216,7 @@ func (n *Node) Campaign() error {
 func (n *Node) FastForward() error {
 	return n.inbox.call(func() {
 		for i := 1; i < n.cfg.ElectionTicks && n.role.Load().leader == 0; i++ {
-			n.rn.Tick()
+			n.tick()
 		}
 	})
 }

@@ -39,6 +39,10 @@ func (n *Node) serve(rd raft.Ready) error {
 			early = append(early, m)
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
 			early = append(early, m)
+		case raftpb.MsgPreVote, raftpb.MsgVote:
+			if !n.held() {
+				late = append(late, m)
+			}
 		default:
 			late = append(late, m)
 		}
@@ -51,6 +55,9 @@ func (n *Node) serve(rd raft.Ready) error {
 		last := apply.GetEntries()[len(apply.GetEntries())-1]
 		n.loop.handed, n.loop.handedTerm = last.GetIndex(), last.GetTerm()
 		n.loop.acks = append(n.loop.acks, apply.GetResponses()...)
+		if n.cfg.OnCommit != nil {
+			n.cfg.OnCommit(apply.GetEntries())
+		}
 		n.outbox.entries(apply.GetEntries())
 	}
 	var own []*raftpb.Message
@@ -147,6 +154,9 @@ func (n *Node) storeSnapshot(s *raftpb.Snapshot) error {
 	n.loop.applied = max(n.loop.applied, meta.GetIndex())
 	n.loop.handed = max(n.loop.handed, meta.GetIndex())
 	n.setConf(meta.GetConfState(), meta.GetIndex())
+	if n.cfg.OnCommit != nil {
+		n.cfg.OnCommit([]*raftpb.Entry{{Index: meta.Index, Term: meta.Term}})
+	}
 	n.outbox.snapshot(s)
 	return nil
 }
