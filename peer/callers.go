@@ -12,16 +12,21 @@ const keyURLs = "coordd-urls"
 // maxStrangers limits the members that have called this one and that it does not know.
 const maxStrangers = 100
 
+// callerURLs returns the valid peer URLs in the header of a stream.
+func callerURLs(md values) []string {
+	return slices.DeleteFunc(strings.Split(strings.Join(md(keyURLs), ","), ","), func(u string) bool {
+		_, err := parseURL(u)
+		return err != nil
+	})
+}
+
 // meet records the peer URLs that a caller has given, so that this member can answer.
 //
 // A member that was down, or has a slow connection, may not know the members that were added meanwhile,
 // and the new addresses of others. The log contains them. But if one of those members is the leader, it
 // sends no more of the log before it has an answer.
 func (t *Transport) meet(id uint64, md values) {
-	urls := slices.DeleteFunc(strings.Split(strings.Join(md(keyURLs), ","), ","), func(u string) bool {
-		_, err := parseURL(u)
-		return err != nil
-	})
+	urls := callerURLs(md)
 	if len(urls) == 0 {
 		return
 	}

@@ -138,6 +138,9 @@ type Config struct {
 	// counts this member among its own. verified reports whether the caller has a valid certificate.
 	// Otherwise, anybody may have called. Claimed must return quickly. The call is refused in any case.
 	Claimed func(from, cluster uint64, verified bool)
+	// Called is called with the peer URLs of each member that asks for a stream. accepted reports whether it gets
+	// one, and verified is as for Claimed. Called must return quickly.
+	Called func(urls []string, accepted, verified bool)
 
 	Dialing
 	QueueBytes int // limit for the messages that wait for one member; 0 means 64 MiB

@@ -68,7 +68,7 @@
 // that of the sender, since a member may get its data after a stream was opened.
 //
 // A caller that knows a leader adds its id, so that the called member learns of a working cluster that
-// counts it among its members (Config.Claimed).
+// counts it among its members (Config.Claimed). It can also ask each caller for more (Config.Called).
 //
 // # Connections
 //

@@ -52,6 +52,9 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 	}
 	defer t.wg.Done()
 	from, err := t.caller(req.Header.Values)
+	if t.cfg.Called != nil {
+		t.cfg.Called(callerURLs(req.Header.Values), err == nil, req.TLS != nil && len(req.TLS.VerifiedChains) > 0)
+	}
 	if err != nil {
 		t.noteClaim(req)
 		http.Error(w, status.Convert(err).Message(), http.StatusForbidden)

@@ -139,6 +139,7 @@ func (r *remote) stream(try int) (lost int, err error) {
 		s.ended <- r.readAnswers(s)
 		_ = s.conn.Close() // ends a blocked write
 	})
+	r.callAt(try)
 	r.setActive(time.Now())
 	defer r.setActive(time.Time{})
 	r.t.logOnce(r.id, outward, "", nil)

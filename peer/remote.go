@@ -29,6 +29,7 @@ type remote struct {
 	active    time.Time               // when the present stream was opened, or zero
 	bulk      *link                   // for snapshots and calls; nil until needed
 	bulkAt    int                     // index of its URL, modulo the number of URLs
+	bulkURL   string                  // its URL
 	snapshot  bool                    // a snapshot is being sent
 	stopped   bool
 }
@@ -90,6 +91,16 @@ func (r *remote) run() {
 	}
 }
 
+// callAt makes calls use the URL at which a stream was opened. Another member may answer at the others.
+func (r *remote) callAt(try int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.bulkURL != r.addressLocked(try) {
+		r.dropBulkLocked()
+	}
+	r.bulkAt = try
+}
+
 func (r *remote) setActive(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +121,8 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 		return nil, nil, fmt.Errorf("%w: %x", ErrUnknownMember, r.id)
 	}
 	if r.bulk == nil {
-		l, err := newLink(r.t.cfg.Dialing, r.addressLocked(r.bulkAt))
+		r.bulkURL = r.addressLocked(r.bulkAt)
+		l, err := newLink(r.t.cfg.Dialing, r.bulkURL)
 		if err != nil {
 			return nil, nil, err
 		}
