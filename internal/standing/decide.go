@@ -1,0 +1,209 @@
+package standing
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
+)
+
+// Verdict is what a member must do.
+type Verdict int
+
+// The verdicts. Of several that apply, the last one counts.
+const (
+	Serve Verdict = iota // take part in the cluster
+	Join                 // vote and catch up, but do not campaign
+	Wait                 // take no part until the others have answered or decided
+	Aside                // take no part, keep the files, and remember why
+	Leave                // stop with an error: the member was removed, or has no data to keep
+)
+
+// facts is all that a decision depends on.
+type facts struct {
+	self      *card
+	name, dir string // of this member, for messages
+	fresh     bool   // the member had no log at its start, and has not taken part since
+	ownID     bool   // its id was made together with its directory, so it cannot have taken part with other files
+	floor     uint64
+	rival     *answer // to which it has yielded before
+	overruled []sideID
+	answers   []answer
+}
+
+// decision is the result of decide.
+type decision struct {
+	verdict Verdict
+	reason  string  // of a verdict other than Serve
+	rival   *answer // the cause of Aside
+	floor   uint64  // the cause of Join
+	split   string  // set if a rival serves beside our side
+	notice  string  // about a rival that changes nothing
+}
+
+// add merges the result of another rule.
+func (d *decision) add(o decision) {
+	if o.verdict > d.verdict {
+		d.verdict, d.reason, d.rival = o.verdict, o.reason, o.rival
+	}
+	d.floor, d.split, d.notice = max(d.floor, o.floor), cmp.Or(d.split, o.split), cmp.Or(d.notice, o.notice)
+}
+
+// decide returns what a member must do.
+func decide(f facts) (d decision) {
+	own, rivals := f.sides()
+	if f.fresh {
+		d.add(f.withoutLog(own))
+	} else {
+		d.add(f.withLog(own))
+	}
+	d.add(f.callers())
+	for _, r := range rivals {
+		d.add(f.against(own, r))
+	}
+	if r, ok := f.remembered(own); ok {
+		if old := f.against(own, r); old.verdict == Aside {
+			d.add(old)
+		}
+	}
+	if d.verdict >= Wait {
+		d.split = ""
+	}
+	return d
+}
+
+// withoutLog decides for a member that is new or has lost its files. In the second case it has forgotten its votes
+// and the entries that it acknowledged, so it must not take part. It is new if a leader confirms that, or if a
+// majority is new and nobody has data.
+//
+// This misses a member that loses its files between its first vote and the publication of its name. It also misses
+// a majority without data while all others are down. Only waiting for every member would exclude these cases.
+func (f facts) withoutLog(own side) decision {
+	id := f.self.MemberId
+	for _, a := range own[1:] {
+		switch {
+		case !f.evidence(a) && !f.self.Unused:
+		case slices.Contains(a.Card.Removed, id):
+			return decision{verdict: Leave, reason: f.bootstrapped("was removed from this cluster")}
+		case find(a.Card.Members, id).GetName() != "":
+			return decision{verdict: Leave, reason: f.bootstrapped("has taken part in this cluster before")}
+		}
+	}
+	own = slices.DeleteFunc(slices.Clone(own), func(a answer) bool { return !f.evidence(a) && !f.self.Unused })
+	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Card.Members, id) != nil }) {
+		return decision{}
+	}
+	for _, a := range f.answers {
+		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, a.URL) })
+		if c := a.Card; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {
+			return decision{verdict: Leave, reason: f.foreign(a)}
+		}
+	}
+	if own.has(func(a answer) bool { return !a.Card.Blank }) || !own.quorum(takesPart) {
+		return decision{verdict: Wait, reason: f.unconfirmed()}
+	}
+	return decision{}
+}
+
+// withLog decides by the kin of a member that has a log.
+func (f facts) withLog(own side) (d decision) {
+	self, floor := f.self, f.floor
+	for _, a := range own[1:] {
+		c := a.Card
+		switch {
+		case a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):
+			// Without a confirmed leader, the others may still need the vote of this member.
+			return decision{verdict: Leave, reason: f.removed()}
+		case self.Served:
+		case c.MemberId != self.MemberId:
+			floor = max(floor, committed(c))
+		case len(self.Members) > 1 && (c.Served || slices.Contains(find(self.Members, self.MemberId).GetPeerURLs(), a.URL)):
+			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, so %s is a copy of its data directory: stop one of the two",
+				member.ID(c.MemberId), a.URL, f.dir)})
+		}
+	}
+	// A member that is ready has caught up with a leader.
+	if !self.Served && floor > committed(self) {
+		d.add(decision{verdict: Join, floor: floor, reason: f.behind(floor)})
+	}
+	return d
+}
+
+// callers makes a member wait that could serve without others, while a caller does not answer who it is.
+func (f facts) callers() decision {
+	if f.self.Served || f.self.Leader != 0 || slices.ContainsFunc(f.answers, func(a answer) bool { return a.Card != nil }) {
+		return decision{}
+	}
+	for _, a := range f.answers {
+		if !a.Known && (f.fresh && f.self.Unused || a.Accepted && len(voters(f.self)) == 1) {
+			return decision{verdict: Wait, reason: fmt.Sprintf("a member at %s counts this one among its cluster, but does not answer: %v", a.URL, a.Err)}
+		}
+	}
+	return decision{}
+}
+
+// against decides between our side and a rival.
+func (f facts) against(own side, r rival) decision {
+	notice := decision{notice: f.both(r.speaker(), r.id)}
+	empty := !own.has(used) && r.has(used)
+	r.side = slices.DeleteFunc(slices.Clone(r.side), func(a answer) bool { return a.Card.Aside || !empty && !f.evidence(a) })
+	if len(r.side) == 0 {
+		return notice
+	}
+	them := r.speaker()
+	var (
+		serves    = r.has(confirmed)
+		canServe  = r.has(follows) || r.quorum(takesPart)
+		successor = r.has(func(a answer) bool { return succeeds(a.Card, f.self) })
+		led       = own.has(follows)
+		starting  = !led && !own.has(served)
+		works     = led || own.quorum(served)
+		alarmed   = own.has(func(a answer) bool { return a.Card.Split })
+		ours      = voters(f.self)
+		aside     = decision{verdict: Aside, rival: &them, reason: f.yielded(them, r.id)}
+	)
+	switch {
+	case slices.Contains(f.overruled, r.id):
+	case (empty || stale(f.self, them.Card, r.id)) && (starting || serves || r.quorum(takesPart)):
+		return aside
+	case serves && !led && 2*r.count(ours, occupies) >= len(ours): // our side cannot have a quorum
+		return aside
+	case !r.has(used) && own.has(used), stale(them.Card, f.self, r.id): // the rival yields, see above
+		return notice
+	case starting && (serves || successor), serves && successor && !works && !alarmed:
+		return aside
+	case starting && canServe && (r.has(follows) || r.has(served) || succeeds(f.self, them.Card) || precedes(them.Card, f.self)):
+		return decision{verdict: Wait, reason: f.both(them, r.id) + "; this member waits to see whether the other cluster serves"}
+	}
+	// An election of the rival does not end the alarm.
+	if own.has(served) && (serves || f.self.Split && r.quorum(served)) {
+		return decision{split: f.splitBy(them, r.id)}
+	}
+	return notice
+}
+
+// stale reports whether a is an old copy of the only voter of the cluster of b, and has not been written to.
+func stale(a, b *card, id sideID) bool {
+	return id.Fork != 0 && a.Idle && a.Changes < b.Changes && len(voters(a)) == 1
+}
+
+// precedes reports whether the side of a goes first if it starts together with that of b.
+func precedes(a, b *card) bool {
+	return cmp.Or(cmp.Compare(len(voters(a)), len(voters(b))), cmp.Compare(a.Origin, b.Origin),
+		cmp.Compare(a.ClusterId, b.ClusterId), cmp.Compare(a.Changes, b.Changes)) > 0
+}
+
+// remembered returns the rival to which this member has yielded, unless our side has replaced most of its voters since.
+func (f facts) remembered(own side) (rival, bool) {
+	if f.rival == nil {
+		return rival{}, false
+	}
+	id, _ := f.sideOf(f.rival.Card)
+	theirs := voters(f.rival.Card)
+	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
+		return occupies(m, a) && !a.Card.Unused && (a.Card != f.self || len(theirs) > 1)
+	})
+	return rival{id, side{*f.rival}}, id.Fork != 0 || 2*replaced <= len(theirs)
+}

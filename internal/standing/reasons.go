@@ -1,0 +1,102 @@
+package standing
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/member"
+)
+
+// This file has the texts of decisions. None advises to delete data.
+
+// describe returns the ids, members and revision of a member's cluster.
+func describe(c *card) string {
+	var members []string
+	for _, m := range c.Members {
+		members = append(members, strings.TrimPrefix(m.GetName()+"="+strings.Join(m.GetPeerURLs(), "+"), "="))
+	}
+	slices.Sort(members)
+	text := "members " + strings.Join(members, ",")
+	if c.Origin != 0 {
+		text += fmt.Sprintf(", origin %x", c.Origin)
+	}
+	if c.Revision != 0 {
+		text += fmt.Sprintf(", revision %d", c.Revision)
+	}
+	return fmt.Sprintf("cluster %v (%s)", member.ID(c.ClusterId), text)
+}
+
+// both describes our side and another one.
+func (f facts) both(a answer, id sideID) string {
+	relation := "a different cluster"
+	switch {
+	case id.Fork != 0:
+		relation = fmt.Sprintf("which has committed other entries since term %d, as happens when a member returns from an old copy of its disk", id.Fork)
+	case succeeds(a.Card, f.self):
+		relation = "which was recovered or restored to take its place"
+	case succeeds(f.self, a.Card):
+		relation = "from which the first was recovered or restored"
+	case a.Card.ClusterId == f.self.ClusterId:
+		relation = "which was founded separately with the same ids"
+	}
+	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Card), relation)
+}
+
+func (f facts) yielded(a answer, id sideID) string {
+	kept := "This member keeps its files, which may have writes that the other cluster lacks"
+	if f.self.Unused {
+		kept = "This member has started empty, and has no writes"
+	}
+	return fmt.Sprintf("%s. %s. To use the other cluster, check that it is healthy, move %s to a safe place, and add this machine to it as a new member. "+
+		"To use the data of this member instead, stop the other cluster and run %s", f.both(a, id), kept, f.dir, f.overrule())
+}
+
+func (f facts) splitBy(a answer, id sideID) string {
+	return "two clusters serve clients: " + f.both(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
+}
+
+func (f facts) behind(floor uint64) string {
+	return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, so it waits for a leader that has them: "+
+		"start the other members. If they are lost for good, give up these entries with %s", floor, committed(f.self), f.overrule())
+}
+
+// overrule returns the command that overrules a decision, for a shell.
+func (f facts) overrule() string {
+	return "coordd overrule --data-dir '" + strings.ReplaceAll(f.dir, "'", `'\''`) + "'"
+}
+
+func (f facts) removed() string {
+	return fmt.Sprintf("the member has been permanently removed from the cluster: member %v, cluster %v; "+
+		"to use this server again, move %s away and add a new member (coordd member add)", member.ID(f.self.MemberId), member.ID(f.self.ClusterId), f.dir)
+}
+
+func (f facts) bootstrapped(why string) string {
+	return fmt.Sprintf("member %s (%v) has already been bootstrapped: it %s, but %s does not contain its data; it has lost entries that it had acknowledged, "+
+		"so it must not take part again; restore its latest files, not an older copy, or remove the member and add it again with an empty data directory "+
+		"(coordd member remove, coordd member add)", f.name, member.ID(f.self.MemberId), why, f.dir)
+}
+
+func (f facts) foreign(a answer) string {
+	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
+		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory",
+		f.name, describe(f.self), a.URL, describe(a.Card))
+}
+
+// unconfirmed returns what a member without a log waits for.
+func (f facts) unconfirmed() string {
+	parts := []string{"it has no data and waits until the other members confirm that it is new, or a majority is new"}
+	for _, a := range f.answers {
+		switch {
+		case a.Card == nil:
+			parts = append(parts, fmt.Sprintf("%s does not answer: %v", a.URL, a.Err))
+		case a.Card.Process == f.self.Process:
+			parts = append(parts, a.URL+" leads to this member")
+		case a.Card.Blank:
+			parts = append(parts, a.URL+" has no data either")
+		default:
+			parts = append(parts, a.URL+" has data, but no leader that lists this member")
+		}
+	}
+	return strings.Join(parts, "; ")
+}

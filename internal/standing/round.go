@@ -1,0 +1,135 @@
+package standing
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Address is where a question goes.
+type Address struct {
+	URL    string
+	Dial   string // host:port to connect to instead of that of URL, or ""
+	Name   string // URL with the host of Dial
+	Member uint64 // the member that our data have at this address, or 0
+}
+
+type confirmingKey struct{}
+
+// Confirming reports whether the question with this context asks for an answer that a leader confirms.
+func Confirming(ctx context.Context) bool { return ctx.Value(confirmingKey{}) != nil }
+
+// question is an address, and the answer as far as it is known before.
+type question struct {
+	to Address
+	answer
+}
+
+// timeout returns the time that a member has for an answer. A short election timeout does not make the handshake
+// of a new connection faster.
+func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500*time.Millisecond) }
+
+// questions returns one question for each address in the data, in the settings, and of a caller.
+func (k *Keeper) questions(self *card, configured []Address) []question {
+	all := map[string]question{}
+	for url, c := range k.callers.recent(3 * k.timeout()) {
+		all[url] = question{Address{URL: url}, answer{URL: url, Accepted: c.accepted, Verified: c.verified}}
+	}
+	know := func(to Address) {
+		name := cmp.Or(to.Name, to.URL)
+		all[name] = question{to, answer{URL: name, Known: true}}
+	}
+	for _, m := range self.Predecessor.GetMembers() {
+		for _, url := range m.GetPeerURLs() {
+			know(Address{URL: url})
+		}
+	}
+	for _, to := range configured {
+		know(to)
+	}
+	for _, m := range self.Members {
+		for _, url := range m.PeerURLs {
+			if len(self.Members) > 1 {
+				know(Address{URL: url, Member: m.ID})
+			}
+		}
+	}
+	for _, url := range self.PeerUrls {
+		delete(all, url)
+	}
+	return slices.Collect(maps.Values(all))
+}
+
+// round asks all addresses at the same time, and returns the answers sorted by address. A member that has just
+// started does not wait for silent addresses if its cluster serves.
+func (k *Keeper) round(ctx context.Context) []answer {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	configured := k.resolve(ctx)
+	f := k.facts(nil)
+	questions := k.questions(f.self, configured)
+	results := make(chan answer, len(questions))
+	for _, q := range questions {
+		wg.Go(func() { results <- k.ask(ctx, f, q) })
+	}
+	var answers []answer
+	for range questions {
+		answers = append(answers, <-results)
+		if k.admitted {
+			continue
+		}
+		now := k.facts(answers)
+		own, _ := now.sides()
+		moved := !overlap(find(now.self.Members, now.self.MemberId).GetPeerURLs(), now.self.PeerUrls) // it may be a copy
+		if v := decide(now).verdict; v == Leave || v < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
+			break
+		}
+	}
+	slices.SortFunc(answers, func(a, b answer) int { return cmp.Compare(a.URL, b.URL) })
+	return answers
+}
+
+// resolve returns the addresses in the settings, and publishes them for the card.
+func (k *Keeper) resolve(ctx context.Context) []Address {
+	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	defer cancel()
+	all := k.o.Configured(ctx)
+	next := *k.state.Load()
+	next.configured = nil
+	for _, to := range all {
+		next.configured = append(next.configured, cmp.Or(to.Name, to.URL))
+	}
+	k.state.Store(&next)
+	return all
+}
+
+// ask asks one address. If the decision may depend on whether the member has a leader, it asks for a confirmation.
+func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
+	a := q.answer
+	if a.Card, a.Err = k.askOnce(ctx, q.to); a.Err != nil {
+		a.Card = nil
+		return a
+	}
+	id, kin := f.sideOf(a.Card)
+	if !a.Known && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
+		k.callers.add(a.URL, false, false)
+	}
+	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(a, id)
+	if matters && follows(a) {
+		if c, err := k.askOnce(context.WithValue(ctx, confirmingKey{}, true), q.to); err == nil {
+			a.Card, a.Confirmed = c, true
+		}
+	}
+	return a
+}
+
+func (k *Keeper) askOnce(ctx context.Context, to Address) (*card, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.timeout())
+	defer cancel()
+	return k.o.Ask(ctx, to)
+}
