@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
@@ -107,7 +108,7 @@ func Begin(log *wal.Log, start raftnode.Start) error {
 // createData creates the data file of a new member. It replaces the file of an interrupted start.
 // If the file contains more than that, createData returns an error.
 func (d Dir) createData(n New, o apply.Options) error {
-	if err := d.checkUnused(); err != nil {
+	if err := d.CheckUnused(); err != nil {
 		return err
 	}
 	temp := d.Data() + ".founding.tmp"
@@ -126,14 +127,19 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(data.Found(n.Start.Index, n.Start.Term, n.Members, n.Successor), data.Close()); err != nil {
+	var urls []string
+	for _, m := range n.Members {
+		urls = append(urls, m.PeerURLs...)
+	}
+	err = standing.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls)
+	if err := errors.Join(err, data.Found(n.Start.Index, n.Start.Term, n.Members, n.Successor), data.Close()); err != nil {
 		return err
 	}
 	return d.Install(temp)
 }
 
-// checkUnused returns an error if there is a data file with more than the first state of a cluster.
-func (d Dir) checkUnused() error {
+// CheckUnused returns an error if there is a data file with more than the first state of a cluster.
+func (d Dir) CheckUnused() error {
 	pos, err := backend.PositionOf(d.Data())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -143,7 +149,7 @@ func (d Dir) checkUnused() error {
 		rows, err = backend.HasRows(d.Data())
 	}
 	if err == nil && (rows || pos.Index > raftnode.FoundingIndex) {
-		err = fmt.Errorf("data file %s contains data up to entry %d, but there is no WAL in %s; restore the WAL, or remove this member and add it again with an empty data directory", d.Data(), pos.Index, d.WALDir())
+		err = fmt.Errorf("data file %s contains data up to entry %d, but there is no WAL in %s; check --wal-dir and its disk, or restore the WAL; if it is lost and the other members have a quorum, move the data directory to a safe place, remove this member and add it again", d.Data(), pos.Index, d.WALDir())
 	}
 	return err
 }

@@ -102,6 +102,10 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
 // this start is interrupted, the next one calls create again.
 func (s *storage) create(ctx context.Context, cfg Config, m *metrics) (err error) {
+	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
+	if err := cfg.dir().CheckUnused(); err != nil {
+		return err
+	}
 	var n datadir.New
 	switch {
 	case len(cfg.Join) > 0:

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
@@ -169,7 +170,7 @@ func (c Config) withDefaults() Config {
 	if c.FetchInfo == nil {
 		dialing, version := c.dialing(), c.Version
 		c.FetchInfo = func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-			return peer.FetchInfo(ctx, url, &peerpb.InfoRequest{Version: version, Level: uint32(member.MaxLevel)}, dialing)
+			return peer.FetchInfo(ctx, url, &peerpb.InfoRequest{Confirmed: standing.Confirming(ctx), Version: version, Level: uint32(member.MaxLevel)}, dialing)
 		}
 	}
 	if c.CommitBy == nil {

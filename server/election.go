@@ -2,78 +2,29 @@ package server
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/membership"
 )
-
-// place is what a member knows about its place in the cluster.
-type place struct {
-	fresh  bool // at the start, the WAL had no entries and at most a vote
-	origin origin
-	part   chan struct{} // closed when this member may take part in the cluster, see membership.Joining
-	gone   chan struct{} // closed when this member has applied its own removal
-	claims chan claim    // a call of another cluster, see yield
-}
-
-// newPlace returns the place of n at its start. n.store and n.data must be set.
-func newPlace(n *Node) *place {
-	return &place{
-		fresh: n.store.start.Fresh(), origin: newOrigin(n.data, n.store),
-		part: make(chan struct{}), gone: make(chan struct{}), claims: make(chan claim, 1),
-	}
-}
-
-// placeLoops prepares the first election, and returns the loops that take and keep the place of this member. The node
-// runs each on a goroutine of its own, and stops at the first error.
-func (n *Node) placeLoops() []func(context.Context) error {
-	if n.cfg.InitialTickAdvance && !n.fresh && len(n.data.Members().Members()) > 1 {
-		_ = n.raft.FastForward() // fails only if Raft has stopped
-	}
-	return []func(context.Context) error{n.runRaft, n.firstElection, n.yield, n.removal().Wait}
-}
 
 // runRaft waits until this member may take part in the cluster, and then runs the drive loop of
 // Raft. Its error ends the member.
 func (n *Node) runRaft(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	check := n.checkReturn
-	if n.fresh {
-		check = n.joining().Wait
-	} else {
-		n.returning().WarnIfAlone()
+	select {
+	case <-n.keeper.Admitted():
+	case <-ctx.Done(): // Run returns at once, and ends the calls that wait for it
 	}
-	if err := check(ctx); err != nil {
-		cancel()
-		return errors.Join(err, n.raft.Run(ctx)) // Run returns at once, and ends the calls that wait for it
-	}
-	close(n.part)
 	return n.raft.Run(ctx)
-}
-
-// joining returns the part that decides whether a member without data may take part.
-func (n *Node) joining() *membership.Joining {
-	return &membership.Joining{
-		ID: n.id, OwnID: n.store.ownID, ClusterID: n.clusterID, Name: n.cfg.Name, DataDir: n.cfg.DataDir, Peers: n.transport,
-		Members: n.data.Members().Members(), Callers: n.transport.Callers,
-		ElectionTimeout: n.cfg.electionTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
-	}
 }
 
 // takesPart reports whether this member may take part in the cluster.
 func (n *Node) takesPart() bool {
-	select {
-	case <-n.part:
-		return true
-	default:
-		return false
-	}
+	v, _ := n.keeper.Verdict()
+	return v < standing.Wait
 }
 
 // firstElection starts an early election after the start. When all members start together, there
@@ -89,7 +40,7 @@ func (n *Node) firstElection(ctx context.Context) error {
 		return nil
 	}
 	select {
-	case <-n.part:
+	case <-n.keeper.Admitted():
 	case <-ctx.Done():
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -81,6 +82,12 @@ func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
+	origin := s.machine.OriginAfter(rest)
+	if len(members) > 1 {
+		if err := standing.Begin(cfg.FS, s.dir, origin, members, cfg.PeerURLs); err != nil {
+			return err
+		}
+	}
 	term, last := s.start.HardState.GetTerm()+1, s.start.Index+uint64(len(s.start.Entries))
 	for _, e := range entries {
 		last++
@@ -93,6 +100,9 @@ func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
 	// The entries must be applied before other members can call this one: they may still count it as a member.
 	if err := s.machine.Replay(append(rest, entries...)); err != nil {
 		return err
+	}
+	if len(members) > 1 && s.machine.Members.Origin() == origin {
+		return errors.New("the other members were removed, but the revision could not be raised; run coordd recover --force before you start this member again")
 	}
 	s.start.Entries, s.start.HardState = append(s.start.Entries, entries...), hard
 	s.start.Applied, s.start.ConfState = last, s.machine.Members.ConfState()
@@ -114,7 +124,7 @@ func forcedEntries(changes []*raftpb.ConfChange, loses bool, version string) (en
 	if !loses {
 		return entries, nil
 	}
-	data, err := (&requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
+	data, err := (&requestpb.InternalRaftRequest{Header: &requestpb.RequestHeader{ByMember: true}, ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
 		Ver: version, Revision: membership.UnusedRevision(time.Now()), Successor: true, Origin: membership.NewOrigin(),
 	}}).MarshalVT()
 	return append(entries, &raftpb.Entry{Data: data}), err

@@ -60,9 +60,10 @@ func TestForceNewCluster(t *testing.T) {
 		t.Errorf("revision %d was %d before: clients may have seen later ones of other members", now, rev)
 	}
 
-	old := (i + 1) % 3 // it stops when it learns that it was removed
+	old := (i + 1) % 3
 	c.start(old)
-	c.ended(old)
+	c.aside(old, "to take its place")
+	c.stop(old)
 
 	c.nodes[0], c.nodes[i] = c.nodes[i], c.nodes[0] // join uses the first member
 	c.cfgs[0], c.cfgs[i] = c.cfgs[i], c.cfgs[0]
@@ -135,6 +136,7 @@ func TestForceKeepsWholeLog(t *testing.T) {
 func TestForceCutShort(t *testing.T) {
 	c := newCluster(t, 2).run()
 	put(t, c.nodes[0], "k", "v")
+	origin := c.nodes[0].origin.get()
 	c.stopAll()
 	old := c.cfgs[0]
 	for after, done := 0, false; !done; after++ {
@@ -156,7 +158,7 @@ func TestForceCutShort(t *testing.T) {
 		plan.Clear()
 		if after%2 == 0 {
 			c.cfgs[0].ForceNewCluster = false
-			if c.start(0); c.members(0) == 2 {
+			if c.start(0).origin.get() == origin {
 				c.ready(c.start(1))
 			}
 			c.ready(c.nodes[0])

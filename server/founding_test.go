@@ -50,7 +50,7 @@ func (c *cluster) refused(i int) {
 func (c *cluster) waiting(i int) {
 	c.t.Helper()
 	select {
-	case <-c.nodes[i].part:
+	case <-c.nodes[i].keeper.Admitted():
 		c.t.Error("it takes part")
 	case <-c.nodes[i].Done():
 		c.t.Errorf("it ended: %v", c.nodes[i].Err())
@@ -195,8 +195,8 @@ func (c *cluster) secure() {
 }
 
 // While one member that ran alone is down, two new members that list it create a cluster. When it
-// returns, it must stop, and must not disturb the new cluster. If its configuration lists the others, it must
-// not even become ready. Otherwise, it stops because the others call it. They need certificates for that.
+// returns, it must stand aside, and must not disturb the new cluster. If its configuration lists the others, it must
+// not even become ready. Otherwise, it does so because the others call it. They need certificates for that.
 func TestReturnBesideAnotherCluster(t *testing.T) {
 	for name, x := range map[string]struct {
 		listed bool
@@ -226,38 +226,30 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 			for _, n := range c.nodes[1:] {
 				c.ready(n)
 			}
+			put(t, c.nodes[1], "k", "other")
 			tick := c.cfgs[0].Tick
+			c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
 			if x.listed {
 				c.cfgs[0].InitialCluster = all
-				c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
 			}
 			for range 2 { // at each start
 				old := c.start(0)
-				select {
-				case <-old.Done():
-				case <-time.After(testWait):
-					t.Fatal("there are two clusters")
-				}
+				c.aside(0, member.ID(old.ClusterID()).String(), member.ID(c.nodes[1].ClusterID()).String())
 				select {
 				case <-old.Ready():
 					if x.listed {
-						t.Error("the member was ready before it stopped")
+						t.Error("the member was ready before it stood aside")
 					}
 				default:
 				}
-				err := old.Close()
-				for _, part := range []string{member.ID(old.ClusterID()).String(), member.ID(c.nodes[1].ClusterID()).String(), c.cfgs[0].DataDir, "InitialCluster"} {
-					if err == nil || !strings.Contains(err.Error(), part) {
-						t.Errorf("the error does not contain %s: %v", part, err)
-					}
-				}
-				c.nodes[0], c.cfgs[0].PeerListeners = nil, nil
+				c.stop(0)
 			}
 			put(t, c.nodes[1], "k", "w")
 			c.cfgs[0].Tick = tick
-			// Without the other cluster, the member continues with its data.
+			// Without the other cluster, an operator lets the member continue with its data.
 			c.stop(1)
 			c.stop(2)
+			c.overrule(0)
 			c.ready(c.start(0))
 			if got := get(t, c.nodes[0], "k", false); got != "v" {
 				t.Errorf("read %q", got)
@@ -266,32 +258,18 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 	}
 }
 
-// idle is a Raft that does nothing.
-type idle struct{}
-
-func (idle) Step([]*raftpb.Message)      {}
-func (idle) ReportUnreachable(uint64)    {}
-func (idle) ReportSnapshot(uint64, bool) {}
-
 // A caller without a certificate can say that it belongs to a cluster which counts this member among its own.
 // That must not stop a member that is alone in its cluster.
 func TestClaimWithoutCertificate(t *testing.T) {
-	c := newCluster(t, 1)
+	c := newCluster(t, 3)
 	logged, logs := observer.New(zap.WarnLevel)
 	c.cfgs[0].Logger = zap.New(logged)
-	n := c.run().nodes[0]
-	foreign, err := peer.New(peer.Config{
-		ClusterID: 0xbad, MemberID: 1, Raft: idle{}, Service: peerService{n}, Source: n.snapshots.open, Store: n.snapshots.store,
-		Leader: func() uint64 { return 1 },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer foreign.Close()
-	foreign.Start()
-	if err := foreign.Update(n.ID(), c.cfgs[0].PeerURLs); err != nil {
-		t.Fatal(err)
-	}
+	c.foundAlone()
+	c.stop(0)
+	c.start(1)
+	c.ready(c.start(2))
+	put(t, c.nodes[2], "k", "v")
+	n := c.start(0)
 	for end := time.Now().Add(testWait); logs.FilterMessageSnippet("this member continues").Len() == 0; <-time.After(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("it logs no warning: %v", logs.All())

@@ -44,7 +44,7 @@ func (n *Node) dataSource() *repair.Source {
 // repairer returns the part that replaces the data of this member if they are wrong.
 func (n *Node) repairer() *repair.Repairer {
 	return &repair.Repairer{
-		Data: n.data, Loop: n.applier, Leader: n.Leader, Fetch: n.transport.Data,
+		Data: n.data, Loop: n.applier, Leader: n.Leader, Fetch: n.fetchData,
 		Resign: n.retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
 	}
 }

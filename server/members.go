@@ -72,14 +72,6 @@ func (m *Members) MemberPromote(ctx context.Context, id uint64) ([]*rpcpb.Member
 	return m.changes.Promote(ctx, id)
 }
 
-// removal returns the part that finds out whether this member was removed.
-func (n *Node) removal() *membership.Removal {
-	return &membership.Removal{
-		Membership: n.members, ClusterID: n.clusterID, DataDir: n.cfg.DataDir, Informant: n.transport, Leader: n.Leader,
-		Applied: n.gone, ElectionTimeout: n.cfg.electionTimeout(),
-	}
-}
-
 // noteRemoval closes gone if this member has applied its removal. The apply loop calls it after each
 // change of members, and newNode at the start.
 func (n *Node) noteRemoval() {
@@ -90,6 +82,9 @@ func (n *Node) noteRemoval() {
 	case <-n.gone:
 	default:
 		close(n.gone)
+		if n.keeper != nil { // not at the start
+			n.keeper.Wake()
+		}
 	}
 }
 

@@ -163,6 +163,9 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	if n.transport, err = n.cfg.NewTransport(n.peerConfig()); err != nil {
 		return err
 	}
+	if n.keeper, err = n.newKeeper(); err != nil {
+		return err
+	}
 	if n.leases, err = newLessor(n); err != nil {
 		return fmt.Errorf("server: register metrics of leases: %w (each node in a program needs its own registerer)", err)
 	}
@@ -177,7 +180,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.log, Start: n.store.start,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
-		OnAppend: n.appended, Logger: n.lg.Named("raft"),
+		OnAppend: n.appended, OnCommit: n.keeper.Commit, Floor: n.keeper.Floor, Logger: n.lg.Named("raft"),
 	})
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -20,7 +21,6 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/integrity"
 )
 
@@ -49,12 +49,12 @@ func (n *Node) peerConfig() peer.Config {
 	return peer.Config{
 		ClusterID: n.clusterID, MemberID: n.id,
 		Raft: raftEnd{n}, Service: peerService{n},
-		Source: n.snapshots.open, Store: n.snapshots.store, Data: n.dataSource().Open,
-		Admit:   func(from uint64) error { return n.members.Admit(from) }, // n.members is set later
+		Source: n.snapshots.open, Store: n.storeSnapshot, Data: n.dataSource().Open,
+		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.keeper.Admit(from)) }, // both are set later
 		URLs:    n.peerURLs,
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
 		Origin:  n.origin.get,
-		Claimed: n.claimed,
+		Called:  func(urls []string, accepted, verified bool) { n.keeper.Called(urls, accepted, verified) },
 		Dialing: n.dialing(),
 		Hooks:   n.metrics.network.hooks(n.id),
 		Logger:  n.lg.Named("peer"),
@@ -66,7 +66,7 @@ func (n *Node) peerURLs() (urls []string) {
 	if me := n.data.Members().Get(member.ID(n.id)); me != nil {
 		urls = slices.Clone(me.PeerURLs)
 	}
-	for _, u := range n.cfg.PeerURLs {
+	for _, u := range n.advertised.Load().peer {
 		if !slices.Contains(urls, u) {
 			urls = append(urls, u)
 		}
@@ -84,11 +84,10 @@ func (c Config) dialing() peer.Dialing {
 // raftEnd passes messages from the peer layer to Raft. n.raft is set later.
 type raftEnd struct{ n *Node }
 
-// Step drops messages that arrive before this member may take part in the cluster. If it has lost
-// its files, it has forgotten the votes and acknowledgements that these messages rely on. Another member may
-// ask for the leadership, see handover.depose.
+// Step passes on the messages that package standing allows. Another member may ask for the leadership, see
+// handover.depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if !e.n.takesPart() {
+	if msgs = e.n.keeper.Filter(msgs, e.n.Term); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {
@@ -160,8 +159,10 @@ func peerError(err error) error {
 
 // Info returns information about this member and the members that it knows.
 func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
-	members, err := s.n.MemberList(ctx, r.Confirmed)
-	if err != nil {
+	if r.Confirmed && !s.n.takesPart() {
+		return nil, peerError(errs.ErrNoLeader)
+	}
+	if _, err := s.n.MemberList(ctx, r.Confirmed); err != nil {
 		return nil, peerError(err)
 	}
 	if r.Version != "" {
@@ -169,10 +170,5 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	st := s.n.raft.Status()
-	return &peerpb.InfoResponse{
-		ClusterId: s.n.clusterID, MemberId: s.n.id, Members: members, Version: s.n.cfg.Version,
-		ClusterVersion: s.n.ClusterVersion(), Leader: st.Leader, AppliedIndex: s.n.data.AppliedIndex(),
-		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex,
-	}, nil
+	return s.n.keeper.Card(), nil
 }

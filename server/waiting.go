@@ -4,14 +4,21 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/internal/standing"
 )
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
 func (n *Node) Waiting() string {
 	connected, missing := n.members.Voters()
+	verdict, reason := n.keeper.Verdict()
 	switch {
+	case verdict == standing.Aside:
+		return "it stands aside: " + reason
 	case time.Since(n.started) < 2*n.cfg.electionTimeout():
 		return ""
+	case verdict == standing.Join && n.Leader() == 0, verdict == standing.Wait && (!n.fresh || connected > len(missing)):
+		return reason
 	case connected <= len(missing):
 		var urls []string
 		for _, m := range missing {
@@ -19,8 +26,6 @@ func (n *Node) Waiting() string {
 		}
 		return fmt.Sprintf("it waits for more members: %d of %d are connected; there is no connection to %s",
 			connected, connected+len(missing), strings.Join(urls, ", "))
-	case !n.takesPart():
-		return "it has no data and waits until the other members confirm that it is new"
 	case n.Leader() == 0:
 		return "it waits until the members have elected a leader"
 	}
@@ -28,7 +33,12 @@ func (n *Node) Waiting() string {
 }
 
 // asideReason returns why this member stands aside, or "" if it does not. Every request calls it.
-func (n *Node) asideReason() string { return "" }
+func (n *Node) asideReason() string {
+	if verdict, reason := n.keeper.Verdict(); verdict == standing.Aside {
+		return reason
+	}
+	return ""
+}
 
 // splitReason describes the two clusters between which an operator must choose, or returns "" if there is only one.
-func (n *Node) splitReason() string { return "" }
+func (n *Node) splitReason() string { return n.keeper.Split() }

@@ -61,6 +61,18 @@ type place struct {
 	err error // the name cannot be resolved
 }
 
+// Resolve returns the addresses in c.Join by their readable names. It omits DNS names without an address. It uses
+// only PeerURLs, Join, LookupHost and Timeout.
+func Resolve(ctx context.Context, c Config) map[string]Address {
+	all := map[string]Address{}
+	for _, p := range (&Formation{Config: c}).resolve(ctx) {
+		if p.err == nil {
+			all[p.name] = p.Address
+		}
+	}
+	return all
+}
+
 // resolve returns the places of all addresses in --join. The order is that of the names.
 func (f *Formation) resolve(ctx context.Context) []place {
 	scheme := "http"

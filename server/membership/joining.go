@@ -48,6 +48,8 @@ import (
 //
 // The rules also have a price. While the members with data are too few to elect a leader, a new
 // member has to wait.
+//
+// Deprecated: A server.Node makes this decision itself, with more evidence.
 type Joining struct {
 	ID, ClusterID   uint64
 	OwnID           bool // the id was made together with the data directory

@@ -2,20 +2,19 @@
 //
 // A [Membership] lists the members, tells the peer layer how to reach them, and publishes this
 // member's name and client URLs through the log. A [Changes] adds, promotes, updates and removes
-// members. A [Joining] decides whether a member without data may take part in the cluster. [Join] finds
-// the running cluster that a new member joins, and a [Removal] finds out that this member was removed.
-// A [Survivor] decides whether a member may leave the others behind. A [Versions] keeps the version of
-// the cluster.
+// members. [Join] finds the running cluster that a new member joins. A [Survivor] decides whether a
+// member may leave the others behind. A [Versions] keeps the version of the cluster.
 //
 // The members themselves are replicated state, see package member. The server runs
-// [Membership.Publish], [Changes.Run], [Joining.Wait] and [Removal.Wait] in goroutines. The package has
-// no locks.
+// [Membership.Publish] and [Changes.Run] in goroutines. Membership.mu orders the calls of
+// [Peers.SetMembers], which does not block.
 package membership
 
 import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -65,10 +64,15 @@ type Options struct {
 type Membership struct {
 	Options
 	ready chan struct{} // closed when Publish is done
+
+	mu    sync.Mutex          // guards found
+	found map[uint64][]string // see Found
 }
 
 // New returns a Membership.
-func New(o Options) *Membership { return &Membership{Options: o, ready: make(chan struct{})} }
+func New(o Options) *Membership {
+	return &Membership{Options: o, ready: make(chan struct{}), found: map[uint64][]string{}}
+}
 
 // Get returns a member by its id, or nil if there is none.
 func (m *Membership) Get(id uint64) *member.Member { return m.State().Get(member.ID(id)) }
@@ -130,14 +134,42 @@ func (m *Membership) Voters() (connected int, missing []*member.Member) {
 // UpdatePeers gives the other members and their URLs to the peer layer. Call it after each change
 // of members.
 func (m *Membership) UpdatePeers() {
-	urls := map[uint64][]string{}
-	for _, x := range m.State().Members() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	urls, set := map[uint64][]string{}, m.State()
+	for _, x := range set.Members() {
 		if uint64(x.ID) != m.ID {
 			urls[uint64(x.ID)] = x.PeerURLs
 		}
 	}
+	for id, found := range m.found {
+		if slices.Equal(urls[id], found) || set.Removed(member.ID(id)) {
+			delete(m.found, id)
+		} else {
+			urls[id] = slices.Concat(found, urls[id])
+		}
+	}
 	if err := m.Peers.SetMembers(urls); err != nil {
 		m.Logger.Error("failed to use the peer URLs of a member", zap.Error(err))
+	}
+}
+
+// maxFound limits the members whose addresses Found remembers.
+const maxFound = 100
+
+// Found makes the peer layer try further peer URLs, by id, for members to which it has no connection. So members
+// whose stored addresses are all wrong can elect a leader.
+func (m *Membership) Found(urls map[uint64][]string) {
+	changed := false
+	m.mu.Lock()
+	for id, found := range urls {
+		if m.Peers.ActiveSince(id).IsZero() && !slices.Equal(m.found[id], found) && len(m.found) < maxFound {
+			m.found[id], changed = found, true
+		}
+	}
+	m.mu.Unlock()
+	if changed {
+		m.UpdatePeers()
 	}
 }
 
@@ -149,7 +181,7 @@ func (m *Membership) Ready() <-chan struct{} { return m.ready }
 // none. It retries failed requests until ctx ends. It always returns nil.
 //
 // It first waits for Begun. Otherwise the member could be published while its own log is still
-// empty. After a restart, the others would conclude that it has lost its data, see [Joining].
+// empty. After a restart, the others would conclude that it has lost its data, see package internal/standing.
 func (m *Membership) Publish(ctx context.Context) error {
 	select {
 	case <-m.Begun:

@@ -12,6 +12,8 @@ import (
 // Removal finds out whether this member was removed from its cluster. Usually it applies its own
 // removal. But the leader stops sending to a removed member, so the member may never learn that its
 // removal was committed, or it may have been down. Then it asks the others.
+//
+// Deprecated: A server.Node makes this decision itself, with more evidence.
 type Removal struct {
 	*Membership
 	ClusterID uint64

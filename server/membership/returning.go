@@ -29,6 +29,8 @@ import (
 // No member stops because of a cluster that appears later. So members with a wrong configuration
 // cannot stop a running cluster. They cannot stop a member of a larger cluster at its start, either,
 // unless the configuration of that member lists them.
+//
+// Deprecated: A server.Node makes this decision itself, with more evidence.
 type Returning struct {
 	Name       string
 	ClusterID  uint64
