@@ -1,0 +1,54 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+func newOverrule(s *settings) *cobra.Command {
+	var dir datadir.Dir
+	c := &cobra.Command{
+		Use:   "overrule",
+		Short: "Let a member that stands aside use its data again",
+		Long: "A member stands aside if another cluster has taken the place of its own. This command chooses the cluster of the member\n" +
+			"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
+			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.",
+		Example: "  coordd overrule --data-dir /var/lib/coordd",
+		Args:    arguments(0, 0, "no arguments"),
+	}
+	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if dir.Root == "" {
+			return fail(exitArguments, "name the data directory of the member with --data-dir")
+		}
+		if _, err := os.Stat(dir.Data()); err != nil {
+			return fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member", dir.Root, err)
+		}
+		reason, err := standing.Overrule(vfs.OS(), dir.Member())
+		if errors.Is(err, standing.ErrNotHeld) {
+			return fmt.Errorf("nothing to overrule in %s: %w; its /readyz shows what it waits for", dir.Root, err)
+		}
+		if err != nil {
+			return err
+		}
+		return s.printer(cmd).show(view{
+			simple: func(w *lines) {
+				w.line("Overruled: %s", reason)
+				w.line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
+				w.line("If too few members are left for that, stop it and use coordd recover")
+			},
+			json: struct {
+				DataDir string `json:"data_dir"`
+				Reason  string `json:"reason"`
+			}{dir.Root, reason},
+		})
+	}
+	return c
+}
