@@ -115,7 +115,7 @@ func newRecover(s *settings) *cobra.Command {
 			if _, err := os.Stat(r.To.Old()); err == nil {
 				w.line("The old files are in %s. Delete them when everything works", r.To.Old())
 			}
-			w.line("Start this member as before. Then empty the data directory of each other member, and add it with coordd member add")
+			w.line("Start this member as before. Then move the data directory of each other member away, and add it with coordd member add")
 		}))
 	}
 	return c

@@ -1,0 +1,183 @@
+package standing
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+func urlOf(machine uint64) string { return fmt.Sprintf("http://m%d:2380", machine) }
+
+func listOf(machines ...uint64) (members []*rpcpb.Member) {
+	for _, m := range machines {
+		members = append(members, &rpcpb.Member{ID: m, Name: fmt.Sprint("m", m), PeerURLs: []string{urlOf(m)}})
+	}
+	return members
+}
+
+// The disks that a machine can have, and the phases of its member.
+var (
+	disks  = []string{"good", "lagging", "forked", "sole copy", "sole fork", "wiped", "wiped sole", "refounded", "successor", "unrelated", "remover"}
+	phases = []string{"starting", "leaderless", "led", "aside"}
+)
+
+// cardOf returns the card of a machine. The good cluster has the machines 1 to 3.
+func cardOf(machine uint64, disk, phase string) *card {
+	c := &card{
+		ClusterId: 7, Origin: 70, MemberId: machine, Process: machine, PeerUrls: []string{urlOf(machine)}, Members: listOf(1, 2, 3),
+		Changes: 4, Revision: 50, AppliedIndex: 20, Spans: []*peerpb.Span{{Term: 2, First: 2, Last: 20}},
+		Served: phase == "leaderless" || phase == "led", Aside: phase == "aside",
+	}
+	if c.Idle = !c.Served; phase == "led" {
+		c.Leader = machine
+	}
+	if strings.Contains(disk, "sole") {
+		c.Members, c.Changes = listOf(machine), 0
+	}
+	switch disk {
+	case "lagging", "sole copy":
+		c.AppliedIndex, c.Spans[0].Last = 10, 10
+	case "forked", "sole fork":
+		c.Spans = []*peerpb.Span{{Term: 2, First: 2, Last: 10}, {Term: 3, First: 11, Last: 20}}
+	case "wiped", "wiped sole":
+		c.Unused, c.Changes, c.Origin, c.AppliedIndex, c.Spans = true, 0, 71, 1, nil
+		if !c.Served {
+			c.Blank, c.Origin = true, 0
+			for _, m := range c.Members {
+				m.Name = ""
+			}
+		}
+	case "refounded":
+		c.Origin, c.Members = 72+machine, listOf(machine)
+	case "successor":
+		c.ClusterId, c.Origin, c.Members = 80+machine, 80+machine, listOf(machine)
+		c.Predecessor = &peerpb.Predecessor{Origin: 70, Members: listOf(1, 2, 3)}
+	case "unrelated":
+		c.ClusterId, c.Origin, c.Members = 90+machine, 90+machine, listOf(machine)
+		c.Members[0].Name = "other"
+	case "remover":
+		c.Members, c.Removed = listOf(2, 3), []uint64{1}
+	}
+	return c
+}
+
+func answerOf(machine uint64, disk, phase string, known bool) answer {
+	return answer{URL: urlOf(machine), Known: known, Confirmed: phase == "led", Card: cardOf(machine, disk, phase)}
+}
+
+func factsOf(machine uint64, disk, phase string, answers ...answer) facts {
+	self := cardOf(machine, disk, phase)
+	return facts{self: self, fresh: self.Blank, dir: "dir", answers: answers}
+}
+
+// The invariants of the package comment hold for every combination of three machines.
+func TestAllCombinations(t *testing.T) {
+	options := func(machine uint64) map[string]answer {
+		all := map[string]answer{"silent": {URL: urlOf(machine), Known: true, Err: errors.New("down")}}
+		for _, disk := range disks {
+			for _, phase := range phases {
+				all[disk+" "+phase] = answerOf(machine, disk, phase, true)
+				all[disk+" "+phase+" caller"] = answerOf(machine, disk, phase, false)
+			}
+		}
+		return all
+	}
+	seconds, thirds, seen := options(2), options(3), map[Verdict]int{}
+	for _, disk := range disks[:len(disks)-1] {
+		for _, phase := range phases[:3] {
+			f := factsOf(1, disk, phase)
+			for second, a := range seconds {
+				for third, b := range thirds {
+					if second > third {
+						continue
+					}
+					f.answers = []answer{a, b}
+					d := decide(f)
+					seen[d.verdict]++
+					if broken := brokenBy(f, d); broken != "" {
+						t.Fatalf("%s %s, with %s and %s: %s: %+v", disk, phase, second, third, broken, d)
+					}
+				}
+			}
+		}
+	}
+	if len(seen) != int(Leave)+1 {
+		t.Errorf("not all verdicts occur: %v", seen)
+	}
+}
+
+// brokenBy returns the invariant that a decision breaks, or "".
+func brokenBy(f facts, d decision) string {
+	some := func(is func(answer) bool) bool {
+		return side(f.answers).has(func(a answer) bool { return a.Card != nil && is(a) })
+	}
+	self, reversed := f.self, f
+	reversed.answers = []answer{f.answers[1], f.answers[0]}
+	switch {
+	case d.verdict != Serve && d.reason == "", strings.Contains(d.reason+d.split, "delete"):
+		return "a verdict has a safe reason"
+	case decide(reversed).verdict != d.verdict:
+		return "the order of the answers does not matter"
+	case d.verdict == Leave && !f.fresh && !some(func(a answer) bool {
+		return a.Known && a.Card.Origin == self.Origin && slices.Contains(a.Card.Removed, 1)
+	}):
+		return "only its own cluster removes a member"
+	case self.Leader != 0 && !self.Unused && d.verdict != Serve && d.verdict != Leave:
+		return "a side that serves never yields"
+	case !self.Unused && (d.verdict != Serve || d.split != "") && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
+		return "without evidence, nothing changes"
+	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Card, self) }) &&
+		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Card.Unused && claims(a.Card, self) }):
+		return "a member yields to a rival that serves, or raises the alarm"
+	case d.verdict == Aside:
+		f.self = proto.CloneOf(self)
+		f.self.Aside, f.self.Served, f.self.Leader, f.self.Idle = true, false, 0, true
+		f.answers, f.rival = nil, d.rival
+		if decide(f).verdict != Aside {
+			return "silence ends nothing"
+		}
+	}
+	return ""
+}
+
+func TestVerdicts(t *testing.T) {
+	at := func(machine uint64, disk, phase string) answer { return answerOf(machine, disk, phase, true) }
+	for name, x := range map[string]struct {
+		f     facts
+		want  Verdict
+		split bool
+	}{
+		"new majority":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting")), want: Serve},
+		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
+		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
+		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},
+		"empty founder serves already":   {f: factsOf(1, "wiped sole", "led", answerOf(2, "good", "led", false)), want: Aside},
+		"majority beside empty founder":  {f: factsOf(1, "good", "starting", at(2, "wiped sole", "led")), want: Serve},
+		"old copy of founder":            {f: factsOf(1, "sole copy", "starting", answerOf(2, "good", "led", false)), want: Join},
+		"absent from the list of a copy": {f: factsOf(1, "good", "leaderless", at(2, "sole copy", "led")), want: Serve},
+		"removed":                        {f: factsOf(1, "good", "leaderless", at(2, "remover", "led")), want: Leave},
+		"removed, but needed":            {f: factsOf(1, "good", "leaderless", at(2, "remover", "leaderless")), want: Serve},
+		"old member boots":               {f: factsOf(1, "good", "starting", at(2, "successor", "starting"), at(3, "good", "starting")), want: Aside},
+		"successor boots with them":      {f: factsOf(1, "successor", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},
+		"they have yielded":              {f: factsOf(1, "successor", "starting", at(2, "good", "aside"), at(3, "good", "starting")), want: Serve},
+		"they have a leader":             {f: factsOf(1, "successor", "starting", at(2, "good", "led")), want: Aside},
+		"election beside successor":      {f: factsOf(1, "good", "leaderless", at(2, "successor", "led"), at(3, "good", "leaderless")), want: Serve, split: true},
+		"restart during a split":         {f: factsOf(1, "good", "starting", at(2, "refounded", "led"), at(3, "good", "leaderless")), want: Serve, split: true},
+		"minority of a fork":             {f: factsOf(1, "good", "leaderless", at(2, "forked", "led"), at(3, "forked", "led")), want: Aside},
+		"rival without a quorum":         {f: factsOf(1, "good", "starting", at(2, "forked", "leaderless")), want: Serve},
+		"address of a lost member":       {f: factsOf(1, "good", "starting", at(2, "unrelated", "led")), want: Serve},
+		"smaller side starts together":   {f: factsOf(1, "refounded", "starting", at(2, "good", "starting"), at(3, "good", "starting")), want: Wait},
+		"larger side starts together":    {f: factsOf(2, "good", "starting", at(1, "refounded", "starting"), at(3, "good", "starting")), want: Serve},
+	} {
+		if d := decide(x.f); d.verdict != x.want || (d.split != "") != x.split {
+			t.Errorf("%s: %+v, want verdict %d, alarm %t", name, d, x.want, x.split)
+		}
+	}
+}
