@@ -44,7 +44,7 @@ func (d Dir) Replace(describe func(dir string) (New, error), o Options) error {
 		return fmt.Errorf("cannot replace the member in %s, because its WAL is in %s; choose new directories for both", d.Root, d.WAL)
 	}
 	if exists(d.Old()) {
-		return fmt.Errorf("%s has the files of an earlier member; move it to another place, or delete it if it is not needed", d.Old())
+		return fmt.Errorf("%s has the files of an earlier member; move it to another place", d.Old())
 	}
 	return d.createAside(describe, o, func() error { return d.fs().Rename(d.Member(), d.Old()) })
 }
@@ -172,7 +172,7 @@ func (d Dir) checkEmpty() error {
 			return fmt.Errorf("cannot read the data directory: %w", err)
 		}
 		if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(ignore, name) }); i >= 0 {
-			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or delete its contents if they are not needed", dir, names[i])
+			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or move its contents away", dir, names[i])
 		}
 	}
 	return nil

@@ -63,10 +63,8 @@ func decide(f facts) (d decision) {
 	for _, r := range rivals {
 		d.add(f.against(own, r))
 	}
-	if r, ok := f.remembered(own); ok {
-		if old := f.against(own, r); old.verdict == Aside {
-			d.add(old)
-		}
+	if f.rival != nil {
+		d.add(f.remembered(own))
 	}
 	if d.verdict >= Wait {
 		d.split = ""
@@ -165,7 +163,7 @@ func (f facts) against(own side, r rival) decision {
 		aside     = decision{verdict: Aside, rival: &them, reason: f.yielded(them, r.id)}
 	)
 	switch {
-	case slices.Contains(f.overruled, r.id):
+	case f.overrules(r.id):
 	case (empty || stale(f.self, them.Card, r.id)) && (starting || serves || r.quorum(takesPart)):
 		return aside
 	case serves && !led && 2*r.count(ours, occupies) >= len(ours): // our side cannot have a quorum
@@ -195,15 +193,25 @@ func precedes(a, b *card) bool {
 		cmp.Compare(a.ClusterId, b.ClusterId), cmp.Compare(a.Changes, b.Changes)) > 0
 }
 
-// remembered returns the rival to which this member has yielded, unless our side has replaced most of its voters since.
-func (f facts) remembered(own side) (rival, bool) {
-	if f.rival == nil {
-		return rival{}, false
-	}
+// overrules reports whether an operator has chosen our side over another, which may have had no origin then.
+func (f facts) overrules(id sideID) bool {
+	return slices.Contains(f.overruled, id) || id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
+}
+
+// remembered decides whether this member continues to stand aside for the rival to which it has yielded.
+func (f facts) remembered(own side) decision {
 	id, _ := f.sideOf(f.rival.Card)
 	theirs := voters(f.rival.Card)
 	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
 		return occupies(m, a) && !a.Card.Unused && (a.Card != f.self || len(theirs) > 1)
 	})
-	return rival{id, side{*f.rival}}, id.Fork != 0 || 2*replaced <= len(theirs)
+	switch {
+	case f.overrules(id):
+	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
+	case !f.evidence(*f.rival) && own.has(used):
+	case (own.has(served) || own.has(follows)) && f.against(own, rival{id, side{*f.rival}}).verdict != Aside: // our side has not just started
+	default:
+		return decision{verdict: Aside, rival: f.rival, reason: f.yielded(*f.rival, id)}
+	}
+	return decision{}
 }

@@ -1,6 +1,7 @@
 package standing
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -49,7 +50,8 @@ func used(a answer) bool      { return !a.Card.Unused }
 func (s side) speaker() answer {
 	best := s[0]
 	for _, a := range s[1:] {
-		if a.Confirmed && !best.Confirmed || a.Confirmed == best.Confirmed && a.Card.AppliedIndex > best.Card.AppliedIndex {
+		ahead := cmp.Or(cmp.Compare(a.Card.Changes, best.Card.Changes), cmp.Compare(a.Card.AppliedIndex, best.Card.AppliedIndex), cmp.Compare(best.URL, a.URL))
+		if a.Confirmed && !best.Confirmed || a.Confirmed == best.Confirmed && ahead > 0 {
 			best = a
 		}
 	}

@@ -130,7 +130,7 @@ func (f *founder) decide() error {
 		f.attempt, f.quiet = nil, 0
 	case len(x.granted) <= len(members)/2:
 		f.problem = fmt.Sprintf("too few of the members at %s answer to decide whether they have founded a cluster: start them, "+
-			"or delete the data directory of this member, which contains no data, if most of them have lost their files", urlsOf(members))
+			"or move the data directory of this member away, which contains no data, if most of them have lost their files", urlsOf(members))
 	case x.verdict == voteNone:
 		if x.vote == voteNone { // the proposer has not voted, and cannot any more
 			x.vote = voteVoid

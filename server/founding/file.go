@@ -35,7 +35,7 @@ func load(files vfs.FS, dir string) (state, error) {
 	}
 	s, err := decode(data)
 	if err != nil {
-		return s, fmt.Errorf("%s is damaged: %w; this member has no data yet, so delete its data directory", path, err)
+		return s, fmt.Errorf("%s is damaged: %w; this member has no data yet, so move its data directory away", path, err)
 	}
 	return s, nil
 }
