@@ -313,7 +313,7 @@ func TestStartIsChecked(t *testing.T) {
 	}
 }
 
-// If a leader contradicts the stored log, Run returns an error. It does not panic.
+// If raft finds a contradiction in its state, Run returns an error. It does not panic.
 func TestContradictionEndsRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 2)
@@ -323,7 +323,9 @@ func TestContradictionEndsRun(t *testing.T) {
 			m = c.members[2]
 		}
 		term, commit := lead.node.Status().Term+1, uint64(1000)
-		m.node.Step([]*raftpb.Message{{Type: raftpb.MsgHeartbeat.Enum(), From: &lead.id, To: &m.id, Term: &term, Commit: &commit}})
+		must(t, m.node.inbox.call(func() { // past screen, which knows this contradiction
+			_ = m.node.rn.Step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &lead.id, To: &m.id, Term: &term, Commit: &commit})
+		}))
 		err := <-m.stopped
 		if err == nil || !strings.Contains(err.Error(), "contradicts") {
 			t.Errorf("Run returned %v", err)

@@ -98,8 +98,8 @@ func (n *Node) card() *peerpb.InfoResponse {
 		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex, Served: ready != 0,
 	}
 	c.Members, _ = n.members.List(context.Background(), false) // does not wait, and cannot fail
-	if n.connected(st.Leader) {                                // a learner never forgets its leader
-		c.Leader = st.Leader
+	if leader := n.Leader(); n.connected(leader) {             // a learner never forgets its leader
+		c.Leader = leader
 	}
 	for _, id := range set.RemovedIDs() {
 		c.Removed = append(c.Removed, uint64(id))
