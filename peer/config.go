@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -130,6 +131,9 @@ type Config struct {
 	// Origin returns the origin of this member's data, or 0 if it has none yet, see SameOrigin. Nil means
 	// always 0.
 	Origin func() uint64
+	// Level returns the format level of the cluster. Members that do not support it are refused. Nil
+	// admits all.
+	Level func() member.Level
 	// URLs returns the peer URLs of this member, for members that do not know them. Nil means none.
 	URLs func() []string
 	// Leader returns the id of the leader, or 0 if this member knows none. Nil means always 0.

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/member"
 )
 
 // Keys of gRPC metadata and HTTP headers. Their values are ids in hexadecimal.
@@ -21,6 +23,8 @@ const (
 	keyOrigin = "coordd-origin"
 	// keyLeader is only present if the caller knows a leader of its cluster.
 	keyLeader = "coordd-leader"
+	// keyLevel is the highest format level that the sender supports. Releases of level 1 omit it.
+	keyLevel = "coordd-level"
 )
 
 // values returns the values of a key in a call's metadata or an HTTP header.
@@ -39,7 +43,8 @@ func (t *Transport) withIdentity(ctx context.Context, to uint64) context.Context
 
 // identity returns the ids of the cluster, this member, the called member, and the leader.
 func (t *Transport) identity(to uint64) metadata.MD {
-	md := metadata.Pairs(keyCluster, hex(t.cfg.ClusterID), keyFrom, hex(t.cfg.MemberID), keyTo, hex(to))
+	md := t.serverIdentity()
+	md.Set(keyTo, hex(to))
 	if origin := t.origin(); origin != 0 {
 		md.Set(keyOrigin, hex(origin))
 	}
@@ -73,6 +78,9 @@ func (t *Transport) caller(md values) (from uint64, err error) {
 	}
 	if origin, e := id(md, keyOrigin); err == nil && e == nil {
 		err = t.checkOrigin(from, origin)
+	}
+	if err == nil {
+		err = t.checkLevel(from, md)
 	}
 	if err != nil {
 		t.logOnce(from, inward, "refused a call from another member", err)
@@ -135,7 +143,7 @@ func (t *Transport) logOtherCluster(md values) {
 
 // serverIdentity returns the ids that the response to a stream carries.
 func (t *Transport) serverIdentity() metadata.MD {
-	return metadata.Pairs(keyCluster, hex(t.cfg.ClusterID), keyFrom, hex(t.cfg.MemberID))
+	return metadata.Pairs(keyCluster, hex(t.cfg.ClusterID), keyFrom, hex(t.cfg.MemberID), keyLevel, hex(uint64(member.MaxLevel)))
 }
 
 // checkServer checks that the response to a stream comes from the member to.
@@ -147,6 +155,19 @@ func (t *Transport) checkServer(md values, to uint64) error {
 	}
 	if cluster != t.cfg.ClusterID || from != to {
 		return fmt.Errorf("peer: member %x of cluster %x answered at the peer URL of member %x of cluster %x", from, cluster, to, t.cfg.ClusterID)
+	}
+	return t.checkLevel(from, md)
+}
+
+// checkLevel returns an error if the release of the member from is too old for the format level of the
+// cluster. A stream that was opened before the level rose needs no check: that member stops by itself.
+func (t *Transport) checkLevel(from uint64, md values) error {
+	if t.cfg.Level == nil {
+		return nil
+	}
+	supported, _ := id(md, keyLevel) // 0 if it is missing
+	if err := member.CheckLevel(member.Level(supported), t.cfg.Level()); err != nil {
+		return status.Errorf(codes.FailedPrecondition, "peer: member %x is refused: %v", from, err)
 	}
 	return nil
 }

@@ -145,6 +145,9 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	if len(s.n.cfg.Join) == 0 {
 		return nil, status.Error(codes.FailedPrecondition, "the members of this cluster were started without --join; add the new member with \"coordd member add\", or restart them with --join")
 	}
+	if err := s.n.admitLevel(r.Level); err != nil {
+		return nil, status.Error(codes.FailedPrecondition, err.Error())
+	}
 	members, err := s.n.Members.changes.Admit(ctx, r.Id, r.PeerUrls)
 	if errors.Is(err, membership.ErrTaken) {
 		return nil, status.Error(codes.AlreadyExists, err.Error())

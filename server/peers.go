@@ -55,6 +55,7 @@ func (n *Node) peerConfig() peer.Config {
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
 		Origin:  n.origin.get,
 		Called:  func(urls []string, accepted, verified bool) { n.keeper.Called(urls, accepted, verified) },
+		Level:   n.FormatLevel,
 		Dialing: n.dialing(),
 		Hooks:   n.metrics.network.hooks(n.id),
 		Logger:  n.lg.Named("peer"),
@@ -170,5 +171,5 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	return s.n.keeper.Card(), nil
+	return s.n.withLevels(r, s.n.keeper.Card()), nil
 }

@@ -615,7 +615,7 @@ type InfoResponse struct {
 	// blank is true if the member knows no leader and no entries that were committed since the
 	// cluster was founded. Its log may contain entries that are not committed.
 	Blank bool `protobuf:"varint,8,opt,name=blank,proto3" json:"blank,omitempty"`
-	// level is the highest format level that the member supports. 0 means 1.
+	// level is the highest format level that the member supports and does not hold back. 0 means 1.
 	Level uint32 `protobuf:"varint,9,opt,name=level,proto3" json:"level,omitempty"`
 	// cluster_level is the format level of the cluster. 0 means 1.
 	ClusterLevel uint32 `protobuf:"varint,10,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`

@@ -223,7 +223,7 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 	err := f.do(ctx, wg, func(ctx context.Context) func() error {
 		ctx, cancel := context.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
-		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{Id: uint64(me.ID), PeerUrls: me.PeerURLs})
+		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{Id: uint64(me.ID), PeerUrls: me.PeerURLs, Level: uint32(member.MaxLevel)})
 		return func() error {
 			switch {
 			case status.Code(err) == codes.AlreadyExists: // another member has or had this id
