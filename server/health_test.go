@@ -25,7 +25,6 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
-	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/rpc"
@@ -146,10 +145,10 @@ func TestAnswersSplit(t *testing.T) {
 	put(t, n, "k", "v")
 	c.wantAnswers(n, answers{ready: true, reads: true, reason: "alarm:SPLIT (two clusters)"})
 	for _, action := range []rpcpb.AlarmRequest_AlarmAction{rpcpb.AlarmRequest_ACTIVATE, rpcpb.AlarmRequest_DEACTIVATE} {
-		if _, err := n.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: action, MemberID: n.id, Alarm: health.AlarmSplit}); err != nil {
+		if _, err := n.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: action, MemberID: n.id, Alarm: rpcpb.AlarmType_SPLIT}); err != nil {
 			t.Error(err)
 		}
-		wantAlarm(t, n, health.AlarmSplit)
+		wantAlarm(t, n, rpcpb.AlarmType_SPLIT)
 	}
 	if got := gathered(t, reg, "etcd_debugging_server_alarms"); got != 1 {
 		t.Errorf("the metrics show %v alarms", got)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Versions that clients see. Clients parse them as three numbers and derive features from them. So
@@ -68,7 +67,7 @@ func (n *Node) Alarmed(typ rpcpb.AlarmType) bool {
 // cause, so a request to raise or clear SPLIT changes nothing.
 func (n *Node) Alarm(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error) {
 	resp := &rpcpb.AlarmResponse{Header: n.Header(0)}
-	if r.GetAlarm() != health.AlarmSplit {
+	if r.GetAlarm() != rpcpb.AlarmType_SPLIT {
 		var err error
 		if resp, err = response[*rpcpb.AlarmResponse](n.propose(ctx, &requestpb.InternalRaftRequest{Alarm: r})); err != nil {
 			return nil, err

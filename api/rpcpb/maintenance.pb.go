@@ -33,19 +33,24 @@ const (
 	AlarmType_NOSPACE AlarmType = 1
 	// CORRUPT means that the data of a member differs from that of others.
 	AlarmType_CORRUPT AlarmType = 2
+	// SPLIT means that the member knows of two clusters that have both served. Only coordd has it. It is
+	// not replicated, and clients can neither raise nor clear it.
+	AlarmType_SPLIT AlarmType = 100
 )
 
 // Enum value maps for AlarmType.
 var (
 	AlarmType_name = map[int32]string{
-		0: "NONE",
-		1: "NOSPACE",
-		2: "CORRUPT",
+		0:   "NONE",
+		1:   "NOSPACE",
+		2:   "CORRUPT",
+		100: "SPLIT",
 	}
 	AlarmType_value = map[string]int32{
 		"NONE":    0,
 		"NOSPACE": 1,
 		"CORRUPT": 2,
+		"SPLIT":   100,
 	}
 )
 
@@ -1331,11 +1336,12 @@ const file_coordd_rpc_maintenance_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"/\n" +
 	"\x1bDowngradeVersionTestRequest\x12\x10\n" +
-	"\x03ver\x18\x01 \x01(\tR\x03ver*/\n" +
+	"\x03ver\x18\x01 \x01(\tR\x03ver*:\n" +
 	"\tAlarmType\x12\b\n" +
 	"\x04NONE\x10\x00\x12\v\n" +
 	"\aNOSPACE\x10\x01\x12\v\n" +
-	"\aCORRUPT\x10\x02B$Z\"github.com/coordd/coordd/api/rpcpbb\x06proto3"
+	"\aCORRUPT\x10\x02\x12\t\n" +
+	"\x05SPLIT\x10dB$Z\"github.com/coordd/coordd/api/rpcpbb\x06proto3"
 
 var (
 	file_coordd_rpc_maintenance_proto_rawDescOnce sync.Once

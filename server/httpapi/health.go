@@ -10,7 +10,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/server/internal/health"
 )
 
 // healthStatus is the response of /health. As in etcd, Health is the text "true" or "false".
@@ -57,7 +56,7 @@ func (a *API) unhealthyReason(r *http.Request) string {
 		return why
 	}
 	excluded := r.URL.Query()["exclude"]
-	for _, alarm := range []rpcpb.AlarmType{rpcpb.AlarmType_NOSPACE, rpcpb.AlarmType_CORRUPT, health.AlarmSplit} {
+	for _, alarm := range []rpcpb.AlarmType{rpcpb.AlarmType_NOSPACE, rpcpb.AlarmType_CORRUPT, rpcpb.AlarmType_SPLIT} {
 		if a.cfg.Node.Alarmed(alarm) && !slices.Contains(excluded, alarm.String()) {
 			return "ALARM " + alarm.String()
 		}

@@ -40,9 +40,6 @@ func Of(node any) func() State {
 	return func() State { return State{} }
 }
 
-// AlarmSplit is the type of the alarm SPLIT.
-const AlarmSplit rpcpb.AlarmType = 100
-
 // Call is a class of calls.
 type Call uint8
 
@@ -102,7 +99,7 @@ func (s State) Alarms() (types []rpcpb.AlarmType) {
 		types = append(types, rpcpb.AlarmType_CORRUPT)
 	}
 	if s.Split != "" {
-		types = append(types, AlarmSplit)
+		types = append(types, rpcpb.AlarmType_SPLIT)
 	}
 	return types
 }
