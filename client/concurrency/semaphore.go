@@ -48,13 +48,14 @@ func NewSemaphore(s *Session, name string, limit int64, opts ...SemaphoreOption)
 // Lock waits until the session is one of the holders. It returns the errors of [Mutex.Lock],
 // ErrMixedLimits if others use another limit, errs.ErrLockRequest for invalid options, or
 // errors.ErrUnsupported.
-func (m *Semaphore) Lock(ctx context.Context) error { return m.lock(ctx, false) }
+func (m *Semaphore) Lock(ctx context.Context) error { return m.lock(ctx, &m.holder, false) }
 
 // TryLock acquires the lock if that is possible without waiting, and returns ErrLocked otherwise.
 // Its other errors are those of Lock.
-func (m *Semaphore) TryLock(ctx context.Context) error { return m.lock(ctx, true) }
+func (m *Semaphore) TryLock(ctx context.Context) error { return m.lock(ctx, &m.holder, true) }
 
-func (m *Semaphore) lock(ctx context.Context, try bool) error {
+// lock acquires the lock, and stores the owner key in h.
+func (m *Semaphore) lock(ctx context.Context, h *holder, try bool) error {
 	if err := m.s.Err(); err != nil {
 		return err
 	}
@@ -66,7 +67,7 @@ func (m *Semaphore) lock(ctx context.Context, try bool) error {
 	defer cancel(nil)
 	k, err := m.acquire(bound, sl, try)
 	if err == nil {
-		m.set(k)
+		h.set(k)
 		return nil
 	}
 	if errors.Is(err, ErrInUse) {
