@@ -93,6 +93,19 @@
 //   - After the faults, an added member gets a vote. A removed member ends by itself, also if it is
 //     started again.
 //
+// # Drills
+//
+// A careless operator can make two histories out of one, which the ledger cannot describe. So each seed also has a
+// [Drill]: a cluster of its own, with one writer for each member, and one of the mistakes. The network knows
+// machines and addresses, so members of different clusters meet on it. A drill checks:
+//
+//   - Sides that reach each other never serve as two clusters. If both have served while they were apart, they raise
+//     the alarm (checkSides).
+//   - No member of a healthy majority stops or stands aside, and nobody is told that it was removed (drill.check).
+//   - Each acknowledged write is on some disk in the end (checkCopies).
+//
+// [Rare] counts the combinations that these checks depend on.
+//
 // # What a seed determines
 //
 // A seed determines the shape, the plan, the requests and pauses of each client, what each link

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,6 +50,7 @@ func (n *network) hop(ctx context.Context, from, to uint64) (*endpoint, error) {
 type endpoint struct {
 	network *network
 	cfg     peer.Config
+	host    uint64 // by which the network knows the machine, see member.id
 	url     string
 	since   time.Time
 	ctx     context.Context // ends when the endpoint is closed
@@ -69,15 +69,18 @@ type endpoint struct {
 var _ server.Transport = (*endpoint)(nil)
 
 // newEndpoint returns the endpoint of a member that starts and has the given peer URL.
-func (n *network) newEndpoint(cfg peer.Config, url string) *endpoint {
-	e := &endpoint{network: n, cfg: cfg, url: url, since: time.Now(), gone: make(chan struct{}), callers: map[uint64]string{}, sending: map[uint64]bool{}}
+func (n *network) newEndpoint(cfg peer.Config, host uint64, url string) *endpoint {
+	e := &endpoint{network: n, cfg: cfg, host: host, url: url, since: time.Now(), gone: make(chan struct{}), callers: map[uint64]string{}, sending: map[uint64]bool{}}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
 }
 
 // Start connects the endpoint with the network.
 func (e *endpoint) Start() {
-	e.network.set(func() { e.network.endpoints[e.cfg.MemberID] = e })
+	e.network.set(func() { e.network.endpoints[e.host] = e })
+	if e.cfg.Called != nil {
+		e.wg.Go(e.keepStreams)
+	}
 }
 
 // Serve returns an error, because the network has no listeners.
@@ -100,20 +103,6 @@ func (e *endpoint) knows(id uint64) bool {
 	return e.members[id] != nil
 }
 
-// dial returns an error unless this member knows the peer URL of another one. The network delivers
-// messages by id.
-func (e *endpoint) dial(to uint64) error {
-	e.network.mu.Lock()
-	o := e.network.endpoints[to]
-	e.network.mu.Unlock()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if o != nil && !slices.Contains(e.members[to], o.url) && e.callers[to] != o.url {
-		return errLost
-	}
-	return nil
-}
-
 // Callers returns the members that have called this one without being known.
 func (e *endpoint) Callers() map[uint64][]string {
 	e.mu.Lock()
@@ -134,8 +123,8 @@ func (e *endpoint) off() {
 	}
 	close(e.gone)
 	e.network.set(func() {
-		if e.network.endpoints[e.cfg.MemberID] == e {
-			delete(e.network.endpoints, e.cfg.MemberID)
+		if e.network.endpoints[e.host] == e {
+			delete(e.network.endpoints, e.host)
 		}
 	})
 }
@@ -154,7 +143,7 @@ func (e *endpoint) Close() error {
 // Send sends messages. A paused member blocks here: its drive loop calls Send in each round, and
 // everything else in the member waits for the drive loop.
 func (e *endpoint) Send(msgs []*raftpb.Message) {
-	paused := e.network.paused(e.cfg.MemberID)
+	paused := e.network.paused(e.host)
 	if paused != nil {
 		select {
 		case <-paused:
@@ -179,7 +168,7 @@ func (e *endpoint) Send(msgs []*raftpb.Message) {
 		// The product sends each frame once, on a stream that delivers it once. Raft tolerates
 		// duplicates of all messages except proposals: a duplicate would add a second entry.
 		once := m.GetType() == raftpb.MsgProp
-		if e.dial(to) != nil || !e.network.post(e.cfg.MemberID, to, once, func(o *endpoint) { o.receive(e, origin, data) }) {
+		if o := e.dial(to); o == nil || !e.network.post(e.host, o.host, once, func(o *endpoint) { o.receive(e, origin, data) }) {
 			e.cfg.Raft.ReportUnreachable(to)
 		}
 	}
@@ -187,7 +176,7 @@ func (e *endpoint) Send(msgs []*raftpb.Message) {
 
 // receive passes a message of another member, whose data have the given origin, to this one.
 func (e *endpoint) receive(from *endpoint, origin uint64, data []byte) {
-	if e.cfg.Admit(from.cfg.MemberID) != nil || !peer.SameOrigin(origin, e.cfg.Origin()) {
+	if !e.accepts(from) || !peer.SameOrigin(origin, e.cfg.Origin()) {
 		return
 	}
 	e.mu.Lock()
@@ -236,19 +225,13 @@ func (e *endpoint) sendSnapshot(m *raftpb.Message) (err error) {
 		return err
 	}
 	from, to := e.cfg.MemberID, m.GetTo()
-	if err := e.dial(to); err != nil {
-		return err
-	}
-	other, err := e.network.hop(e.ctx, from, to)
+	other, err := e.reach(e.ctx, to)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(e.ctx)
 	defer cancel()
 	rng := rand.New(rand.NewPCG(from, snap.Metadata.GetIndex()))
-	if !peer.SameOrigin(other.cfg.Origin(), e.cfg.Origin()) {
-		return errLost
-	}
 	if err := other.cfg.Store(ctx, snap.Metadata, snap.Size, &slowReader{&file, rng, func() bool { return e.ActiveSince(to).IsZero() }}); err != nil {
 		return err
 	}
@@ -259,7 +242,7 @@ func (e *endpoint) sendSnapshot(m *raftpb.Message) (err error) {
 	other.receive(e, e.cfg.Origin(), raftcodec.AppendBatch(nil, []*raftpb.Message{{
 		Type: m.Type, To: m.To, From: m.From, Term: m.Term, Snapshot: &raftpb.Snapshot{Metadata: snap.Metadata},
 	}}))
-	_, err = e.network.hop(e.ctx, to, from)
+	_, err = e.network.hop(e.ctx, other.host, e.host)
 	return err
 }
 
@@ -286,11 +269,8 @@ func (r *slowReader) Read(p []byte) (int, error) {
 // ActiveSince returns the time since which a member has been reachable, or the zero time if it is
 // not.
 func (e *endpoint) ActiveSince(id uint64) time.Time {
-	knows := e.dial(id) == nil
-	e.network.mu.Lock()
-	defer e.network.mu.Unlock()
-	o := e.network.endpoints[id]
-	if o == nil || e.dead.Load() || !knows || e.network.cutLocked(e.cfg.MemberID, id) || e.network.cutLocked(id, e.cfg.MemberID) {
+	o := e.dial(id)
+	if o == nil || !e.linked(o) || !o.accepts(e) {
 		return time.Time{}
 	}
 	if o.since.After(e.since) {
@@ -324,11 +304,7 @@ func (e *endpoint) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (
 
 // call calls a method of another member's service over the simulated network.
 func call[Req, Resp any](ctx context.Context, e *endpoint, to uint64, r Req, f func(peer.Service, context.Context, Req) (Resp, error)) (resp Resp, err error) {
-	from := e.cfg.MemberID
-	if e.dead.Load() || e.dial(to) != nil {
-		return resp, errLost
-	}
-	other, err := e.network.hop(ctx, from, to)
+	other, err := e.reach(ctx, to)
 	if err != nil {
 		return resp, err
 	}
@@ -336,7 +312,7 @@ func call[Req, Resp any](ctx context.Context, e *endpoint, to uint64, r Req, f f
 	if other.dead.Load() {
 		return resp, errLost
 	}
-	if _, err := e.network.hop(ctx, to, from); err != nil {
+	if _, err := e.network.hop(ctx, other.host, e.host); err != nil {
 		return resp, err
 	}
 	return answer, answerErr

@@ -14,8 +14,7 @@ import (
 	"github.com/coordd/coordd/server/founding"
 )
 
-// forming is the network of a member that finds the others by --join. The member has no id yet, so the
-// simulated network knows it by its number.
+// forming is the network of a member that finds the others by --join.
 type forming struct {
 	m    *member
 	life int
@@ -34,6 +33,11 @@ func (s newcomerService) Found(ctx context.Context, r *peerpb.FoundRequest) (*pe
 	return s.found(ctx, r)
 }
 
+// Info implements peer.Service.
+func (s newcomerService) Info(context.Context, *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	return nil, errLost
+}
+
 // Join implements peer.Service.
 func (s newcomerService) Join(context.Context, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
 	return nil, errLost
@@ -42,7 +46,7 @@ func (s newcomerService) Join(context.Context, *peerpb.JoinRequest) (*peerpb.Joi
 // Answer implements server.FormingNetwork.
 func (f *forming) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
 	m := f.m
-	e := m.c.network.newEndpoint(peer.Config{MemberID: uint64(m.i + 1), Service: newcomerService{found: found}}, m.url)
+	e := m.c.network.newEndpoint(peer.Config{Service: newcomerService{found: found}}, m.id, m.url)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.lives == f.life {
@@ -71,11 +75,11 @@ func ask[Req, Resp any](ctx context.Context, f *forming, url string, r Req, meth
 	if !alive || own == nil || other == nil {
 		return resp, errLost
 	}
-	if other, err = own.network.hop(ctx, own.cfg.MemberID, other.cfg.MemberID); err != nil {
+	if other, err = own.network.hop(ctx, own.host, other.host); err != nil {
 		return resp, err
 	}
 	answer, answerErr := method(other.cfg.Service, ctx, r)
-	if _, err := own.network.hop(ctx, other.cfg.MemberID, own.cfg.MemberID); err != nil {
+	if _, err := own.network.hop(ctx, other.host, own.host); err != nil {
 		return resp, err
 	}
 	return answer, answerErr

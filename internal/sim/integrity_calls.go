@@ -25,8 +25,7 @@ func (e *endpoint) Windows(ctx context.Context, to uint64, r *peerpb.WindowsRequ
 
 // Data asks the leader for its data file.
 func (e *endpoint) Data(ctx context.Context, to uint64, r *peerpb.DataRequest, store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error) (err error) {
-	from := e.cfg.MemberID
-	other, err := e.network.hop(ctx, from, to)
+	other, err := e.reach(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -39,7 +38,7 @@ func (e *endpoint) Data(ctx context.Context, to uint64, r *peerpb.DataRequest, s
 	if _, err := file.Data.WriteTo(&data); err != nil {
 		return err
 	}
-	if _, err := e.network.hop(ctx, to, from); err != nil {
+	if _, err := e.network.hop(ctx, other.host, e.host); err != nil {
 		return err
 	}
 	if other.dead.Load() || e.dead.Load() {

@@ -26,7 +26,7 @@ var errPowerOff = errors.New("sim: power is off")
 type member struct {
 	c    *cluster
 	i    int
-	id   uint64
+	id   uint64 // for the network; also the member id, except with --join and in a drill
 	name string
 	// dir contains a data directory for each life. It is on the operating system's files, because
 	// bbolt needs them.
@@ -61,6 +61,10 @@ type member struct {
 	full                  bool // commits of the data file in this life find no space
 
 	locks *lockService // of this life
+
+	flags   func(*server.Config) // changes the configuration of the next life, in a drill
+	mayStop bool                 // the mistake of a drill allows the member to stop with an error
+	stalls  stalls
 }
 
 // dataDir returns the data directory of a life.
@@ -89,12 +93,12 @@ func (m *member) config(others string) server.Config {
 		Clock:           func() time.Duration { return time.Duration(float64(c.now()) * float64(nominalTick) / float64(m.tick)) },
 		CompactionBatch: 20, AutoCompaction: c.shape.autoCompaction, BatchInterval: c.shape.batch, SegmentBytes: c.shape.segment,
 		NewTransport: func(p peer.Config) (server.Transport, error) {
-			m.endpoint = c.network.newEndpoint(p, m.url)
+			m.endpoint = c.network.newEndpoint(p, m.id, m.url)
 			return m.endpoint, nil
 		},
 		CommitBy: m.commitBy(m.lives), Verify: check, CompactCheck: 3 * time.Second, CorruptCheck: 7 * time.Second,
 		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4,
-		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, c.onLogLine, nil}),
+		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
 	}
 	if c.shape.forms {
 		cfg.NewCluster, cfg.InitialCluster, cfg.ClusterToken = false, "", ""
@@ -102,6 +106,9 @@ func (m *member) config(others string) server.Config {
 		for _, o := range c.all() {
 			cfg.Join = append(cfg.Join, o.url)
 		}
+	}
+	if m.flags != nil {
+		m.flags(&cfg)
 	}
 	return cfg
 }
@@ -155,6 +162,7 @@ func (m *member) start() error {
 
 // slowDown makes operations of the disk take time, so that a power failure can happen during them.
 func (m *member) slowDown() {
+	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { m.stalls.wal.wait() }})
 	m.slowOp(vfs.OpSync|vfs.OpSyncDir, m.c.shape.slowDisk)
 	m.slowOp(vfs.OpRemove, m.c.shape.slowFiles)
 }
@@ -179,6 +187,7 @@ func (m *member) slowOp(op vfs.Op, slowest time.Duration) {
 func (m *member) commitBy(life int) func(write func() error) error {
 	rng := rand.New(rand.NewPCG(m.c.seed, uint64(40000+100*m.i+life)))
 	return func(write func() error) error {
+		m.stalls.data.wait()
 		m.sleepAtCommit(life, rng, false)
 		if m.isFull(life) {
 			return syscall.ENOSPC
@@ -263,7 +272,8 @@ func (m *member) downLocked(mem *vfs.Mem) {
 	if m.c.closing.Load() {
 		return // there is no next life
 	}
-	if err := copyFiles(from, filepath.Join(m.dataDir(m.lives), "member", "snap")); err != nil {
+	err := copyFiles(from, filepath.Join(m.memberDir(), "snap"))
+	if err := errors.Join(err, copyDir(mem, filepath.Dir(from), mem, m.memberDir())); err != nil {
 		m.c.violate("sim: cannot copy the files of %s: %v", m.name, err)
 	}
 }

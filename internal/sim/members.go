@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server"
@@ -296,7 +295,7 @@ func (m *member) finds() bool {
 	m.mu.Lock()
 	e := m.endpoint
 	m.mu.Unlock()
-	return slices.ContainsFunc(m.c.all(), func(o *member) bool { return o != m && o.running() != nil && e.knows(o.id) && e.dial(o.id) == nil })
+	return slices.ContainsFunc(m.c.all(), func(o *member) bool { return o != m && o.running() != nil && e.knows(o.id) && e.dial(o.id) != nil })
 }
 
 // others returns the other members, to be appended to the configuration of one that joins.
@@ -309,18 +308,4 @@ func (m *member) others() (list string) {
 		}
 	}
 	return list
-}
-
-// fetchInfo asks the member at a peer URL which members it knows. A member that joins asks before it
-// is part of the network.
-func (m *member) fetchInfo(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-	other := m.c.network.at(url)
-	if other == nil {
-		return nil, errLost
-	}
-	other, err := m.c.network.hop(ctx, m.id, other.cfg.MemberID)
-	if err != nil {
-		return nil, err
-	}
-	return other.cfg.Service.Info(ctx, &peerpb.InfoRequest{})
 }

@@ -22,8 +22,9 @@ type weather struct {
 // decoded on the way, so that members share no memory. A single goroutine (carry) delivers them in
 // the order of their arrival times.
 type network struct {
-	seed uint64
-	wake chan struct{} // holds a token when a new parcel arrives before all others
+	seed      uint64
+	certified bool          // members have certificates; set before the first one starts
+	wake      chan struct{} // holds a token when a new parcel arrives before all others
 
 	mu        sync.Mutex // guards the fields below
 	endpoints map[uint64]*endpoint

@@ -43,6 +43,10 @@ type seedResult struct {
 	Unsure bool
 }
 
+// coveringSeeds is the number of successive seeds that must reach all rare combinations. The number of a seed selects
+// its drill, so several of them aim at each combination.
+const coveringSeeds = 120
+
 const resultName = "counted.json"
 
 // grace is the time that a process has after its limit to print where it hangs.
@@ -190,6 +194,10 @@ func (s *series) end(ctx context.Context) (passed bool) {
 	if len(s.undecided) > 0 {
 		fmt.Fprintf(s.out, "porcupine did not finish for seeds %v; all other checks passed\n", s.undecided)
 	}
+	covered := s.done < coveringSeeds || len(s.sum.Rare.Missing()) == 0
+	if !covered {
+		fmt.Fprintf(s.out, "no seed has reached: %q\n", s.sum.Rare.Missing())
+	}
 	took := time.Since(s.begin)
 	line := fmt.Sprintf("%d seeds from %d on in %v (%.1f/s): %.2f virtual hours, %d faults, %d operations, %d starts, %d failed", s.done, s.first,
 		took.Round(time.Second), float64(s.done)/took.Seconds(), s.sum.Virtual.Hours(), s.sum.Faults, s.sum.Ops, s.sum.Starts, len(s.failed))
@@ -197,7 +205,7 @@ func (s *series) end(ctx context.Context) (passed bool) {
 		line = fmt.Sprint(line, ": ", s.failed)
 	}
 	fmt.Fprintln(s.out, line)
-	return s.done > 0 && len(s.failed) == 0 && ctx.Err() == nil
+	return covered && s.done > 0 && len(s.failed) == 0 && ctx.Err() == nil
 }
 
 func (s *series) printf(format string, args ...any) {

@@ -144,25 +144,7 @@ func (m *member) restore(file string, rng *rand.Rand) error {
 		made, err = snapshot.Restore(r)
 	}
 	m.id = uint64(made.Self)
-	return errors.Join(err, m.takeWAL())
-}
-
-// takeWAL copies the WAL of a restored member from the operating system's files to the simulated disk.
-func (m *member) takeWAL() error {
-	names, err := filepath.Glob(filepath.Join(m.walDir(), "*.wal"))
-	if err == nil {
-		err = m.mem.MkdirAll(m.walDir())
-	}
-	for _, name := range names {
-		data, readErr := os.ReadFile(name)
-		f, createErr := m.mem.Create(name)
-		if err := errors.Join(err, readErr, createErr); err != nil {
-			return err
-		}
-		_, err = f.WriteAt(data, 0)
-		err = errors.Join(err, f.Sync(), f.Close())
-	}
-	return errors.Join(err, m.mem.SyncDir(m.walDir()))
+	return errors.Join(err, m.moveDisk(vfs.OS(), m.mem))
 }
 
 // write writes a key to a cluster that is starting, and returns the revision. Like a client, it uses only members that

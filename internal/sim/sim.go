@@ -43,6 +43,7 @@ type Stats struct {
 	Claims, Holds, Refused, News int
 	// For users: logins, and requests that were allowed and denied.
 	Logins, Allowed, Denied int
+	Rare                    Rare
 }
 
 // Add adds the counts of another run.
@@ -85,6 +86,9 @@ func (s *Stats) Add(o Stats) {
 	s.Denied += o.Denied
 	s.Revisions += o.Revisions
 	s.Virtual += o.Virtual
+	for i, n := range o.Rare {
+		s.Rare[i] += n
+	}
 }
 
 // Result is the result of a run.

@@ -27,6 +27,7 @@ var (
 	shrinks   = flag.Int("sim.shrink", 30, "number of runs for shortening the plan of a failed seed")
 	atOnce    = flag.Int("sim.parallel", runtime.GOMAXPROCS(0), "number of seeds that run at once, each in a process of its own")
 	limit     = flag.Duration("sim.limit", 5*time.Minute, "real time limit for one seed, including the work after a failure")
+	drillOnly = flag.Bool("sim.drill", false, "run only the drill of each seed")
 	inFolder  = flag.String("sim.in", "", "directory for files; runs only the first seed, in this process, and writes its result to the directory")
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
@@ -62,7 +63,7 @@ func process(seed uint64, dir string) *exec.Cmd {
 	arg := func(name string, value any) string { return fmt.Sprintf("-%s=%v", name, value) }
 	cmd := exec.Command(os.Args[0], arg("test.run", "^TestSeeds$"), arg("test.v", true), arg("test.timeout", *limit),
 		arg("sim.seed", seed), arg("sim.length", *length), arg("sim.members", *size), arg("sim.shrink", *shrinks),
-		arg("sim.limit", *limit), arg("sim.in", dir))
+		arg("sim.limit", *limit), arg("sim.drill", *drillOnly), arg("sim.in", dir))
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	return cmd
 }
@@ -74,7 +75,13 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM)
 	debug.SetGCPercent(400) // the live heap is small
 	begin := time.Now()
-	r := runSeed(t, dir, Options{Seed: seed, Length: *length, Members: *size, Changes: seed%2 == 0})
+	var drilled *Result
+	synctest.Test(t, func(*testing.T) { drilled = Drill(seed, filepath.Join(dir, "drill")) })
+	r := drilled
+	if len(r.Violations) == 0 && !*drillOnly {
+		r = runSeed(t, dir, Options{Seed: seed, Length: *length, Members: *size, Changes: seed%2 == 0})
+		r.Stats.Add(drilled.Stats)
+	}
 	took := time.Since(begin)
 	data, err := json.Marshal(seedResult{r.Stats, len(r.Violations) > 0, r.Unsure})
 	if err == nil {
@@ -83,7 +90,9 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 	if err != nil {
 		t.Error(err)
 	}
-	if len(r.Violations) > 0 {
+	if len(drilled.Violations) > 0 {
+		t.Error(drilled.Report)
+	} else if len(r.Violations) > 0 {
 		// Half of the limit remains for slower runs and the pages.
 		reportFailure(t, seed, dir, r, min(*shrinks, int(*limit/2/max(took, time.Millisecond))))
 	}

@@ -69,5 +69,5 @@ func (m *member) mayEnd(err error) bool {
 		return true
 	}
 	// The end of a fault may start a member that is gone.
-	return s == lost && noMember || (s == leaving || s == gone) && (noMember || isRemovalError(err))
+	return m.mayStop && !isRemovalError(err) || s == lost && noMember || (s == leaving || s == gone) && (noMember || isRemovalError(err))
 }

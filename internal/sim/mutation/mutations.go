@@ -16,7 +16,7 @@ type Mutation struct {
 // Mutations returns the list of deliberate bugs. With each of them the product compiles, and works
 // as long as there are no faults.
 func Mutations() []Mutation {
-	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), userMutations(), memberMutations(), integrityMutations())
+	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), userMutations(), memberMutations(), integrityMutations(), drillMutations())
 }
 
 // storageMutations returns bugs between the acknowledgement of a write and the disk.
@@ -34,13 +34,13 @@ func storageMutations() []Mutation {
 		{"forget-the-vote", "raftnode/loop.go",
 			"Vote: &l.vote, Commit: &l.commit}",
 			"Commit: &l.commit}"},
-		{"take-part-without-asking", "server/election.go",
-			"	if n.fresh {\n",
-			"	if n.fresh && !n.cfg.NewCluster {\n"},
+		{"take-part-without-asking", "server/place.go",
+			"Fresh: n.fresh,",
+			"Fresh: n.fresh && !n.cfg.NewCluster,"},
 		{"apply-twice-after-restart", "mvcc/backend/committer.go",
 			"binary.BigEndian.AppendUint64(nil, pos.Index)",
 			"binary.BigEndian.AppendUint64(nil, max(pos.Index, 3)-1)"},
-		{"drop-log-that-the-file-lacks", "server/release.go",
+		{"drop-log-that-the-file-lacks", "server/internal/replica/release.go",
 			"	durable := m.Backend.Position().Index\n",
 			"	durable := m.Position().Index\n"},
 		{"position-ahead-of-the-file", "mvcc/backend/committer.go",
@@ -49,7 +49,7 @@ func storageMutations() []Mutation {
 		{"snapshot-newer-than-its-file", "server/snapshot.go",
 			"	at, err := positionSnapshot(file.Position())\n",
 			"	newer := file.Position()\n	newer.Index += 3\n	at, err := positionSnapshot(newer)\n"},
-		{"swap-an-old-copy-over-a-snapshot", "server/snapshot.go",
+		{"swap-an-old-copy-over-a-snapshot", "server/internal/replica/install.go",
 			"	old.Backend.StopDefragment() // or it might replace the new file by the old data\n",
 			""},
 		{"defragment-without-the-last-batch", "mvcc/backend/defrag.go",
@@ -77,17 +77,17 @@ func storageMutations() []Mutation {
 func serviceMutations() []Mutation {
 	return []Mutation{
 		{"read-without-read-index", "server/read.go",
-			"	round := r.rounds.join()\n	select {",
-			"	round := &readRound{done: make(chan struct{})}\n	close(round.done)\n	select {"},
+			"	round := r.rounds.join()\n",
+			"	round := &readRound{done: make(chan struct{})}\n	close(round.done)\n"},
 		{"read-before-the-index-is-applied", "server/read.go",
 			"	case <-r.applied.Wait(index):\n",
 			"	case <-r.applied.Wait(min(index, 1)):\n"},
-		{"answer-before-it-can-be-read", "server/applyloop.go",
+		{"answer-before-it-can-be-read", "server/internal/replica/loop.go",
 			"	rev, events := m.Publish()\n	l.publishTrust()\n",
-			"	for _, a := range answers {\n		l.waits.Trigger(a.id, a.result)\n	}\n	answers = answers[:0]\n	time.Sleep(time.Millisecond)\n	rev, events := m.Publish()\n	l.publishTrust()\n"},
-		{"lose-the-last-answer", "server/applyloop.go",
-			"	for _, a := range answers {\n		l.waits.Trigger(a.id, a.result)\n	}\n",
-			"	for i, a := range answers {\n		if i == 0 || i < len(answers)-1 {\n			l.waits.Trigger(a.id, a.result)\n		}\n	}\n"},
+			"	for _, a := range answers {\n		l.o.Waits.Trigger(a.id, a.result)\n	}\n	answers = answers[:0]\n	time.Sleep(time.Millisecond)\n	rev, events := m.Publish()\n	l.publishTrust()\n"},
+		{"lose-the-last-answer", "server/internal/replica/loop.go",
+			"	for _, a := range answers {\n		l.o.Waits.Trigger(a.id, a.result)\n	}\n",
+			"	for i, a := range answers {\n		if i == 0 || i < len(answers)-1 {\n			l.o.Waits.Trigger(a.id, a.result)\n		}\n	}\n"},
 		{"refuse-what-was-proposed", "server/propose.go",
 			"	return w, nil\n",
 			"	if st := p.raft.Status(); st.Commit > st.Applied {\n		w.cancel()\n		return nil, errs.ErrTooManyRequests\n	}\n	return w, nil\n"},
@@ -205,7 +205,7 @@ func memberMutations() []Mutation {
 		{"promote-before-catching-up", "server/members.go",
 			"	return p.State == tracker.StateReplicate && p.Match+readyLag >= commit\n",
 			"	return p.Match <= commit\n"},
-		{"send-a-snapshot-without-the-new-member", "server/snapshot.go",
+		{"send-a-snapshot-without-the-new-member", "server/internal/replica/install.go",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))",
 			"slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))) || len(a) < len(b)"},
 		{"forget-the-vote-of-a-lost-founder", "server/founding/bond.go",
@@ -220,9 +220,9 @@ func memberMutations() []Mutation {
 		{"mix-clusters-with-the-same-ids", "peer/identity.go",
 			"return a == b || a == 0 || b == 0 }",
 			"return a == b || a != b }"},
-		{"take-a-lagging-list-for-a-removal", "server/membership/joining.go",
-			" && lists(info.Members, j.ID) {",
-			" {"},
+		{"take-a-lagging-list-for-a-removal", "internal/standing/decide.go",
+			"case slices.Contains(a.Card.Removed, id):",
+			"case find(a.Card.Members, id) == nil:"},
 	}
 }
 

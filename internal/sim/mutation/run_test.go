@@ -12,6 +12,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,10 +59,15 @@ func TestCaught(t *testing.T) {
 // catch runs the simulation with the mutation. If the simulation finds nothing, catch runs the
 // tests of the mutated package.
 func (m Mutation) catch(t *testing.T, dir string) row {
-	caught, r := run(build(t, dir))
+	drill := slices.Contains(drillMutations(), m)
+	caught, r := run(build(t, dir), drill)
 	r.bug = m.Name
 	if caught {
 		return r
+	}
+	if drill {
+		t.Errorf("not caught by the drills: %s", r.saw)
+		return row{bug: m.Name, by: "nothing", took: r.took}
 	}
 	t.Logf("not caught by the simulation in %.0f s: %s", r.took.Seconds(), r.saw)
 	bySimulation := r.saw
@@ -142,10 +148,11 @@ var (
 
 // run runs the simulation until a seed fails, and returns the first violation. A seed that hangs
 // has failed, too.
-func run(sim string) (caught bool, r row) {
+func run(sim string, drill bool) (caught bool, r row) {
 	begin := time.Now()
 	cmd := exec.Command(sim, "-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0", "-sim.limit", limit.String(),
-		"-sim.seed", "1", "-sim.n", fmt.Sprint(*seeds), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0")
+		"-sim.seed", "1", "-sim.n", fmt.Sprint(*seeds), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0",
+		fmt.Sprintf("-sim.drill=%t", drill))
 	cmd.Dir = filepath.Dir(sim)
 	text, err := cmd.CombinedOutput()
 	r.by, r.took = "simulation", time.Since(begin)

@@ -1,0 +1,24 @@
+package mutation
+
+// drillMutations returns bugs that show only after a mistake of an operator, or with a disk that hangs. The drills of
+// the simulation must find each of them.
+func drillMutations() []Mutation {
+	const decide = "internal/standing/decide.go"
+	return []Mutation{
+		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
+			"	if n.overtaken(now) {\n",
+			"	if n.overtaken(now) && n.loop.sole {\n"},
+		{"drill-take-absence-from-a-list-for-a-removal", decide,
+			"a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):",
+			"a.Known && self.Served && find(c.Members, self.MemberId) == nil:"},
+		{"drill-serve-beside-a-successor", decide,
+			"	case f.overrules(r.id):\n",
+			"	case f.overrules(r.id), successor:\n"},
+		{"drill-raise-no-alarm", decide,
+			"return decision{split: f.splitBy(them, r.id)}",
+			"return notice"},
+		{"drill-replace-the-only-copy", "internal/standing/history.go",
+			"	case s.Term < o.Term:\n",
+			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
+	}
+}

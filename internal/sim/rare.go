@@ -1,0 +1,71 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+)
+
+// combination is a rare state that runs must reach, or their checks prove nothing about it.
+type combination int
+
+const (
+	changeOvertaken combination = iota
+	changeWhileWALHangs
+	changeWhileDataHang
+	acknowledgedLost
+	stoodAside
+	splitAlarm
+	onlyCopyKept
+	successorWithUsers
+	combinations // their number
+)
+
+var combinationNames = [combinations]string{
+	changeOvertaken:     "snapshot while a change of members is queued",
+	changeWhileWALHangs: "change of members while a WAL hangs",
+	changeWhileDataHang: "change of members while a data file hangs",
+	acknowledgedLost:    "old copy lacks entries that it has acknowledged",
+	stoodAside:          "member stands aside",
+	splitAlarm:          "two clusters with the alarm",
+	onlyCopyKept:        "write that only one disk has",
+	successorWithUsers:  "successor with authentication",
+}
+
+// Rare counts how often each rare combination was reached.
+type Rare [combinations]int
+
+// Missing returns the names of the combinations that were not reached.
+func (r Rare) Missing() (names []string) {
+	for i, n := range r {
+		if n == 0 {
+			names = append(names, combinationNames[i])
+		}
+	}
+	return names
+}
+
+// String returns the counts with their names.
+func (r Rare) String() string {
+	var parts []string
+	for i, n := range r {
+		parts = append(parts, fmt.Sprintf("%s: %d", combinationNames[i], n))
+	}
+	return "[" + strings.Join(parts, "; ") + "]"
+}
+
+func (c *cluster) reached(x combination) { c.count(func(s *Stats) { s.Rare[x]++ }) }
+
+// onLogLine is called with the message of each line that the member logs.
+func (m *member) onLogLine(message string) {
+	switch {
+	case message == "applying snapshot" && m.stalls.atInstall.Swap(false):
+		m.stalls.data.Store(true)
+	case message == "skipped a change of members that a newer snapshot includes":
+		m.c.reached(changeOvertaken)
+	case message == "this member stands aside":
+		m.c.reached(stoodAside)
+	case strings.HasPrefix(message, "this member lacks entries that it has acknowledged"):
+		m.c.reached(acknowledgedLost)
+	}
+	m.c.onLogLine(message)
+}

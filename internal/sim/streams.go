@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+	decision "github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/peer"
+)
+
+// redial is the time between two attempts to open a stream, as in package peer.
+const redial = 100 * time.Millisecond
+
+// dial returns the member with an id if it listens at a peer URL that this member has for it, or else nil.
+func (e *endpoint) dial(to uint64) *endpoint {
+	e.mu.Lock()
+	urls, told := e.members[to], e.callers[to]
+	e.mu.Unlock()
+	e.network.mu.Lock()
+	defer e.network.mu.Unlock()
+	for _, o := range e.network.endpoints {
+		if o.cfg.MemberID == to && (o.url == told || slices.Contains(urls, o.url)) {
+			return o
+		}
+	}
+	return nil
+}
+
+// accepts reports whether this member accepts the calls of another one.
+func (e *endpoint) accepts(from *endpoint) bool {
+	return e.cfg.ClusterID == from.cfg.ClusterID && e.cfg.Admit(from.cfg.MemberID) == nil && peer.SameOrigin(e.cfg.Origin(), from.cfg.Origin())
+}
+
+// linked reports whether the network carries messages between two members in both directions.
+func (e *endpoint) linked(o *endpoint) bool {
+	e.network.mu.Lock()
+	defer e.network.mu.Unlock()
+	return !e.dead.Load() && !e.network.cutLocked(e.host, o.host) && !e.network.cutLocked(o.host, e.host)
+}
+
+// reach delivers a call to the member with an id, and returns that member.
+func (e *endpoint) reach(ctx context.Context, to uint64) (*endpoint, error) {
+	o := e.dial(to)
+	if o == nil || e.dead.Load() {
+		return nil, errLost
+	}
+	there, err := e.network.hop(ctx, e.host, o.host)
+	if err == nil && (there != o || !o.accepts(e)) {
+		return nil, errLost
+	}
+	return there, err
+}
+
+// keepStreams shows this member to whoever listens at the addresses of its members: once if it is accepted there,
+// and otherwise again and again.
+func (e *endpoint) keepStreams() {
+	open := map[string]*endpoint{}
+	for e.ctx.Err() == nil {
+		pause(e.ctx, redial)
+		e.mu.Lock()
+		members := e.members // SetMembers replaces the map
+		e.mu.Unlock()
+		for id, urls := range members {
+			for _, url := range urls {
+				open[url] = e.openStream(id, e.network.at(url), open[url])
+			}
+		}
+	}
+}
+
+// openStream returns o if it accepts a stream for the member id, or else nil. before is the last result.
+func (e *endpoint) openStream(id uint64, o, before *endpoint) *endpoint {
+	if o == nil || o == e || o.cfg.Called == nil || !e.linked(o) {
+		return nil
+	}
+	if o.cfg.MemberID != id || !o.accepts(e) {
+		o.cfg.Called(e.cfg.URLs(), false, e.network.certified)
+		return nil
+	}
+	if o != before {
+		o.mu.Lock()
+		o.callers[e.cfg.MemberID] = e.url
+		o.mu.Unlock()
+		o.cfg.Called(e.cfg.URLs(), true, e.network.certified)
+	}
+	return o
+}
+
+// fetchInfo asks whoever listens at a peer URL to which cluster it belongs. It needs no endpoint.
+func (m *member) fetchInfo(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+	n := m.c.network
+	other := n.at(url)
+	if other == nil {
+		return nil, errLost
+	}
+	other, err := n.hop(ctx, m.id, other.host)
+	if err != nil {
+		return nil, err
+	}
+	info, err := other.cfg.Service.Info(ctx, &peerpb.InfoRequest{Confirmed: decision.Confirming(ctx)})
+	if other.dead.Load() || !n.post(other.host, m.id, true, func(*endpoint) {}) {
+		return nil, errLost
+	}
+	return info, err
+}
