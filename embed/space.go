@@ -3,8 +3,10 @@ package embed
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,12 +14,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
-	// enoughSpace is the space, in bytes, that must become free before a member starts again. Messages for users
-	// contain it.
+	// enoughSpace is the space, in bytes, that must become free before a member starts again.
 	enoughSpace = 16 << 20
 	// retryStart is the time after which a member with a full disk tries to start if there is that much space, although
 	// less became free. Another program may have filled the disk for a moment only. Or the reason was a quota, or a
@@ -53,7 +55,7 @@ func awaitSpace(ctx context.Context, cfg *Config, cause error, free func(dir str
 	}
 	first, _, _ := strings.Cut(cause.Error(), "\n") // the others repeat it
 	lg.Error("the disk of this member is full; waiting for space", zap.String("data-dir", c.Dir),
-		zap.String("next-step", "make room on the disk, at least 16 MB; then this member continues by itself"), zap.String("error", first))
+		zap.String("next-step", c.shortage(cause)), zap.String("error", first))
 	if stop, err := c.refuseClients(ctx, c.shortage(cause), lg); err != nil {
 		lg.Warn("cannot answer clients while the disk is full", zap.Error(err))
 	} else {
@@ -110,7 +112,11 @@ func (c *Config) shortage(cause error) string {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
 	}
-	return "the disk with " + dir + " is full: make room there, at least 16 MB; then this member continues by itself"
+	text := fmt.Sprintf("the disk with %s is full: make room there, at least %d MB; then this member continues by itself", dir, enoughSpace>>20)
+	if info, err := os.Stat(datadir.Dir{Root: c.Dir}.Data()); err == nil && vfs.Reserve(info.Size()) > enoughSpace/2 {
+		text += fmt.Sprintf("; for writes, it needs a compaction or up to %d MB more", vfs.Megabytes(vfs.Reserve(info.Size())))
+	}
+	return text
 }
 
 // refuseClients answers clients with the reason until stop is called.

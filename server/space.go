@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server/internal/space"
 )
 
@@ -10,10 +12,23 @@ import (
 func (n *Node) newQuota() *space.Quota {
 	return &space.Quota{
 		Data: n.data, Bytes: n.cfg.QuotaBytes, MaxRequestBytes: n.cfg.MaxRequestBytes, Alarm: n.Alarm,
-		Leads:     leaderView{n}.IsSelf,
-		Connected: func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
-		Interval:  n.cfg.tuning.quota, Logger: n.lg,
+		Reserve:    space.NewReserve(n.data, n.settleWrites),
+		Defragment: func(ctx context.Context) error { return n.Defragment(ctx) },
+		Leads:      leaderView{n}.IsSelf,
+		Connected:  func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
+		Interval:   n.cfg.tuning.quota, Logger: n.lg,
 	}
+}
+
+// settleWrites waits until the requests that this member has proposed are in its data file.
+func (n *Node) settleWrites(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
+	defer cancel()
+	// This entry changes nothing, and follows those requests in the Raft log.
+	if _, err := n.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_GET}); err != nil {
+		return err
+	}
+	return n.applier.Flush(ctx)
 }
 
 // defragmenter gives a Node its method Defragment.

@@ -144,8 +144,18 @@ func (l *Log) cut(n int) error {
 	return nil
 }
 
-// nextSize returns the size of the segment after the current one.
-func (l *Log) nextSize() int64 { return min(growth*l.current.size, l.opts.SegmentBytes) }
+// freeFraction is the free space of the disk divided by the most that a new segment takes of it.
+const freeFraction = 16
+
+// nextSize returns the size of the segment after the current one. On a nearly full disk segments are small, so that
+// they leave space for the data file and are released early.
+func (l *Log) nextSize() int64 {
+	size := min(growth*l.current.size, l.opts.SegmentBytes)
+	if free, err := l.fs.Free(l.dir); err == nil {
+		size = min(size, max(alignUp(free/freeFraction, pageSize), firstSize(l.opts.SegmentBytes)))
+	}
+	return size
+}
 
 // prepareNext starts a goroutine that creates the file of the next segment. It
 // ends by itself. cut or Close receives its result from next.
@@ -169,6 +179,11 @@ func (l *Log) takePrepared(seq uint64) (file vfs.File, size int64, err error) {
 		p := <-l.next
 		l.next = nil
 		if p.err == nil || !isFull(p.err) && !errors.Is(p.err, syscall.EMFILE) && !errors.Is(p.err, syscall.ENFILE) {
+			if p.err == nil {
+				if size, err = p.file.Size(); err != nil { // nextSize may have changed since
+					return nil, 0, errors.Join(err, p.file.Close())
+				}
+			}
 			return p.file, size, p.err
 		}
 		l.opts.Logger.Warn("could not prepare the next WAL segment ahead; trying again", zap.Error(p.err))

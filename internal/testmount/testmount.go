@@ -8,6 +8,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -58,4 +59,15 @@ func Bind(t *testing.T, from, to string, readOnly bool) {
 		t.Skipf("the system does not allow mounts: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(to, unix.MNT_DETACH) }) // so that the directory can be deleted
+}
+
+// Small returns a new directory on a file system in memory with the given size in bytes.
+func Small(t *testing.T, size int) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := unix.Mount("coordd-tests", dir, "tmpfs", 0, "size="+strconv.Itoa(size)); err != nil {
+		t.Skipf("the system does not allow mounts: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) }) // so that the directory can be deleted
+	return dir
 }

@@ -32,8 +32,10 @@ func (b *Backend) commitLoop() {
 			if !ok {
 				return
 			}
-			if b.Err() == nil {
-				b.commit(t)
+			for rest := t; rest != nil && b.Err() == nil; {
+				var part *batch
+				part, rest = b.divide(rest)
+				b.commit(part)
 			}
 			close(t.done)
 		case c := <-b.defrag.copies:

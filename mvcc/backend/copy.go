@@ -57,6 +57,7 @@ func (l *changeLog) take() (removed []RowID, changes []change, err error) {
 type fileCopy struct {
 	to        *bbolt.DB
 	mapped    int64      // size of the memory map of to
+	copied    int64      // size of to
 	log       *changeLog // changes to repeat in to
 	buckets   [][]byte   // names of the buckets that are not complete, in the order of copying
 	last      []byte     // the last key that was copied from the first of them
@@ -67,7 +68,7 @@ type fileCopy struct {
 // newCopy creates an empty copy.
 func (b *Backend) newCopy() (c *fileCopy, err error) {
 	_, used := b.Size()
-	if err := b.checkSpace(used); err != nil {
+	if err := b.checkSpace(0); err != nil {
 		return nil, err
 	}
 	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), mapped: mapSize(max(int64(b.o.InitialMmap), 4*used))}
@@ -144,6 +145,12 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		}
 		return nil
 	})
+	if err == nil {
+		err = c.to.View(func(to *bbolt.Tx) error {
+			c.copied = to.Size()
+			return nil
+		})
+	}
 	return complete, err
 }
 

@@ -114,7 +114,7 @@ func (b *Backend) StopDefragment() {
 func (b *Backend) fillCopy(ctx context.Context, c *fileCopy) error {
 	for steps := 1; ; steps++ {
 		begin := time.Now()
-		if err := b.checkSpace(0); err != nil {
+		if err := b.checkSpace(c.copied); err != nil {
 			return err
 		}
 		select {
@@ -154,9 +154,10 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 	return c.step(from, limit)
 }
 
-// checkSpace returns an error if the disk has not enough free space for size more bytes.
-func (b *Backend) checkSpace(size int64) error {
-	return vfs.CheckSpace(b.o.FreeSpace, filepath.Dir(b.path), size)
+// checkSpace returns an error if the disk has not enough free space for the rest of a copy, and for the reserve.
+func (b *Backend) checkSpace(copied int64) error {
+	_, used := b.Size()
+	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), max(used-copied, 0)+vfs.Reserve(used))
 }
 
 // replaceFile completes c, replaces the file by it and publishes a state that reads from it. The committer

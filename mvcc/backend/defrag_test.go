@@ -250,7 +250,7 @@ func TestDefragmentFails(t *testing.T) {
 	}
 	space = func() int64 {
 		if asked > 1 { // after the start
-			return 100 << 20
+			return 1 << 20
 		}
 		return 1 << 40
 	}

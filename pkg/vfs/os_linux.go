@@ -49,11 +49,17 @@ func (f *osFile) control(op string, call func(fd int) error) error {
 
 // Free implements FS.
 func (osFS) Free(dir string) (int64, error) {
+	free, _, err := DiskSize(dir)
+	return free, err
+}
+
+// DiskSize returns the free and the whole space of the disk with dir, in bytes. A capacity of 0 is unknown.
+func DiskSize(dir string) (free, capacity int64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, pathErr("statfs", dir, err)
+		return 0, 0, pathErr("statfs", dir, err)
 	}
-	return int64(st.Bavail) * st.Bsize, nil
+	return int64(st.Bavail) * st.Bsize, int64(st.Blocks) * st.Bsize, nil
 }
 
 func syncDirHandle(d *os.File) error { return d.Sync() }

@@ -5,20 +5,28 @@ import (
 	"syscall"
 )
 
-// spare is the free space, in bytes, that must remain on a disk beside a large file. The WAL and the
+// Reserve returns the space, in bytes, that must remain free beside size bytes of data. The WAL and the
 // data file need some space at any time, and a member stops if there is none.
-const spare = 128 << 20
+func Reserve(size int64) int64 { return min(max(size/2, 1<<20), 128<<20) }
+
+// Megabytes converts a need in bytes for a message. It rounds up.
+func Megabytes(n int64) int64 { return (n + 1<<20 - 1) >> 20 }
 
 // CheckSpace returns an error that wraps syscall.ENOSPC if the disk with dir has not enough space for
-// size more bytes besides spare. free is the method Free of an FS.
+// size more bytes and their [Reserve]. free is the method Free of an FS.
 func CheckSpace(free func(dir string) (int64, error), dir string, size int64) error {
+	return CheckFree(free, dir, size+Reserve(size))
+}
+
+// CheckFree is like CheckSpace, but adds no reserve.
+func CheckFree(free func(dir string) (int64, error), dir string, need int64) error {
 	have, err := free(dir)
 	if err != nil {
 		return fmt.Errorf("cannot read the free space of the disk: %w", err)
 	}
-	if need := spare + size; have < need {
+	if have < need {
 		return fmt.Errorf("%w: the disk with %s has %d MB free, but %d MB are needed: make room on the disk",
-			syscall.ENOSPC, dir, have>>20, need>>20)
+			syscall.ENOSPC, dir, have>>20, Megabytes(need))
 	}
 	return nil
 }

@@ -2,9 +2,11 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,11 +40,11 @@ func remount(t *testing.T, dir string, flags uintptr, data string) {
 	}
 }
 
-// TestFullDisk fills a disk. The member must refuse calls and name the reason in its health. When there is space
+// TestFullDisk fills a disk with another file, which takes the reserve, too. The member must refuse calls and name the reason in its health. When there is space
 // again, it must continue by itself, with all acknowledged writes.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
-	dir := mount(t, "100m") // a full-sized WAL segment needs 64 MB at once
+	dir := mount(t, "100m")
 	m := cluster.NewMember(t, "m")
 	m.Dir = filepath.Join(dir, "data")
 	if err := m.Start(); err != nil {
@@ -59,7 +61,11 @@ func TestFullDisk(t *testing.T) {
 		_, err := c.Put(ctx, fmt.Sprintf("full/%05d", acked), value)
 		cancel()
 		if err == nil {
-			acked++
+			if acked++; acked == 20 {
+				if err := os.WriteFile(filepath.Join(dir, "other"), make([]byte, 100<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+					t.Fatalf("filling the disk: %v", err)
+				}
+			}
 		} else if strings.Contains(err.Error(), "is full: make room") {
 			break
 		}

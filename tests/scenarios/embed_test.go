@@ -79,11 +79,10 @@ func TestEmbeddedFailuresAreErrors(t *testing.T) {
 	t.Run("full disk", embeddedOnFullDisk)
 }
 
-// embeddedOnFullDisk writes until the disk is full. The node must end with an error that describes
+// embeddedOnFullDisk writes while another file fills the disk. The node must end with an error that describes
 // the reason. When there is space, the program can start the member again, with everything that was acknowledged.
 func embeddedOnFullDisk(t *testing.T) {
 	dir := t.TempDir()
-	// A full-sized WAL segment needs 64 MB at once.
 	if err := syscall.Mount("coordd-tests", dir, "tmpfs", 0, "size=80m"); err != nil {
 		t.Skipf("cannot mount a small file system: %v", err)
 	}
@@ -101,6 +100,11 @@ func embeddedOnFullDisk(t *testing.T) {
 	ctx, value := limited(t), strings.Repeat("v", 1<<20)
 	written := 0
 	for ; ; written++ {
+		if written == 2 {
+			if err := os.WriteFile(filepath.Join(dir, "other"), make([]byte, 80<<20), 0o600); !embed.IsDiskFull(err) {
+				t.Fatalf("filling the disk: %v", err)
+			}
+		}
 		if _, err := n.Client().Put(ctx, fmt.Sprint("k", written), value); err != nil {
 			break
 		}

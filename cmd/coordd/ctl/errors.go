@@ -200,7 +200,7 @@ var hints = []struct {
 	err  error
 	step string
 }{
-	{errs.ErrNoSpace, "the data quota is reached: delete keys, then `compaction` to the current revision; see `alarm list` and `endpoint status`"},
+	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction` to the current revision frees the history and deleted keys; see `alarm list` and `endpoint status`"},
 	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
 	{errs.ErrFutureRev, "the revision does not exist yet: use an older one; the current one is in `endpoint status -w json`"},
 	{errs.ErrEmptyKey, "a key has at least one character: check the quotes and variables on the command line"},

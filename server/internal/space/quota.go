@@ -1,9 +1,9 @@
-// Package space limits the size of a member's data file, and returns its free space to the file system.
 package space
 
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,11 +12,20 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // clearAt is the fraction of the quota below which a member clears its alarm.
 const clearAt = 0.9
+
+const (
+	// With less room than tightRoom, the disk is measured every tightInterval, since other members admit writes, too.
+	tightRoom     = 256 << 20
+	tightInterval = 50 * time.Millisecond
+	// defragPause is the least time between two defragmentations that a shortage starts.
+	defragPause = 10 * time.Second
+)
 
 // Quota enforces the quota of this member's data file. Only live data counts. The file reuses the
 // pages that a compaction has freed. So nobody has to rewrite the file to clear the alarm NOSPACE.
@@ -26,13 +35,17 @@ const clearAt = 0.9
 // the leader clears the alarm when its own file has enough space. All files contain the same live data.
 type Quota struct {
 	Data            *replica.State
-	Bytes           int64 // negative means no quota
+	Bytes           int64    // negative means no quota
+	Reserve         *Reserve // a shortage of the disk has the same effect as the quota
+	Defragment      func(ctx context.Context) error
 	MaxRequestBytes uint
 	Leads           func() bool              // reports whether this member is the leader
 	Connected       func(member uint64) bool // reports whether another member can be reached
 	Alarm           func(ctx context.Context, r *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error)
 	Interval        time.Duration // between two checks whether an alarm can be cleared; 0 = 1 s
 	Logger          *zap.Logger
+
+	raising atomic.Int32 // number of calls of raise; the first one logs
 }
 
 // Admit returns ErrNoSpace if there is no space for a request that adds cost bytes, and raises the
@@ -42,19 +55,36 @@ type Quota struct {
 // not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
 // first.
 func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
-	if cost == 0 || !q.reached(float64(q.Bytes-cost)) {
-		return nil
+	if err := q.Reserve.admitDeletions(r); err != nil || cost == 0 {
+		return err
+	}
+	if !q.reached(float64(q.Bytes - cost)) {
+		if ok, err := q.Reserve.spend(ctx, cost); ok || err != nil {
+			return err
+		}
 	}
 	if uint(r.SizeVT()) > q.MaxRequestBytes {
 		return errs.ErrRequestTooLarge
 	}
-	if !q.alarmed() {
-		q.Logger.Warn("message exceeded backend quota; raising alarm", zap.Int64("quota-bytes", q.Bytes))
-		if err := q.setAlarm(ctx, q.Data.ID(), rpcpb.AlarmRequest_ACTIVATE); err != nil {
-			q.Logger.Warn("failed to raise the alarm NOSPACE", zap.Error(err))
-		}
-	}
+	q.raise(ctx)
 	return errs.ErrNoSpace
+}
+
+// raise raises this member's alarm unless it is active.
+func (q *Quota) raise(ctx context.Context) {
+	if q.alarmed() {
+		return
+	}
+	first := q.raising.Add(1) == 1
+	defer q.raising.Add(-1)
+	if need := q.Reserve.Shortage(); first && need != "" {
+		q.Logger.Warn("only the reserve of the disk is left; raising the alarm NOSPACE", zap.String("next-step", need))
+	} else if first {
+		q.Logger.Warn("message exceeded backend quota; raising alarm", zap.Int64("quota-bytes", q.Bytes))
+	}
+	if err := q.setAlarm(ctx, q.Data.ID(), rpcpb.AlarmRequest_ACTIVATE); err != nil {
+		q.Logger.Warn("failed to raise the alarm NOSPACE", zap.Error(err))
+	}
 }
 
 // reached reports whether there is a quota and at least limit bytes of live data.
@@ -75,16 +105,18 @@ func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmReque
 	return err
 }
 
-// Run clears the alarms for which this member is responsible when there is enough space again, until ctx
-// ends.
+// Run raises the alarm when only the reserve is left, and clears the alarms for which this member is responsible when
+// there is enough space again, until ctx ends.
 func (q *Quota) Run(ctx context.Context) error {
-	tick := time.NewTicker(cmp.Or(q.Interval, time.Second))
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
+	var defragmented time.Time
+	for backoff.Sleep(ctx, q.pause()) == nil {
+		if u := q.Reserve.measure(); q.Reserve.short.Load() {
+			q.raise(ctx)
+			if u.defragHelps() && time.Since(defragmented) >= defragPause {
+				_ = q.Defragment(ctx) // it has logged its error
+				defragmented = time.Now()
+			}
+			continue
 		}
 		for _, a := range q.Data.Alarms().List() {
 			if a.Type != rpcpb.AlarmType_NOSPACE || !q.responsible(a.Member) || q.reached(clearAt*float64(q.Bytes)) {
@@ -95,6 +127,15 @@ func (q *Quota) Run(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
+}
+
+// pause returns the time until the next measurement.
+func (q *Quota) pause() time.Duration {
+	if !q.Reserve.short.Load() && q.Reserve.last.Load().room() < tightRoom {
+		return tightInterval
+	}
+	return cmp.Or(q.Interval, time.Second)
 }
 
 // responsible reports whether this member clears the alarm of a member. Alarms of members that do not exist

@@ -1,0 +1,106 @@
+package backend
+
+import (
+	"bytes"
+	"path/filepath"
+	"runtime/debug"
+	"time"
+
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// neighbors is the number of rows on each side of a row that may share its page, however large they are.
+const neighbors = 4
+
+// readerPatience is the longest wait of awaitReaders.
+const readerPatience = 30 * time.Second
+
+// divide returns the part of t to write now, and the rest or nil. To remove a row, bbolt copies the other rows of
+// its page, and frees the page only after the commit. So on a nearly full disk, a compaction needs several commits,
+// each of which uses the pages that the one before has freed.
+//
+// The first part has the rows, the changes and the position. Only removals and the end of their compaction are
+// left for later. After a crash, the store continues the compaction.
+func (b *Backend) divide(t *batch) (first, rest *batch) {
+	if len(t.removed) < 2 {
+		return t, nil
+	}
+	free, err := b.o.FreeSpace(filepath.Dir(b.path))
+	if err != nil || free/2 > b.inUse.Load() {
+		return t, nil
+	}
+	b.awaitReaders(free)
+	n := b.removable(t.removed, free/4)
+	if n == len(t.removed) {
+		return t, nil
+	}
+	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window}
+	rest = &batch{removed: t.removed[n:], pos: t.pos, window: t.window}
+	for _, c := range t.changes {
+		if c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev {
+			rest.changes = append(rest.changes, c)
+		} else {
+			first.changes = append(first.changes, c)
+		}
+	}
+	return first, rest
+}
+
+// awaitReaders waits while readers of earlier commits keep many freed pages from being used again, if the free space
+// is near the reserve. The checksum after a compaction is such a reader. The wait is limited, because a reader
+// may itself wait for a commit.
+func (b *Backend) awaitReaders(free int64) {
+	if free > 4*vfs.Reserve(b.inUse.Load()) {
+		return
+	}
+	db := b.db.Load()
+	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		stats := db.Stats()
+		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < free/4 { // one is the current view
+			return
+		}
+	}
+}
+
+// removable returns how many of the first rows can be removed by copying about limit bytes. That is at least one.
+func (b *Backend) removable(rows []RowID, limit int64) (n int) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if recover() != nil { // the commit reports a damaged file
+			n = len(rows)
+		}
+	}()
+	db, tx, err := b.beginRead()
+	if err != nil {
+		return len(rows)
+	}
+	defer db.end(tx)
+	c := tx.Bucket([]byte(BucketKey.String())).Cursor()
+	var counted []byte // key of the last row whose size was counted
+	for i, id := range rows {
+		if i > 0 && id.Compare(rows[i-1].Revision) < 0 { // the next compaction begins
+			return i
+		}
+		key := EncodeRowKey(id)
+		k, v := c.Seek(key.Bytes())
+		for range neighbors {
+			if k, v = c.Prev(); k == nil {
+				k, v = c.First()
+				break
+			}
+		}
+		if bytes.Compare(k, counted) > 0 {
+			limit -= 2 * int64(db.Info().PageSize) // a page of small rows, and one to merge it with
+		}
+		for j := 0; j <= 2*neighbors && k != nil; j++ {
+			if bytes.Compare(k, counted) > 0 {
+				counted, limit = k, limit-int64(elementSize+len(k)+len(v))
+			}
+			k, v = c.Next()
+		}
+		if limit < 0 {
+			return max(i, 1)
+		}
+	}
+	return len(rows)
+}

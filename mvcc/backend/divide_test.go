@@ -1,0 +1,49 @@
+package backend
+
+import (
+	"testing"
+	"time"
+)
+
+// The removal of every other row rewrites all pages. With little space, the file grows by less than that space, and
+// the compaction ends only with the last commit.
+func TestRemovalOnFullDisk(t *testing.T) {
+	const free = 1 << 20
+	for _, size := range []int{200, 50_000} {
+		var b *Backend
+		finished := 0
+		b = open(t, newPath(t), Options{
+			NoSync: true, FreeSpace: func(string) (int64, error) { return free, nil },
+			CommitBy: func(write func() error) error {
+				if _, ok := b.Get(BucketMeta, []byte(MetaFinishedCompactRev)); ok {
+					finished++
+				}
+				return write()
+			},
+		})
+		var doomed []RowID
+		for i := range int64(6 * free / size / 2) {
+			b.AppendRow(rev(2*i+1), false, make([]byte, size))
+			b.AppendRow(rev(2*i+2), false, make([]byte, size))
+			doomed = append(doomed, RowID{Revision: rev(2*i + 1)})
+		}
+		if err := b.Commit(Position{Index: 1}, true); err != nil {
+			t.Fatal(err)
+		}
+		before, _ := b.Size()
+		reader := b.View() // as for the checksum after a compaction
+		time.AfterFunc(100*time.Millisecond, reader.Release)
+		b.DeleteRows(doomed)
+		b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
+		if err := b.Commit(Position{Index: 2}, true); err != nil {
+			t.Fatal(err)
+		}
+		if after, _ := b.Size(); after-before > free {
+			t.Errorf("rows of %d bytes: the file has grown by %d bytes", size, after-before)
+		}
+		left := len(contents(t, b.View()))
+		if _, ok := b.Get(BucketMeta, []byte(MetaFinishedCompactRev)); !ok || finished > 0 || left != len(doomed) {
+			t.Errorf("%d rows are left, want %d; ended: %t, %d commits early", left, len(doomed), ok, finished)
+		}
+	}
+}
