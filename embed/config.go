@@ -148,6 +148,32 @@ type Config struct {
 	// such as "/console/". Start calls the function once with the connection of [Node.Conn]. The
 	// handler that the function returns gets all requests whose path begins with the key.
 	Handlers map[string]func(conn grpc.ClientConnInterface) http.Handler
+
+	// The option groups below have the values with which the Config was created. A change of one of their
+	// fields has the same effect on a node as a change of the field above with that name.
+
+	// Deprecated: Use the fields of Config with the same names.
+	MemberOptions MemberOptions
+	// Deprecated: Use the fields of Config with the same names.
+	ListenOptions ListenOptions
+	// Deprecated: Use the fields of Config with the same names.
+	StorageOptions StorageOptions
+	// Deprecated: Use the fields of Config with the same names.
+	LimitOptions LimitOptions
+	// Deprecated: Use the fields of Config with the same names.
+	ClusterOptions ClusterOptions
+	// Deprecated: Use the fields of Config with the same names.
+	SecurityOptions SecurityOptions
+	// Deprecated: Use the fields of Config with the same names.
+	AuthOptions AuthOptions
+	// Deprecated: Use the fields of Config with the same names.
+	MonitorOptions MonitorOptions
+	// Deprecated: Use the fields of Config with the same names.
+	MaintenanceOptions MaintenanceOptions
+	// Deprecated: Use the fields of Config with the same names.
+	UnsafeOptions UnsafeOptions
+
+	filled optionGroups // the groups before the program has changed them
 }
 
 // DiscoveryOptions describe a discovery service: a running cluster with the help of which the
@@ -228,7 +254,7 @@ const (
 // NewConfig returns the default configuration of a node in a program: a cluster of one member
 // without listeners. Set at least Dir. The other defaults are those of etcd.
 func NewConfig() *Config {
-	return &Config{
+	c := &Config{
 		Name: DefaultName, Heartbeat: 100 * time.Millisecond, ElectionTimeout: time.Second,
 		InitialTickAdvance: true, PreVote: true,
 
@@ -262,6 +288,7 @@ func NewConfig() *Config {
 		AutoCompactionMode: "periodic", AutoCompactionRetention: "0", CompactHashCheckTime: time.Minute,
 		DowngradeCheckTime: 5 * time.Second, WarnApply: 100 * time.Millisecond, WarnRequest: 300 * time.Millisecond,
 	}
+	return c.fillGroups()
 }
 
 // NewTestConfig returns a configuration for tests, which trades durability for speed. It is that of
@@ -275,7 +302,7 @@ func NewTestConfig(dir string) *Config {
 	c.Dir = dir
 	c.UnsafeNoFsync = true
 	c.Heartbeat, c.ElectionTimeout = 10*time.Millisecond, 100*time.Millisecond
-	return c
+	return c.fillGroups()
 }
 
 // newServerConfig returns the default configuration of the command coordd, which has listeners.

@@ -20,13 +20,14 @@ import (
 )
 
 // onlyGo are the fields that are not in the table.
-var onlyGo = []string{"Logger", "Registerer", "Gatherer", "Trace", "PeerListeners", "PeerDialer", "Handlers"}
+var onlyGo = []string{"Logger", "Registerer", "Gatherer", "Trace", "PeerListeners", "PeerDialer", "Handlers", "filled"}
 
 // leaves adds the paths of all fields that are not structs, by their addresses.
 func leaves(v reflect.Value, path string, into map[uintptr]string) {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
-		if path == "" && slices.Contains(onlyGo, name) {
+		_, grouped := reflect.TypeFor[optionGroups]().FieldByName(name)
+		if path == "" && (grouped || slices.Contains(onlyGo, name)) {
 			continue
 		}
 		if f := v.Field(i); f.Kind() == reflect.Struct {
@@ -257,7 +258,7 @@ client-transport-security:
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !reflect.DeepEqual(l.Config, want) {
+			if !reflect.DeepEqual(l.Config, want.fillGroups()) {
 				t.Errorf("got %+v\nwant %+v", l.Config, want)
 			}
 		})

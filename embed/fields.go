@@ -40,7 +40,7 @@ func nameFields(v reflect.Value, prefix string, names map[any]string) {
 		name := prefix + "." + v.Type().Field(i).Name
 		if f := v.Field(i); f.Kind() == reflect.Struct {
 			nameFields(f, name, names)
-		} else {
+		} else if f.CanInterface() {
 			names[f.Addr().Interface()] = name
 		}
 	}

@@ -87,6 +87,7 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.finish(); err != nil {
 		return nil, err
 	}
+	l.Config.fillGroups()
 	return &l.Loaded, nil
 }
 

@@ -13,7 +13,7 @@ const inProcessURL = "http://in-process:2380"
 
 // resolved returns a copy in which fields that are empty have the values that follow from others.
 func (c *Config) resolved() *Config {
-	r := *c
+	r, _ := c.mergeGroups() // Validate reports the error
 	for _, p := range []*[]string{&r.ListenPeerURLs, &r.ListenClientURLs, &r.ListenClientHTTPURLs, &r.ListenMetricsURLs, &r.AdvertisePeerURLs, &r.AdvertiseClientURLs} {
 		*p = slices.Clone(*p)
 	}
@@ -36,7 +36,7 @@ func (c *Config) resolved() *Config {
 		}
 		r.InitialCluster = strings.Join(pairs, ",")
 	}
-	return &r
+	return r
 }
 
 // reachable returns the URLs at which others reach the given listen URLs. It replaces a host that

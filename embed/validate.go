@@ -21,6 +21,10 @@ import (
 
 // Validate returns an error if the configuration is invalid. The error names the field and its flag.
 func (c *Config) Validate() error {
+	c, err := c.mergeGroups()
+	if err != nil {
+		return err
+	}
 	if c.Name == "" && c.Heartbeat == 0 && c.ElectionTimeout == 0 {
 		return errors.New("embed: the configuration lacks its defaults: create it with NewConfig, and then set fields")
 	}
