@@ -249,7 +249,7 @@ func (c *Client) decide(k call, a attempt) decision {
 	}
 	retriable := k.idempotent || !a.sent && a.connects
 	switch {
-	case status.Code(a.err) == codes.Unavailable && strings.HasPrefix(describe(a.err), errs.NotReady):
+	case status.Code(a.err) == codes.Unavailable && (strings.HasPrefix(describe(a.err), errs.NotReady) || describe(a.err) == errs.NotSent):
 		v.setAside, v.retry = true, true
 		return v
 	case a.timedOut:
