@@ -37,6 +37,7 @@ var testedElsewhere = map[string]string{
 	"gateway start":    "TestGateway in cmd/coordd",
 	"grpc-proxy start": "tests/scenarios",
 	"import":           "tests/recovery",
+	"overrule":         "TestOverrule in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
 }
 
