@@ -35,15 +35,11 @@ func (m *member) distrust() {
 				return
 			}
 		}
-		select {
-		case <-n.Ready():
-		default:
-			continue
-		}
-		for _, text := range n.Status().Errors {
-			alarmed = alarmed || strings.Contains(text, fmt.Sprintf("memberID:%d alarm:CORRUPT", n.ID()))
-		}
-		if !alarmed {
+		shows := slices.ContainsFunc(n.Status().Errors, func(text string) bool {
+			return strings.Contains(text, fmt.Sprintf("memberID:%d alarm:CORRUPT", n.ID()))
+		})
+		// A member that finds the damage at its start is not ready before the repair.
+		if alarmed = alarmed || shows; !alarmed || !shows && !isReady(n) {
 			continue
 		}
 		got, rev, err := everything(ctx, n, 0)
