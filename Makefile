@@ -4,6 +4,7 @@
 #   make test        run all tests, including those of the modules tests/ and tests/clients/. Real processes are
 #                    under faults for ten seconds; .ci/run does that for longer.
 #   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
+#   make releases    test against earlier releases, which are built from the git history
 #   make race        test the core packages with the race detector
 #   make fuzz        run each fuzz target for FUZZTIME
 #   make sim         simulate clusters under faults, in virtual time. SEED is the first seed, or 0 for the
@@ -28,7 +29,7 @@ tests   := $(patsubst %/go.mod,%,$(wildcard tests/go.mod tests/clients/go.mod))
 modules := $(tests) $(patsubst %/go.mod,%,$(wildcard tools/go.mod))
 core    := $(addprefix ./,$(addsuffix /...,$(wildcard pkg wal snap mvcc lease watch raftnode peer apply server)))
 
-.PHONY: build test check race fuzz sim mutations gen
+.PHONY: build test check releases race fuzz sim mutations gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -45,6 +46,9 @@ check:
 	$(GO) run $(STATICCHECK) ./...
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
 	$(GO) test ./internal/archtest
+
+releases: build
+	cd tests && COORDD_BINARY=$(CURDIR)/bin/coordd $(GO) test -vet=off -count 1 -timeout 20m -v ./releases
 
 race:
 	$(GO) test -race $(core)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,6 +36,7 @@ type Member struct {
 
 	program string
 	args    []string
+	extra   []string // see Use
 	logPath string
 
 	mu      sync.Mutex
@@ -66,12 +68,16 @@ func NewMember(t testing.TB, name string, args ...string) *Member {
 
 // Args returns the arguments of the program.
 func (m *Member) Args() []string {
-	return append([]string{
+	return slices.Concat([]string{
 		"--name", m.Name, "--data-dir", m.Dir,
 		"--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL,
 		"--listen-peer-urls", m.PeerURL, "--initial-advertise-peer-urls", m.advertised(),
-	}, m.args...)
+	}, m.args, m.extra)
 }
+
+// Use sets the program for the next starts, and additional arguments for it. The member must not be
+// started at the same time.
+func (m *Member) Use(program string, args ...string) { m.program, m.extra = program, args }
 
 func (m *Member) advertised() string {
 	if m.Advertised != "" {

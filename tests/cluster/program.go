@@ -33,11 +33,13 @@ func Main(m *testing.M) {
 
 // MainWithEtcd is like Main for packages that run etcd in the process of the tests. It does not look for
 // goroutines, since those of etcd may end long after it was closed.
-func MainWithEtcd(m *testing.M) {
+func MainWithEtcd(m *testing.M) { os.Exit(RunTests(m)) }
+
+// RunTests is like Main, but returns the exit code.
+func RunTests(m *testing.M) int {
 	remove := mustProvide()
-	code := m.Run()
-	remove()
-	os.Exit(code)
+	defer remove()
+	return m.Run()
 }
 
 // mustProvide is like provide, but ends the process after an error.

@@ -1,0 +1,103 @@
+package releases
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// The previous release stops or is refused, however far the member was when it crashed. The attempt
+// does no harm.
+func TestPreviousReleaseAfterTheRaise(t *testing.T) {
+	old, current := previous.program(t), cluster.Program(t)
+	c := cluster.Prepare(t, 3, often)
+	m := c.Members[2]
+	m.Use(current, hold)
+	c.Start(t)
+	fill(t, c.Etcd(t))
+	m.Stop()
+	before := filepath.Join(t.TempDir(), "before")
+	check(t, os.CopyFS(before, os.DirFS(m.Dir)))
+	continues := func() {
+		t.Helper()
+		m.Use(current)
+		m.Restart(t)
+		awaitLevel(t, nil, "2", c.Members...)
+		must(c.Etcd(t, 2).Put(t.Context(), "k", "v"))(t)
+		wantSame(t, contents(t, c.Etcd(t, 2), false), contents(t, c.Etcd(t, 0), false))
+		c.SameHash(t, limit)
+		if alarms := must(c.Etcd(t).AlarmList(t.Context()))(t).Alarms; len(alarms) > 0 {
+			t.Fatalf("alarms %v", alarms)
+		}
+		m.Kill()
+	}
+	continues()
+
+	t.Log("the data file has the level")
+	wantTooOld(t, m)
+	continues()
+
+	t.Log("only the WAL has the level")
+	check(t, os.WriteFile(datadir.Dir{Root: m.Dir}.Data(), must(os.ReadFile(datadir.Dir{Root: before}.Data()))(t), 0o600))
+	wantTooOld(t, m)
+	wantTooOld(t, m)
+	continues()
+
+	t.Log("only the other members have the level")
+	m.Dir = before
+	m.Use(old)
+	check(t, m.Start())
+	awaitLog(t, m, "is refused: the cluster has format level 2")
+	if m.WaitReady(0) == nil {
+		t.Error("the refused member serves")
+	}
+}
+
+func TestPreviousReleaseCannotJoin(t *testing.T) {
+	old := previous.program(t)
+	founder, m := cluster.NewMember(t, "founder"), cluster.NewMember(t, "new")
+	join := "--join=" + strings.TrimPrefix(founder.PeerURL, "http://")
+	founder.Use(cluster.Program(t), join, "--expect=1")
+	founder.Restart(t)
+	awaitLevel(t, nil, "2", founder)
+	c := connect(t, nil, "", founder.ClientURL)
+
+	m.Use(old, join)
+	check(t, m.Start())
+	awaitLog(t, m, "the cluster has format level 2")
+	m.Kill()
+	if members := must(c.MemberList(t.Context()))(t).Members; len(members) != 1 {
+		t.Fatalf("members %v", members)
+	}
+
+	m = cluster.NewMember(t, "added")
+	must(c.MemberAdd(t.Context(), []string{m.PeerURL}))(t)
+	args := []string{"--initial-cluster-state=existing", fmt.Sprintf("--initial-cluster=founder=%s,added=%s", founder.PeerURL, m.PeerURL)}
+	wantTooOld(t, m, args...)
+	m.Use(cluster.Program(t), args...)
+	m.Restart(t)
+	awaitLevel(t, nil, "2", m)
+}
+
+func TestSnapshotIsTheWayBack(t *testing.T) {
+	old := previous.program(t)
+	c := cluster.New(t, 1)
+	awaitLevel(t, nil, "2", c.Members...)
+	fill(t, c.Etcd(t))
+	want, snapshot := contents(t, c.Etcd(t), false), filepath.Join(t.TempDir(), "snapshot")
+	run(t, cluster.Program(t), "snapshot", "save", snapshot, "--endpoints", c.Members[0].ClientURL)
+	c.Kill()
+	r := cluster.RunCommand(t, limit, old, "snapshot", "restore", snapshot, "--data-dir", filepath.Join(t.TempDir(), "data"))
+	if r.Code == 0 || !strings.Contains(r.Stderr, "format level 2") {
+		t.Errorf("restore by the previous release: %+v", r)
+	}
+	m := restored(t, snapshot)
+	m.Use(old)
+	m.Restart(t)
+	wantSame(t, contents(t, connect(t, nil, "", m.ClientURL), false), want)
+}

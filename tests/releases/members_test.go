@@ -1,0 +1,99 @@
+package releases
+
+import (
+	"cmp"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/tests/cluster"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+const (
+	password = "secret"
+	hold     = "--max-format-level=1"
+	often    = "--downgrade-check-time=100ms" // a level that is not held rises at once
+)
+
+// connect returns a client. user is empty without authentication, and secure is nil without TLS.
+func connect(t *testing.T, secure *tls.Config, user string, endpoints ...string) *clientv3.Client {
+	t.Helper()
+	cfg := clientv3.Config{Endpoints: endpoints, TLS: secure, DialTimeout: limit, Logger: zap.NewNop()}
+	if user != "" {
+		cfg.Username, cfg.Password = user, password
+	}
+	c := must(clientv3.New(cfg))(t)
+	t.Cleanup(func() { _ = c.Close() }) // the members may be gone
+	return c
+}
+
+// addUsers enables authentication. The user app may use the keys below "z".
+func addUsers(t *testing.T, c *clientv3.Client) {
+	t.Helper()
+	ctx := t.Context()
+	for _, name := range []string{"root", "app"} {
+		must(c.UserAdd(ctx, name, password))(t)
+		must(c.RoleAdd(ctx, name))(t)
+		must(c.UserGrantRole(ctx, name, name))(t)
+	}
+	must(c.RoleGrantPermission(ctx, "app", "\x00", "z", clientv3.PermissionType(clientv3.PermReadWrite)))(t)
+	must(c.AuthEnable(ctx))(t)
+}
+
+// awaitLevel waits until the members report a format level.
+func awaitLevel(t *testing.T, secure *tls.Config, want string, members ...*cluster.Member) {
+	t.Helper()
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true}, Timeout: limit}
+	for _, m := range members {
+		cluster.Eventually(t, limit, func() error {
+			resp, err := web.Get(m.ClientURL + "/version")
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			var v map[string]string
+			if err := json.NewDecoder(resp.Body).Decode(&v); err != nil || cmp.Or(v["format_level"], "1") != want {
+				return fmt.Errorf("%s answers %v (%v), want level %s", m.Name, v, err, want)
+			}
+			return nil
+		})
+	}
+}
+
+// wantTooOld starts a member with the previous release, which must end because of the format level.
+func wantTooOld(t *testing.T, m *cluster.Member, args ...string) {
+	t.Helper()
+	m.Use(previous.program(t), args...)
+	check(t, m.Start())
+	code := must(m.Wait(limit))(t)
+	if code == 0 || !strings.Contains(m.Log(), "format level 2 needs a newer release of coordd") {
+		t.Fatalf("the previous release ended with code %d:\n%s", code, m.Log())
+	}
+	check(t, m.Crashed())
+	t.Log(cluster.Tail(m.Log(), 1))
+}
+
+// awaitLog waits until the log of a member contains a text.
+func awaitLog(t *testing.T, m *cluster.Member, text string) {
+	t.Helper()
+	cluster.Eventually(t, limit, func() error {
+		if !strings.Contains(m.Log(), text) {
+			return fmt.Errorf("the log of %s lacks %q", m.Name, text)
+		}
+		return nil
+	})
+}
+
+// restored returns a member that is not started, and whose data the current release has restored.
+func restored(t *testing.T, snapshot string) *cluster.Member {
+	t.Helper()
+	m := cluster.NewMember(t, "restored")
+	run(t, cluster.Program(t), "snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name,
+		"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
+	return m
+}
