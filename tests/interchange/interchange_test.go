@@ -19,6 +19,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/tests/cluster"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // limit is the time for a whole test. It is only reached if something hangs.
@@ -33,6 +36,8 @@ func startCoordd(t *testing.T, dir, password string) *clientv3.Client {
 	t.Helper()
 	cfg := embed.NewTestConfig(dir)
 	cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
+	metrics := prometheus.NewRegistry()
+	cfg.Registerer = metrics
 	node, err := embed.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -47,6 +52,14 @@ func startCoordd(t *testing.T, dir, password string) *clientv3.Client {
 	if err := node.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
+	cluster.Eventually(t, limit, func() error { // etcd must read the newest format
+		for _, f := range must(metrics.Gather())(t) {
+			if f.GetName() == "coordd_format_level" && f.Metric[0].Gauge.GetValue() == float64(member.MaxLevel) {
+				return nil
+			}
+		}
+		return errors.New("the format level was not raised")
+	})
 	return connect(t, clientv3.Config{Endpoints: []string{"http://m:2379"}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(node.Dialer())}}, password)
 }
 
