@@ -1,0 +1,32 @@
+package ctl
+
+import (
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// The command leaves its order only for a member that stands aside. Package server tests the effect.
+func TestOverrule(t *testing.T) {
+	tl := newTool(t)
+	testnode.Must(t, tl.node.Close())
+	dir := filepath.Join(tl.dir, "data")
+	expect := func(dir string, want int, text string) {
+		t.Helper()
+		out, errOut, code := tl.run(t.Context(), "", "overrule", "--data-dir", dir)
+		_, err := os.Stat(filepath.Join(dir, "member", "overrule"))
+		if code != want || !strings.Contains(out+errOut, text) || (err == nil) != (want == 0) {
+			t.Errorf("exit code %d, want %d and %q: %s%s, %v", code, want, text, out, errOut, err)
+		}
+	}
+	expect(tl.dir, exitError, "cannot find a member")
+	expect(dir, exitError, "nothing to overrule")
+	record := []byte(`{"floor":9,"reason":"entries are missing"}`)
+	testnode.Must(t, os.WriteFile(filepath.Join(dir, "member", "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600))
+	expect(dir, 0, "Overruled: entries are missing")
+}
