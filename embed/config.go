@@ -174,6 +174,8 @@ type Config struct {
 	UnsafeOptions UnsafeOptions
 
 	filled optionGroups // the groups before the program has changed them
+
+	derivedPeerURLs, derivedClientURLs []string // advertised URLs that follow from the listen URLs, see address.go
 }
 
 // DiscoveryOptions describe a discovery service: a running cluster with the help of which the

@@ -233,7 +233,7 @@ func (l *loader) named(name string) *setting {
 func (l *loader) finish() error {
 	c := l.Config
 	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && len(c.Join) > 0 { // so all members can have the same flags
-		c.AdvertiseClientURLs = reachable(c.ListenClientURLs)
+		c.AdvertiseClientURLs, c.derivedClientURLs = derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {
 		return errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly: set it to the URLs at which clients reach this member")
 	}
@@ -250,7 +250,7 @@ func (l *loader) finish() error {
 		return errors.New("both --discovery-token and --discovery-endpoints must be set: set both or neither")
 	}
 	if !l.given["initial-advertise-peer-urls"] && !l.given["initial-cluster"] && l.given["listen-peer-urls"] {
-		c.AdvertisePeerURLs = reachable(c.ListenPeerURLs)
+		c.AdvertisePeerURLs, c.derivedPeerURLs = derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {
 		l.note(zap.WarnLevel, "'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir))

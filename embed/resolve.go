@@ -20,15 +20,11 @@ func (c *Config) resolved() *Config {
 	if r.Dir == "" {
 		r.Dir = r.Name + ".etcd"
 	}
-	if len(r.AdvertisePeerURLs) == 0 {
-		r.AdvertisePeerURLs = reachable(r.ListenPeerURLs)
-	}
+	r.AdvertisePeerURLs, r.derivedPeerURLs = derive(r.AdvertisePeerURLs, r.derivedPeerURLs, r.ListenPeerURLs)
 	if len(r.AdvertisePeerURLs) == 0 {
 		r.AdvertisePeerURLs = []string{inProcessURL}
 	}
-	if len(r.AdvertiseClientURLs) == 0 {
-		r.AdvertiseClientURLs = reachable(r.ListenClientURLs)
-	}
+	r.AdvertiseClientURLs, r.derivedClientURLs = derive(r.AdvertiseClientURLs, r.derivedClientURLs, r.ListenClientURLs)
 	if r.InitialCluster == "" && !r.discovers() {
 		var pairs []string
 		for _, u := range r.AdvertisePeerURLs {
@@ -56,19 +52,19 @@ func reachable(listen []string) []string {
 	return all
 }
 
-// localAddress returns the address of this machine in its network, or localhost if it has none. It
-// connects a UDP socket, which sends nothing but selects the local address for the route. The
-// remote address is reserved for documentation.
+// derive returns the URLs to advertise. They follow from the listen URLs if there are none, or if they are the result
+// of an earlier call, whose address may be outdated. Then derived is a copy of them, and otherwise nil.
+func derive(advertised, earlier, listen []string) (urls, derived []string) {
+	if len(advertised) > 0 && (!slices.Equal(advertised, earlier) || !slices.ContainsFunc(listen, listensAtAll)) {
+		return advertised, nil
+	}
+	urls = reachable(listen)
+	return urls, slices.Clone(urls)
+}
+
+// localAddress returns the address of this machine in its network, or localhost if it has none.
 func localAddress() string {
-	c, err := net.Dial("udp", "192.0.2.1:9")
-	if err != nil {
-		return "localhost"
-	}
-	defer c.Close()
-	host, _, err := net.SplitHostPort(c.LocalAddr().String())
-	if err != nil {
-		return "localhost"
-	}
+	host, _ := machineAddress()
 	return host
 }
 
