@@ -175,7 +175,8 @@ type Config struct {
 
 	filled optionGroups // the groups before the program has changed them
 
-	derivedPeerURLs, derivedClientURLs []string // advertised URLs that follow from the listen URLs, see address.go
+	derivedPeerURLs   []string // AdvertisePeerURLs if they follow from the listen URLs, see address.go
+	derivedClientURLs []string // the same for AdvertiseClientURLs
 }
 
 // DiscoveryOptions describe a discovery service: a running cluster with the help of which the
