@@ -12,6 +12,9 @@ import (
 // neighbors is the number of rows on each side of a row that may share its page, however large they are.
 const neighbors = 4
 
+// partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
+const partFraction = 16
+
 // readerPatience is the longest wait of awaitReaders.
 const readerPatience = 30 * time.Second
 
@@ -30,7 +33,7 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 		return t, nil
 	}
 	b.awaitReaders(free)
-	n := b.removable(t.removed, free/4)
+	n := b.removable(t.removed, free/partFraction)
 	if n == len(t.removed) {
 		return t, nil
 	}
@@ -56,7 +59,7 @@ func (b *Backend) awaitReaders(free int64) {
 	db := b.db.Load()
 	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		stats := db.Stats()
-		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < free/4 { // one is the current view
+		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < free/partFraction { // one is the current view
 			return
 		}
 	}

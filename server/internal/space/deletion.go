@@ -29,8 +29,11 @@ func (r *Reserve) admitDeletions(req any) error {
 	}
 	u := r.measure()
 	have := u.usable() / 2
-	if u.keepsReserve() && r.data.CompactedRevision() < r.data.Revision() {
-		have = max(have-u.reserve()/8, 0) // otherwise a series of deletions would take everything
+	if u.keepsReserve() {
+		have = max(have-u.reserve()/4, 0)                    // a series of deletions leaves half of the reserve
+		if r.data.CompactedRevision() == r.data.Revision() { // only a deletion can help
+			have = max(have, u.usable()/8)
+		}
 	}
 	if need <= have {
 		return nil

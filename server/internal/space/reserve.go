@@ -35,12 +35,12 @@ func (u usage) reserve() int64 {
 // usable returns the space for new pages.
 func (u usage) usable() int64 { return u.free + u.total - u.inUse }
 
-// room returns the room, which is negative if the reserve is incomplete. Half of the reserve must be outside of
+// room returns the room, which is negative if the reserve is incomplete. A quarter of it must be outside of
 // the data file, because the WAL cannot use free pages.
-func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.reserve()/2) }
+func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.reserve()/4) }
 
 // lack returns the space that a member needs to end its shortage. The margin keeps the alarm from flapping.
-func (u usage) lack() int64 { return u.reserve()/8 - u.room() }
+func (u usage) lack() int64 { return u.reserve()/16 - u.room() }
 
 // keepsReserve reports whether the reserve is worth an alarm. It is not if other files have filled the disk: a
 // compaction gains little then, and the alarm would stop a majority that can continue without this member.
