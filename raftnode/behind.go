@@ -10,9 +10,10 @@ import (
 
 // behind is the part of the drive loop's state that belongs to this file.
 type behind struct {
-	term, acknowledged uint64 // the leader of term counts the entries up to acknowledged as stored here
-	reported           uint64 // the last term in which lost entries were logged
-	quietTicks         int    // since the last message of a leader
+	term, acknowledged uint64          // the leader of term counts the entries up to acknowledged as stored here
+	reported           uint64          // the last term in which lost entries were logged
+	rejected           *raftpb.Message // the last rejection of entries since the last tick
+	quietTicks         int             // since the last message of a leader
 }
 
 // held reports whether this member must not campaign, see Config.Floor.
@@ -24,6 +25,7 @@ func (n *Node) held() bool {
 // tick advances raft's time. The only voter would elect itself without a message, so its time stands while it is
 // held. It must still forget a silent leader, or it would refuse all votes.
 func (n *Node) tick() {
+	n.loop.behind.rejected = nil
 	if !n.loop.sole || !n.held() {
 		n.rn.Tick()
 		return
@@ -75,4 +77,15 @@ func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 	}
 	n.send([]*raftpb.Message{{Type: raftpb.MsgHeartbeatResp.Enum(), From: m.To, To: m.From, Term: new(m.GetTerm() + 1)}})
 	return nil
+}
+
+// repeats reports whether a response repeats the last rejection. A leader that counts lost entries as stored answers
+// it at once with the same message, so the two would keep the network busy until the next heartbeat.
+func (b *behind) repeats(m *raftpb.Message) bool {
+	if m.GetType() != raftpb.MsgAppResp || !m.GetReject() {
+		return false
+	}
+	last := b.rejected
+	b.rejected = m
+	return last.GetTerm() == m.GetTerm() && last.GetIndex() == m.GetIndex()
 }

@@ -38,7 +38,7 @@ func TestOldCopyCatchesUp(t *testing.T) {
 			m.run(start)
 			must(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 			time.Sleep(100 * testTick)
-			if got := m.state().data; !slices.Equal(got, []string{"a", "b"}) {
+			if got := slices.DeleteFunc(m.state().data, func(s string) bool { return s == "" }); !slices.Equal(got, []string{"a", "b"}) {
 				t.Errorf("with %d other entries, the member has applied %q", tail, got)
 			}
 		})

@@ -69,7 +69,7 @@ func (n *Node) serve(rd raft.Ready) error {
 		for i, m := range store.GetResponses() {
 			if m.GetTo() == n.cfg.ID {
 				own = append(own, store.GetResponses()[i])
-			} else if !n.loop.lastAck.postpone(m, advanced) {
+			} else if !n.loop.lastAck.postpone(m, advanced) && !n.loop.behind.repeats(m) {
 				late = append(late, m)
 			}
 		}
