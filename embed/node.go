@@ -114,6 +114,10 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 			_ = n.closeLog() // the caller gets err
 		}
 	}()
+	if err := n.cfg.awaitAddress(ctx, machineAddress, n.lg); err != nil {
+		return nil, err
+	}
+	n.cfg = cfg.resolved()
 	if err := n.openAudit(); err != nil {
 		return nil, err
 	}
@@ -280,6 +284,9 @@ func forever(d time.Duration) time.Duration {
 func (n *Node) run() {
 	defer close(n.done)
 	defer func() { _ = n.closeLog() }() // fails only if nobody reads the standard error
+	var following sync.WaitGroup
+	defer following.Wait()
+	following.Go(func() { n.cfg.followAddress(n.member.Ending(), machineAddress, n.member.Advertise) })
 	n.awaitReady()
 	err := n.wait()
 	if err != nil {
