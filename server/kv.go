@@ -88,6 +88,9 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 	if err := k.data.Reserve(ctx, &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{op}}); err != nil {
 		return nil, err
 	}
+	if err := k.space.Admit(ctx, 0, r); err != nil {
+		return nil, err
+	}
 	return response[*rpcpb.DeleteRangeResponse](k.proposer.propose(ctx, req, false))
 }
 

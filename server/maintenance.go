@@ -43,6 +43,9 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 		}
 		resp.Errors = append(resp.Errors, text)
 	}
+	if need := n.space.Reserve.Shortage(); need != "" {
+		resp.Errors = append(resp.Errors, need)
+	}
 	if file := n.snapshots.arriving.Load(); file != nil {
 		resp.Errors = append(resp.Errors, file.String())
 	}

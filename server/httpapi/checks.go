@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/web"
 )
 
 // check is a health check. Paths and metrics contain its name.
@@ -138,7 +139,7 @@ func (a *API) runChecks(w http.ResponseWriter, r *http.Request, kind string, che
 		_, _ = w.Write([]byte(lines.String())) // fails only if the client has disconnected
 		return
 	}
-	if !r.URL.Query().Has("verbose") {
+	if verbose, err := web.Switch(r.URL.Query(), "verbose"); !verbose && err == nil { // etcd accepts any value
 		lines.Reset()
 	}
 	lines.WriteString("ok\n")

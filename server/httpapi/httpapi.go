@@ -16,6 +16,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/web"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"
@@ -144,9 +145,11 @@ func (a *API) withGateway(next http.Handler) http.Handler {
 	})
 }
 
-// MetricsHandler returns a handler for /metrics, /health, /livez and /readyz, without rules of
-// access.
-func (a *API) MetricsHandler() http.Handler { return a.monitoring() }
+// MetricsHandler returns a handler for /metrics, /health, /livez and /readyz. Its only rule of
+// access is that for client certificates.
+func (a *API) MetricsHandler() http.Handler {
+	return web.NewOrigins(a.cfg.CORS).GuardCertificates(a.monitoring())
+}
 
 // monitoring returns a new mux with the paths of MetricsHandler.
 func (a *API) monitoring() *http.ServeMux {

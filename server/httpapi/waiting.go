@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/internal/web"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 
@@ -57,7 +58,9 @@ func (a *Waiting) Handler() http.Handler {
 }
 
 // MetricsHandler returns the handler for listeners of --listen-metrics-urls.
-func (a *Waiting) MetricsHandler() http.Handler { return a.monitoring() }
+func (a *Waiting) MetricsHandler() http.Handler {
+	return web.NewOrigins(a.api.cfg.CORS).GuardCertificates(a.monitoring())
+}
 
 // monitoring returns a new mux with the paths of MetricsHandler. Each check of /livez succeeds, and each of
 // /readyz fails.

@@ -51,6 +51,7 @@ func (s *AuthService) AuthStatus(ctx context.Context, _ *rpcpb.AuthStatusRequest
 	if err != nil {
 		return nil, err
 	}
+	sendOrigin(ctx, s.id)
 	return &rpcpb.AuthStatusResponse{Header: complete(s.id, nil), Enabled: st.Enabled, AuthRevision: st.Revision}, nil
 }
 

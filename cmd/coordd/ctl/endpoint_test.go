@@ -36,6 +36,14 @@ func TestHealthOfDifferentClusters(t *testing.T) {
 		}
 	}
 	check()
+	for _, endpoint := range []string{"a", "other"} { // then each cluster refuses the tokens of the other one
+		for _, line := range []string{"user add root:secret", "auth enable"} {
+			if _, errOut, code := tl.run(t.Context(), "", append(strings.Fields(line), "--endpoints", endpoint)...); code != 0 {
+				t.Fatal(errOut)
+			}
+		}
+	}
+	check("--user", "root:secret")
 }
 
 func TestClientReportsDifferentClusters(t *testing.T) {
