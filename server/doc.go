@@ -56,10 +56,9 @@
 // answers only the questions of others in the same state.
 //
 // A member without data may be new, or it may have lost its files. In the second case it must not
-// vote again. So it asks the other members before its Raft runs, see [membership.Joining].
+// vote again. So it asks the other members before its Raft runs, see package internal/standing.
 //
-// A member with data stops if new members have created another cluster in its place while it was
-// down, see [membership.Returning].
+// The same package lets a member stand aside if another cluster has taken its place (place.go).
 //
 // # Snapshots
 //
@@ -75,7 +74,7 @@
 //	runRaft         waits until the member may take part, then runs the drive loop of package raftnode
 //	tickLoop        advances Raft's time
 //	firstElection   starts an early election after the start if there is no leader
-//	yield           stops a member whose place another cluster has taken, in its first seconds
+//	keeper          decides whether this member belongs to the real cluster
 //	applier         applies entries, commits to the data file, removes compacted rows
 //	disks           finds disks that hang, and then asks whether other members serve
 //	followHealth    tells changes of the state to those that wait
