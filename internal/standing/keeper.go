@@ -178,6 +178,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			break
 		}
 		if err := k.conclude(answers); err != nil {
+			sleep(ctx, k.o.Tick, nil) // the call that has removed this member may still get its response
 			return err
 		}
 		k.pause(ctx)
@@ -377,15 +378,21 @@ func (k *Keeper) report(old, d decision) {
 
 // pause waits until the next round is due.
 func (k *Keeper) pause(ctx context.Context) {
+	settled := k.o.Settled()
 	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
 	s := k.state.Load()
 	if s.verdict == Wait {
 		return
 	}
 	for range quietPauses {
-		woken := sleep(ctx, k.o.ElectionTimeout, k.wake)
+		// A removed member may only notice that its connections end, and its clients wait until it has asked why.
+		woken := false
+		for left := k.o.ElectionTimeout; left > 0 && !woken; left -= k.o.Tick {
+			woken = sleep(ctx, k.o.Tick, k.wake) || settled && !k.o.Settled()
+		}
+		settled = k.o.Settled()
 		newTerm := len(k.stored.Spans) == 0 || k.stored.Spans[len(k.stored.Spans)-1].Term != k.tip().Term
-		if woken || newTerm || s.decision != (decision{}) || !k.removedAt.IsZero() || !k.o.Settled() {
+		if woken || newTerm || s.decision != (decision{}) || !k.removedAt.IsZero() || !settled {
 			return
 		}
 	}
