@@ -538,7 +538,9 @@ type InfoRequest struct {
 	// version is the version of a member that does not belong to the cluster yet, in the form X.Y.Z.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
 	// level is the highest format level that the caller supports. 0 means 1.
-	Level         uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
+	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
+	// probe is the id of a member, or 0. The member that answers first calls its stored peer URLs.
+	Probe         uint64 `protobuf:"varint,4,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -590,6 +592,13 @@ func (x *InfoRequest) GetVersion() string {
 func (x *InfoRequest) GetLevel() uint32 {
 	if x != nil {
 		return x.Level
+	}
+	return 0
+}
+
+func (x *InfoRequest) GetProbe() uint64 {
+	if x != nil {
+		return x.Probe
 	}
 	return 0
 }
@@ -648,7 +657,9 @@ type InfoResponse struct {
 	// split is true if the member knows that another cluster serves beside its own.
 	Split bool `protobuf:"varint,24,opt,name=split,proto3" json:"split,omitempty"`
 	// overruled contains the clusters to which its cluster does not yield, by order of an operator.
-	Overruled     []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
+	Overruled []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
+	// probed contains the processes that have answered the calls for InfoRequest.probe.
+	Probed        []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -854,6 +865,13 @@ func (x *InfoResponse) GetSplit() bool {
 func (x *InfoResponse) GetOverruled() []*Side {
 	if x != nil {
 		return x.Overruled
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetProbed() []uint64 {
+	if x != nil {
+		return x.Probed
 	}
 	return nil
 }
@@ -1762,11 +1780,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\"?\n" +
 	"\x0fPromoteResponse\x12,\n" +
-	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"[\n" +
+	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"q\n" +
 	"\vInfoRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05level\x18\x03 \x01(\rR\x05level\"\x8e\x06\n" +
+	"\x05level\x18\x03 \x01(\rR\x05level\x12\x14\n" +
+	"\x05probe\x18\x04 \x01(\x04R\x05probe\"\xa6\x06\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1796,7 +1815,8 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x06served\x18\x16 \x01(\bR\x06served\x12\x14\n" +
 	"\x05aside\x18\x17 \x01(\bR\x05aside\x12\x14\n" +
 	"\x05split\x18\x18 \x01(\bR\x05split\x12/\n" +
-	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\"S\n" +
+	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\x12\x16\n" +
+	"\x06probed\x18\x1a \x03(\x06R\x06probed\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
