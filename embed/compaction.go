@@ -3,6 +3,7 @@ package embed
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/server/retention"
@@ -14,7 +15,7 @@ const maxHours = uint64((1<<63 - 1) / time.Hour)
 // autoCompaction returns the policy of automatic compaction, or an error if its settings are not
 // valid. The rules for the values are those of etcd.
 func (c *Config) autoCompaction() (retention.Policy, error) {
-	value := c.AutoCompactionRetention
+	value := strings.TrimPrefix(c.AutoCompactionRetention, "+")
 	invalid := func(expected string) (retention.Policy, error) {
 		return retention.Policy{}, fmt.Errorf("error parsing CompactionRetention: --auto-compaction-retention is %q: set it to a number of %s", value, expected)
 	}

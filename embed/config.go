@@ -125,6 +125,8 @@ type Config struct {
 	ForceNewCluster bool   // whether to turn this member into a cluster without the others, once
 	UnsafeNoFsync   bool   // whether to skip fsync; a power failure then loses acknowledged writes
 
+	TakeoverWithout []string // names, ids or peer URLs of lost voters of etcd, for which a takeover does not wait
+
 	// Logger is the logger of the node. If it is nil, the node writes warnings and errors to the
 	// standard error. Use zap.NewNop() to disable the log, and [FromSlog] for a logger of log/slog.
 	Logger *zap.Logger

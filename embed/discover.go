@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -11,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -20,11 +23,22 @@ import (
 // discovers reports whether the configuration names a source for the list of members.
 func (c *Config) discovers() bool { return c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0 }
 
-// discover sets the initial cluster from DNS or from a discovery service. A member with data does not
-// need it. discover may wait for the other members until ctx ends.
+// hasWAL reports whether the member has a WAL of coordd or of etcd. c must be resolved.
+func (c *Config) hasWAL() bool {
+	dir := datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()
+	files, _ := os.ReadDir(dir) // a new member has no such directory
+	return wal.Exists(vfs.OS(), dir) || slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasSuffix(f.Name(), ".wal") })
+}
+
+// discover sets the initial cluster from DNS or from a discovery service, or finds this member in the given one.
+// A member with data does not need it. discover may wait for the other members until ctx ends.
 func (c *Config) discover(ctx context.Context, lg *zap.Logger) (err error) {
-	if !c.discovers() || wal.Exists(vfs.OS(), datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()) {
+	if c.hasWAL() || len(c.Join) > 0 && !c.discovers() {
 		return nil
+	}
+	if !c.discovers() {
+		c.AdvertisePeerURLs, err = ownurls.Respell(ctx, net.DefaultResolver, c.Name, c.InitialCluster, c.AdvertisePeerURLs)
+		return err
 	}
 	if c.DiscoverySRV != "" {
 		c.InitialCluster, c.AdvertisePeerURLs, err = discovery.Members(ctx, net.DefaultResolver, c.DiscoverySRV, c.DiscoverySRVName, c.Name, c.AdvertisePeerURLs)

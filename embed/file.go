@@ -3,13 +3,21 @@ package embed
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
+	"unicode"
 
 	"go.uber.org/zap"
+	yamlv2 "go.yaml.in/yaml/v2"
 	"sigs.k8s.io/yaml"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // readFile reads all settings from the configuration file. It adds a note for each flag and
@@ -25,58 +33,116 @@ func (l *loader) readFile(vars []variable) error {
 			l.note(zap.WarnLevel, "ignored environment variable in favor of config file", zap.String("environment-variable", v.name), zap.String("config-file", l.file))
 		}
 	}
-	l.Config, l.given = newServerConfig(), map[string]bool{}
-	l.all = settings(l.Config)
+	l.reset()
 	data, err := os.ReadFile(l.file)
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}
 	l.note(zap.InfoLevel, "loaded configuration from a file, other configuration command line flags and environment variables will be ignored if provided", zap.String("path", l.file))
-	return l.decode(data)
+	if err := l.decode(usertext.Decode(data)); err != nil {
+		return fmt.Errorf("configuration file %s: %w", l.file, err)
+	}
+	return nil
 }
 
 // decode decodes the configuration file, which is in YAML or JSON.
 func (l *loader) decode(data []byte) error {
 	text, err := yaml.YAMLToJSON(data)
 	if err != nil {
-		return fmt.Errorf("configuration file %s: %w", l.file, err)
+		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // large numbers would lose digits as float64
 	var tree map[string]any
 	if err := d.Decode(&tree); err != nil {
-		return fmt.Errorf("configuration file %s does not consist of lines such as name: value: %w", l.file, err)
+		return fmt.Errorf("it does not consist of lines such as name: value: %w", err)
 	}
-	return l.walk("", tree)
+	if err := l.checkDropped(data); err != nil {
+		return err
+	}
+	unknown := map[string]any{}
+	if err := l.walk("", tree, unknown); err != nil {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(unknown)) {
+		if err := l.ignore(key, unknown[key]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// walk applies the settings in a block of the file. prefix is the key of the block, followed by a
-// dot.
-func (l *loader) walk(prefix string, block map[string]any) error {
-	keys := make([]string, 0, len(block))
-	for k := range block {
-		keys = append(keys, k)
+// checkDropped reports the parts of the file that the decoder drops: all but the last value of a repeated key, and
+// all but the first document. They are errors if they concern TLS.
+func (l *loader) checkDropped(data []byte) error {
+	var first yamlv2.MapSlice
+	d := yamlv2.NewDecoder(bytes.NewReader(data))
+	if err := d.Decode(&first); errors.Is(err, io.EOF) {
+		return nil
+	} else if err != nil {
+		return err
 	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		key := prefix + k
-		if inner, ok := block[k].(map[string]any); ok && l.isBlock(key+".") {
-			if err := l.walk(key+".", inner); err != nil {
+	dropped := repeatedKeys("", first)
+	for {
+		var later yamlv2.MapSlice
+		if err := d.Decode(&later); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return fmt.Errorf("%w: check the indentation", err)
+		}
+		for _, item := range later {
+			dropped = append(dropped, fmt.Sprintf("%v is in a second document, which is not read: remove the line --- above it", item.Key))
+		}
+	}
+	for _, problem := range dropped {
+		if aboutTLS.MatchString(strings.ToLower(problem)) {
+			return errors.New(problem)
+		}
+		l.note(zap.WarnLevel, problem, zap.String("config-file", l.file))
+	}
+	return nil
+}
+
+// repeatedKeys describes the keys of a block whose value is replaced by a different one further down.
+func repeatedKeys(prefix string, block yamlv2.MapSlice) (problems []string) {
+	seen := map[string]any{}
+	for _, item := range block {
+		key := prefix + strings.ToLower(fmt.Sprint(item.Key))
+		if old := seen[key]; !isOff(old) && !reflect.DeepEqual(old, item.Value) {
+			problems = append(problems, key+" is set twice, and only one value can count: merge the two")
+		}
+		seen[key] = item.Value
+		if inner, ok := item.Value.(yamlv2.MapSlice); ok {
+			problems = append(problems, repeatedKeys(key+".", inner)...)
+		}
+	}
+	return problems
+}
+
+// isOff reports whether a value in the file asks for nothing.
+func isOff(data any) bool { return data == nil || data == "" || data == false }
+
+// walk applies the settings in a block of the file, and adds the other keys to unknown. prefix is the key of the
+// block, followed by a dot. As in etcd, the case of keys does not matter.
+func (l *loader) walk(prefix string, block, unknown map[string]any) error {
+	for _, k := range slices.Sorted(maps.Keys(block)) {
+		key, data := prefix+strings.ToLower(k), block[k]
+		inner, isMap := data.(map[string]any)
+		switch s := byKey(l.all, key); {
+		case strings.ContainsFunc(k, func(r rune) bool { return r > unicode.MaxASCII }):
+			return fmt.Errorf("the key %+q contains a character that is not ASCII: type the line again", k)
+		case l.isBlock(key+".") && (isMap || data == nil):
+			if err := l.walk(key+".", inner, unknown); err != nil {
 				return err
 			}
-			continue
-		}
-		i := slices.IndexFunc(l.all, func(s *setting) bool { return s.key == key })
-		switch {
-		case i >= 0:
-			if err := l.all[i].value.setFile(block[k]); err != nil {
-				return fmt.Errorf("configuration file %s: %s: %w", l.file, key, err)
-			}
-			l.given[l.all[i].flag] = true
-		case strings.Contains(prefix, "-transport-security."):
-			return fmt.Errorf("configuration file %s: %s is unknown, and ignoring a TLS setting would not be safe: correct or remove it", l.file, key)
+		case s == nil:
+			unknown[key] = data
+		case data == nil, data == "" && !s.emptyCounts: // as a template leaves it
 		default:
-			l.note(zap.WarnLevel, "ignored unknown key in config file", zap.String("key", key), zap.String("config-file", l.file))
+			if err := s.value.setFile(data); err != nil {
+				return fmt.Errorf("%s: %w", key, err)
+			}
+			l.given[s.flag] = true
 		}
 	}
 	return nil

@@ -69,14 +69,14 @@ func idleGates(settings string) []featuregate.Feature {
 	return idle
 }
 
-// gates returns the value of a field with settings for package featuregate.
+// gates returns the value of a field with settings for package featuregate. Each text adds to the earlier ones.
 func gates(p *string) *value {
 	v := text(p)
 	v.set = func(s string) error {
 		if _, err := parseGates(s); err != nil {
 			return err
 		}
-		*p = s
+		*p = strings.Trim(*p+","+s, ",")
 		return nil
 	}
 	return v
@@ -88,6 +88,12 @@ func parseGates(s string) (*featuregate.Gates, error) {
 		return nil, err
 	}
 	return g, g.Set(s)
+}
+
+// namesGate reports whether settings set a feature to the given state by its name.
+func namesGate(settings string, f featuregate.Feature, on bool) bool {
+	g, err := parseGates(settings)
+	return err == nil && slices.Contains(split(g.String()), fmt.Sprintf("%s=%t", f, on))
 }
 
 // enabled reports whether a feature is on. The configuration must be valid.
@@ -119,7 +125,7 @@ func checkGates(s string) error {
 	if err != nil {
 		return fmt.Errorf("--feature-gates: %w", err)
 	}
-	if g.Enabled(leaseCheckpointPersist) && !g.Enabled(leaseCheckpoint) {
+	if namesGate(s, leaseCheckpointPersist, true) && !g.Enabled(leaseCheckpoint) {
 		return errors.New("--feature-gates: LeaseCheckpointPersist needs LeaseCheckpoint: set both to the same value")
 	}
 	return nil

@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -25,6 +26,10 @@ func WriteHelp(w io.Writer) error {
 		if !s.obsolete {
 			writeFlag(&b, s)
 		}
+	}
+	b.WriteString("\nFlags of etcd 3.4 to 3.6, and their successors:\n")
+	for _, f := range formerFlags(settings(newServerConfig())) {
+		fmt.Fprintf(&b, "  --%s: %s\n", f.name, cmp.Or(f.successor, "none"))
 	}
 	b.WriteString(`
 Configuration file:

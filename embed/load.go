@@ -67,13 +67,14 @@ type Loaded struct {
 // The settings come from flags and from environment variables, whose names begin with ETCD_ or
 // COORDD_. Load returns an error if both set the same flag. With --config-file or the variable
 // ETCD_CONFIG_FILE, all settings come from that file instead. Settings that are not set have the
-// defaults of the command, which, unlike those of [NewConfig], include listeners.
+// defaults of the command, which, unlike those of [NewConfig], include listeners. Load also accepts
+// the flags of etcd 3.4 to 3.6.
 //
 // The error is flag.ErrHelp for the flag --help, and a *UsageError for flags that cannot be parsed.
 // All errors name the flag, the variable, or the key in the file.
 func Load(args, environ []string) (*Loaded, error) {
-	l := &loader{Loaded: Loaded{Config: newServerConfig()}, given: map[string]bool{}}
-	l.all = settings(l.Config)
+	l := &loader{}
+	l.reset()
 	if err := l.parse(args); err != nil {
 		return nil, err
 	}
@@ -84,8 +85,10 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	if err := l.finish(); err != nil {
-		return nil, err
+	for _, step := range []func() error{l.translateFormer, l.adjust, l.checkStray, l.finish} {
+		if err := step(); err != nil {
+			return nil, err
+		}
 	}
 	l.Config.fillGroups()
 	return &l.Loaded, nil
@@ -110,6 +113,15 @@ type loader struct {
 	all   []*setting
 	file  string
 	given map[string]bool // names of the flags that were set by the command line, a variable or the file
+}
+
+// reset sets all settings to their defaults.
+func (l *loader) reset() {
+	l.Config, l.given = newServerConfig(), map[string]bool{}
+	l.all = settings(l.Config)
+	for _, f := range formerFlags(l.all) {
+		l.all = append(l.all, f.setting())
+	}
 }
 
 func (l *loader) note(level zapcore.Level, text string, fields ...zap.Field) {
@@ -154,6 +166,7 @@ func variables(environ []string) []variable {
 	var vars []variable
 	for _, e := range environ {
 		name, text, _ := strings.Cut(e, "=")
+		name = strings.Trim(name, "\ufeff \t") // from a file of variables
 		for _, p := range envPrefixes {
 			if strings.HasPrefix(name, p) && text != "" {
 				vars = append(vars, variable{name, text})
@@ -232,13 +245,17 @@ func (l *loader) named(name string) *setting {
 // finish checks the rules that depend on which flags were set, and validates the configuration.
 func (l *loader) finish() error {
 	c := l.Config
-	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && len(c.Join) > 0 { // so all members can have the same flags
+	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && (len(c.Join) > 0 || l.file != "") {
+		// With --join, all members can have the same flags. In a file, etcd does not require the key.
 		c.AdvertiseClientURLs, c.derivedClientURLs = derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {
 		return errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly: set it to the URLs at which clients reach this member")
 	}
+	if c.InitialCluster == DefaultName+"="+DefaultPeerURL && (c.Name != DefaultName || l.file != "" && c.discovers()) {
+		c.InitialCluster = "" // etcd's default, which packages write out
+	}
 	ways := 0
-	for _, given := range []bool{l.given["initial-cluster"], len(c.Join) > 0, c.DiscoverySRV != "", len(c.Discovery.Endpoints) > 0} {
+	for _, given := range []bool{c.InitialCluster != "", len(c.Join) > 0, c.DiscoverySRV != "", len(c.Discovery.Endpoints) > 0} {
 		if given {
 			ways++
 		}
@@ -249,7 +266,8 @@ func (l *loader) finish() error {
 	if (c.Discovery.Token != "") != (len(c.Discovery.Endpoints) > 0) {
 		return errors.New("both --discovery-token and --discovery-endpoints must be set: set both or neither")
 	}
-	if !l.given["initial-advertise-peer-urls"] && !l.given["initial-cluster"] && l.given["listen-peer-urls"] {
+	follows := c.InitialCluster == "" || slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) && !c.resolved().hasWAL()
+	if !l.given["initial-advertise-peer-urls"] && follows && l.given["listen-peer-urls"] {
 		c.AdvertisePeerURLs, c.derivedPeerURLs = derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +33,7 @@ func (o LogOptions) check() error {
 	if !o.Rotation {
 		return nil
 	}
-	if len(o.Outputs) != 1 || o.file() == "" {
+	if len(slices.DeleteFunc(slices.Clone(o.Outputs), isStream)) != 1 {
 		return errors.New("--enable-log-rotation needs exactly one file: set --log-outputs to its path")
 	}
 	var l lumberjack.Logger
@@ -42,13 +43,9 @@ func (o LogOptions) check() error {
 	return nil
 }
 
-// file returns the path of the first output, or "" if that is a stream.
-func (o LogOptions) file() string {
-	switch o.Outputs[0] {
-	case "default", "stderr", "stdout", "systemd/journal":
-		return ""
-	}
-	return o.Outputs[0]
+// isStream reports whether an output is not a file.
+func isStream(output string) bool {
+	return slices.Contains([]string{"default", "stderr", "stdout", "systemd/journal"}, output)
 }
 
 // NewLogger returns the logger that the options describe, in the format of etcd's log. stdout and
@@ -137,6 +134,7 @@ func (o LogOptions) open(stdout, stderr io.Writer, reportDropped func(n int) []b
 }
 
 func (o LogOptions) openFile(name string) (io.WriteCloser, error) {
+	name = strings.TrimPrefix(name, "file://")
 	f, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w: check --log-outputs", err)
@@ -151,6 +149,6 @@ func (o LogOptions) openFile(name string) (io.WriteCloser, error) {
 	if err := json.Unmarshal([]byte(o.Rotate), l); err != nil {
 		return nil, fmt.Errorf("--log-rotation-config-json is invalid: %w", err)
 	}
-	l.Filename = strings.TrimPrefix(name, "file://")
+	l.Filename = name
 	return l, nil
 }

@@ -2,6 +2,7 @@ package embed
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -19,6 +20,24 @@ type setting struct {
 	help     string // a phrase that describes the value
 	idle     string // the reason why no value has an effect; "" = the setting has an effect
 	obsolete bool   // whether etcd accepts and ignores the flag; it has no field
+	// emptyCounts reports whether an empty text in the file is a value. Otherwise it stands for the default.
+	emptyCounts bool
+}
+
+// byFlag returns the setting with the given flag, or nil.
+func byFlag(all []*setting, flag string) *setting {
+	if i := slices.IndexFunc(all, func(s *setting) bool { return s.flag == flag }); i >= 0 && flag != "" {
+		return all[i]
+	}
+	return nil
+}
+
+// byKey returns the setting with the given key, or nil.
+func byKey(all []*setting, key string) *setting {
+	if i := slices.IndexFunc(all, func(s *setting) bool { return s.key == key }); i >= 0 && key != "" {
+		return all[i]
+	}
+	return nil
 }
 
 // name returns the name of the setting for messages to users.

@@ -34,7 +34,7 @@ func storageSettings(t *table, c *Config) {
 	t.add("max-snapshot-rate", unsigned(&c.MaxSnapshotRate), "maximum rate at which this member sends snapshots to the other members, in bytes per second; 0 stands for no limit")
 	t.add("max-wals", unsigned(&c.MaxWALs), "number of WAL files to keep").noEffect("a WAL file is deleted when no member needs it")
 	t.add("quota-backend-bytes", signed(&c.QuotaBytes), "maximum size of the live data, above which writes are refused; 0 stands for 2 GiB, a negative number for no limit")
-	t.add("backend-bbolt-freelist-type", choice(&c.FreelistType, "", "map", "array"), "data structure for the free pages of the data file: map or array").noEffect("the data file always uses a map, which stays fast when the file is large")
+	t.add("backend-bbolt-freelist-type", text(&c.FreelistType).suggest("map", "array"), "data structure for the free pages of the data file: map or array").noEffect("the data file always uses a map, which stays fast when the file is large")
 	t.add("backend-batch-interval", duration(&c.BatchInterval), "maximum time until changes, which are durable in the WAL, are written to the data file; 0 stands for 100ms")
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
@@ -51,9 +51,10 @@ func clusterSettings(t *table, c *Config) {
 	t.add("advertise-client-urls", urls(&c.AdvertiseClientURLs), "URLs of this member for clients; required with listen-client-urls")
 	t.add("initial-cluster", text(&c.InitialCluster), "members of a new cluster, as name=url,name=url; a member with several URLs is repeated; empty stands for this member alone")
 	t.add("initial-cluster-state", choice(&c.ClusterState, "new", "existing"), "new to create a cluster, or existing to join one")
-	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs")
+	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs").emptyCounts = true
 	t.add("join", list(&c.Join), "addresses of all members, instead of initial-cluster: host:port, or dns://host:port for all addresses of a DNS name; a member without data joins the cluster that it finds there")
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
+	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
@@ -94,9 +95,9 @@ func securitySettings(t *table, c *Config) {
 	t.nested("client-cert-file", client+"client-cert-file", text(&ct.ClientCertFile), "certificate file that the member uses as a client of itself").noEffect(ownClient)
 	t.nested("client-key-file", client+"client-key-file", text(&ct.ClientKeyFile), "key file of client-cert-file").noEffect(ownClient)
 	t.nested("client-cert-auth", client+"client-cert-auth", boolean(&ct.ClientCertAuth), "whether to require client certificates")
-	t.nested("client-crl-file", "", text(&ct.CRLFile), "file with revocation lists for client certificates")
+	t.nested("client-crl-file", client+"crl-file", text(&ct.CRLFile), "file with revocation lists for client certificates")
 	t.nested("client-cert-allowed-hostname", client+"allowed-hostname", list(&ct.AllowedHostnames), "host names of which a client certificate must have one")
-	t.nested("", client+"allowed-cn", list(&ct.AllowedCNs), "common names of which a client certificate must have one")
+	t.nested("", client+"allowed-cn", commonNames(&ct.AllowedCNs), "common names of which a client certificate must have one")
 	t.nested("", client+"skip-client-san-verification", boolean(&ct.SkipClientSAN), "whether to accept a client certificate without comparing its names with the address").noEffect("clients may connect from any address")
 	t.nested("trusted-ca-file", client+"trusted-ca-file", text(&ct.TrustedCAFile), "CA file for client certificates, which are then required")
 	t.nested("auto-tls", client+"auto-tls", boolean(&ct.Auto), "whether the client listeners use a generated, self-signed certificate")
@@ -107,8 +108,8 @@ func securitySettings(t *table, c *Config) {
 	t.nested("peer-client-cert-auth", peer+"client-cert-auth", boolean(&pt.ClientCertAuth), "whether to require certificates of other members")
 	t.nested("peer-trusted-ca-file", peer+"trusted-ca-file", text(&pt.TrustedCAFile), "CA file for the certificates of members, which are then required")
 	t.nested("peer-auto-tls", peer+"auto-tls", boolean(&pt.Auto), "whether members use generated, self-signed certificates, which encrypt but do not keep strangers out")
-	t.nested("peer-crl-file", "", text(&pt.CRLFile), "file with revocation lists for certificates of members")
-	t.nested("peer-cert-allowed-cn", peer+"allowed-cn", list(&pt.AllowedCNs), "common names of which the certificate of a connecting member must have one")
+	t.nested("peer-crl-file", peer+"crl-file", text(&pt.CRLFile), "file with revocation lists for certificates of members")
+	t.nested("peer-cert-allowed-cn", peer+"allowed-cn", commonNames(&pt.AllowedCNs), "common names of which the certificate of a connecting member must have one")
 	t.nested("peer-cert-allowed-hostname", peer+"allowed-hostname", list(&pt.AllowedHostnames), "host names of which the certificate of a connecting member must have one")
 	t.nested("peer-skip-client-san-verification", peer+"skip-client-san-verification", boolean(&pt.SkipClientSAN), "whether to accept the certificate of a connecting member without comparing its names with the address")
 	t.add("self-signed-cert-validity", unsigned(&c.SelfSignedYears), "validity of generated certificates, in years; a member replaces an expired one when it starts")
@@ -120,7 +121,7 @@ func securitySettings(t *table, c *Config) {
 }
 
 func authSettings(t *table, c *Config) {
-	t.add("auth-token", text(&c.AuthToken), "kind of tokens: simple, or for example jwt,sign-method=ES256,pub-key=FILE,priv-key=FILE,ttl=5m; empty if clients have only certificates")
+	t.add("auth-token", text(&c.AuthToken), "kind of tokens: simple, or for example jwt,sign-method=ES256,pub-key=FILE,priv-key=FILE,ttl=5m; empty if clients have only certificates").emptyCounts = true
 	t.add("auth-token-ttl", unsigned(&c.AuthTokenTTL), "idle time after which a simple token expires, in seconds")
 	t.add("bcrypt-cost", unsigned(&c.BcryptCost), "cost of hashing a password, from 4 to 31")
 }
@@ -131,7 +132,7 @@ func logSettings(t *table, c *Config) {
 	t.add("log-outputs", list(&l.Outputs), "outputs of the log: stderr, stdout or file paths; default stands for stderr")
 	t.add("log-level", text(&l.Level).suggest("debug", "info", "warn", "error", "panic", "fatal"), "lowest level to log: debug, info, warn, error, panic or fatal")
 	t.add("log-format", text(&l.Format).suggest("json", "console"), "format of the log: json or console")
-	t.add("enable-log-rotation", boolean(&l.Rotation), "whether to start a new log file when the current one is full; requires one file as the only output")
+	t.add("enable-log-rotation", boolean(&l.Rotation), "whether to start a new log file when the current one is full; requires exactly one file among the outputs")
 	t.add("log-rotation-config-json", text(&l.Rotate), "rotation of the log file: maxsize in MB, maxage in days, maxbackups, localtime and compress")
 }
 
@@ -147,7 +148,7 @@ func auditSettings(t *table, c *Config) {
 
 func monitorSettings(t *table, c *Config) {
 	t.add("enable-pprof", boolean(&c.Pprof), "whether to serve profiles under /debug/pprof/")
-	t.add("metrics", choice(&c.Metrics, "basic", "extensive"), "basic, or extensive for additional latency histograms of each method")
+	t.add("metrics", text(&c.Metrics).suggest("basic", "extensive"), "basic, or extensive for additional latency histograms of each method")
 	t.add("enable-distributed-tracing", boolean(&c.Tracing), "whether to export traces of calls with OpenTelemetry, by OTLP over gRPC")
 	t.add("distributed-tracing-address", text(&c.TracingAddress), "host:port of the trace collector, to which the member connects without TLS")
 	t.add("distributed-tracing-service-name", text(&c.TracingServiceName), "service name in traces")
@@ -170,7 +171,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("warning-apply-duration", duration(&c.WarnApply), "duration of applying entries above which a warning is logged")
 	t.add("warning-unary-request-duration", duration(&c.WarnRequest), "duration of a request above which a warning is logged")
 	t.add("bootstrap-defrag-threshold-megabytes", unsigned(&c.BootstrapDefragMegabyte), "free space above which the data file is defragmented at start, in MB, while the member already serves clients; 0 disables it")
-	t.add("feature-gates", gates(&c.FeatureGates), "features to switch on or off; the defaults are "+gateNames())
+	t.add("feature-gates", gates(&c.FeatureGates), "features to switch on or off; repeated flags add up; the defaults are "+gateNames())
 }
 
 func unsafeSettings(t *table, c *Config) {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/coordd/coordd/internal/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/access"
@@ -50,6 +51,9 @@ func (c *Config) validate() error {
 // maxElection is the maximum election timeout.
 const maxElection = 50 * time.Second
 
+// minProgress is the minimum of WatchProgressInterval.
+const minProgress = 100 * time.Millisecond
+
 // largestRequest is the maximum of MaxRequestBytes. It is half of the maximum size of a message
 // between members (package peer). A larger entry could not be sent to followers, and would block
 // all later ones.
@@ -69,7 +73,7 @@ func (c *Config) checkTimes() error {
 		return fmt.Errorf("--election-timeout[%dms] is too long: set it to %d or less", el, maxElection.Milliseconds())
 	case c.DowngradeCheckTime <= 0:
 		return fmt.Errorf("--downgrade-check-time must be >0, but is %v: the default is 5s", c.DowngradeCheckTime)
-	case c.WatchProgressInterval != 0 && c.WatchProgressInterval < 100*time.Millisecond:
+	case c.WatchProgressInterval != 0 && c.WatchProgressInterval < minProgress:
 		return fmt.Errorf("--watch-progress-notify-interval is %v: set it to at least 100ms, or to 0 for the default of 10m", c.WatchProgressInterval)
 	}
 	return nil
@@ -235,7 +239,7 @@ func (c *Config) checkCluster() error {
 	if slices.Equal(c.AdvertisePeerURLs, []string{inProcessURL}) && len(members) > 1 {
 		return fmt.Errorf("the other members in --initial-cluster could not reach this one: set --listen-peer-urls to %s", strings.Join(members[i].PeerURLs, ","))
 	}
-	if !slices.Equal(advertised, slices.Sorted(slices.Values(members[i].PeerURLs))) {
+	if !ownurls.MayMatch(advertised, members[i].PeerURLs) { // Start resolves the names
 		return fmt.Errorf("--initial-cluster has %s=%s but --initial-advertise-peer-urls is %s: make them the same",
 			c.Name, strings.Join(members[i].PeerURLs, ","), strings.Join(advertised, ","))
 	}

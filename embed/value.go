@@ -37,6 +37,8 @@ type value struct {
 	unit  string   // unit of the number, for help
 	set   func(text string) error
 	get   func() string
+	// setItems sets a list whose items may contain commas. It is nil for other values.
+	setItems func(items []string)
 }
 
 // String returns the value of the field.
@@ -71,7 +73,7 @@ func (v *value) setFile(data any) error {
 		}
 		return v.set(data)
 	case bool:
-		if v.kind == kindBool {
+		if v.kind == kindBool || v.kind == kindText {
 			return v.set(strconv.FormatBool(data))
 		}
 	case json.Number:
@@ -94,11 +96,17 @@ func (v *value) setFile(data any) error {
 func (v *value) setList(data []any) error {
 	texts := make([]string, 0, len(data))
 	for _, d := range data {
-		s, ok := d.(string)
-		if !ok {
+		switch d.(type) {
+		case nil:
+		case string, json.Number, bool:
+			texts = append(texts, fmt.Sprint(d))
+		default:
 			return fmt.Errorf("it must be a list of texts, but %v is not a text", d)
 		}
-		texts = append(texts, s)
+	}
+	if v.setItems != nil {
+		v.setItems(texts)
+		return nil
 	}
 	return v.set(strings.Join(texts, ","))
 }
@@ -188,6 +196,14 @@ func list(p *[]string) *value {
 	}}
 }
 
+// commonNames returns the value of a field for names such as "Example, Inc.". In the file, each item of a list is
+// one name.
+func commonNames(p *[]string) *value {
+	v := list(p)
+	v.setItems = func(items []string) { *p = slices.DeleteFunc(items, func(s string) bool { return s == "" }) }
+	return v
+}
+
 // urls returns the value of a field for several URLs.
 func urls(p *[]string) *value {
 	v := list(p)
@@ -213,11 +229,11 @@ func ignored(boolean bool) *value {
 	return v
 }
 
-// split returns the parts of s between commas, without spaces around them and without empty parts.
+// split returns the parts of s between commas, without spaces around them, and without empty or repeated parts.
 func split(s string) []string {
 	var all []string
 	for part := range strings.SplitSeq(s, ",") {
-		if part = strings.TrimSpace(part); part != "" {
+		if part = strings.TrimSpace(part); part != "" && !slices.Contains(all, part) {
 			all = append(all, part)
 		}
 	}

@@ -67,6 +67,9 @@ func ParseInitialCluster(s, token string) ([]Member, error) {
 	byName := make(map[string][]string)
 	owner := make(map[string]string)
 	for pair := range strings.SplitSeq(s, ",") {
+		if strings.TrimSpace(pair) == "" && strings.Contains(s, "=") { // a loop in a script leaves a comma
+			continue
+		}
 		name, raw, ok := strings.Cut(strings.TrimSpace(pair), "=")
 		if !ok || name == "" || raw == "" {
 			return nil, fmt.Errorf("member: initial cluster %q: %q is not of the form name=url", s, pair)

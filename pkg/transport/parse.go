@@ -36,7 +36,7 @@ func ParseCipherSuites(names []string) ([]uint16, error) {
 func cipherSuite(name string) (uint16, bool) {
 	for _, list := range [][]*tls.CipherSuite{tls.CipherSuites(), tls.InsecureCipherSuites()} {
 		for _, s := range list {
-			if s.Name == name {
+			if s.Name == name || strings.HasSuffix(name, "_POLY1305") && s.Name == name+"_SHA256" { // Go has both names
 				return s.ID, true
 			}
 		}

@@ -1,0 +1,89 @@
+package embed
+
+// This file handles doubtful values with which etcd starts. Load accepts them, so that a unit file of etcd
+// keeps working. In Go, Validate refuses them.
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// adjust replaces empty values by the defaults, and values out of range by those with the nearest effect.
+func (l *loader) adjust() error {
+	c, d := l.Config, newServerConfig()
+	c.AutoCompactionMode = cmp.Or(c.AutoCompactionMode, d.AutoCompactionMode)
+	c.AutoCompactionRetention = cmp.Or(c.AutoCompactionRetention, d.AutoCompactionRetention)
+	c.Log.Format = cmp.Or(c.Log.Format, d.Log.Format)
+	if len(c.Log.Outputs) == 0 {
+		c.Log.Outputs = d.Log.Outputs
+	}
+	period, err := time.ParseDuration(c.AutoCompactionRetention)
+	isPeriod := err == nil && period >= 0 && c.AutoCompactionRetention != "0"
+	for _, a := range []struct {
+		flag   string
+		when   bool
+		use    any
+		reason string
+	}{
+		{"auth-token-ttl", c.AuthTokenTTL > maxTokenTTL, maxTokenTTL, "that is the maximum"},
+		{"auto-compaction-retention", c.AutoCompactionMode == "revision" && isPeriod, int64(period), "the mode revision counts a duration in nanoseconds; set --auto-compaction-mode to periodic"},
+		{"backend-batch-interval", c.BatchInterval < 0, 0, "it is negative"},
+		{"backend-batch-limit", c.BatchOps < 0, 0, "it is negative"},
+		{"compaction-batch-limit", c.CompactionBatch < 0, 0, "it is negative"},
+		{"discovery-fallback", c.DiscoveryFallback == "proxy", d.DiscoveryFallback, "etcd's v2 proxy is not supported"},
+		{"distributed-tracing-sampling-rate", !c.Tracing && (c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000), 0, "it is out of range"},
+		{"downgrade-check-time", c.DowngradeCheckTime <= 0, d.DowngradeCheckTime, "upgrades need the check"},
+		{"logger", c.Log.Logger == "capnslog", d.Log.Logger, "there is no other logger"},
+		{"max-learners", c.MaxLearners < 1, 1, "each new member begins as a learner"},
+		{"max-request-bytes", c.MaxRequestBytes > largestRequest, largestRequest, "members cannot exchange larger entries"},
+		{"metrics", c.Metrics != "basic" && c.Metrics != "extensive", d.Metrics, "it is neither basic nor extensive"},
+		{"self-signed-cert-validity", c.SelfSignedYears == 0 && l.file != "", 1, "that is the minimum"},
+		{"self-signed-cert-validity", c.SelfSignedYears > 100, 100, "that is the maximum"},
+		{"watch-progress-notify-interval", c.WatchProgressInterval < 0, 0, "it is negative"},
+		{"watch-progress-notify-interval", c.WatchProgressInterval > 0 && c.WatchProgressInterval < minProgress, minProgress, "that is the minimum"},
+	} {
+		if !a.when {
+			continue
+		}
+		v := byFlag(l.all, a.flag).value
+		l.note(zap.WarnLevel, fmt.Sprintf("--%s is %q; using %v, because %s", a.flag, v, a.use, a.reason))
+		if err := v.Set(fmt.Sprint(a.use)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stray matches characters around a value that rarely belong to it: the line end of Windows, quotes that no shell
+// has removed, and the next flag after a missing value.
+var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
+
+// checkStray reports stray characters in the values that nothing else checks. It does not remove them, because
+// etcd may have created a directory with them. It refuses a new path, where the member would miss its data.
+func (l *loader) checkStray() error {
+	paths := []string{"data-dir", "wal-dir", "backup-dir", "audit-log-path"}
+	for _, name := range append([]string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}, paths...) {
+		text := byFlag(l.all, name).value.String()
+		found := stray.FindString(text)
+		if found == "" {
+			continue
+		}
+		problem := fmt.Sprintf("--%s is %q, including the %s", name, text, strconv.QuoteToASCII(found))
+		path, isPath := text, slices.Contains(paths, name)
+		if name == "name" && l.Config.Dir == "" {
+			path, isPath = l.Config.resolved().Dir, true
+		}
+		if _, err := os.Stat(path); isPath && err != nil {
+			return fmt.Errorf("%s: correct the value, or create %q if you mean it", problem, path)
+		}
+		l.note(zap.WarnLevel, problem)
+	}
+	return nil
+}
