@@ -39,6 +39,7 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 		return fmt.Errorf("apply: revision %d is too large for a new cluster; the largest possible one is %d", rev, int64(maxInherited))
 	}
 	m.Members.Replace(members, successor)
+	m.Auth.MergePermissions()
 	for _, a := range m.Alarms.List() {
 		if a.Type == rpcpb.AlarmType_NOSPACE || a.Until != 0 {
 			m.Alarms.clear(a)
@@ -61,6 +62,7 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 	if raise, ok := member.ParseRaise(r.GetVer()); ok {
 		x.members.Raise(raise)
+		x.convert()
 		return Result{}
 	}
 	if x.members.Successor() || r.GetSuccessor() {
@@ -75,6 +77,13 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 	}
 	x.members.SetVersion(strings.Clone(r.GetVer()))
 	return Result{}
+}
+
+// convert brings the data into the form of their format level. It writes nothing if they have that form.
+func (x *executor) convert() {
+	if x.members.Level() > member.FirstLevel {
+		x.auth.MergePermissions()
+	}
 }
 
 // beginsOrigin reports whether a request sets the origin of the cluster, whose version is given.

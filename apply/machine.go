@@ -82,12 +82,13 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
-	if !o.Backend.ReadOnly {
-		m.Members.FinishRaise()
-	}
 	m.exec = &executor{
 		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth,
 		rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
+	}
+	if !o.Backend.ReadOnly {
+		m.Members.FinishRaise()
+		m.exec.convert()
 	}
 	m.chain = assemble(m.exec, m.Alarms)
 	m.verify.Expensive(m.verifyAll)

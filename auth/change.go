@@ -49,10 +49,14 @@ func (s *Store) Disable() {
 
 // AddUser adds a user. hash is the bcrypt hash of the password, and is ignored with noPassword set.
 func (s *Store) AddUser(name string, hash []byte, noPassword bool) error {
+	return s.addUser(name, hash, noPassword, maxName)
+}
+
+func (s *Store) addUser(name string, hash []byte, noPassword bool, longest int) error {
 	switch {
 	case name == "":
 		return errs.ErrUserEmpty
-	case len(name) > maxName:
+	case len(name) > longest:
 		return errs.ErrNameTooLong
 	case s.current.User(name) != nil:
 		return errs.ErrUserAlreadyExist
@@ -133,11 +137,13 @@ func (s *Store) RevokeRole(user, name string) error {
 }
 
 // AddRole adds a role without permissions.
-func (s *Store) AddRole(name string) error {
+func (s *Store) AddRole(name string) error { return s.addRole(name, maxName) }
+
+func (s *Store) addRole(name string, longest int) error {
 	switch {
 	case name == "":
 		return errs.ErrRoleEmpty
-	case len(name) > maxName:
+	case len(name) > longest:
 		return errs.ErrNameTooLong
 	case s.current.role(name) != nil:
 		return errs.ErrRoleAlreadyExist
@@ -170,18 +176,10 @@ func (s *Store) DeleteRole(name string) error {
 
 // GrantPermission grants a permission to a role. It replaces the permission for the same range.
 func (s *Store) GrantPermission(name string, p *authpb.Permission) error {
-	if p == nil {
-		return errs.ErrPermissionNotGiven
+	r, grant, err := s.checkGrant(name, p)
+	if err != nil {
+		return err
 	}
-	key, end := p.GetKey(), p.GetRangeEnd()
-	r := s.current.role(name)
-	switch {
-	case len(key) == 0, len(end) > 0 && rangeOf(key, end).Empty():
-		return errs.ErrInvalidAuthMgmt
-	case r == nil:
-		return errs.ErrRoleNotFound
-	}
-	grant := &authpb.Permission{PermType: p.GetPermType(), Key: bytes.Clone(key), RangeEnd: bytes.Clone(end)}
 	all := slices.Clone(r.permissions)
 	i, found := slices.BinarySearchFunc(all, grant, comparePermissions)
 	switch {
@@ -192,8 +190,24 @@ func (s *Store) GrantPermission(name string, p *authpb.Permission) error {
 	default:
 		all[i] = grant
 	}
-	s.change(func(st *State) { s.putRole(st, &role{name: r.name, permissions: all}) })
+	s.change(func(st *State) { s.putRole(st, newRole(r.name, all)) })
 	return nil
+}
+
+// checkGrant returns the role and a copy of the permission, if it can be granted.
+func (s *Store) checkGrant(name string, p *authpb.Permission) (*role, *authpb.Permission, error) {
+	if p == nil {
+		return nil, nil, errs.ErrPermissionNotGiven
+	}
+	key, end := p.GetKey(), p.GetRangeEnd()
+	r := s.current.role(name)
+	switch {
+	case len(key) == 0, len(end) > 0 && rangeOf(key, end).Empty():
+		return nil, nil, errs.ErrInvalidAuthMgmt
+	case r == nil:
+		return nil, nil, errs.ErrRoleNotFound
+	}
+	return r, &authpb.Permission{PermType: p.GetPermType(), Key: bytes.Clone(key), RangeEnd: bytes.Clone(end)}, nil
 }
 
 // RevokePermission revokes the permission for exactly this range from a role.
@@ -207,6 +221,6 @@ func (s *Store) RevokePermission(name string, key, end []byte) error {
 		return errs.ErrPermissionNotGranted
 	}
 	all := slices.Delete(slices.Clone(r.permissions), i, i+1)
-	s.change(func(st *State) { s.putRole(st, &role{name: r.name, permissions: all}) })
+	s.change(func(st *State) { s.putRole(st, newRole(r.name, all)) })
 	return nil
 }

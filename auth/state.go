@@ -37,6 +37,15 @@ func (u *User) has(role string) bool {
 type role struct {
 	name        string
 	permissions []*authpb.Permission
+	stored      []*authpb.Permission // the same in the order of the row, which etcd sorts only by key
+}
+
+func newRole(name string, stored []*authpb.Permission) *role {
+	r := &role{name: name, permissions: stored, stored: stored}
+	if !slices.IsSortedFunc(stored, comparePermissions) {
+		r.permissions = slices.SortedFunc(slices.Values(stored), comparePermissions)
+	}
+	return r
 }
 
 // State is an immutable version of the users, roles and permissions. Any goroutine may use it.

@@ -83,8 +83,7 @@ func (s *State) loadRole(key, value []byte) error {
 	if string(pb.Name) != string(key) {
 		return fmt.Errorf("the row holds role %q", pb.Name)
 	}
-	slices.SortFunc(pb.KeyPermission, comparePermissions)
-	s.setRole(&role{name: string(pb.Name), permissions: pb.KeyPermission})
+	s.setRole(newRole(string(pb.Name), pb.KeyPermission))
 	return nil
 }
 
@@ -126,7 +125,7 @@ func (s *Store) putUser(st *State, u *User) {
 // putRole stores a new version of a role.
 func (s *Store) putRole(st *State, r *role) {
 	st.setRole(r)
-	s.b.Put(backend.BucketAuthRoles, []byte(r.name), encode(&authpb.Role{Name: []byte(r.name), KeyPermission: r.permissions}))
+	s.b.Put(backend.BucketAuthRoles, []byte(r.name), encode(&authpb.Role{Name: []byte(r.name), KeyPermission: r.stored}))
 }
 
 func encode(m interface{ MarshalVT() ([]byte, error) }) []byte {

@@ -22,6 +22,8 @@ type Report struct {
 	Uncertain uint64
 	// Voters are those of the old cluster, and Absent are those whose data was not given.
 	Voters, Absent []*member.Member
+	// Warnings name what else of the data of etcd is missing.
+	Warnings []string
 }
 
 // Complete reports whether the new cluster has everything that the old one has acknowledged. This is so
@@ -52,6 +54,9 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 		return nil, err
 	}
 	d.Report = Report{From: newest.dir, Index: newest.index, Term: newest.term, Torn: newest.torn}
+	if newest.etcd != nil {
+		d.Warnings = newest.etcd.Warnings
+	}
 	committed := uint64(0)
 	for _, s := range sources {
 		committed = max(committed, s.committed)

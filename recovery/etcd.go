@@ -1,23 +1,62 @@
 package recovery
 
 import (
+	"cmp"
+	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/recovery/etcdwal"
+	"github.com/coordd/coordd/recovery/internal/etcdmembers"
+	"github.com/coordd/coordd/recovery/internal/etcdrules"
 )
 
-// openEtcd opens the data directory of a stopped member of etcd 3.5 or later. Its files have the same
-// names as those of coordd.
+// Etcd is the data directory of a stopped member of etcd 3.5 to 3.7. It is only read, and etcd cannot use it
+// until Close.
+type Etcd struct {
+	ID, Cluster member.ID
+	Index, Term uint64           // of the last entry; 0 if the member has received nothing yet
+	Commit      uint64           // index of the last entry that the member knew to be committed
+	HardTerm    uint64           // the highest term that the member has seen
+	Revision    int64            // of the data file, without the entries after it
+	Size        int64            // of the data file and the entries after it, in bytes
+	Members     []*member.Member // after the last entry
+	Warnings    []string         // for the operator
+
+	source  *source
+	removed []member.ID
+}
+
+// OpenEtcd opens a data directory of etcd. It returns an error if the member is running, or if its entries
+// cannot be converted.
+func OpenEtcd(d datadir.Dir) (*Etcd, error) {
+	s, err := openEtcd(d)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.etcd.rehearse(); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
+	return s.etcd, nil
+}
+
+// Close ends the use of the directory.
+func (e *Etcd) Close() error { return e.source.close() }
+
+// openEtcd opens the data directory of a stopped member of etcd. Its files have the same names as those of
+// coordd.
 func openEtcd(d datadir.Dir) (_ *source, err error) {
 	s := &source{dir: d.Root}
 	defer func() {
@@ -26,6 +65,9 @@ func openEtcd(d datadir.Dir) (_ *source, err error) {
 		}
 	}()
 	if s.file, err = backend.Open(d.Data(), readOnly); err != nil {
+		return nil, err
+	}
+	if _, err := s.etcdCluster(); err != nil { // the WAL of an unknown release may look damaged
 		return nil, err
 	}
 	log, err := etcdwal.Read(d.WALDir(), s.file.Position().Index)
@@ -44,12 +86,55 @@ func openEtcd(d datadir.Dir) (_ *source, err error) {
 	if err := s.setEntries(log.Entries, log.Commit); err != nil {
 		return nil, err
 	}
-	for i, e := range s.entries {
-		if s.entries[i], err = fromEtcd(e); err != nil {
-			return nil, fmt.Errorf("entry %d in %s: %w", e.GetIndex(), d.WALDir(), err)
-		}
+	if len(s.entries) == 0 { // a member that has returned to etcd 3.4 does not update the term in its data file
+		s.term = max(s.term, log.LastTerm)
 	}
-	return s, nil
+	return s, s.describeEtcd(d, log)
+}
+
+// etcdCluster returns what the data file contains about the cluster. It refuses unsupported releases.
+func (s *source) etcdCluster() (*member.Set, error) {
+	version, _ := s.file.Get(backend.BucketMeta, []byte(backend.MetaStorageVersion))
+	if err := backend.CheckStorageVersion(string(version)); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.dir, err)
+	}
+	stored, err := member.Open(s.file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.file.Path(), err)
+	}
+	pos, minor := s.file.Position(), etcdrules.Minor(stored.Version())
+	if pos.Term == 0 && minor < 5 && (pos.Index > 0 || minor > 0) {
+		return nil, fmt.Errorf("%s has data of etcd 3.4 or older, which do not show reliably which entries were applied; "+
+			"upgrade the cluster to etcd 3.5 first, or run etcdctl snapshot save while etcd runs, and then coordd snapshot restore", s.dir)
+	}
+	return stored, nil
+}
+
+// describeEtcd sets s.etcd.
+func (s *source) describeEtcd(d datadir.Dir, log *etcdwal.Log) error {
+	stored, err := s.etcdCluster()
+	if err != nil {
+		return err
+	}
+	c, err := etcdmembers.Read(d, stored, s.file.Position(), s.entries)
+	if err != nil {
+		return err
+	}
+	size, _ := s.file.Size()
+	for _, entry := range s.entries {
+		size += int64(len(entry.GetData()))
+	}
+	view := s.file.View()
+	defer view.Release()
+	_, last, _ := view.Bounds()
+	if compacted, _ := s.file.Get(backend.BucketMeta, []byte(backend.MetaScheduledCompactRev)); len(compacted) >= 8 {
+		last.Main = max(last.Main, int64(binary.BigEndian.Uint64(compacted)))
+	}
+	s.etcd = &Etcd{
+		ID: s.id, Cluster: s.cluster, Index: s.index, Term: s.term, Commit: s.committed, HardTerm: max(log.Term, s.term),
+		Revision: last.Main, Size: size, Members: c.Members(), Warnings: c.Warnings(), source: s, removed: c.Removed(),
+	}
+	return nil
 }
 
 // installSnapshot replaces the data file by the snapshot of the leader at index. The member has received
@@ -64,57 +149,80 @@ func (s *source) installSnapshot(dir string, index uint64) error {
 	return old.Close()
 }
 
-// Fields of etcd's requests that the API has no more.
-const (
-	fieldV2          = 2 // in each request of the API version 2
-	shortestLeaseTTL = 2 // in seconds, with the default election timeout
-)
-
-// fromEtcd returns an entry of etcd's log in the form that package apply expects.
-func fromEtcd(e *raftpb.Entry) (*raftpb.Entry, error) {
-	if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 {
-		return e, nil
+// rehearse applies the entries in memory, to find the errors of Convert while etcd can still be started.
+// Only alarms and permissions cause such errors.
+func (e *Etcd) rehearse() error {
+	s := e.source
+	users, err := auth.Open(s.file)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.file.Path(), err)
 	}
-	same := &raftpb.Entry{Index: e.Index, Term: e.Term, Type: e.Type}
-	if hasField(e.GetData(), fieldV2) {
-		return same, nil // etcd 3.5 publishes its members in this way
+	needed := slices.ContainsFunc(s.entries, func(entry *raftpb.Entry) bool {
+		r, _ := etcdrules.Decode(entry) // openEtcd has decoded it before
+		return users.Current().Enabled || r.GetAuthEnable() != nil || r.GetAlarm().GetAction() == rpcpb.AlarmRequest_ACTIVATE
+	})
+	err = s.file.ForEach(backend.BucketAlarm, func(_, _ []byte) error {
+		needed = true
+		return nil
+	})
+	if err != nil || !needed {
+		return err
 	}
-	r := new(requestpb.InternalRaftRequest)
-	if err := r.UnmarshalVT(e.GetData()); err != nil {
-		return nil, fmt.Errorf("the request cannot be decoded: %w", err)
+	m, err := apply.Open(s.file.Path(), apply.Options{Backend: readOnly})
+	if err != nil {
+		return err
 	}
-	if r.GetAuthUserAdd().GetPassword() != "" || r.GetAuthUserChangePassword().GetPassword() != "" {
-		return nil, errors.New("the request has a password in the form of etcd 3.4; start the member once with etcd 3.5 or later, and stop it again")
-	}
-	if g := r.GetLeaseGrant(); g != nil {
-		g.TTL = max(g.TTL, shortestLeaseTTL) // etcd does this as it applies the entry
-	}
-	if byMember(r) {
-		if r.Header == nil {
-			r.Header = new(requestpb.RequestHeader)
-		}
-		r.Header.ByMember = true
-	}
-	data, err := r.MarshalVT()
-	same.Data = data
-	return same, err
+	return errors.Join(e.replay(m, func(int) error { return nil }), m.Close())
 }
 
-// byMember reports whether a member of etcd has made the request itself. Such requests need no
-// permission, but etcd does not mark them.
-func byMember(r *requestpb.InternalRaftRequest) bool {
-	return r.GetLeaseCheckpoint() != nil || r.GetClusterVersionSet() != nil || r.GetClusterMemberAttrSet() != nil ||
-		r.GetDowngradeInfoSet() != nil || r.GetAlarm() != nil && r.GetHeader().GetUsername() == ""
+// Convert writes a data file with everything that the member has to path, which it replaces. It calls
+// finish before it closes the file. The file need not be durable. progress counts bytes, and may be nil.
+func (e *Etcd) Convert(ctx context.Context, path string, progress func(done, total int64), finish func(*apply.Machine) error) error {
+	done := int64(0)
+	advance := func(n int) {
+		if done += int64(n); progress != nil {
+			progress(min(done, e.Size), e.Size)
+		}
+	}
+	if err := e.source.copyFile(ctx, path, advance); err != nil {
+		return err
+	}
+	if err := backend.FromEtcd(path, noSync); err != nil {
+		return err
+	}
+	m, err := apply.Open(path, apply.Options{Backend: noSync})
+	if err != nil {
+		return err
+	}
+	err = e.replay(m, func(size int) error {
+		advance(size)
+		return cmp.Or(context.Cause(ctx), m.CommitIfDue())
+	})
+	if err == nil {
+		err = m.Commit(true)
+	}
+	if err == nil {
+		err = finish(m)
+	}
+	return errors.Join(err, m.Close())
 }
 
-// hasField reports whether an encoded message has a field.
-func hasField(message []byte, field protowire.Number) bool {
-	for len(message) > 0 {
-		number, _, n := protowire.ConsumeField(message)
-		if n < 0 || number == field {
-			return n >= 0
+// replay applies the entries after the data file to m. It calls applied with the size of each.
+func (e *Etcd) replay(m *apply.Machine, applied func(size int) error) error {
+	rules := etcdrules.New(m)
+	for _, entry := range e.source.entries {
+		if err := rules.Apply(entry); err != nil {
+			return fmt.Errorf("entry %d in the WAL of %s: %w", entry.GetIndex(), e.source.dir, err)
 		}
-		message = message[n:]
+		if err := applied(len(entry.GetData())); err != nil {
+			return err
+		}
 	}
-	return false
+	if _, found := m.Alarms.Find(uint64(e.ID), rpcpb.AlarmType_CORRUPT); found {
+		return fmt.Errorf("etcd has found that the data in %s differ from those of the other members (alarm CORRUPT for member %s); "+
+			"use the data of the other members, or replace this member in etcd first", e.source.dir, e.ID)
+	}
+	rules.Finish()
+	m.Members.Inherit(e.Members, e.removed)
+	return nil
 }

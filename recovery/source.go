@@ -15,7 +15,10 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-var readOnly = backend.Options{ReadOnly: true}
+var (
+	readOnly = backend.Options{ReadOnly: true}
+	noSync   = backend.Options{NoSync: true}
+)
 
 // source is the data of a stopped member. No process can use that data until close.
 type source struct {
@@ -28,6 +31,7 @@ type source struct {
 	file    *backend.Backend // open for reading
 	entries []*raftpb.Entry  // after the position of the file
 	lock    io.Closer
+	etcd    *Etcd // nil for a member of coordd
 }
 
 // setEntries sets the entries of the WAL, and the position of the last one.
@@ -39,6 +43,9 @@ func (s *source) setEntries(entries []*raftpb.Entry, committed uint64) error {
 	if len(entries) > 0 && entries[0].GetIndex() != pos.Index+1 {
 		return fmt.Errorf("the data file of %s ends at entry %d, but its WAL begins with entry %d: the entries in between are missing; restore a snapshot instead",
 			s.dir, pos.Index, entries[0].GetIndex())
+	}
+	if len(entries) > 0 && entries[0].GetTerm() < pos.Term {
+		entries = nil // a later leader has replaced them, and its entries have reached only the data file
 	}
 	s.entries, s.index, s.term = entries, pos.Index, pos.Term
 	if n := len(entries); n > 0 {
@@ -78,10 +85,16 @@ func newestOf(sources []*source) (*source, error) {
 // write writes a data file with everything that the member has to the path of d, and describes it there. The file need
 // not be durable when write returns.
 func (s *source) write(ctx context.Context, d *data) error {
-	if err := s.copyFile(ctx, d.path); err != nil {
+	if s.etcd != nil {
+		return s.etcd.Convert(ctx, d.path, nil, func(m *apply.Machine) error {
+			d.members, d.revision = m.Members.Members(), m.KV.Revision()
+			return nil
+		})
+	}
+	if err := s.copyFile(ctx, d.path, func(int) {}); err != nil {
 		return err
 	}
-	m, err := apply.Open(d.path, apply.Options{Backend: backend.Options{NoSync: true}})
+	m, err := apply.Open(d.path, apply.Options{Backend: noSync})
 	if err != nil {
 		return err
 	}
@@ -102,14 +115,14 @@ func (s *source) verify(ctx context.Context) error {
 	return errors.Join(image.Verify(ctx, nil), image.Close())
 }
 
-func (s *source) copyFile(ctx context.Context, path string) error {
+func (s *source) copyFile(ctx context.Context, path string, copied func(n int)) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return fmt.Errorf("cannot create the new data file: %w", err)
 	}
 	image, err := s.file.Snapshot()
 	if err == nil {
-		_, err = image.WriteTo(writer{ctx, f})
+		_, err = image.WriteTo(writer{ctx, f, copied})
 		err = errors.Join(err, image.Close())
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
@@ -120,14 +133,16 @@ func (s *source) copyFile(ctx context.Context, path string) error {
 
 // writer writes to a file until ctx ends.
 type writer struct {
-	ctx  context.Context
-	file *os.File
+	ctx    context.Context
+	file   *os.File
+	copied func(n int)
 }
 
 func (w writer) Write(p []byte) (int, error) {
 	if w.ctx.Err() != nil {
 		return 0, context.Cause(w.ctx)
 	}
+	w.copied(len(p))
 	return w.file.Write(p)
 }
 

@@ -58,6 +58,9 @@ func adopt(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
+	if err := CheckStorageVersion(string(meta.Get([]byte(MetaStorageVersion)))); err != nil {
+		return err
+	}
 	sum, summed := readSum(tx)
 	for _, key := range []string{MetaConsistentIndex, MetaTerm, MetaConfState, metaWindow, metaSum} {
 		if err := meta.Delete([]byte(key)); err != nil {

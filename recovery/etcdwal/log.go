@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -21,6 +22,9 @@ type Log struct {
 	// Commit is the index up to which the member knew that entries are committed. Later entries may be
 	// committed, too.
 	Commit uint64
+	// Term is the highest term that the member has stored. LastTerm is that of the last entry which was
+	// read, even if that is not among Entries.
+	Term, LastTerm uint64
 	// Start is the position before the first of Entries. It has a term only if the member has installed
 	// a snapshot of the leader there.
 	Start Position
@@ -36,11 +40,38 @@ func (l *Log) Last() uint64 { return l.Start.Index + uint64(len(l.Entries)) }
 // Read reads the log in dir, and returns its entries after the index after. They begin later if the
 // member has received a snapshot of the leader with a higher index since.
 func Read(dir string, after uint64) (*Log, error) {
+	return ReadSome(dir, after, func(*raftpb.Entry) bool { return true })
+}
+
+// Exists reports whether dir contains a segment of etcd's log.
+func Exists(dir string) bool {
+	files, _ := os.ReadDir(dir) // what cannot be read is not known to be etcd's
+	return slices.ContainsFunc(files, func(f fs.DirEntry) bool {
+		_, ok := parseName(f.Name())
+		return ok && beginsSegment(filepath.Join(dir, f.Name()))
+	})
+}
+
+// beginsSegment reports whether a file begins with a checksum record.
+func beginsSegment(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // only read
+	head := make([]byte, sector)
+	n, _ := f.ReadAt(head, 0) // the file may be shorter
+	rec, ok, _ := (&segment{data: head[:n]}).next()
+	return ok && rec.kind == kindChecksum
+}
+
+// ReadSome is like [Read], but keeps the data only of the wanted entries in memory.
+func ReadSome(dir string, after uint64, wanted func(*raftpb.Entry) bool) (*Log, error) {
 	names, err := list(dir, after)
 	if err != nil {
 		return nil, err
 	}
-	r := reader{log: &Log{Start: Position{Index: after}}}
+	r := reader{log: &Log{Start: Position{Index: after}}, wanted: wanted}
 	for i, n := range names {
 		r.path = filepath.Join(dir, n.file)
 		if r.data, err = os.ReadFile(r.path); err != nil {
@@ -89,7 +120,8 @@ func list(dir string, after uint64) ([]name, error) {
 // reader collects the content of a log while it reads the segments.
 type reader struct {
 	segment
-	log *Log
+	log    *Log
+	wanted func(*raftpb.Entry) bool
 	// startTerm is the term of the last entry with the index log.Start.Index, 0 if there was none.
 	startTerm uint64
 }
@@ -124,7 +156,7 @@ func (r *reader) add(rec record) error {
 	case kindHardState:
 		var hs raftpb.HardState
 		err := proto.Unmarshal(rec.data, &hs)
-		r.log.Commit = hs.GetCommit()
+		r.log.Commit, r.log.Term = hs.GetCommit(), hs.GetTerm()
 		return err
 	case kindSnapshot:
 		index, term, err := twoNumbers(rec.data)
@@ -135,6 +167,10 @@ func (r *reader) add(rec record) error {
 		if err := proto.Unmarshal(rec.data, e); err != nil {
 			return err
 		}
+		if !r.wanted(e) {
+			e.Data = nil
+		}
+		r.log.LastTerm = e.GetTerm()
 		return r.addEntry(e)
 	case kindChecksum:
 		return nil

@@ -1,6 +1,7 @@
 package etcdwal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -138,12 +139,7 @@ func (s *segment) torn(frame []byte, length, size uint64) bool {
 }
 
 func isZero(b []byte) bool {
-	for _, c := range b {
-		if c != 0 {
-			return false
-		}
-	}
-	return true
+	return bytes.Count(b, []byte{0}) == len(b)
 }
 
 // parseRecord decodes a record. ok is false if b is not one.

@@ -40,7 +40,7 @@ func newImport(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import",
 		Short: "Create a member with the data of etcd",
-		Long: "Creates the data directory of a member with the data of a stopped member of etcd 3.5 or later, whose directory is only\n" +
+		Long: "Creates the data directory of a member with the data of a stopped member of etcd 3.5 to 3.7, whose directory is only\n" +
 			"read. The new member has all keys with their history, leases, users and roles. For a cluster of several members, run the\n" +
 			"command for each of them with the same --from and --initial-cluster. Then start all members.\n\n" +
 			"If etcd had several members, name the data directories of more than half of them, so that nothing can be missing.\n" +
@@ -139,6 +139,9 @@ func recoveredView(r *recovery.Report, self member.ID, dir string, created func(
 			if !r.Complete() {
 				w.line("Lost is what only these %d of %d members have: %s", len(absent), len(r.Voters), strings.Join(absent, ", "))
 			}
+			for _, text := range r.Warnings {
+				w.line("Warning: %s", text)
+			}
 			created(w)
 		},
 		json: struct {
@@ -149,6 +152,7 @@ func recoveredView(r *recovery.Report, self member.ID, dir string, created func(
 			Uncertain uint64    `json:"uncertain_entries"`
 			Complete  bool      `json:"complete"`
 			Absent    []string  `json:"absent_members"`
-		}{self, dir, r.From, r.Index, r.Uncertain, r.Complete(), absent},
+			Warnings  []string  `json:"warnings,omitempty"`
+		}{self, dir, r.From, r.Index, r.Uncertain, r.Complete(), absent, r.Warnings},
 	}
 }

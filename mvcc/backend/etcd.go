@@ -1,0 +1,42 @@
+package backend
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/bbolt"
+)
+
+// CheckStorageVersion returns an error unless this release knows the layout with this version. Files of
+// etcd before 3.6 have no version.
+func CheckStorageVersion(version string) error {
+	if slices.Contains([]string{"", "3.5.0", "3.6.0", storageVersion}, version) {
+		return nil
+	}
+	return fmt.Errorf("the data have the storage version %q, and this release of coordd reads those of etcd 3.5 to 3.7; "+
+		"use a newer release, or first return the cluster to etcd 3.7 with etcdctl downgrade", version)
+}
+
+// FromEtcd prepares a closed copy of a data file of etcd for writing. Unlike [Adopt], it keeps the position.
+func FromEtcd(path string, o Options) error { return relabel(path, o, storageVersion) }
+
+// ToEtcd prepares a closed copy of a data file for the release of etcd with this storage version. The
+// layouts of all versions that [CheckStorageVersion] accepts are equal.
+func ToEtcd(path, version string, o Options) error { return relabel(path, o, version) }
+
+// relabel sets the storage version. It removes the checksums, which etcd keeps but does not update.
+func relabel(path string, o Options, version string) error {
+	return edit(path, o, func(tx *bbolt.Tx) error {
+		meta, err := tx.CreateBucketIfNotExists([]byte(BucketMeta.String()))
+		if err != nil {
+			return err
+		}
+		key := []byte(MetaStorageVersion)
+		err = errors.Join(CheckStorageVersion(string(meta.Get(key))), meta.Delete([]byte(metaWindow)), meta.Delete([]byte(metaSum)), meta.Delete(key))
+		if err != nil || version == "" {
+			return err
+		}
+		return meta.Put(key, []byte(version))
+	})
+}
