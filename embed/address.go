@@ -11,10 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/wal"
 )
 
 // A member that listens at all addresses, and has no URLs to advertise, advertises the address of its machine. This
@@ -84,7 +81,7 @@ func isRemote(address string) bool {
 func (c *Config) awaitAddress(ctx context.Context, find findAddress, lg *zap.Logger) error {
 	if c.derivedPeerURLs == nil || !slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) ||
 		c.DiscoverySRV == "" && !slices.ContainsFunc(slices.Concat(c.Join, c.Discovery.Endpoints), isRemote) ||
-		wal.Exists(vfs.OS(), datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()) {
+		c.hasWAL() {
 		return nil
 	}
 	const step = "start the network, or set --initial-advertise-peer-urls and --advertise-client-urls"

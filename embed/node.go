@@ -85,7 +85,8 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 // error, nothing of the node is left.
 //
 // With Config.Join, Start returns when the member knows its cluster. The first start may have to wait
-// for the other members. So a program that starts several of them must do that concurrently.
+// for the other members. So a program that starts several of them must do that concurrently. The same holds
+// for the first start on data directories of etcd, which the members take over together.
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
 	n, err := prepare(ctx, cfg)
 	if err != nil {
@@ -213,7 +214,7 @@ func (n *Node) serverConfig() server.Config {
 	return server.Config{
 		Name: c.Name, DataDir: c.Dir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.ClusterState == "new",
-		Join: c.Join, Expect: c.Expect,
+		Join: c.Join, Expect: c.Expect, TakeoverWithout: c.TakeoverWithout,
 		PeerURLs: c.AdvertisePeerURLs, ClientURLs: c.AdvertiseClientURLs, ForceNewCluster: c.ForceNewCluster,
 		Tick: c.Heartbeat, ElectionTicks: int(c.ElectionTimeout / c.Heartbeat),
 		InitialTickAdvance: c.InitialTickAdvance, PreVote: c.PreVote,

@@ -77,7 +77,8 @@ func callOnce[Req, Resp any](ctx context.Context, url string, d Dialing, req Req
 		return none, err
 	}
 	defer conn.Close()
-	return method(services.NewPeerClient(conn), ctx, req)
+	resp, err := method(services.NewPeerClient(conn), ctx, req)
+	return resp, d.explain(ctx, url, err)
 }
 
 func errNoTLS(url string) error {

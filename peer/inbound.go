@@ -38,6 +38,8 @@ const (
 func newStreamServer(t *Transport) *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+streamPath, t.serveStream)
+	mux.HandleFunc("/raft", t.refuseEtcd)
+	mux.HandleFunc("/raft/", t.refuseEtcd)
 	return &http.Server{
 		Handler: mux, ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10,
 		ErrorLog: zap.NewStdLog(t.cfg.Logger),

@@ -38,19 +38,24 @@ const noCluster = "peer: this member has no data and does not belong to a cluste
 
 // NewLobby returns a Lobby that answers with found.
 func NewLobby(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) *Lobby {
+	return newLobby(lobbyHandler{found: found}, services.Peer_Found_FullMethodName, noCluster)
+}
+
+// newLobby returns a Lobby that refuses Raft's streams, and all unary calls but one method, with a reason.
+func newLobby(service services.PeerServer, method, reason string) *Lobby {
 	l := &Lobby{
 		calls: grpc.NewServer(serverOptions(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-			if info.FullMethod != services.Peer_Found_FullMethodName {
-				return nil, status.Error(codes.Unavailable, noCluster)
+			if info.FullMethod != method {
+				return nil, status.Error(codes.Unavailable, reason)
 			}
 			return next(ctx, req)
 		})...),
 		streams: &http.Server{
-			Handler:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, noCluster, http.StatusServiceUnavailable) }),
+			Handler:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, reason, http.StatusServiceUnavailable) }),
 			ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10,
 		},
 	}
-	services.RegisterPeerServer(l.calls, lobbyHandler{found: found})
+	services.RegisterPeerServer(l.calls, service)
 	return l
 }
 
@@ -68,7 +73,7 @@ func (l *Lobby) Close() error {
 	l.calls.GracefulStop()
 	force.Stop()
 	err := l.streams.Close()
-	if failed := l.serving.Wait(); !errors.Is(failed, http.ErrServerClosed) {
+	if failed := l.serving.Wait(); !errors.Is(failed, http.ErrServerClosed) && !errors.Is(failed, grpc.ErrServerStopped) {
 		err = errors.Join(err, failed)
 	}
 	return err

@@ -39,7 +39,7 @@ func (t *Transport) open(ctx context.Context, url string, to uint64) (*outbound,
 		pings: make(chan time.Time, 2*deadAfter/pingInterval), ended: make(chan error, 1),
 	}
 	if err := errors.Join(conn.SetDeadline(time.Now().Add(dialTimeout)), t.upgrade(s, to), conn.SetDeadline(time.Time{})); err != nil {
-		return nil, errors.Join(err, conn.Close())
+		return nil, errors.Join(t.cfg.explain(ctx, url, err), conn.Close())
 	}
 	return s, nil
 }
@@ -101,7 +101,7 @@ func (t *Transport) upgrade(s *outbound, to uint64) error {
 		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 		return errors.Join(err, errors.New(strings.TrimSpace(string(text))))
 	}
-	return fmt.Errorf("unexpected response %q: is this the peer URL of a member?", resp.Status)
+	return fmt.Errorf("unexpected response %q: %w", resp.Status, errNotMember)
 }
 
 // responseError returns the error for a response that could not be read.

@@ -34,7 +34,7 @@ func (q *Questions) Found(ctx context.Context, url string, r *peerpb.FoundReques
 	if err == nil || ctx.Err() == nil || !q.leave(key, conn) {
 		_ = conn.Close() // fails only if it is closed
 	}
-	return resp, err
+	return resp, d.explain(ctx, url, err)
 }
 
 // take returns the connection that an earlier call has left, or nil.

@@ -40,6 +40,9 @@ type Config struct {
 	// ForceNewCluster turns a member with data into a cluster of its own, without the other members. It
 	// has an effect once, and again after a start without it.
 	ForceNewCluster bool
+	// TakeoverWithout has the names, ids or peer URLs of lost voters. The takeover of etcd's data directory does not
+	// wait for them.
+	TakeoverWithout []string
 
 	Tick               time.Duration // heartbeat interval; 0 = 100 ms
 	ElectionTicks      int           // election timeout in ticks; 0 = 10

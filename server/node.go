@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
@@ -98,10 +99,16 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	cfg, disks := cfg.withDefaults().watchDisks()
-	if len(cfg.Join) > 0 {
+	ofEtcd := takeover.Pending(cfg.dir())
+	if len(cfg.Join) > 0 || ofEtcd {
 		cfg.PeerListeners = relays(cfg.PeerListeners)
 	}
 	m, reg := newMetrics(cfg.Registerer)
+	if ofEtcd {
+		if err := takeOver(ctx, cfg, m); err != nil {
+			return nil, err
+		}
+	}
 	store, err := openStorage(ctx, cfg, m)
 	if err != nil {
 		return nil, err

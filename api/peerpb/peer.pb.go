@@ -659,7 +659,10 @@ type InfoResponse struct {
 	// overruled contains the clusters to which its cluster does not yield, by order of an operator.
 	Overruled []*Side `protobuf:"bytes,25,rep,name=overruled,proto3" json:"overruled,omitempty"`
 	// probed contains the processes that have answered the calls for InfoRequest.probe.
-	Probed        []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
+	Probed []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
+	// takeover is set while the member takes over etcd's data directory. Package internal/takeover
+	// defines the contents.
+	Takeover      []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -872,6 +875,13 @@ func (x *InfoResponse) GetOverruled() []*Side {
 func (x *InfoResponse) GetProbed() []uint64 {
 	if x != nil {
 		return x.Probed
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetTakeover() []byte {
+	if x != nil {
+		return x.Takeover
 	}
 	return nil
 }
@@ -1258,7 +1268,10 @@ type DataRequest struct {
 	Applied uint64 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
 	// agreed is an index. The leader refuses the request unless a majority has agreed with its own
 	// changes in a window that ends there or later.
-	Agreed        uint64 `protobuf:"varint,2,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Agreed uint64 `protobuf:"varint,2,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	// origin asks a member that takes over etcd's data directory for the converted file with this
+	// origin instead. The response has only the data.
+	Origin        uint64 `protobuf:"fixed64,3,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1303,6 +1316,13 @@ func (x *DataRequest) GetApplied() uint64 {
 func (x *DataRequest) GetAgreed() uint64 {
 	if x != nil {
 		return x.Agreed
+	}
+	return 0
+}
+
+func (x *DataRequest) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
 	}
 	return 0
 }
@@ -1785,7 +1805,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x14\n" +
-	"\x05probe\x18\x04 \x01(\x04R\x05probe\"\xa6\x06\n" +
+	"\x05probe\x18\x04 \x01(\x04R\x05probe\"\xc2\x06\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1816,7 +1836,8 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x05aside\x18\x17 \x01(\bR\x05aside\x12\x14\n" +
 	"\x05split\x18\x18 \x01(\bR\x05split\x12/\n" +
 	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\x12\x16\n" +
-	"\x06probed\x18\x1a \x03(\x06R\x06probed\"S\n" +
+	"\x06probed\x18\x1a \x03(\x06R\x06probed\x12\x1a\n" +
+	"\btakeover\x18\x1b \x01(\fR\btakeover\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
@@ -1840,10 +1861,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x06Window\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x04R\x05until\x12\x10\n" +
-	"\x03sum\x18\x03 \x01(\aR\x03sum\"?\n" +
+	"\x03sum\x18\x03 \x01(\aR\x03sum\"W\n" +
 	"\vDataRequest\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x16\n" +
-	"\x06agreed\x18\x02 \x01(\x04R\x06agreed\"Q\n" +
+	"\x06agreed\x18\x02 \x01(\x04R\x06agreed\x12\x16\n" +
+	"\x06origin\x18\x03 \x01(\x06R\x06origin\"Q\n" +
 	"\x0eFoundingMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\x12\x1b\n" +

@@ -33,6 +33,7 @@ var ownCommands = map[string]struct{ line, want string }{
 
 // testedElsewhere are the other commands of coordd that etcd's programs do not have, with the place of their tests.
 var testedElsewhere = map[string]string{
+	"abort-takeover":   "tests/takeover",
 	"cluster":          "TestCluster in cmd/coordd",
 	"gateway start":    "TestGateway in cmd/coordd",
 	"grpc-proxy start": "tests/scenarios",

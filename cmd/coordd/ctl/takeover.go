@@ -1,0 +1,47 @@
+package ctl
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/takeover"
+)
+
+func newAbortTakeover(s *settings) *cobra.Command {
+	var dir datadir.Dir
+	c := &cobra.Command{
+		Use:   "abort-takeover",
+		Short: "Return a data directory to etcd while its takeover is incomplete",
+		Long: "A member that takes over etcd's data directory keeps etcd from starting there. This command undoes that.\n" +
+			"Stop coordd on all members, run the command on each, and start etcd.\n\n" +
+			"After a complete takeover, the way back is coordd snapshot save --for-etcd.",
+		Example: "  coordd abort-takeover --data-dir /var/lib/etcd",
+		Args:    arguments(0, 0, "no arguments"),
+	}
+	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of the member")
+	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of the WAL, if it is not in the data directory")
+	force := c.Flags().Bool("force", false, "abort although the member has agreed to the takeover; safe only if all members are stopped and none has completed it")
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if dir.Root == "" {
+			return fail(exitArguments, "name the data directory of the member with --data-dir")
+		}
+		changed, err := takeover.Abort(dir, *force)
+		if err != nil {
+			return err
+		}
+		return s.printer(cmd).show(view{
+			simple: func(w *lines) {
+				if changed {
+					w.line("Aborted the takeover: etcd can start on %s again", dir.Root)
+				} else {
+					w.line("Nothing to abort: etcd can start on %s if coordd is stopped", dir.Root)
+				}
+			},
+			json: struct {
+				DataDir string `json:"data_dir"`
+				Changed bool   `json:"changed"`
+			}{dir.Root, changed},
+		})
+	}
+	return c
+}

@@ -1,0 +1,239 @@
+package takeover
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/peer"
+)
+
+// action is a kind of step.
+type action int
+
+const (
+	wait    action = iota
+	refuse         // stop with an error
+	fence          // keep etcd from starting
+	convert        // make the copy from the own files
+	fetch          // get the copy from another member
+	bind           // accept no other copy
+	install        // continue with the copy
+	follow         // continue without data, as a latecomer
+)
+
+// step is the result of decide.
+type step struct {
+	action action
+	reason string  // of wait and refuse
+	choice *choice // for fetch, and for convert as far as it is known before
+	from   answer  // for fetch and follow
+}
+
+// facts is all that a step depends on.
+type facts struct {
+	self    *report
+	alone   bool // see Config.Alone
+	answers []answer
+}
+
+// decide returns the next step of a member.
+func decide(f facts) step {
+	if f.alone {
+		return f.withoutOthers()
+	}
+	if s, ok := f.withRunning(); ok {
+		return s
+	}
+	if reason := f.mixedSnapshots(); reason != "" {
+		return step{reason: reason}
+	}
+	if c := f.boundChoice(); c != nil {
+		return f.towards(c)
+	}
+	source := f.source()
+	if source == nil {
+		return step{reason: "it waits until a voter answers as coordd"}
+	}
+	all := voters(source.Members)
+	plan := f.plan(source, f.remaining(all), len(all)/2+1)
+	if reason := f.absent(plan); reason != "" {
+		return step{reason: reason}
+	}
+	return f.carryOut(plan, source)
+}
+
+// withRunning decides by the members that have completed the takeover, if they settle the matter.
+func (f facts) withRunning() (s step, ok bool) {
+	for _, a := range f.answers {
+		c := a.card
+		if c == nil || a.report != nil || member.ID(c.ClusterId) != f.self.Cluster {
+			continue
+		}
+		if own := f.self.Choice; own != nil && own.Origin == c.Origin && find(own.Parties, f.self.ID) != nil {
+			return step{action: install}, true
+		}
+		switch me := find(membersOf(c), f.self.ID); {
+		case c.Leader == 0 || c.Aside || len(c.Spans) == 0:
+		case slices.Contains(c.Removed, uint64(f.self.ID)):
+			s, ok = step{action: refuse, reason: f.removed(a)}, true
+		case me == nil:
+		case me.Started():
+			return step{reason: f.repeated(a)}, true
+		case f.self.Commit >= c.Spans[0].GetFirst() || f.self.Revision > c.Revision:
+			return step{reason: f.ahead(a)}, true
+		default:
+			s, ok = step{action: follow, from: a}, true
+		}
+	}
+	return s, ok
+}
+
+// withoutOthers decides for a member that is about to become a cluster of its own.
+func (f facts) withoutOthers() step {
+	for _, a := range f.answers {
+		switch {
+		case errors.Is(a.err, errNotAsked):
+			return step{reason: "it checks that the other members are stopped"}
+		case errors.Is(a.err, peer.ErrEtcd), member.ID(a.card.GetClusterId()) == f.self.Cluster && member.ID(a.card.GetMemberId()) != f.self.ID:
+			return step{reason: "--force-new-cluster is set, but another member runs at " + a.url + ": stop it, or start this member without the flag"}
+		}
+	}
+	me := find(f.self.Members, f.self.ID)
+	switch {
+	case me == nil:
+		return step{action: refuse, reason: "--force-new-cluster is set, but etcd's log does not list this member: use the data directory of another one"}
+	case f.self.Stage == bound:
+		return step{action: install}
+	}
+	return f.carryOut(f.plan(f.self, []member.Member{*me}, 1), f.self)
+}
+
+// plan returns the choice that source is to make, without what only the conversion determines.
+func (f facts) plan(source *report, parties []member.Member, quorum int) *choice {
+	term := source.Last.Term
+	for _, r := range f.reports() {
+		term = max(term, r.Term)
+	}
+	return &choice{Last: source.Last, Start: position{source.Last.Index + 1, term + 1}, Parties: parties, Quorum: quorum}
+}
+
+// carryOut returns the next step of a plan whose parties have all answered.
+func (f facts) carryOut(plan *choice, source *report) step {
+	c := source.Choice
+	made := c != nil && c.Last == plan.Last && c.Quorum == plan.Quorum &&
+		slices.EqualFunc(c.Parties, plan.Parties, func(a, b member.Member) bool { return a.ID == b.ID })
+	switch {
+	case find(plan.Parties, f.self.ID) == nil && (made || source != f.self):
+		return step{reason: latecomer}
+	case made:
+		return f.towards(c)
+	case f.self.Stage == waiting:
+		return step{action: fence}
+	case source == f.self:
+		return step{action: convert, choice: plan}
+	}
+	return step{reason: f.busy(source, plan)}
+}
+
+// towards returns the next step of a party of c.
+func (f facts) towards(c *choice) step {
+	if f.lost(f.self.ID) {
+		return step{reason: latecomer}
+	}
+	if reason := f.absent(c); reason != "" {
+		return step{reason: reason}
+	}
+	switch {
+	case f.self.Stage == waiting:
+		return step{action: fence}
+	case !f.self.holds(c): // so c comes from an answer
+		i := slices.IndexFunc(f.answers, func(a answer) bool { return a.report != nil && a.report.holds(c) })
+		return step{action: fetch, choice: c, from: f.answers[i]}
+	}
+	for _, m := range f.remaining(c.Parties) {
+		if r := f.reportOf(m.ID); !r.holds(c) || r.Stage < f.self.Stage {
+			return step{reason: f.busy(r, c)}
+		}
+	}
+	if f.self.Stage == copied {
+		return step{action: bind}
+	}
+	return step{action: install}
+}
+
+// boundChoice returns a choice to which a member is bound and for which this one may vote, or nil. Its own comes first.
+func (f facts) boundChoice() *choice {
+	for _, r := range f.reports() {
+		if c := r.Choice; r.Stage >= bound && c != nil && find(c.Parties, f.self.ID) != nil && c.Last.compare(f.self.Last) >= 0 {
+			return c
+		}
+	}
+	return nil
+}
+
+// source returns the report with the most advanced log among those who vote in any log, or nil.
+func (f facts) source() (best *report) {
+	all := f.reports()
+	for _, r := range all {
+		votes := slices.ContainsFunc(all, func(o *report) bool { return find(voters(o.Members), r.ID) != nil })
+		if votes && !f.lost(r.ID) && (best == nil || cmp.Or(r.Last.compare(best.Last), cmp.Compare(best.ID, r.ID)) > 0) {
+			best = r
+		}
+	}
+	return best
+}
+
+// reports returns the reports of this cluster, one for each member, beginning with the own.
+func (f facts) reports() []*report {
+	all := []*report{f.self}
+	for _, a := range f.answers {
+		if r := a.report; r != nil && r.Cluster == f.self.Cluster && !slices.ContainsFunc(all, func(o *report) bool { return o.ID == r.ID }) {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// reportOf returns the report of a member, or nil.
+func (f facts) reportOf(id member.ID) *report {
+	for _, r := range f.reports() {
+		if r.ID == id {
+			return r
+		}
+	}
+	return nil
+}
+
+// known returns the members in all logs. A member may occur several times.
+func (f facts) known() (all []member.Member) {
+	for _, r := range f.reports() {
+		all = append(all, r.Members...)
+	}
+	return all
+}
+
+// lost reports whether the settings of any member declare this one lost.
+func (f facts) lost(id member.ID) bool {
+	for _, r := range f.reports() {
+		for _, word := range r.Without {
+			if slices.ContainsFunc(f.known(), func(m member.Member) bool { return m.ID == id && names(word, m) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// remaining returns those members that are not lost.
+func (f facts) remaining(members []member.Member) []member.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool { return f.lost(m.ID) })
+}
+
+// names reports whether word is the name, the id or a peer URL of m.
+func names(word string, m member.Member) bool {
+	id, err := member.ParseID(word)
+	return word != "" && word == m.Name || err == nil && id == m.ID || slices.Contains(m.PeerURLs, strings.TrimSuffix(word, "/"))
+}

@@ -1,0 +1,57 @@
+package peer
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+const noMixing = "etcd and coordd cannot be members of one cluster: replace etcd by coordd on all members, which then take over its data"
+
+// ErrEtcd is the error of a call to the peer port of etcd.
+var ErrEtcd = errors.New("the peer is etcd; " + noMixing)
+
+// errNotMember is wrapped by the error for an HTTP server that knows no streams.
+var errNotMember = errors.New("is this the peer URL of a member?")
+
+// explain returns ErrEtcd if that is why a call to url has failed, and otherwise err.
+func (d Dialing) explain(ctx context.Context, url string, err error) error {
+	s := status.Convert(err)
+	broken := s.Code() == codes.Unavailable && !strings.Contains(s.Message(), "while dialing") &&
+		!strings.HasPrefix(s.Message(), "peer: ") && !strings.Contains(s.Message(), "certificate")
+	if (broken || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember)) && d.isEtcd(ctx, url) {
+		return ErrEtcd
+	}
+	return err
+}
+
+// isEtcd reports whether the server at url lists its members as the peer port of etcd does.
+func (d Dialing) isEtcd(ctx context.Context, url string) bool {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := d.dialStream(ctx, url)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	if _, err := io.WriteString(conn, "GET /members HTTP/1.0\r\n\r\n"); err != nil {
+		return false
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, 8<<10)), nil)
+	return err == nil && resp.Header.Get("X-Etcd-Cluster-ID") != ""
+}
+
+// refuseEtcd answers Raft's messages from a member of etcd. That member would take the codes 403 and 410 for its removal.
+func (t *Transport) refuseEtcd(w http.ResponseWriter, req *http.Request) {
+	if from, err := id(req.Header.Values, "X-Server-From"); err == nil {
+		t.logOnce(from, inward, "refused a call from another member", ErrEtcd)
+	}
+	http.Error(w, "this member is coordd; "+noMixing, http.StatusPreconditionFailed)
+}

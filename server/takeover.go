@@ -1,0 +1,30 @@
+package server
+
+import (
+	"context"
+
+	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
+)
+
+// takeOver turns a data directory of etcd into one of coordd. Meanwhile it answers other members on the peer
+// listeners, which must be relays.
+func takeOver(ctx context.Context, cfg Config, m *metrics) error {
+	network := &peer.Takeover{Dialing: cfg.dialing()}
+	for _, ln := range cfg.PeerListeners {
+		network.Listeners = append(network.Listeners, ln.(*transport.Relay).Turn())
+	}
+	var others []string
+	listed, _ := member.ParseInitialCluster(cfg.InitialCluster, cfg.ClusterToken) // see placeLoops
+	for _, other := range listed {
+		if other.Name != cfg.Name {
+			others = append(others, other.PeerURLs...)
+		}
+	}
+	return takeover.Run(ctx, takeover.Config{
+		Dir: cfg.dir(), WAL: cfg.walOptions(m), Version: cfg.release().Release(), Others: others,
+		Without: cfg.TakeoverWithout, Alone: cfg.ForceNewCluster, Network: network, OnWait: cfg.OnWait, Logger: cfg.Logger,
+	})
+}
