@@ -83,6 +83,21 @@ func TestHistoryFillsDisk(t *testing.T) {
 	}
 }
 
+// Large values that remain lie between those that the compaction removes, so each removal copies megabytes.
+func TestScatteredHistoryFillsDisk(t *testing.T) {
+	if !testmount.Inside(t) {
+		return
+	}
+	n := ready(t, start(t, NewTestConfig(testmount.Small(t, 128<<20))))
+	fillDisk(t, []*Node{n}, func(w, i int) string {
+		if w%3 == 0 {
+			return fmt.Sprint("live/", w, "/", i)
+		}
+		return "k"
+	}, 1<<20)
+	compactAll(t, n.Client())
+}
+
 // Keys whose tombstones are larger than the reserve can be deleted in parts, also after a restart.
 func TestKeysFillDisk(t *testing.T) {
 	if !testmount.Inside(t) {

@@ -35,7 +35,9 @@ func (b *Backend) commitLoop() {
 			for rest := t; rest != nil && b.Err() == nil; {
 				var part *batch
 				part, rest = b.divide(rest)
-				b.commit(part)
+				if b.commit(part); rest != nil && b.Err() == nil { // bbolt reuses pages only from the second commit on
+					b.commit(&batch{pos: t.pos, window: t.window})
+				}
 			}
 			close(t.done)
 		case c := <-b.defrag.copies:

@@ -66,6 +66,7 @@ func (b *Backend) awaitReaders(free int64) {
 }
 
 // removable returns how many of the first rows can be removed by copying about limit bytes. That is at least one.
+// Rows that follow each other go together: only those at the ends of such a run are copied, and each cut adds an end.
 func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -79,6 +80,11 @@ func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 	}
 	defer db.end(tx)
 	c := tx.Bucket([]byte(BucketKey.String())).Cursor()
+	gone := make(map[string]bool, len(rows))
+	for _, id := range rows {
+		key := EncodeRowKey(id)
+		gone[string(key.Bytes())] = true
+	}
 	var counted []byte // key of the last row whose size was counted
 	for i, id := range rows {
 		if i > 0 && id.Compare(rows[i-1].Revision) < 0 { // the next compaction begins
@@ -86,23 +92,27 @@ func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 		}
 		key := EncodeRowKey(id)
 		k, v := c.Seek(key.Bytes())
-		for range neighbors {
+		inRun := i == 0
+		for j := range neighbors {
 			if k, v = c.Prev(); k == nil {
 				k, v = c.First()
 				break
 			}
+			inRun = inRun || j == 0 && gone[string(k)]
 		}
 		if bytes.Compare(k, counted) > 0 {
 			limit -= 2 * int64(db.Info().PageSize) // a page of small rows, and one to merge it with
 		}
 		for j := 0; j <= 2*neighbors && k != nil; j++ {
 			if bytes.Compare(k, counted) > 0 {
-				counted, limit = k, limit-int64(elementSize+len(k)+len(v))
+				if counted = k; !gone[string(k)] {
+					limit -= int64(elementSize + len(k) + len(v))
+				}
 			}
 			k, v = c.Next()
 		}
-		if limit < 0 {
-			return max(i, 1)
+		if limit < 0 && !inRun {
+			return i
 		}
 	}
 	return len(rows)
