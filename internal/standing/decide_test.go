@@ -149,12 +149,22 @@ func brokenBy(f facts, d decision) string {
 
 func TestVerdicts(t *testing.T) {
 	at := func(machine uint64, disk, phase string) answer { return answerOf(machine, disk, phase, true) }
+	level1 := func(a answer) answer {
+		a.Card.Process, a.Card.Origin, a.Card.Spans, a.Accepted = 0, 0, nil, !a.Known
+		return a
+	}
 	for name, x := range map[string]struct {
 		f     facts
 		want  Verdict
 		split bool
 	}{
 		"new majority":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting")), want: Serve},
+		"forced member of level 1":       {f: factsOf(1, "good", "led", level1(at(2, "remover", "led"))), want: Serve},
+		"the same in an election":        {f: factsOf(1, "good", "starting", level1(at(2, "remover", "led")), at(3, "good", "starting")), want: Serve},
+		"removed by level 1":             {f: factsOf(1, "good", "leaderless", level1(at(2, "remover", "led"))), want: Leave},
+		"old copy, caller of level 1":    {f: factsOf(1, "sole copy", "starting", level1(answerOf(2, "good", "led", false))), want: Join},
+		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Aside},
+		"two successors meet":            {f: factsOf(1, "successor", "led", at(2, "successor", "led")), want: Serve, split: true},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
 		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},

@@ -52,6 +52,9 @@ func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Me
 		if last := k.refuted.Load(); s.forked[m.GetFrom()] || last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
 			return true
 		}
+		if !k.trusts(m) && m.GetTerm() >= term() {
+			return true
+		}
 		if !k.contradicts(m) || m.GetTerm() < term() { // a deposed leader may have other entries
 			return false
 		}
@@ -62,6 +65,33 @@ func (k *Keeper) Filter(msgs []*raftpb.Message, term func() uint64) []*raftpb.Me
 		k.Wake()
 		return true
 	})
+}
+
+// trusts returns false for the messages of a leader if this member is its own only voter, until examine has compared
+// both histories. Such a member may be an old copy that has elected itself in a term that had another leader. Indexes
+// and terms do not show such a fork.
+func (k *Keeper) trusts(m *raftpb.Message) bool {
+	if t := m.GetType(); t != raftpb.MsgApp && t != raftpb.MsgHeartbeat && t != raftpb.MsgSnap {
+		return true
+	}
+	if last := k.trusted.Load(); last != nil && *last == (leadership{m.GetFrom(), m.GetTerm()}) {
+		return true
+	}
+	self, leader := k.o.Self(), &leadership{m.GetFrom(), m.GetTerm()}
+	if all := voters(self); len(all) == 1 && all[0].ID == self.MemberId {
+		k.doubted.Store(leader)
+		k.Wake()
+		return false
+	}
+	k.trusted.Store(leader)
+	return true
+}
+
+// examine compares the history of a doubted leader with ours.
+func (k *Keeper) examine(ctx context.Context) {
+	if leader := k.doubted.Swap(nil); leader != nil && k.Vouch(ctx, leader.member) == nil {
+		k.trusted.Store(leader)
+	}
 }
 
 // contradicts reports whether a message shows that the log of its sender lacks committed entries.

@@ -68,8 +68,11 @@ type Keeper struct {
 	callers callers
 	state   atomic.Pointer[state]
 	refuted atomic.Pointer[leadership] // the last leader whose log has contradicted the History
-	wake    chan struct{}              // holds a token if a round is due
-	open    chan struct{}              // closed when admitted is set
+	doubted atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
+	trusted atomic.Pointer[leadership] // the last leader that needs no such comparison
+	removed atomic.Bool
+	wake    chan struct{} // holds a token if a round is due
+	open    chan struct{} // closed when admitted is set
 
 	// The fields below belong to the goroutine of Run.
 	rec, stored record
@@ -78,6 +81,7 @@ type Keeper struct {
 	admitted    bool // the member has taken part since its start
 	began       time.Time
 	removedAt   time.Time
+	settledAt   time.Time // when Options.Settled was last true
 
 	reminders, notices, failures rate.Sometimes // limit the lines in the text log
 }
@@ -125,6 +129,9 @@ func (k *Keeper) Verdict() (Verdict, string) {
 // Split returns a description of both sides while a rival serves beside ours, and otherwise "".
 func (k *Keeper) Split() string { return k.state.Load().split }
 
+// Removed reports whether Run has ended because the cluster has removed this member.
+func (k *Keeper) Removed() bool { return k.removed.Load() }
+
 // Admitted returns a channel that is closed when the member may take part for the first time.
 func (k *Keeper) Admitted() <-chan struct{} { return k.open }
 
@@ -169,6 +176,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 	for ctx.Err() == nil {
 		k.obey()
+		k.examine(ctx)
 		answers := k.round(ctx)
 		if listens && k.missed(answers) { // a round with a silent address takes seconds
 			answers = k.round(ctx)
@@ -178,7 +186,6 @@ func (k *Keeper) Run(ctx context.Context) error {
 			break
 		}
 		if err := k.conclude(answers); err != nil {
-			sleep(ctx, k.o.Tick, nil) // the call that has removed this member may still get its response
 			return err
 		}
 		k.pause(ctx)
@@ -208,12 +215,14 @@ func (k *Keeper) conclude(answers []answer) error {
 	f := k.facts(answers)
 	d := decide(f)
 	if d.verdict == Leave {
+		k.removed.Store(!f.fresh)
 		return errors.New(d.reason)
 	}
 	if slices.Contains(f.self.Removed, f.self.MemberId) {
 		if k.removedAt.IsZero() {
 			k.removedAt = time.Now()
 		} else if time.Since(k.removedAt) > farewell*k.o.ElectionTimeout {
+			k.removed.Store(true)
 			return errors.New(f.removed())
 		}
 	}
@@ -378,21 +387,21 @@ func (k *Keeper) report(old, d decision) {
 
 // pause waits until the next round is due.
 func (k *Keeper) pause(ctx context.Context) {
-	settled := k.o.Settled()
+	begin, s := time.Now(), k.state.Load()
 	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
-	s := k.state.Load()
-	if s.verdict == Wait {
-		return
-	}
-	for range quietPauses {
-		// A removed member may only notice that its connections end, and its clients wait until it has asked why.
-		woken := false
-		for left := k.o.ElectionTimeout; left > 0 && !woken; left -= k.o.Tick {
-			woken = sleep(ctx, k.o.Tick, k.wake) || settled && !k.o.Settled()
+	for s.verdict != Wait {
+		settled, due := k.o.Settled(), quietPauses*k.o.ElectionTimeout
+		if settled {
+			k.settledAt = time.Now()
 		}
-		settled = k.o.Settled()
 		newTerm := len(k.stored.Spans) == 0 || k.stored.Spans[len(k.stored.Spans)-1].Term != k.tip().Term
-		if woken || newTerm || s.decision != (decision{}) || !k.removedAt.IsZero() || !settled {
+		switch {
+		case !settled && time.Since(k.settledAt) < k.o.ElectionTimeout:
+			return // a removed member may only notice that its connections end, and its clients wait until it has asked why
+		case !settled || newTerm || s.decision != (decision{}) || !k.removedAt.IsZero():
+			due = k.o.ElectionTimeout
+		}
+		if time.Since(begin) >= due || sleep(ctx, k.o.Tick, k.wake) {
 			return
 		}
 	}

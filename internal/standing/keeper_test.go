@@ -110,6 +110,48 @@ func TestLeaderWithoutCommittedEntries(t *testing.T) {
 	})
 }
 
+// The only voter follows another leader only after it has compared their histories.
+func TestOnlyVoterDoubtsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, stop := run(t, vfs.NewMem(), "sole copy", cardOf(2, "good", "led"))
+		defer stop()
+		for from, answers := range map[uint64]bool{2: true, 3: false} {
+			for _, want := range []bool{false, answers} {
+				m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &from, Term: new(uint64(3))}
+				if got := len(k.Filter([]*raftpb.Message{m}, func() uint64 { return 2 })) == 1; got != want {
+					t.Errorf("a message of leader %d passes: %t", from, got)
+				}
+				time.Sleep(5 * time.Second)
+			}
+		}
+	})
+}
+
+// An unrelated cluster at the address of a lost member answers a new member before the leader does.
+func TestNewMemberWaitsForAllAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := cardOf(2, "good", "led")
+		leader.Members[0].Name = ""
+		k, err := New(Options{
+			FS: vfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
+			Self: func() *card { return cardOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
+			Ask: func(_ context.Context, to Address) (*card, error) {
+				if to.Member == 3 {
+					return cardOf(3, "unrelated", "led"), nil
+				}
+				time.Sleep(time.Second)
+				return leader, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d := decide(k.facts(k.round(t.Context()))); d.verdict != Serve {
+			t.Errorf("%+v", d)
+		}
+	})
+}
+
 func TestCallersAndOrdersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := new(Keeper)

@@ -86,7 +86,7 @@ func (k *Keeper) round(ctx context.Context) []answer {
 		now := k.facts(answers)
 		own, _ := now.sides()
 		moved := !overlap(find(now.self.Members, now.self.MemberId).GetPeerURLs(), now.self.PeerUrls) // it may be a copy
-		if v := decide(now).verdict; v == Leave || v < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
+		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
 			break
 		}
 	}

@@ -16,7 +16,7 @@ type answer struct {
 	URL       string `json:"url"`
 	Known     bool   `json:"known,omitempty"`     // the address is in our settings or data
 	Verified  bool   `json:"verified,omitempty"`  // a caller with a verified certificate has given the address
-	Accepted  bool   `json:"-"`                   // a caller with the ids of our cluster has given the address
+	Accepted  bool   `json:"accepted,omitempty"`  // a caller with the ids of our cluster has given the address
 	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
 	Card      *card  `json:"card"`                // nil without an answer
 	Err       error  `json:"-"`                   // why there is no Card
@@ -108,6 +108,12 @@ func succeeds(a, b *card) bool {
 	return find(a.Predecessor.GetMembers(), b.MemberId) != nil && find(a.Members, b.MemberId) == nil
 }
 
+// samePredecessor reports whether the clusters of a and b have both begun with the data of a third one.
+func samePredecessor(a, b *card) bool {
+	return a.Predecessor.GetOrigin() == b.Predecessor.GetOrigin() &&
+		slices.ContainsFunc(a.Predecessor.GetMembers(), func(m *rpcpb.Member) bool { return find(b.Predecessor.GetMembers(), m.GetID()) != nil })
+}
+
 // claims reports whether the settings or data of a list the address of b.
 func claims(a, b *card) bool {
 	lists := func(m *rpcpb.Member) bool { return overlap(m.GetPeerURLs(), b.PeerUrls) }
@@ -127,14 +133,14 @@ func (f facts) sideOf(c *card) (id sideID, kin bool) {
 
 // evidence reports whether an answer can be trusted.
 func (f facts) evidence(a answer) bool {
-	return a.Known || a.Verified || a.Card.ClusterId == f.self.ClusterId && a.Card.Origin == f.self.Origin
+	return a.Known || a.Verified || sameIdentity(f.self, a.Card) && (a.Accepted || a.Card.Origin == f.self.Origin)
 }
 
 // concerns reports whether a member of another side claims our place. An unrelated cluster may have got the address
 // of a lost member, or may list ours by mistake. Neither alone makes it a rival of a cluster with several members.
 func (f facts) concerns(a answer, id sideID) bool {
 	c := a.Card
-	related := c.ClusterId == f.self.ClusterId || succeeds(c, f.self) || succeeds(f.self, c)
+	related := c.ClusterId == f.self.ClusterId || succeeds(c, f.self) || succeeds(f.self, c) || samePredecessor(f.self, c)
 	replaces := func(m *rpcpb.Member) bool {
 		name := m.GetName()
 		return occupies(m, a) && (related || name != "" && name == find(c.Members, c.MemberId).GetName())
