@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/memberpb"
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
@@ -83,7 +84,7 @@ func (n *Node) storePeerURLs(ctx context.Context, urls []string) error {
 		return nil
 	}
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
-	case given < stored, given == noReach, given == stored && n.answersAt(ctx, me.PeerURLs) == nil:
+	case given < stored, given == noReach, given == stored && n.answersAt(ctx, me.PeerURLs) == nil, n.reachedByOthers(ctx):
 		n.lg.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))
 		return nil
@@ -103,6 +104,42 @@ func (n *Node) storePeerURLs(ctx context.Context, urls []string) error {
 		n.lg.Warn("stored the new peer URLs of this member", zap.Strings("old", me.PeerURLs), zap.Strings("peer-urls", urls))
 	}
 	return err
+}
+
+// reachedByOthers reports whether all members that can check it, and at least one, reach this process at its stored
+// peer URLs. Behind a NAT or a tunnel, a member does not reach itself there.
+func (n *Node) reachedByOthers(ctx context.Context) (reached bool) {
+	for _, m := range n.data.Members().Members() {
+		if uint64(m.ID) == n.id {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
+		c, err := n.transport.Info(limited, uint64(m.ID), &peerpb.InfoRequest{Probe: n.id})
+		cancel()
+		if err != nil || c.Process == 0 { // it is down, or a release of level 1
+			continue
+		}
+		if reached = slices.Contains(c.Probed, n.keeper.Card().Process); !reached {
+			break
+		}
+	}
+	return reached
+}
+
+// probe returns the processes that answer at the stored peer URLs of a member.
+func (n *Node) probe(ctx context.Context, id uint64) (processes []uint64) {
+	m := n.members.Get(id)
+	if m == nil {
+		return nil
+	}
+	for _, u := range m.PeerURLs {
+		limited, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout()/time.Duration(2*len(m.PeerURLs)))
+		if c, err := n.ask(limited, standing.Address{URL: u}); err == nil {
+			processes = append(processes, c.Process)
+		}
+		cancel()
+	}
+	return processes
 }
 
 // answersAt returns nil if this process answers at one of the peer URLs.

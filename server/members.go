@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -14,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"
@@ -31,11 +33,14 @@ const (
 )
 
 // Members lists and changes the members of the cluster. Any goroutine may call its methods.
-type Members struct{ changes *membership.Changes }
+type Members struct {
+	changes *membership.Changes
+	decider *standing.Keeper
+}
 
-// newMembers returns the Members of n. n.members must be set.
+// newMembers returns the Members of n. n.members and n.keeper must be set.
 func newMembers(n *Node) *Members {
-	return &Members{membership.NewChanges(n.members, membership.ChangeOptions{
+	return &Members{decider: n.keeper, changes: membership.NewChanges(n.members, membership.ChangeOptions{
 		Replicated: &changeLog{
 			raft: n.raft, member: n.id, ids: n.ids, waits: n.waits, ending: n.ending,
 			timeout: n.cfg.requestTimeout(), timedOut: n.timeoutError, repeat: n.cfg.electionTimeout() / 2,
@@ -59,7 +64,13 @@ func (m *Members) MemberAdd(ctx context.Context, peerURLs []string, learner bool
 
 // MemberRemove removes a member, see [membership.Changes.Remove].
 func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member, error) {
-	return m.changes.Remove(ctx, id)
+	members, err := m.changes.Remove(ctx, id)
+	if errors.Is(err, errs.ErrStopped) && id == m.changes.ID && m.decider.Removed() {
+		// The leader has closed its connection before this member has learned that the change is committed.
+		members, err = m.changes.List(ctx, false)
+		members = slices.DeleteFunc(members, func(x *rpcpb.Member) bool { return x.ID == id })
+	}
+	return members, err
 }
 
 // MemberUpdate replaces the peer URLs of a member.

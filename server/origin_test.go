@@ -156,10 +156,10 @@ func TestOriginOfNewCluster(t *testing.T) {
 	for i, n := range c.nodes {
 		c.ready(n)
 		cfg := c.cfgs[i]
-		cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
-		if err := os.CopyFS(cfg.DataDir, os.DirFS(c.cfgs[i].DataDir)); err != nil {
-			t.Fatal(err)
-		}
+		c.eventually("copy", func() error { // the member may rename a temporary file meanwhile
+			cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
+			return os.CopyFS(cfg.DataDir, os.DirFS(c.cfgs[i].DataDir))
+		})
 		s := opened(t, cfg)
 		if got, want := s.machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
 			t.Errorf("member %d: the origin is %x, want %x", i, got, want)

@@ -171,5 +171,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	return s.n.withLevels(r, s.n.keeper.Card()), nil
+	card := s.n.keeper.Card()
+	card.Probed = s.n.probe(ctx, r.Probe)
+	return s.n.withLevels(r, card), nil
 }

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -430,4 +432,51 @@ func TestCopyBesideOriginal(t *testing.T) {
 		return nil
 	})
 	c.write(2, "k")
+}
+
+// Two operators recover the same cluster on two of its machines.
+func TestSecondSuccessorStandsAside(t *testing.T) {
+	plainAndSecure(t, func(t *testing.T, c *cluster) {
+		c.run().write(0, "old")
+		c.stopAll()
+		for i := range 2 {
+			if _, _, err := (&recovery.Recovery{To: c.cfgs[i].dir(), Force: true}).Run(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			c.cfgs[i].InitialCluster = c.cfgs[i].Name + "=" + c.cfgs[i].PeerURLs[0]
+		}
+		c.ready(c.start(0))
+		c.cfgs[1].Tick = 200 * time.Millisecond // the other has 20 ticks to answer
+		c.start(1)
+		c.aside(1)
+		c.write(0, "k")
+	})
+}
+
+// An operator has stored the address of a NAT, which works only for the other members. The member keeps it.
+func TestAddressBehindNAT(t *testing.T) {
+	const outside = "localhost:1"
+	c := newCluster(t, 3)
+	inside := c.cfgs[2].PeerListeners[0].Addr().String()
+	for i := range c.cfgs {
+		c.cfgs[i].PeerDialer = func(ctx context.Context, address string) (net.Conn, error) {
+			if address == outside {
+				if address = inside; i == 2 {
+					return nil, errors.New("no route")
+				}
+			}
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	n, want := c.run().nodes[2], []string{"http://" + outside}
+	c.eventually("update", func() error {
+		_, err := n.MemberUpdate(t.Context(), n.ID(), want)
+		return err
+	})
+	for i := range c.nodes {
+		c.write(i, "k")
+	}
+	if err := n.storePeerURLs(t.Context(), c.cfgs[2].PeerURLs); err != nil || !slices.Equal(n.members.Get(n.ID()).PeerURLs, want) {
+		t.Errorf("the stored URLs are %v: %v", n.members.Get(n.ID()).PeerURLs, err)
+	}
 }
