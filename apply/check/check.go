@@ -1,6 +1,8 @@
 package check
 
 import (
+	"math"
+
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 )
@@ -53,7 +55,7 @@ func Txn(r *rpcpb.TxnRequest, maxOps int) error {
 	if err != nil {
 		return err
 	}
-	if max(total.compares, total.ops) > maxOps {
+	if int64(max(total.compares, total.ops)) > maxTotal(maxOps) {
 		return errs.ErrTooManyOps
 	}
 	for _, branch := range [][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
@@ -63,6 +65,9 @@ func Txn(r *rpcpb.TxnRequest, maxOps int) error {
 	}
 	return nil
 }
+
+// maxTotal returns the limit for a transaction together with those nested in it.
+func maxTotal(maxOps int) int64 { return max(8192, 64*int64(min(maxOps, math.MaxInt32))) }
 
 // work is the largest number of compares that a transaction evaluates, and of operations that it
 // runs. Nested transactions are included.

@@ -2,6 +2,8 @@ package check_test
 
 import (
 	"errors"
+	"math"
+	"slices"
 	"testing"
 
 	"github.com/coordd/coordd/api/errs"
@@ -89,11 +91,16 @@ func TestShape(t *testing.T) {
 	nestedTooLong := &rpcpb.TxnRequest{Success: append(ops(txn(many[:limit-1], nil)), many[:1]...)}
 	nestedFits := &rpcpb.TxnRequest{Success: append(ops(txn(many[:limit-2], nil)), many[:1]...)}
 	// Small nested transactions that together reach or pass the limit.
-	half, more := txn(many[:limit/2], nil), txn(nil, ops(txn(many[:limit/2+1], nil)))
-	empty := make([]*rpcpb.RequestOp, limit)
-	for i := range empty {
-		empty[i] = txn(nil, nil)
+	// spread returns a transaction with n times the operation, in nested lists of 16.
+	var spread func(op *rpcpb.RequestOp, n int) *rpcpb.RequestOp
+	spread = func(op *rpcpb.RequestOp, n int) *rpcpb.RequestOp {
+		if n <= 16 {
+			return txn(slices.Repeat(ops(op), n), nil)
+		}
+		return spread(spread(op, 16), n/16)
 	}
+	half, empty := spread(many[0], 4096), txn(nil, nil)
+	more := txn(nil, ops(half, many[0]))
 	compares := func(n int) []*rpcpb.Compare {
 		list := make([]*rpcpb.Compare, n)
 		for i := range list {
@@ -110,13 +117,14 @@ func TestShape(t *testing.T) {
 		want error
 	}{
 		{"empty", &rpcpb.TxnRequest{}, nil},
+		{"two of 100 side by side", &rpcpb.TxnRequest{Success: ops(txn(many[:100], nil), txn(many[:100], nil))}, nil},
 		{"nested together at the limit", &rpcpb.TxnRequest{Success: ops(half, half)}, nil},
 		{"nested together over the limit", &rpcpb.TxnRequest{Success: ops(half, half, get("k", true))}, errs.ErrTooManyOps},
 		{"nested at other depths over the limit", &rpcpb.TxnRequest{Failure: ops(half, more)}, errs.ErrTooManyOps},
-		{"both branches at the limit", &rpcpb.TxnRequest{Success: ops(half, half), Failure: ops(txn(many[:limit-2], many[:limit-2]))}, nil},
-		{"empty nested over the limit", &rpcpb.TxnRequest{Success: ops(txn(empty[:limit/2], nil), txn(empty[:limit/2], nil), empty[0])}, errs.ErrTooManyOps},
-		{"compares together at the limit", &rpcpb.TxnRequest{Compare: compares(8), Success: ops(comparing(60), comparing(60))}, nil},
-		{"compares together over the limit", &rpcpb.TxnRequest{Compare: compares(9), Success: ops(comparing(60), comparing(60))}, errs.ErrTooManyOps},
+		{"both branches at the limit", &rpcpb.TxnRequest{Success: ops(half, half), Failure: ops(txn(ops(half, half), ops(half, half)))}, nil},
+		{"empty nested over the limit", &rpcpb.TxnRequest{Success: ops(spread(empty, 8192), empty)}, errs.ErrTooManyOps},
+		{"compares together at the limit", &rpcpb.TxnRequest{Success: ops(spread(comparing(32), 256))}, nil},
+		{"compares together over the limit", &rpcpb.TxnRequest{Compare: compares(1), Success: ops(spread(comparing(32), 256))}, errs.ErrTooManyOps},
 		{"at the limit", &rpcpb.TxnRequest{Failure: many[:limit]}, nil},
 		{"over the limit", &rpcpb.TxnRequest{Failure: many}, errs.ErrTooManyOps},
 		{"too many compares", &rpcpb.TxnRequest{Compare: make([]*rpcpb.Compare, limit+1)}, errs.ErrTooManyOps},
@@ -206,6 +214,16 @@ func TestReadOnlyAndSerializable(t *testing.T) {
 		}
 		if got := check.Serializable(tc.r); got != tc.serializable {
 			t.Errorf("%s: serializable %t", tc.name, got)
+		}
+	}
+}
+
+// The total of nested operations grows with the limit.
+func TestTotalFollowsLimit(t *testing.T) {
+	r := &rpcpb.TxnRequest{Success: slices.Repeat(ops(txn(slices.Repeat(ops(get("k", false)), 160), nil)), 160)}
+	for maxOps, want := range map[int]error{399: errs.ErrTooManyOps, 400: nil, math.MaxInt: nil} {
+		if err := check.Txn(r, maxOps); !errors.Is(err, want) {
+			t.Errorf("25,600 operations with the limit %d: %v, want %v", maxOps, err, want)
 		}
 	}
 }

@@ -16,14 +16,16 @@
 //
 // # Limit on operations
 //
-// A transaction may evaluate at most maxOps compares and run at most maxOps operations. Nested
-// transactions are included. Of two branches, only the larger counts. So the limit bounds the work
-// that one transaction causes on every member.
+// The longest list of a transaction, and those of the transactions around it, may together have at
+// most maxOps elements. etcd has only this rule, so many small nested transactions can have any
+// number of operations together.
 //
-// A second rule limits each nested transaction by itself, as in etcd. The longest list of a nested
-// transaction, and those of the transactions around it, may together have at most maxOps elements.
-// etcd has only this second rule, so many small nested transactions can have any number of
-// operations together.
+// A second rule bounds the work that one request causes on every member. Together with its nested
+// transactions, a transaction may run 64 times maxOps operations, but at least 8,192. It may
+// evaluate as many compares. Of two branches, only the larger counts.
+//
+// Only the member that receives a request checks these rules. So members with different limits
+// compute the same state.
 //
 // # Transactions that write a key twice
 //
