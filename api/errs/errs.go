@@ -64,7 +64,8 @@ func KindOf(err error) Kind {
 	return Kind(code)
 }
 
-// FromText returns the error with exactly this text, or false if there is none.
+// FromText returns the error with exactly this text, or false if there is none. The text may lack
+// [ResponseLimit].
 func FromText(text string) (*Error, bool) {
 	e, ok := byText[text]
 	return e, ok

@@ -1,5 +1,9 @@
 package errs
 
+// ResponseLimit is the end of the texts of ErrResponseTooLarge and ErrAppliedResponseTooLarge. The
+// first release has these texts without it.
+const ResponseLimit = " (see --max-response-bytes)"
+
 // Errors of reads, writes, transactions, compaction and watches.
 var (
 	// ErrEmptyKey means that the key in the request is empty.
@@ -31,10 +35,10 @@ var (
 	ErrRequestTooLarge = newError(InvalidArgument, "etcdserver: request is too large")
 	// ErrResponseTooLarge means that the response would be larger than --max-response-bytes. The
 	// request has not changed anything.
-	ErrResponseTooLarge = newError(ResourceExhausted, "coordd: the response is too large: read fewer keys at a time, with a limit or RangeStream")
+	ErrResponseTooLarge = newError(ResourceExhausted, "coordd: the response is too large: read fewer keys at a time, with a limit or RangeStream"+ResponseLimit)
 	// ErrAppliedResponseTooLarge means that the request was applied, but that the response is
 	// larger than --max-response-bytes.
-	ErrAppliedResponseTooLarge = newError(Unknown, "coordd: the request was applied, but the response is too large: read the keys with another request")
+	ErrAppliedResponseTooLarge = newError(Unknown, "coordd: the request was applied, but the response is too large: read the keys with another request"+ResponseLimit)
 	// ErrTooManyRequests means that too many writes are in progress. It is sent with the code
 	// Unknown.
 	ErrTooManyRequests = newUnknown(ResourceExhausted, "etcdserver: too many requests")

@@ -1,5 +1,7 @@
 package errs
 
+import "strings"
+
 // table contains all errors.
 var table = []*Error{
 	ErrEmptyKey,
@@ -97,6 +99,7 @@ func index(list []*Error) map[string]*Error {
 	m := make(map[string]*Error, len(list))
 	for _, e := range list {
 		m[e.text] = e
+		m[strings.TrimSuffix(e.text, ResponseLimit)] = e
 	}
 	return m
 }

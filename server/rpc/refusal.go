@@ -41,7 +41,7 @@ func (g *gate) refusal(m *method) error {
 // client elsewhere.
 func (g *gate) answer(ctx context.Context, m *method, err error) error {
 	if err == nil || !errs.IsRefusal(err) {
-		return m.status(err)
+		return grpcerr.ForCaller(ctx, m.status(err))
 	}
 	s := g.health()
 	if s.Absent() != "" {
