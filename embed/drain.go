@@ -2,11 +2,13 @@ package embed
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 )
 
 // drain ends the open streams when a node closes, because watches do not end by themselves. The
@@ -34,7 +36,12 @@ func (d *drain) intercept(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInf
 	defer s.end(nil)
 	d.add(s)
 	defer d.remove(s)
-	return handler(srv, s)
+	err := handler(srv, s)
+	if err != nil && errors.Is(context.Cause(s.ctx), errs.ErrStopped) {
+		// The handler may have returned the code Canceled or Unknown, after which clients give up.
+		return grpcerr.ToStatus(errs.ErrStopped)
+	}
+	return err
 }
 
 func (d *drain) add(s *drained) {

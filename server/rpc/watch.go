@@ -113,7 +113,10 @@ func (s *WatchService) receive(ctx context.Context, end context.CancelCauseFunc,
 		}
 		switch r := req.GetRequestUnion().(type) {
 		case *rpcpb.WatchRequest_CreateRequest:
-			s.create(ctx, ws, r.CreateRequest)
+			if err := s.create(ctx, ws, r.CreateRequest); err != nil {
+				end(err)
+				return
+			}
 		case *rpcpb.WatchRequest_CancelRequest:
 			ws.Cancel(r.CancelRequest.GetWatchId())
 		case *rpcpb.WatchRequest_ProgressRequest:
@@ -124,8 +127,10 @@ func (s *WatchService) receive(ctx context.Context, end context.CancelCauseFunc,
 	}
 }
 
-// create handles a create request. It queues one answer, whether the request succeeds or not.
-func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.WatchCreateRequest) {
+// create handles a create request. It queues one answer, whether the request succeeds or not. A
+// refusal is final for clients. So if the member stops or the stream ends, create returns an error
+// for the stream instead.
+func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.WatchCreateRequest) error {
 	if len(r.GetKey()) == 0 {
 		r.Key = []byte{0}
 	}
@@ -144,13 +149,19 @@ func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.Wa
 	if s.o.Caller != nil {
 		var err error
 		if o.Caller, err = s.o.Caller(ctx, r); err != nil {
+			if ctx.Err() != nil || errors.Is(grpcerr.FromStatus(err), errs.ErrStopped) {
+				return err
+			}
 			// Clients compare this reason with the text of the gRPC status. They compare those
 			// below with the plain error.
 			ws.Refuse(grpcerr.ToStatus(err).Error())
-			return
+			return nil
 		}
 	}
-	if _, err := ws.Create(o); err != nil {
+	if _, err := ws.Create(o); errors.Is(err, watch.ErrHubClosed) || errors.Is(err, watch.ErrClosed) {
+		return err
+	} else if err != nil {
 		ws.Refuse(err.Error())
 	}
+	return nil
 }

@@ -455,3 +455,14 @@ func TestResetBeforeServed(t *testing.T) {
 		t.Fatalf("stream that was reset: %v, served %d times", code, served)
 	}
 }
+
+// A member that stops while it checks the caller does not refuse the watcher, which would end it for good.
+func TestWatchCreatedWhileStopping(t *testing.T) {
+	w := newWatchServer(t, watch.Options{}, WatchOptions{
+		Caller: func(context.Context, *rpcpb.WatchCreateRequest) (*auth.Caller, error) {
+			return nil, grpcerr.ToStatus(errs.ErrStopped)
+		},
+	}).open(t)
+	w.create(&rpcpb.WatchCreateRequest{Key: []byte("k")})
+	w.wantEnd(codes.Unavailable, errs.ErrStopped.Error())
+}
