@@ -55,7 +55,7 @@ type Config struct {
 
 	MaxTxnOps           uint // maximum number of operations in a transaction
 	MaxRequestBytes     uint // maximum size of a request
-	MaxResponseBytes    uint // maximum memory for a response
+	MaxResponseBytes    uint // maximum memory for a response; 0 = 128 MiB, but 2 GiB for a single range
 	MaxAllResponseBytes uint // maximum memory for all responses together
 
 	MaxSnapshotRate      uint // maximum number of snapshot bytes sent to other members per second; 0 = no limit
@@ -268,7 +268,7 @@ func NewConfig() *Config {
 		RaftReadTimeout: 5 * time.Second, RaftWriteTimeout: 5 * time.Second, EnableGateway: true,
 
 		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
-		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxResponseBytes: 128 << 20, MaxAllResponseBytes: 256 << 20,
+		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: 256 << 20,
 		MaxSnapshotRate: 64 << 20, MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
 
 		ClusterState: "new", ClusterToken: "etcd-cluster", StrictReconfigCheck: true, MaxLearners: 1,

@@ -39,7 +39,7 @@ func storageSettings(t *table, c *Config) {
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
 	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes")
-	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream")
+	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream; 0 stands for 128 MiB, but 2 GiB for one single range at a time")
 	t.add("max-all-response-bytes", unsigned(&c.MaxAllResponseBytes), "maximum memory for all responses that are being made or sent, in bytes; large reads wait for it, and one client gets at most half of it")
 	t.add("max-client-calls", unsigned(&c.MaxClientCalls), "maximum number of open calls of one client, which is an address; further ones are refused, but not the renewal of leases")
 	t.add("max-client-request-rate", unsigned(&c.MaxClientRequestRate), "maximum rate at which one client may send requests, in bytes per second, averaged over 16s; 0 stands for no limit")

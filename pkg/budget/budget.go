@@ -55,6 +55,8 @@ type Config struct {
 	Client func(ctx context.Context) Client
 	// Steps limits the processors that build responses. It may be nil.
 	Steps *Steps
+	// Oversized is the limit for one call after [Share.Oversize], in bytes. 0 allows no such calls.
+	Oversized int64
 }
 
 // Budget is the memory for the responses of a server. Any goroutine may call its methods.
@@ -63,6 +65,8 @@ type Budget struct {
 	builds            int   // maximum length of building
 	clientOf          func(ctx context.Context) Client
 	steps             *Steps
+	oversized         *Budget // for the one call beside this budget; may be nil
+	normal            *Budget // the budget whose field oversized is this one; otherwise nil
 
 	mu       sync.Mutex
 	left     int64                // bytes that no share holds
@@ -109,10 +113,15 @@ func New(c Config) *Budget {
 	if c.Client == nil {
 		c.Client = func(context.Context) Client { return Client{} }
 	}
-	return &Budget{
+	b := &Budget{
 		call: call, client: max(call, all/2), all: all, clientOf: c.Client, steps: c.Steps,
 		builds: c.Builds, left: all, building: map[*Share]time.Time{}, accounts: map[string]*account{}, sending: map[*Share]struct{}{},
 	}
+	if c.Oversized > call {
+		b.oversized = New(Config{Call: c.Oversized, Client: c.Client, Steps: c.Steps})
+		b.oversized.normal = b
+	}
+	return b
 }
 
 // Open returns a share for a new call. The caller must close it.
@@ -124,10 +133,15 @@ func (b *Budget) Open() *Share {
 
 // Stats returns the state of the budget.
 func (b *Budget) Stats() Stats {
+	var s Stats
+	if b.oversized != nil {
+		s = b.oversized.Stats()
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := b.stats
-	s.Held = b.all - b.left
+	s.Waits += b.stats.Waits
+	s.Disconnected += b.stats.Disconnected
+	s.Held += b.all - b.left
 	for _, a := range b.turns {
 		s.Waiting += len(a.waiting)
 	}

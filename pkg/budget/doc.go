@@ -14,6 +14,12 @@
 //
 // Responses of up to 8 KiB take nothing from the budget, so they never wait.
 //
+// # Oversized responses
+//
+// A call that exceeds the limit for one call can drop its response and call [Share.Oversize]. Its
+// share then moves to a second budget, which serves one call at a time. Clients take turns there,
+// too, and slow readers are disconnected. Other calls never wait for that memory.
+//
 // # Fairness
 //
 // These rules keep a client from holding up the others:

@@ -113,9 +113,33 @@ func (s *Share) Wait(ctx context.Context) error {
 	return err
 }
 
+// Oversize is like Wait, but for a call that has got ErrTooLarge. It waits until no other call has an
+// oversized response. The share then has the limit Config.Oversized until Reset. Oversize returns
+// ErrTooLarge if there is no higher limit. No other goroutine may use the share during Oversize, or
+// during the Reset after it.
+func (s *Share) Oversize(ctx context.Context) error {
+	beside := s.budget.oversized
+	if beside == nil {
+		return ErrTooLarge
+	}
+	s.empty()
+	s.budget = beside
+	s.used.Store(beside.call) // the call waits for all the memory, so it is the only one
+	return s.Wait(ctx)
+}
+
 // Reset prepares the share for another call. It sets the size of the response to 0 and returns all
 // bytes to the budget.
 func (s *Share) Reset() {
+	s.empty()
+	if normal := s.budget.normal; normal != nil {
+		s.budget = normal
+	}
+	s.ctx, s.client, s.worker.call = nil, nil, 0
+}
+
+// empty sets the size of the response to 0 and returns all bytes to the budget.
+func (s *Share) empty() {
 	s.used.Store(0)
 	if s.held.Load() > 0 || s.turn {
 		b := s.budget
@@ -123,8 +147,8 @@ func (s *Share) Reset() {
 		defer b.mu.Unlock()
 		b.end(s)
 		b.shrink(s)
+		delete(b.sending, s)
 	}
-	s.ctx, s.client, s.worker.call = nil, nil, 0
 }
 
 // Restart sets the size of the response to 0. The share keeps the bytes that the response used, for

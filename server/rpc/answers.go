@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,7 +15,11 @@ import (
 
 // newAnswers returns the memory for responses, and registers its metrics.
 func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
-	b := budget.New(budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes), Client: cfg.reader, Steps: steps})
+	limits := budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes), Client: cfg.reader, Steps: steps}
+	if limits.Call == 0 {
+		limits.Call, limits.Oversized = min(128<<20, limits.All), math.MaxInt32 // the largest message of gRPC
+	}
+	b := budget.New(limits)
 	return b, registerBudget(cfg.Registerer, b)
 }
 

@@ -76,7 +76,8 @@
 // Only writes that return a single pair do not. If the budget is used up, the read waits for memory
 // and starts again (fit.go). Clients take turns, and a client that does not read its responses is
 // disconnected while others wait (answers.go). A response that is larger than the limit for one call
-// is refused with errs.ErrResponseTooLarge.
+// is refused with errs.ErrResponseTooLarge. Without Config.MaxResponseBytes, one single range at a
+// time may exceed that limit, since clients such as Kubernetes cannot ask for less.
 //
 // A transaction that writes cannot wait while it is applied. So it reserves the memory of its
 // response before it is proposed, and may be refused then. If the response has grown since and no

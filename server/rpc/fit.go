@@ -8,13 +8,15 @@ import (
 
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
 // fit calls read with a context that contains share, and returns its result. If the budget for all
 // calls is used up, fit waits for memory and calls read again. It returns errs.ErrResponseTooLarge
-// if the response exceeds the limit for one call.
-func fit[T any](ctx context.Context, share *budget.Share, read func(context.Context) (T, error)) (T, error) {
+// if the response to the request r exceeds its limit.
+func fit[T any](ctx context.Context, share *budget.Share, r any, read func(context.Context) (T, error)) (T, error) {
 	budgeted := budget.NewContext(ctx, share)
 	for {
 		v, err := read(budgeted)
@@ -22,15 +24,30 @@ func fit[T any](ctx context.Context, share *budget.Share, read func(context.Cont
 		case err == nil:
 			share.Complete()
 			return v, nil
-		case errors.Is(err, budget.ErrTooLarge):
-			return v, errs.ErrResponseTooLarge
-		case !errors.Is(err, budget.ErrFull):
-			return v, err
+		case errors.Is(err, budget.ErrFull):
+			err = share.Wait(ctx)
+		case errors.Is(err, budget.ErrTooLarge) && singleRange(r):
+			err = share.Oversize(ctx)
 		}
-		if err := share.Wait(ctx); err != nil {
+		if errors.Is(err, budget.ErrTooLarge) {
+			err = errs.ErrResponseTooLarge
+		}
+		if err != nil {
 			return v, err
 		}
 	}
+}
+
+// singleRange reports whether a request only reads one range, so that its response is no larger than
+// the data.
+func singleRange(request any) bool {
+	switch r := request.(type) {
+	case *rpcpb.RangeRequest:
+		return true
+	case *rpcpb.TxnRequest:
+		return len(r.GetSuccess()) <= 1 && len(r.GetFailure()) <= 1 && check.ReadOnly(r)
+	}
+	return false
 }
 
 // message is a response of the API.
@@ -46,7 +63,7 @@ func bounded[R any, M message](ctx context.Context, answers *budget.Budget, r *R
 		return call(ctx, r)
 	}
 	share := answers.Open()
-	resp, err := fit(ctx, share, func(ctx context.Context) (M, error) { return call(ctx, r) })
+	resp, err := fit(ctx, share, r, func(ctx context.Context) (M, error) { return call(ctx, r) })
 	if err != nil || share.Held() == 0 {
 		share.Close()
 		return resp, err

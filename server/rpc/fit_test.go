@@ -132,3 +132,42 @@ func TestManyLargeReads(t *testing.T) {
 	}
 	wg.Wait()
 }
+
+// Without a limit of the operator, single ranges may exceed the budget. Other requests may not.
+func TestOversizedRanges(t *testing.T) {
+	s := serve(t, func(c *Config) { c.MaxAllResponseBytes = 1 << 20 })
+	fillKeys(t, s.testMember, 30)
+	kv := services.NewKVClient(s.conn)
+	byValue := allKeys()
+	byValue.SortTarget = rpcpb.RangeRequest_VALUE
+	read := readOp(allKeys())
+	var wg sync.WaitGroup
+	for name, call := range map[string]func() (*rpcpb.RangeResponse, error){
+		"range":        func() (*rpcpb.RangeResponse, error) { return kv.Range(with(t), allKeys()) },
+		"sorted range": func() (*rpcpb.RangeResponse, error) { return kv.Range(with(t), byValue) },
+		"sorted stream": func() (*rpcpb.RangeResponse, error) {
+			resp, _, err := gather(kv.RangeStream(with(t), byValue))
+			return resp, err
+		},
+		"transaction": func() (*rpcpb.RangeResponse, error) {
+			resp, err := kv.Txn(with(t), &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{read}})
+			if err != nil {
+				return nil, err
+			}
+			return resp.Responses[0].GetResponseRange(), nil
+		},
+	} {
+		for range 4 {
+			wg.Go(func() {
+				if resp, err := call(); err != nil || len(resp.Kvs) != 30 {
+					t.Errorf("%s: %d keys, %v", name, len(resp.GetKvs()), err)
+				}
+			})
+		}
+	}
+	wg.Wait()
+	_, err := kv.Txn(with(t), &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{read, read}})
+	if !errors.Is(grpcerr.FromStatus(err), errs.ErrResponseTooLarge) {
+		t.Errorf("two ranges: %v", err)
+	}
+}

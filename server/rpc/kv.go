@@ -88,24 +88,24 @@ func (s *KVService) release(b *rowBuffer) {
 // read reads the rows that r asks for into b, which must be empty.
 func (s *KVService) read(ctx context.Context, r *rpcpb.RangeRequest, b *rowBuffer) (query.Result, error) {
 	if len(r.GetRangeEnd()) > 0 {
-		return fit(ctx, b.answer.share, s.attempts(r, b.discard, b.add))
+		return fit(ctx, b.answer.share, r, s.attempts(r, b.discard, b.add))
 	}
 	// The response has one pair, no larger than the request that wrote it. Most are small and need no
 	// memory of the budget.
 	res, err := s.keys.Range(ctx, r, b.addSmall)
 	if errors.Is(err, errNotSmall) {
-		return fit(ctx, b.answer.share, s.attempts(again(r), b.discard, b.add))
+		return fit(ctx, b.answer.share, r, s.attempts(again(r), b.discard, b.add))
 	}
 	return res, err
 }
 
 // attempts returns a function that reads the rows which r asks for, for [fit]. It calls discard
-// before each attempt, and visit for each row.
+// after an attempt without enough memory, and visit for each row.
 func (s *KVService) attempts(r *rpcpb.RangeRequest, discard func(), visit func(row []byte) error) func(context.Context) (query.Result, error) {
 	return func(ctx context.Context) (query.Result, error) {
-		discard()
 		res, err := s.keys.Range(ctx, r, visit)
-		if errors.Is(err, budget.ErrFull) {
+		if errors.Is(err, budget.ErrFull) || errors.Is(err, budget.ErrTooLarge) {
+			discard() // a call that waits keeps no rows
 			r = again(r)
 		}
 		return res, err
@@ -130,7 +130,7 @@ func (s *KVService) Range(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.Ra
 	share := s.answers.Open()
 	defer share.Close()
 	resp := new(rpcpb.RangeResponse)
-	res, err := fit(ctx, share, s.attempts(r, func() { resp.Kvs = nil }, func(row []byte) error {
+	res, err := fit(ctx, share, r, s.attempts(r, func() { resp.Kvs = nil }, func(row []byte) error {
 		kv := new(kvpb.KeyValue)
 		resp.Kvs = append(resp.Kvs, kv)
 		return kv.UnmarshalVTUnsafe(slices.Clone(row))

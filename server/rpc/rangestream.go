@@ -91,7 +91,7 @@ func (s *KVService) streamSorted(r *rpcpb.RangeRequest, b *rowBuffer, stream grp
 			m.EncodedBuffers().Free()
 		}
 	}()
-	res, err := fit(stream.Context(), b.answer.share, s.attempts(r, func() {}, func(row []byte) error { // called after all rows are read
+	res, err := fit(stream.Context(), b.answer.share, r, s.attempts(r, func() {}, func(row []byte) error { // called after all rows are read
 		if b.size >= s.chunk {
 			messages = append(messages, b.part(nil, nil))
 		}

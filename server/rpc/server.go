@@ -52,8 +52,9 @@ type Config struct {
 	MaxRequestBytes uint          // maximum size of an encoded request; 0 = 1.5 MiB
 	MaxTxnOps       uint          // maximum number of operations in one list of a transaction; 0 = 128
 
-	// MaxResponseBytes bounds the memory of one response; 0 = 128 MiB. MaxAllResponseBytes bounds
-	// that of all responses that are built or sent at the same time; 0 = 256 MiB.
+	// MaxResponseBytes bounds the memory of one response; 0 = 128 MiB, but 2 GiB for one single range
+	// at a time. MaxAllResponseBytes bounds that of all other responses that are built or sent at the
+	// same time; 0 = 256 MiB.
 	MaxResponseBytes, MaxAllResponseBytes uint
 
 	MaxClientCalls       uint // maximum number of open calls of a client; 0 = 30,000
@@ -77,7 +78,6 @@ func (c Config) withDefaults() Config {
 	def(&c.ElectionTimeout, time.Second)
 	def(&c.MaxRequestBytes, 1536<<10)
 	def(&c.MaxTxnOps, 128)
-	def(&c.MaxResponseBytes, 128<<20)
 	def(&c.MaxAllResponseBytes, 256<<20)
 	def(&c.MaxClientCalls, 30_000)
 	def(&c.MaxConcurrentStreams, math.MaxUint32)
