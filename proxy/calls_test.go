@@ -66,7 +66,7 @@ func TestReads(t *testing.T) {
 		for get() != value+"'" { // the watch invalidates the answer
 		}
 	}
-	if text := page(t, address, "/metrics"); !strings.Contains(text, "etcd_grpc_proxy_cache_hits_total") || strings.Contains(text, "etcd_grpc_proxy_cache_hits_total 0\n") {
+	if text := page(t, address, "/proxy/metrics"); !strings.Contains(text, "etcd_grpc_proxy_cache_hits_total") || strings.Contains(text, "etcd_grpc_proxy_cache_hits_total 0\n") {
 		t.Errorf("no read came from the cache:\n%s", text)
 	}
 	want(t, "health", page(t, address, "/health"), "200 {\"health\":\"true\",\"reason\":\"\"}\n")

@@ -6,7 +6,7 @@
 //	Watch            watchers with the same topic share a feed (watch.go, feed.go)
 //	Range            serializable reads may be answered from a cache, which a feed keeps valid (cache.go)
 //	LeaseKeepAlive   all renewals with the same credentials share a stream (renewals.go)
-//	MemberList       the list of proxies, if they register with the cluster (members.go)
+//	MemberList       this proxy, or all that register with the cluster (members.go)
 //	Lock, Campaign   without a lease, over connections that end with that of the client (connection.go)
 //
 // # Terms

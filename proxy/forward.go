@@ -32,22 +32,34 @@ func (p *Proxy) handle(_ any, g grpc.ServerStream) error {
 		return err
 	}
 	if m.stream == nil {
-		return p.unary(g, name, m)
+		return grpcerr.ForCaller(g.Context(), p.unary(g, name, m))
 	}
+	return p.stream(g, func(ctx context.Context) error {
+		switch name {
+		case watchMethod:
+			return p.hub.serveWatch(ctx, g)
+		case keepAliveMethod:
+			return p.serveKeepAlive(ctx, g)
+		default:
+			return p.relay(ctx, g, name, m)
+		}
+	})
+}
+
+// stream calls serve with a context that ends when the proxy stops, or a required leader is missing. The client then
+// gets that cause, whichever error serve returns.
+func (p *Proxy) stream(g grpc.ServerStream, serve func(context.Context) error) error {
 	ctx, end := context.WithCancelCause(g.Context())
 	defer end(nil)
 	defer context.AfterFunc(p.draining, func() { end(errs.ErrStopped) })()
 	if requiresLeader(g) {
 		defer p.leader.add(end)()
 	}
-	switch name {
-	case watchMethod:
-		return p.hub.serveWatch(ctx, g)
-	case keepAliveMethod:
-		return p.serveKeepAlive(ctx, g)
-	default:
-		return p.relay(ctx, g, name, m)
+	err := serve(ctx)
+	if err != nil && ctx.Err() != nil && g.Context().Err() == nil {
+		return grpcerr.ToStatus(context.Cause(ctx))
 	}
+	return err
 }
 
 // checkMetadata returns an error if gRPC could not send the metadata of a client to a member.
@@ -109,6 +121,9 @@ func (p *Proxy) unary(g grpc.ServerStream, name string, m *method) error {
 			return err
 		}
 	}
+	if list, ok := resp.(*rpcpb.MemberListResponse); ok { // at a member, clients would be outside of the namespace
+		list.Members = []*rpcpb.Member{p.self(ctx)}
+	}
 	p.saw(g.Context(), resp)
 	return g.SendMsg(resp)
 }
@@ -160,8 +175,6 @@ func (p *Proxy) relay(ctx context.Context, g grpc.ServerStream, name string, m *
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil
-		case err != nil && p.draining.Err() != nil && g.Context().Err() == nil:
-			return grpcerr.ToStatus(errs.ErrStopped)
 		case err != nil:
 			return err
 		}

@@ -19,6 +19,9 @@ import (
 // errTokenEnded ends the streams of clients whose token the cluster no longer accepts for a watch that runs already.
 var errTokenEnded = status.Error(codes.Unavailable, "proxy: the token of this stream is no longer valid; open another one")
 
+// errBehind ends a stream if the proxy cannot find out at which revision a new watcher begins.
+var errBehind = status.Error(codes.Unavailable, "proxy: a member has an older revision than before, and no leader answers; open another stream")
+
 // hub has all feeds and watchers of a proxy.
 type hub struct {
 	conn    grpc.ClientConnInterface // sends calls to the cluster
@@ -35,7 +38,7 @@ type hub struct {
 	streams  map[*stream]struct{} // watch streams of clients
 	groups   map[topic]*group
 	sessions map[caller]*session
-	checks   map[topic]*check
+	checks   map[topic]*check // the next check of each topic that is being checked, or nil
 	renewals map[caller]*renewals
 	reads    map[topic]*reads
 	recent   *list.List // of all reads; the last one was not used for the longest time
@@ -109,22 +112,25 @@ type check struct {
 	err    error
 }
 
-// Times of checks.
-const (
-	checkTimeout = 10 * time.Second
-	// checkValidity is how long the result of a check is used for other watchers of the topic.
-	checkValidity = 100 * time.Millisecond
-)
+// checkTimeout is the time in which the cluster must answer a check.
+const checkTimeout = 10 * time.Second
 
-// current returns the header of a recent response of the cluster. It returns an error if the caller may not read the
-// range of the topic.
+// current returns the header of a response of the cluster. It returns an error if the caller may not read the range of
+// the topic. All calls for a topic that arrive during one check share the next one. An earlier check could be of
+// members that have lost their data since.
 func (h *hub) current(ctx context.Context, t topic) (*rpcpb.ResponseHeader, error) {
 	h.mu.Lock()
-	c := h.checks[t]
+	c, running := h.checks[t]
 	if c == nil {
 		c = &check{done: make(chan struct{})}
 		h.checks[t] = c
-		h.wg.Go(func() { h.run(c, t) })
+	}
+	if !running {
+		h.wg.Go(func() {
+			for next := h.nextCheck(t); next != nil; next = h.nextCheck(t) {
+				h.run(next, t)
+			}
+		})
 	}
 	h.mu.Unlock()
 	select {
@@ -133,6 +139,17 @@ func (h *hub) current(ctx context.Context, t topic) (*rpcpb.ResponseHeader, erro
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+}
+
+// nextCheck removes and returns the check that waits for its turn, or nil if there is none.
+func (h *hub) nextCheck(t topic) *check {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.checks[t]
+	if h.checks[t] = nil; c == nil {
+		delete(h.checks, t)
+	}
+	return c
 }
 
 // run runs a check.
@@ -147,25 +164,17 @@ func (h *hub) run(c *check, t topic) {
 		// This member is behind the others, or the whole cluster has an older state.
 		req.Serializable, resp = false, new(rpcpb.RangeResponse)
 		ctx := metadata.AppendToOutgoingContext(ctx, leaderKey, "true")
-		if err := (callerConn{h.conn, t.caller}).Invoke(ctx, rangeMethod, req, resp); err == nil {
-			c.header = resp.GetHeader()
+		c.err = callerConn{h.conn, t.caller}.Invoke(ctx, rangeMethod, req, resp)
+		if c.header = resp.GetHeader(); c.err == nil {
 			h.linearized(before, c.header.GetRevision())
+		} else if status.Code(c.err) == codes.Unavailable {
+			c.err = errBehind
 		}
 	}
 	if c.err == nil {
 		h.see(c.header.GetRevision())
 	}
 	close(c.done)
-	forget := func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		delete(h.checks, t)
-	}
-	if c.err != nil {
-		forget()
-		return
-	}
-	time.AfterFunc(checkValidity, forget)
 }
 
 // caller has the credentials of a client, as they are in the metadata of its calls. Clients with different credentials

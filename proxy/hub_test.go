@@ -249,3 +249,16 @@ func TestWatchFromNow(t *testing.T) {
 		h.drop(s)
 	}
 }
+
+// A new watcher never begins at the revision of an earlier check, which may be that of lost data.
+func TestChecksAreNotReused(t *testing.T) {
+	h, ctx := testHub(t), testnode.Context(t)
+	for range 3 {
+		h.see(100) // as if the members had lost their data since
+		_, err := h.current(ctx, topic{key: "k"})
+		must(t, err)
+		if seen := h.seen.Load(); seen != 1 {
+			t.Fatalf("a watcher would begin after revision %d, but the cluster is at 1", seen)
+		}
+	}
+}

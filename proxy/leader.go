@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -20,6 +21,9 @@ const (
 	leaderRetry = 100 * time.Millisecond
 	// leaderKept is the duration of a stream from which on the member had a leader.
 	leaderKept = time.Second
+	// leaderPatience is the time without a leader after which streams end, as at a member. An election or the
+	// restart of a member is usually shorter.
+	leaderPatience = 3 * time.Second
 )
 
 // leaderWatch ends the streams of clients that require a leader when no member has one. While there are such
@@ -58,40 +62,48 @@ func (l *leaderWatch) add(end context.CancelCauseFunc) (remove func()) {
 	}
 }
 
-// run asks the members one after the other until ctx ends. If all of them end the stream quickly, or cannot be
-// reached, there is no leader.
+// run asks the members one after the other until ctx ends. If all of them end the stream quickly, the streams of
+// clients end. errs.ErrNoLeader is final for etcd's client, so clients get it only if members have kept answering it.
 func (l *leaderWatch) run(ctx context.Context) {
 	ctx = metadata.AppendToOutgoingContext(ctx, leaderKey, "true")
-	for failures := 0; ctx.Err() == nil; {
-		begin := time.Now()
-		l.ask(ctx)
-		if time.Since(begin) > leaderKept {
-			failures = 0
-		}
-		if failures++; failures > len(l.p.client.Endpoints()) {
-			l.endAll()
+	since, cause := time.Now(), errs.ErrUnreachable
+	for ctx.Err() == nil {
+		kept, err := l.ask(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case kept > leaderKept:
+			since, cause = time.Now(), errs.ErrUnreachable
+		case cause != errs.ErrNoLeader && errors.Is(grpcerr.FromStatus(err), errs.ErrNoLeader):
+			since, cause = time.Now(), errs.ErrNoLeader
+		case time.Since(since) >= leaderPatience:
+			l.endAll(cause)
+			since, cause = time.Now(), errs.ErrUnreachable
 		}
 		_ = backoff.Sleep(ctx, leaderRetry) // the loop ends with ctx
 	}
 }
 
 // ask opens a stream that requires a leader, and waits until the member ends it. That is at once if the member has
-// none.
-func (l *leaderWatch) ask(ctx context.Context) {
+// none. It returns how long the stream was open.
+func (l *leaderWatch) ask(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, err := l.p.client.Conn().NewStream(ctx, &services.Watch_ServiceDesc.Streams[0], watchMethod)
-	if err == nil {
-		_ = s.RecvMsg(new(rpcpb.WatchResponse)) // there are no watches, so it returns only an error
+	if err != nil {
+		return 0, err
 	}
+	begin := time.Now()
+	err = s.RecvMsg(new(rpcpb.WatchResponse)) // there are no watches, so it returns only an error
+	return time.Since(begin), err
 }
 
 // endAll ends all current streams.
-func (l *leaderWatch) endAll() {
+func (l *leaderWatch) endAll(cause error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for end := range l.streams {
-		(*end)(grpcerr.ToStatus(errs.ErrNoLeader))
+		(*end)(grpcerr.ToStatus(cause))
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
@@ -31,11 +33,7 @@ const registerRetry = time.Second
 
 // register keeps the key of this proxy until ctx ends. Its lease lives as long as the proxy.
 func (p *Proxy) register(ctx context.Context) {
-	name, err := os.Hostname()
-	if err != nil {
-		name = p.cfg.AdvertiseURL
-	}
-	value, err := json.Marshal(registration{Addr: p.cfg.AdvertiseURL, Metadata: metadataOf{name}})
+	value, err := json.Marshal(registration{Addr: p.cfg.AdvertiseURL, Metadata: metadataOf{hostname(p.cfg.AdvertiseURL)}})
 	if err != nil {
 		panic(err) // strings can always be encoded
 	}
@@ -88,4 +86,28 @@ func (p *Proxy) proxies(ctx context.Context) (*rpcpb.MemberListResponse, error) 
 		resp.Members = append(resp.Members, &rpcpb.Member{Name: r.Metadata.Name, ClientURLs: []string{r.Addr}})
 	}
 	return resp, nil
+}
+
+// self returns this proxy as a member, for the client of a call.
+func (p *Proxy) self(ctx context.Context) *rpcpb.Member {
+	url := p.cfg.AdvertiseURL
+	if from, ok := peer.FromContext(ctx); ok && url == "" {
+		scheme := "http"
+		if from.LocalAddr.Network() == "unix" {
+			scheme = "unix"
+		}
+		if _, secure := from.AuthInfo.(credentials.TLSInfo); secure {
+			scheme += "s"
+		}
+		url = scheme + "://" + from.LocalAddr.String()
+	}
+	return &rpcpb.Member{Name: hostname(url), ClientURLs: []string{url}}
+}
+
+// hostname returns the name of this machine, or fallback. Clients ignore members without a name.
+func hostname(fallback string) string {
+	if name, err := os.Hostname(); err == nil && name != "" {
+		return name
+	}
+	return fallback
 }

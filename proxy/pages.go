@@ -32,7 +32,10 @@ var errNoGateway = status.Error(codes.NotFound,
 // pages returns the handler for HTTP requests.
 func (p *Proxy) pages(metrics prometheus.Gatherer) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		promhttp.HandlerFor(p.withMember(r.Context(), metrics), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	})
+	mux.Handle("GET /proxy/metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
 		reason := p.unhealthy(r.Context())
 		if reason != "" {

@@ -31,9 +31,14 @@ type Config struct {
 	Namespace string          // prefix of all keys that clients can use; empty = all keys
 	Pprof     bool            // also serve profiles over HTTP
 
+	// MetricsTLS is the TLS with which the proxy reads the metrics of a member. If it is nil, only endpoints with
+	// the scheme https or unixs use TLS, with the authorities of the system.
+	MetricsTLS *transport.ClientTLS
+
 	// ResolverPrefix, if not empty, is the prefix of the keys with the addresses of all proxies. They are what
 	// clients get as the list of members. ResolverTTL is the time after which a proxy that has vanished is removed,
-	// in seconds, and AdvertiseURL is the address of this one.
+	// in seconds, and AdvertiseURL is the address of this one. Without ResolverPrefix, the list has only this proxy,
+	// at AdvertiseURL or else at the address to which the client has connected.
 	ResolverPrefix string
 	ResolverTTL    int64
 	AdvertiseURL   string
@@ -124,7 +129,7 @@ func New(cfg Config) (*Proxy, error) {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: cfg.KeepaliveInterval, Timeout: cfg.KeepaliveTimeout}),
 		grpc.WaitForHandlers(true),
 	)
-	healthpb.RegisterHealthServer(p.grpc, p.health)
+	healthpb.RegisterHealthServer(p.grpc, healthService{p.health, p})
 	p.http = &http.Server{
 		Handler:           web.NewOrigins(nil).GuardCertificates(p.pages(registry)),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,

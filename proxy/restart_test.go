@@ -101,8 +101,7 @@ func TestMembersWithoutData(t *testing.T) {
 	}
 }
 
-// watchStream watches another key, because the proxy asks for no new revision if it has had the same watch a moment
-// ago. The returned channel has the error that ends the stream.
+// watchStream watches the key k. The returned channel has the error that ends the stream.
 func watchStream(t *testing.T, ctx context.Context, address string) <-chan error {
 	t.Helper()
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -110,7 +109,7 @@ func watchStream(t *testing.T, ctx context.Context, address string) <-chan error
 	t.Cleanup(func() { _ = conn.Close() }) // fails only if it is closed already
 	s, err := services.NewWatchClient(conn).Watch(ctx)
 	must(t, err)
-	create := &rpcpb.WatchCreateRequest{Key: []byte("other")}
+	create := &rpcpb.WatchCreateRequest{Key: []byte("k")}
 	must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
 	_, err = s.Recv()
 	must(t, err)

@@ -90,7 +90,7 @@ func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 	}
 	who := callerOf(ctx)
 	go s.receive(ctx, who, g) // ends with the stream
-	for {
+	for ctx.Err() == nil {
 		select { // a watcher gets the answer to its create request first
 		case a := <-s.answers:
 			if err := s.sendAnswer(g, a); err != nil {
@@ -114,9 +114,9 @@ func (h *hub) serveWatch(ctx context.Context, g grpc.ServerStream) error {
 			}
 		case <-s.wake:
 		case <-ctx.Done():
-			return endOfWatch(g.Context(), ctx)
 		}
 	}
+	return endOfWatch(g.Context(), ctx)
 }
 
 // endOfWatch returns the error for the client of a stream whose context has ended. outer is the context of the call.
@@ -198,6 +198,8 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 		switch status.Code(err) {
 		case codes.PermissionDenied, codes.Unauthenticated, codes.InvalidArgument, codes.FailedPrecondition:
 			return s.refuse(header, err.Error()), nil // clients compare the reason with the text of the gRPC status
+		case codes.DeadlineExceeded, codes.Canceled: // of the check; clients would not open another stream
+			err = errs.ErrTimeout
 		}
 		return answer{}, err
 	}

@@ -64,6 +64,9 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 			if o.debug {
 				level = "debug"
 			}
+			if o.cfg.ResolverPrefix == "" && !cmd.Flags().Changed("advertise-client-url") {
+				o.cfg.AdvertiseURL = "" // the default is wrong for any other --listen-addr
+			}
 			return runProxy(cmd.Context(), level, stdout, stderr, o.run)
 		},
 	}
@@ -108,7 +111,7 @@ func (o *grpcProxyFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.tlsMin, "tls-min-version", "TLS1.2", "lowest TLS version for clients: TLS1.2 or TLS1.3")
 	f.StringVar(&o.tlsMax, "tls-max-version", "", "highest TLS version for clients; empty means the newest")
 
-	f.StringVar(&o.cfg.AdvertiseURL, "advertise-client-url", "127.0.0.1:23790", "address of this proxy for clients, with --resolver-prefix")
+	f.StringVar(&o.cfg.AdvertiseURL, "advertise-client-url", "127.0.0.1:23790", "address of this proxy in the list of members; without this flag and --resolver-prefix, the one to which the client has connected")
 	f.StringVar(&o.cfg.ResolverPrefix, "resolver-prefix", "", "prefix of the keys with the addresses of all proxies, which clients then get as the list of members")
 	f.Int64Var(&o.cfg.ResolverTTL, "resolver-ttl", 0, "time after which a proxy that has vanished is removed from that list, in seconds")
 
@@ -218,7 +221,7 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	return nil
 }
 
-// options returns the options for connections to the cluster.
+// options returns the options for connections to the cluster, and sets the TLS for its metrics.
 func (o *grpcProxyFlags) options() ([]client.Option, error) {
 	pings := keepalive.ClientParameters{Time: o.keepAlive, Timeout: o.keepAliveWait, PermitWithoutStream: o.idlePings}
 	if pings.Time == 0 {
@@ -240,6 +243,7 @@ func (o *grpcProxyFlags) options() ([]client.Option, error) {
 		return nil, fmt.Errorf("cert has non empty Common Name (%s): members would give every client the rights of that user; use a certificate without a common name",
 			c.Subject.CommonName)
 	}
+	o.cfg.MetricsTLS = own
 	return append(opts, client.WithTLSFiles(t)), nil
 }
 

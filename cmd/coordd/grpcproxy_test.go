@@ -1,10 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"io"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/testcert"
 )
 
 // Clients reach a member through the proxy with TLS, and the proxy ends by a signal although a client watches.
@@ -58,4 +63,48 @@ func TestGRPCProxyFlags(t *testing.T) {
 			t.Errorf("%s: exit %d: %s", flags, code, text)
 		}
 	}
+}
+
+// The proxy lists itself as the only member, and has the metrics of a member that requires a certificate.
+func TestGRPCProxyStandsForMember(t *testing.T) {
+	ca := testcert.New(t)
+	pair := ca.Issue(t.TempDir(), "", "127.0.0.1")
+	args, url := serverFlags(t)
+	secure := strings.Replace(url, "http:", "https:", 1)
+	member, ended, stopMember := background(t, append(args, "--listen-client-urls", secure, "--advertise-client-urls", secure,
+		"--cert-file", pair.CertFile, "--key-file", pair.KeyFile, "--trusted-ca-file", ca.File)...)
+	defer stopMember()
+	member.wait(t, `"msg":"ready to serve client requests"`, 1, ended)
+	var address string
+	for _, advertised := range []string{"", "localhost:1"} {
+		address = fmt.Sprintf("127.0.0.1:%d", freePort(t, 1))
+		flags := []string{"grpc-proxy", "start", "--listen-addr", address, "--endpoints", secure, "--cert", pair.CertFile, "--key", pair.KeyFile, "--cacert", ca.File}
+		if advertised != "" {
+			flags = append(flags, "--advertise-client-url", advertised)
+		}
+		proxy, ended, stop := background(t, flags...)
+		defer stop()
+		proxy.wait(t, `"msg":"ready to proxy client requests"`, 1, ended)
+		_, list, text := exec(t, nil, "member", "list", "--endpoints", address)
+		if !strings.Contains(list, cmp.Or(advertised, "http://"+address)) || strings.Contains(list, secure) {
+			t.Errorf("members: %s%s", list, text)
+		}
+	}
+	metrics := func(path string, ofMember bool) {
+		t.Helper()
+		resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + address + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		b, err := io.ReadAll(resp.Body)
+		if page := string(b); err != nil || strings.Contains(page, "\netcd_server_has_leader 1") != ofMember ||
+			!strings.Contains(page, "\ncoordd_proxy_cluster_watches ") || strings.Count(page, "\ngo_goroutines ") != 1 {
+			t.Errorf("%s: %v\n%s", path, err, page)
+		}
+	}
+	metrics("/metrics", true)
+	metrics("/proxy/metrics", false)
+	stopMember()
+	metrics("/metrics", false)
 }
