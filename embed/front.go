@@ -36,7 +36,7 @@ type front struct {
 	refusing  *grpc.Server                // answers gRPC clients while there is no member, see admit
 	service   *service                    // nil without a member
 	failed    chan error                  // receives the first error of a listener
-	serving   errgroup.Group              // one goroutine for each listener and protocol; they end with the servers
+	serving   errgroup.Group              // one goroutine for each listener and protocol, and report; they end with the servers
 	split     []net.Listener              // listeners made by package transport
 	callers   []net.Listener              // those of them for the gRPC server of the member
 	reason    atomic.Value                // a func() string, see waitFor
@@ -91,6 +91,12 @@ func newFront(c *Config, ls *listeners, lg *zap.Logger) (*front, error) {
 		_ = g.Close() // refuses gRPC clients
 		f.serve("metrics", f.metrics.Serve, h)
 		lg.Info("serving metrics", zap.String("address", l.url))
+	}
+	if c.OnState != nil {
+		f.serving.Go(func() error {
+			f.report(c.OnState)
+			return nil
+		})
 	}
 	return f, nil
 }

@@ -113,6 +113,7 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if err != nil {
 		return fmt.Errorf("--listen-addr: %w", err)
 	}
+	notifySystemd(ctx, lg)(embed.State{})
 	lg.Info("ready to proxy client requests", zap.Stringer("address", ln.Addr()), zap.Strings("endpoints", cfg.Targets))
 	failed := make(chan error, 1)
 	go func() { failed <- forwarder.Serve(ln) }()

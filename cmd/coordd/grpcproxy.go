@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy"
@@ -211,6 +212,7 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if o.srv != "" {
 		go o.follow(ctx, p, lg) // ends with ctx
 	}
+	notifySystemd(ctx, lg)(embed.State{})
 	lg.Info("ready to proxy client requests", zap.Stringer("address", ln.Addr()), zap.Strings("endpoints", o.cfg.Endpoints))
 	select {
 	case err := <-failed:

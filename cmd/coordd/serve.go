@@ -40,6 +40,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	loaded.Config.Logger = lg
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
+	loaded.Config.OnState = notifySystemd(ctx, lg)
 	tune := tuneGC(environ)
 	err = runTraced(ctx, loaded.Config)
 	tune.stop()
