@@ -32,6 +32,7 @@ type Etcd struct {
 	HardTerm    uint64           // the highest term that the member has seen
 	Revision    int64            // of the data file, without the entries after it
 	Size        int64            // of the data file and the entries after it, in bytes
+	Origin      uint64           // of the cluster of coordd whose snapshot etcd has restored, or 0
 	Members     []*member.Member // after the last entry
 	Warnings    []string         // for the operator
 
@@ -132,7 +133,8 @@ func (s *source) describeEtcd(d datadir.Dir, log *etcdwal.Log) error {
 	}
 	s.etcd = &Etcd{
 		ID: s.id, Cluster: s.cluster, Index: s.index, Term: s.term, Commit: s.committed, HardTerm: max(log.Term, s.term),
-		Revision: last.Main, Size: size, Members: c.Members(), Warnings: c.Warnings(), source: s, removed: c.Removed(),
+		Revision: last.Main, Size: size, Origin: stored.Origin(),
+		Members: c.Members(), Warnings: c.Warnings(), source: s, removed: c.Removed(),
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ func newMigrate(s *settings) *cobra.Command {
 		Use:   "migrate",
 		Short: "Check whether the data of a stopped member have the format of an etcd release",
 		Long: "Fails if the data of a stopped member do not have the format of the release --target-version. All releases of coordd use\n" +
-			"the same format, so there is nothing to migrate. To move the data to another release of etcd, restore a snapshot there.",
+			"the same format, so there is nothing to migrate. To move the data to another release of etcd, use coordd snapshot convert.",
 		Example: "  coordd migrate --data-dir m1.etcd --target-version 3.7",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

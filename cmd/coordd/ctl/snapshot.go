@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -21,11 +20,13 @@ import (
 
 func newSnapshot(s *settings) *cobra.Command {
 	return group("snapshot", "Back up the data, and restore it",
-		newSnapshotSave(s), s.offline(newSnapshotStatus(s)), s.offline(newSnapshotVerify(s)), s.offline(newSnapshotRestore(s)))
+		newSnapshotSave(s), s.offline(newSnapshotStatus(s)), s.offline(newSnapshotVerify(s)), s.offline(newSnapshotRestore(s)),
+		s.offline(newSnapshotConvert(s)))
 }
 
 func newSnapshotSave(s *settings) *cobra.Command {
 	var force bool
+	var etcd forEtcd
 	c := &cobra.Command{
 		Use:   "save <file>",
 		Short: "Save the data of one member to a file",
@@ -37,12 +38,16 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			if len(s.endpoints) != 1 {
 				return fail(exitArguments, "snapshot must be requested to one selected node, not multiple %v; give one with --endpoints", s.endpoints)
 			}
-			if out, ok := cmd.OutOrStdout().(*os.File); ok && args[0] == "-" && term.IsTerminal(int(out.Fd())) {
-				return fail(exitArguments, "the standard output is a terminal: redirect it, or name a file")
+			if err := refuseTerminal(cmd, args[0]); err != nil {
+				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				version, err := save(ctx, c, s.endpoints[0], args[0], force, cmd)
-				if info, statErr := os.Stat(args[0]); err != nil || statErr != nil || !info.Mode().IsRegular() {
+				var version string
+				err := etcd.write(ctx, cmd.OutOrStdout(), args[0], func(path string) (err error) {
+					version, err = save(ctx, c, s.endpoints[0], path, force, cmd)
+					return err
+				})
+				if err != nil || isStream(args[0]) {
 					return err // other commands may read what was written, so there must be nothing else
 				}
 				text := fmt.Sprintf("Snapshot saved at %s\n", args[0])
@@ -56,6 +61,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			})
 		},
 	}
+	etcd.register(c.Flags())
 	c.Flags().BoolVar(&force, "force", false, "save damaged data, too, if they are the only copy")
 	return c
 }

@@ -1,0 +1,144 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/recovery"
+	"github.com/coordd/coordd/snapshot"
+)
+
+// forEtcd is the value of --for-etcd.
+type forEtcd struct {
+	version string
+	release snapshot.Etcd
+}
+
+func (e *forEtcd) register(f *pflag.FlagSet) {
+	f.Var(e, "for-etcd", "release of etcd that will restore the snapshot: 3.5, 3.6 or 3.7")
+}
+
+// String implements [pflag.Value].
+func (e *forEtcd) String() string { return e.version }
+
+// Type implements [pflag.Value].
+func (e *forEtcd) Type() string { return "string" }
+
+// Set implements [pflag.Value].
+func (e *forEtcd) Set(version string) (err error) {
+	e.version = version
+	e.release, err = snapshot.ParseEtcd(version)
+	return err
+}
+
+// write calls create for a snapshot or data file, and converts that to the file at path. Without the flag, it
+// lets create write to path.
+func (e *forEtcd) write(ctx context.Context, stdout io.Writer, path string, create func(path string) error) (err error) {
+	if e.version == "" {
+		return create(path)
+	}
+	parent := ""
+	if !isStream(path) {
+		parent = filepath.Dir(path)
+	}
+	dir, err := os.MkdirTemp(parent, "coordd-snapshot.*.part")
+	if err != nil {
+		return fileError(fmt.Errorf("cannot create a temporary directory for %s: %w", path, err))
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // the result does not depend on it
+	scratch := filepath.Join(dir, "db")
+	if err := create(scratch); err != nil {
+		return err
+	}
+	convert := func(w io.Writer) error { return cmp.Or(e.release.Convert(ctx, w, scratch), context.Cause(ctx)) }
+	if path == "-" {
+		return fileError(convert(stdout))
+	}
+	return fileError(snapshot.Write(path, convert))
+}
+
+// isStream reports whether path names the standard output, a pipe or a device.
+func isStream(path string) bool {
+	info, err := os.Stat(path)
+	return path == "-" || err == nil && !info.Mode().IsRegular()
+}
+
+// refuseTerminal returns an error if a snapshot for path would be written to a terminal.
+func refuseTerminal(cmd *cobra.Command, path string) error {
+	if out, ok := cmd.OutOrStdout().(*os.File); ok && path == "-" && term.IsTerminal(int(out.Fd())) {
+		return fail(exitArguments, "the standard output is a terminal: redirect it, or name a file")
+	}
+	return nil
+}
+
+func newSnapshotConvert(s *settings) *cobra.Command {
+	var etcd forEtcd
+	var from fromFlags
+	c := &cobra.Command{
+		Use:   "convert <snapshot or data directory> <file>",
+		Short: "Write a snapshot for a release of etcd",
+		Long: "Writes a snapshot from which the given release of etcd can start. Keys, revisions, leases and users stay. The source is\n" +
+			"a snapshot, or the data directory of a stopped member with its WAL. It is only read.",
+		Example: "  coordd snapshot convert backup.db etcd.db --for-etcd 3.6\n" +
+			"  coordd snapshot convert /var/lib/coordd etcd.db --for-etcd 3.6 --from /mnt/m2/coordd",
+		Args: arguments(2, 2, "a snapshot or data directory, and a file name"),
+	}
+	etcd.register(c.Flags())
+	from.register(c.Flags(), "further stopped members, or copies of them")
+	walDir := c.Flags().String("wal-dir", "", "directory of the WAL (default within the data directory)")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if etcd.version == "" {
+			return fail(exitArguments, "name the release of etcd with --for-etcd: 3.5, 3.6 or 3.7")
+		}
+		others, err := from.parse()
+		if err := cmp.Or(err, refuseTerminal(cmd, args[1])); err != nil {
+			return err
+		}
+		err = etcd.write(cmd.Context(), cmd.OutOrStdout(), args[1], func(path string) error {
+			return copySource(cmd, append([]datadir.Dir{{Root: args[0], WAL: *walDir}}, others...), path)
+		})
+		if err != nil {
+			return interrupted(cmd.Context(), err)
+		}
+		if isStream(args[1]) {
+			return nil
+		}
+		return s.printer(cmd).show(view{
+			simple: func(w *lines) { w.line("Snapshot for etcd %s saved at %s", etcd.version, args[1]) },
+			json:   map[string]string{"file": args[1], "etcd_version": etcd.version},
+		})
+	}
+	return c
+}
+
+// copySource writes the data of one snapshot, or of some data directories, to path.
+func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
+	if info, err := os.Stat(from[0].Root); err == nil && info.IsDir() {
+		r, err := recovery.Export(cmd.Context(), from, path)
+		if err == nil && !r.Complete() {
+			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the other %d of %d members may have newer writes. Name the directories of a majority with --from.\n",
+				len(r.Absent), len(r.Voters))
+		}
+		return fileError(err)
+	}
+	if len(from) > 1 || from[0].WAL != "" {
+		return fail(exitArguments, "%s is no data directory; omit --from and --wal-dir", from[0].Root)
+	}
+	p := newProgress(cmd)
+	defer p.end()
+	err := snapshot.Copy(path, from[0].Root, p.update)
+	if errors.Is(err, snapshot.ErrNoChecksum) {
+		return fail(exitError, "%w; for a data file, name its data directory", err)
+	}
+	return fileError(err)
+}
