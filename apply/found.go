@@ -15,10 +15,6 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// minRaise is the least difference between the last revision in the data of another cluster and the
-// first revision of its successor.
-const minRaise = 1 << 40
-
 // maxInherited is the largest revision from which a successor can continue. It leaves room for many
 // more successors.
 const maxInherited = 1 << 61
@@ -38,7 +34,11 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	if rev := m.KV.Revision(); rev > maxInherited {
 		return fmt.Errorf("apply: revision %d is too large for a new cluster; the largest possible one is %d", rev, int64(maxInherited))
 	}
+	level := m.Members.Level()
 	m.Members.Replace(members, successor)
+	if successor {
+		m.Members.SetLevel(level) // it selects the Clock
+	}
 	m.Auth.MergePermissions()
 	for _, a := range m.Alarms.List() {
 		if a.Type == rpcpb.AlarmType_NOSPACE || a.Until != 0 {
@@ -66,7 +66,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 		return Result{}
 	}
 	if x.members.Successor() || r.GetSuccessor() {
-		rev := max(r.GetRevision(), x.rev+minRaise)
+		rev := x.raised(r.GetRevision())
 		if err := x.kv.Raise(rev); err != nil {
 			return failed(err)
 		}

@@ -66,6 +66,9 @@ func TestRaiseLevel(t *testing.T) {
 		must(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
 		r.close()
 		r.open()
+		wantLevel(t, r.m, 2, 0, "")
+		must(t, r.m.SetClock(apply.LongClock))
+		must(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
 		wantLevel(t, r.m, 1, 0, "")
 	}
 }

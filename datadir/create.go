@@ -30,6 +30,8 @@ type New struct {
 	// Successor is set if the new cluster takes the place of the one that the data comes from, see
 	// [apply.Machine.Found].
 	Successor bool
+	// Clock is the clock by which a successor raises its revision. The default is that of the data.
+	Clock apply.Clock
 }
 
 // Founder returns the description of a founding member of a cluster. All founders must be created
@@ -126,6 +128,9 @@ func (d Dir) createData(n New, o apply.Options) error {
 	data, err := apply.Open(temp, o)
 	if err != nil {
 		return err
+	}
+	if err := data.SetClock(n.Clock); err != nil {
+		return errors.Join(err, data.Close())
 	}
 	var urls []string
 	for _, m := range n.Members {

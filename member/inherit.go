@@ -17,3 +17,14 @@ func (s *Set) Inherit(members []*Member, removed []ID) {
 	}
 	s.cur.Store(&next)
 }
+
+// SetLevel sets the format level of data that no cluster uses yet.
+func (s *Set) SetLevel(level Level) {
+	if level == s.Level() {
+		return
+	}
+	next := *s.cur.Load()
+	next.level = level
+	s.putOrigin(&next)
+	s.cur.Store(&next)
+}

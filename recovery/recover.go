@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -71,6 +72,8 @@ type Recovery struct {
 	PeerURLs []string
 	// Force creates the new cluster even if the old one can have a quorum again.
 	Force bool
+	// Clock is the clock by which the revision is raised. The default is that of the data.
+	Clock apply.Clock
 }
 
 // Run creates the new cluster. If ctx ends before the new member is complete, nothing has changed. self is its member, with the name that the old one had.
@@ -109,7 +112,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			}
 			self.PeerURLs, self.ID = urls, member.BootstrapID(urls, rand.Text()) // a new id
 			n = datadir.Founder(self.ID, []member.Member{self})
-			n.Fill, n.Successor = data.move, true
+			n.Fill, n.Successor, n.Clock = data.move, true, c.Clock
 			return n, nil
 		}, datadir.Options{})
 	})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
@@ -78,7 +79,8 @@ func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
 	if err := survivor.Check(ctx); err != nil {
 		return fmt.Errorf("%w; start this member without the flag to join them, or stop all other members first", err)
 	}
-	entries, err := forcedEntries(changes, len(members) > 1, or(s.machine.Members.Version(), cfg.release().Release()))
+	revision := apply.FirstRevision(s.machine.Members.Level(), s.machine.KV.Revision()+int64(len(rest)), time.Now())
+	entries, err := forcedEntries(changes, len(members) > 1, revision, or(s.machine.Members.Version(), cfg.release().Release()))
 	if err != nil {
 		return err
 	}
@@ -113,7 +115,7 @@ func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
 
 // forcedEntries returns the entries for the changes, without their positions. If the cluster loses
 // members, it may also lose revisions that clients have seen. Then a last entry raises the revision.
-func forcedEntries(changes []*raftpb.ConfChange, loses bool, version string) (entries []*raftpb.Entry, err error) {
+func forcedEntries(changes []*raftpb.ConfChange, loses bool, revision int64, version string) (entries []*raftpb.Entry, err error) {
 	for _, cc := range changes {
 		data, err := proto.Marshal(cc)
 		if err != nil {
@@ -125,7 +127,7 @@ func forcedEntries(changes []*raftpb.ConfChange, loses bool, version string) (en
 		return entries, nil
 	}
 	data, err := (&requestpb.InternalRaftRequest{Header: &requestpb.RequestHeader{ByMember: true}, ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
-		Ver: version, Revision: membership.UnusedRevision(time.Now()), Successor: true, Origin: membership.NewOrigin(),
+		Ver: version, Revision: revision, Successor: true, Origin: membership.NewOrigin(),
 	}}).MarshalVT()
 	return append(entries, &raftpb.Entry{Data: data}), err
 }

@@ -206,7 +206,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
-		State: n.data.Members, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
+		State: n.data.Members, Revision: n.data.Revision, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
 		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
 	})
 	n.Members = newMembers(n)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -26,6 +27,8 @@ type Restoring struct {
 	// KeepRevisions continues at the revision of the snapshot, instead of above all revisions that
 	// the old cluster can have used. Clients of the old cluster must not use the new one then.
 	KeepRevisions bool
+	// Clock is the clock by which the revision is raised otherwise. The default is that of the snapshot.
+	Clock apply.Clock
 
 	// Force, if it is set, accepts a damaged file that can still be read, and is called with the damage. The
 	// new cluster takes the data for correct. Without Force, the error of Restore wraps [ErrDamaged].
@@ -50,12 +53,12 @@ func Restore(r Restoring) (_ datadir.New, err error) {
 	// The ids differ from those of the old cluster, even if the URLs and the token are the same. So
 	// members of one cluster that still run do not take part in the other. Founders must also agree about
 	// the revisions.
-	n, err := datadir.ParseFounder(r.Name, r.Cluster, fmt.Sprintf("%s/%x/%t", r.Token, sum, r.KeepRevisions), r.PeerURLs)
+	n, err := datadir.ParseFounder(r.Name, r.Cluster, fmt.Sprintf("%s/%x/%t%s", r.Token, sum, r.KeepRevisions, r.Clock), r.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err
 	}
 	n.Successor = !r.KeepRevisions
-	n.Fill = r.fill
+	n.Fill, n.Clock = r.fill, r.Clock
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
 )
 
@@ -43,7 +44,7 @@ type Peers interface {
 	ActiveSince(id uint64) time.Time
 }
 
-// Options of a Membership. All fields are required.
+// Options of a Membership. All fields but Revision are required.
 type Options struct {
 	ID         uint64   // of this member
 	Name       string   // of this member
@@ -54,6 +55,8 @@ type Options struct {
 	Begun <-chan struct{}    // closed when this member's log has entries after the first state of the cluster
 	Log   Log
 	Peers Peers
+
+	Revision func() int64 // returns the current revision; without it, a successor begins at UnusedRevision
 
 	Timeout time.Duration // of one request
 	Pause   time.Duration // after a failed request, before the next
@@ -208,7 +211,7 @@ func (m *Membership) Publish(ctx context.Context) error {
 			return m.Log.LinearizableWait(ctx) // after that, the version and the origin are also in the data file
 		}
 		_, err := m.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
-			Ver: m.Version, Revision: UnusedRevision(time.Now()), Origin: NewOrigin(),
+			Ver: m.Version, Revision: m.firstRevision(), Origin: NewOrigin(),
 		}})
 		return err
 	})
@@ -216,6 +219,14 @@ func (m *Membership) Publish(ctx context.Context) error {
 		close(m.ready)
 	}
 	return nil
+}
+
+// firstRevision returns the revision at which the cluster continues if it is a successor.
+func (m *Membership) firstRevision() int64 {
+	if m.Revision == nil {
+		return UnusedRevision(time.Now())
+	}
+	return apply.FirstRevision(m.State().Level(), m.Revision(), time.Now())
 }
 
 // UnusedRevision returns a revision that no cluster can have reached yet. A cluster begins at

@@ -96,7 +96,7 @@ func TestSnapshotIsTheWayBack(t *testing.T) {
 	if r.Code == 0 || !strings.Contains(r.Stderr, "format level 2") {
 		t.Errorf("restore by the previous release: %+v", r)
 	}
-	m := restored(t, snapshot)
+	m := restored(t, snapshot, "--revision-clock", "long")
 	m.Use(old)
 	m.Restart(t)
 	wantSame(t, contents(t, connect(t, nil, "", m.ClientURL), false), want)

@@ -90,10 +90,10 @@ func awaitLog(t *testing.T, m *cluster.Member, text string) {
 }
 
 // restored returns a member that is not started, and whose data the current release has restored.
-func restored(t *testing.T, snapshot string) *cluster.Member {
+func restored(t *testing.T, snapshot string, flags ...string) *cluster.Member {
 	t.Helper()
 	m := cluster.NewMember(t, "restored")
-	run(t, cluster.Program(t), "snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name,
-		"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
+	run(t, cluster.Program(t), append([]string{"snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name,
+		"--initial-cluster", m.Name + "=" + m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL}, flags...)...)
 	return m
 }

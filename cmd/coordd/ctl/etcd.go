@@ -17,6 +17,7 @@ var additions = []string{
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
+	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
 }
 
 // Etcdctl returns the command for the name etcdctl. It has the commands and flags of that program, which

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"os"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -206,7 +208,7 @@ func newHashKV(s *settings) *cobra.Command {
 	return c
 }
 
-// maxBump is the largest value of --bump-revision. The revision is raised by more in any case.
+// maxBump is the largest value of --bump-revision. Both clocks are further ahead of revisions that were never raised.
 const maxBump = 1 << 40
 
 func newSnapshotRestore(s *settings) *cobra.Command {
@@ -233,6 +235,8 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
 	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
 	keep := f.Bool("keep-revisions", false, "continue at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
+	var clock clockFlag
+	clock.register(f)
 	bump := f.Uint64("bump-revision", 0, "accepted for scripts; the revision is always raised")
 	mark := f.Bool("mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
 	f.Uint64("initial-memory-map-size", 10<<30, "accepted for scripts, without effect")
@@ -248,7 +252,14 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 			*cluster = *name + "=" + strings.Join(urls, ","+*name+"=")
 		}
 		if *bump > maxBump || *bump > 0 && *keep {
-			return fail(exitArguments, "--bump-revision %d: omit it, since the revision is raised by at least %d without --keep-revisions", *bump, int64(maxBump))
+			return fail(exitArguments, "--bump-revision %d: omit it, since the revision is raised above all earlier ones without --keep-revisions", *bump)
+		}
+		if *keep && clock.Clock != "" {
+			return fail(exitArguments, "--revision-clock has no effect with --keep-revisions; omit one of them")
+		}
+		urls, err := ownurls.Respell(cmd.Context(), net.DefaultResolver, *name, *cluster, urls)
+		if err != nil {
+			return err
 		}
 		if *mark != (*bump > 0) {
 			return fail(exitArguments, "--mark-compacted and --bump-revision must be set together; omit both, since this is the default")
@@ -263,7 +274,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		}
 		made, err := snapshot.Restore(snapshot.Restoring{
 			Path: args[0], Dir: datadir.Dir{Root: *dir, WAL: *walDir}, NoSum: *noSum, Progress: p.update,
-			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Force: accept,
+			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Clock: clock.Clock, Force: accept,
 		})
 		p.end()
 		if errors.Is(err, snapshot.ErrDamaged) {
@@ -275,6 +286,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		if err != nil {
 			return fileError(err)
 		}
+		clock.note(cmd, datadir.Dir{Root: *dir})
 		return s.printer(cmd).show(restoredView(*dir, made.Self, made.Cluster))
 	}
 	return c

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"net"
 	"os"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/recovery"
 )
@@ -36,6 +38,7 @@ func (o *fromFlags) parse() ([]datadir.Dir, error) {
 
 func newImport(s *settings) *cobra.Command {
 	var from fromFlags
+	var clock clockFlag
 	var to founderFlags
 	c := &cobra.Command{
 		Use:   "import",
@@ -52,6 +55,7 @@ func newImport(s *settings) *cobra.Command {
 	}
 	from.register(c.Flags(), "stopped members of one etcd cluster")
 	to.register(c.Flags())
+	clock.register(c.Flags())
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		dirs, err := from.parse()
 		if err != nil {
@@ -60,18 +64,23 @@ func newImport(s *settings) *cobra.Command {
 		if len(dirs) == 0 {
 			return fail(exitArguments, "name the data directory of a stopped member of etcd with --from")
 		}
+		if to.urls, err = ownurls.Respell(cmd.Context(), net.DefaultResolver, to.name, to.cluster, to.urls); err != nil {
+			return err
+		}
 		founder, err := to.founder("") // finds wrong flags before the data is read
 		if err != nil {
 			return err
 		}
 		dir := to.dataDir()
 		report, err := recovery.Import(cmd.Context(), dirs, dir, func(data string) (datadir.New, error) {
-			founder, err = to.founder(data)
+			founder, err = to.founder(data + clock.String())
+			founder.Clock = clock.Clock
 			return founder, err
 		})
 		if err != nil {
 			return err
 		}
+		clock.note(cmd, dir)
 		return s.printer(cmd).show(recoveredView(&report, founder.Self, dir.Root, func(w *lines) {
 			w.line("Created member %s of the new cluster %s in %s", founder.Self, founder.Cluster, dir.Root)
 			w.line("Start it with the same --name, --data-dir and URLs")
@@ -82,6 +91,7 @@ func newImport(s *settings) *cobra.Command {
 
 func newRecover(s *settings) *cobra.Command {
 	var from fromFlags
+	var clock clockFlag
 	var r recovery.Recovery
 	c := &cobra.Command{
 		Use:   "recover",
@@ -98,6 +108,7 @@ func newRecover(s *settings) *cobra.Command {
 	f.StringVar(&r.To.WAL, "wal-dir", "", "directory for the WAL of a new data directory (default within the data directory)")
 	from.register(f, "further stopped members, or copies of them")
 	f.StringSliceVar(&r.PeerURLs, "initial-advertise-peer-urls", nil, "URLs of the member for other members (default those that it had)")
+	clock.register(f)
 	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if r.To.Root == "" {
@@ -106,6 +117,7 @@ func newRecover(s *settings) *cobra.Command {
 		if r.From, err = from.parse(); err != nil {
 			return err
 		}
+		r.Clock = clock.Clock
 		report, self, err := r.Run(cmd.Context())
 		if err != nil {
 			return err

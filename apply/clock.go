@@ -1,0 +1,77 @@
+package apply
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/member"
+)
+
+// Clock is a way to compute the first revision of a successor from the time. The data do not show which
+// revisions were used after them, nor how often they were restored before. But a cluster writes more
+// slowly than its clock counts, so the present value of the clock is unused.
+//
+// The format level selects the clock. A release of level 1 knows only [LongClock], and may have restored
+// any data that it can read. So only data of a higher level can safely use [ShortClock].
+type Clock string
+
+const (
+	// ShortClock counts 2^16 revisions a second since 2025. It has at most 14 digits until 2073.
+	ShortClock Clock = "short"
+	// LongClock counts 2^20 revisions a second since 1970. It has 16 digits.
+	LongClock Clock = "long"
+)
+
+// minRaise is the least difference between the last revision in the data of another cluster and the
+// first revision of its successor, at level 1. At higher levels it applies only to data that are ahead of
+// the clocks. It would move the successor ahead of its clock, and the next restore would repeat revisions.
+const minRaise = 1 << 40
+
+// At returns the value of the clock at a time.
+func (c Clock) At(now time.Time) int64 {
+	seconds, shift := now.Unix(), 20
+	if c == ShortClock {
+		seconds, shift = seconds-time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC).Unix(), 16
+	}
+	return seconds<<shift + int64(now.Nanosecond())<<shift/int64(time.Second)
+}
+
+// FirstRevision returns the revision to propose for a successor whose data have this level and revision.
+func FirstRevision(level member.Level, revision int64, now time.Time) int64 {
+	short, long := ShortClock.At(now), LongClock.At(now)
+	switch {
+	case level > member.FirstLevel && short > revision:
+		return short
+	case level > member.FirstLevel && long > revision:
+		return long
+	}
+	// minRaise applies. The result must still grow with the time, here as fast as ShortClock. That holds
+	// for data that earlier restores have moved up to eight times minRaise ahead of the clock.
+	return max(long, revision+minRaise+max(0, long+8*minRaise-revision)>>4)
+}
+
+// raised returns the first revision of a successor, for which the given one was proposed.
+func (x *executor) raised(proposed int64) int64 {
+	if x.members.Level() > member.FirstLevel && proposed > x.rev {
+		return proposed
+	}
+	return max(proposed, x.rev+minRaise)
+}
+
+// SetClock selects the clock for the successor that [Machine.Found] creates next. The empty Clock keeps
+// that of the data.
+func (m *Machine) SetClock(c Clock) error {
+	switch c {
+	case "":
+	case LongClock:
+		m.Members.SetLevel(member.FirstLevel)
+	case ShortClock:
+		if rev := m.KV.Revision(); rev >= 1e14 {
+			return fmt.Errorf("the data have reached revision %d, and revisions cannot fall; omit --revision-clock short", rev)
+		}
+		m.Members.SetLevel(max(m.Members.Level(), member.OriginLevel))
+	default:
+		return fmt.Errorf("the revision clock %q is unknown; choose %s or %s", c, ShortClock, LongClock)
+	}
+	return nil
+}
