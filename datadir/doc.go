@@ -3,6 +3,7 @@
 //
 //	member/LOCK     locked while a process uses the directory
 //	member/standing what the member knows of other clusters (internal/standing)
+//	member/takeover the stage of an incomplete takeover from etcd (internal/takeover)
 //	member/snap/    the data file db, and received snapshots
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster

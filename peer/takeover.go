@@ -1,7 +1,6 @@
 package peer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -101,7 +100,7 @@ type pieceWriter struct{ s chunkSender }
 
 func (w pieceWriter) Write(p []byte) (n int, err error) {
 	for piece := range slices.Chunk(p, chunkBytes) {
-		if err := w.s.Send(&peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Data{Data: bytes.Clone(piece)}}); err != nil {
+		if err := w.s.Send(&peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Data{Data: piece}}); err != nil {
 			return n, err
 		}
 		n += len(piece)

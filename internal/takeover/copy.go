@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -28,10 +30,8 @@ func (t *taker) replaceCopy(size int64, next stage, write func() (*choice, error
 	if err := t.dir.remove(t.dir.record(), t.dir.copy()); err != nil {
 		return err
 	}
-	for _, err := range []error{vfs.CheckSpace(t.dir.FS.Free, t.dir.Snap(), size), vfs.CheckSpace(t.dir.FS.Free, t.dir.WALDir(), 0)} {
-		if err != nil {
-			return err
-		}
+	if err := t.dir.checkSpace(size); err != nil {
+		return err
 	}
 	c, err := write()
 	t.update(func(r *report) { r.Progress = "" })
@@ -44,9 +44,14 @@ func (t *taker) replaceCopy(size int64, next stage, write func() (*choice, error
 	return t.enter(next, c)
 }
 
+// checkSpace returns an error unless there is room for a copy of size bytes, and for a new WAL.
+func (d dir) checkSpace(size int64) error {
+	return cmp.Or(vfs.CheckSpace(d.FS.Free, d.Snap(), size), vfs.CheckSpace(d.FS.Free, d.WALDir(), 0))
+}
+
 // convert makes the copy from etcd's files, and completes the choice.
 func (t *taker) convert(ctx context.Context, c choice) (_ *choice, err error) {
-	c.Origin = rand.Uint64N(math.MaxUint64) + 1
+	c.Origin, c.Predecessor = rand.Uint64N(math.MaxUint64)+1, t.self.Load().origin
 	var members []member.Member
 	for _, m := range t.self.Load().Members {
 		if find(c.Parties, m.ID) == nil {
@@ -55,7 +60,6 @@ func (t *taker) convert(ctx context.Context, c choice) (_ *choice, err error) {
 		members = append(members, m)
 	}
 	err = t.etcd.Convert(ctx, t.dir.copy(), t.progress("converts the data"), func(m *apply.Machine) error {
-		c.Predecessor = m.Members.Origin()
 		return m.Continue(c.Start.Index, c.Start.Term, members, c.Origin, t.Version)
 	})
 	if err != nil {
@@ -114,13 +118,19 @@ func (t *taker) send(origin uint64, w io.Writer) error {
 // readBytes is the size of one read of the copy.
 const readBytes = 256 << 10
 
+var noSync = apply.Options{Backend: backend.Options{NoSync: true}}
+
 // emptyCopy writes the data file of a latecomer, which has only the members.
 func (d dir) emptyCopy(members []member.Member) error {
-	m, err := apply.Open(d.copy(), apply.Options{})
+	m, err := apply.Open(d.copy(), noSync)
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.Found(0, 0, members, false), m.Close())
+	if err := errors.Join(m.Found(0, 0, members, false), m.Close()); err != nil {
+		return err
+	}
+	_, _, err = d.sealCopy()
+	return err
 }
 
 // sealCopy makes the contents of the copy durable, and returns their size and checksum.

@@ -53,6 +53,9 @@ type report struct {
 	Members  []member.Member `json:"members"`  // after the last entry
 	Without  []string        `json:"without,omitempty"`
 	Progress string          `json:"progress,omitempty"` // of the current step
+
+	size   int64  // of etcd's data, in bytes
+	origin uint64 // in etcd's data, see choice.Predecessor
 }
 
 // holds reports whether the member has the copy of c.

@@ -67,23 +67,23 @@ type etcdFiles interface {
 	Close() error
 }
 
-// opener opens etcd's files, describes them in r, and returns their size in bytes.
-type opener func(d datadir.Dir, r *report) (etcdFiles, int64, error)
+// opener opens etcd's files, and describes them in r.
+type opener func(d datadir.Dir, r *report) (etcdFiles, error)
 
-func (t *taker) openEtcd(d datadir.Dir, r *report) (etcdFiles, int64, error) {
+func (t *taker) openEtcd(d datadir.Dir, r *report) (etcdFiles, error) {
 	e, err := recovery.OpenEtcd(d)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	r.ID, r.Cluster, r.Last = e.ID, e.Cluster, position{e.Index, e.Term}
-	r.Commit, r.Term, r.Revision = e.Commit, e.HardTerm, e.Revision
+	r.Commit, r.Term, r.Revision, r.size, r.origin = e.Commit, e.HardTerm, e.Revision, e.Size, e.Origin
 	for _, m := range e.Members {
 		r.Members = append(r.Members, *m)
 	}
 	for _, warning := range e.Warnings {
 		t.Logger.Warn(warning, zap.String("data-dir", d.Root))
 	}
-	return e, e.Size, nil
+	return e, nil
 }
 
 // taker takes the steps of one member.
@@ -91,7 +91,6 @@ type taker struct {
 	Config
 	dir  dir
 	etcd etcdFiles // nil if the member has started in the stage installing
-	size int64     // of etcd's files, in bytes
 	lock io.Closer // of the directory; nil in the stage waiting, since it creates a file
 	self atomic.Pointer[report]
 
@@ -114,7 +113,7 @@ func (t *taker) open(open opener) (err error) {
 		if err := t.dir.checkKept(); err != nil {
 			return err
 		}
-		if t.etcd, t.size, err = open(t.Dir, r); err != nil {
+		if t.etcd, err = open(t.Dir, r); err != nil {
 			return err
 		}
 		if err := t.resume(r); err != nil {
@@ -128,7 +127,7 @@ func (t *taker) open(open opener) (err error) {
 // resume checks what an earlier process has left, and makes it durable.
 func (t *taker) resume(r *report) error {
 	if r.Stage == waiting {
-		return nil
+		return t.dir.checkSpace(r.size) // so no member is fenced in vain
 	}
 	if c := r.Choice; c != nil {
 		if c.Last.compare(r.Last) < 0 {
@@ -220,7 +219,7 @@ func (t *taker) take(ctx context.Context, s step) error {
 	case fence:
 		return t.fence()
 	case convert:
-		return t.replaceCopy(t.size, copied, func() (*choice, error) { return t.convert(ctx, *s.choice) })
+		return t.replaceCopy(t.self.Load().size, copied, func() (*choice, error) { return t.convert(ctx, *s.choice) })
 	case fetch:
 		return t.replaceCopy(s.choice.Size, copied, func() (*choice, error) { return s.choice, t.fetch(ctx, s.from.url, s.choice) })
 	case bind:

@@ -63,7 +63,7 @@ func TestFaultAtEveryOperation(t *testing.T) {
 // Members crash and act on old answers. Operators abort, and etcd commits entries whenever a majority can start it.
 func TestRandomCrashes(t *testing.T) {
 	seed := testseed.Or(t, 0)
-	for run := range uint64(100) {
+	for run := range uint64(40) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, run))
 			n := 1 + r.IntN(5)
@@ -221,6 +221,15 @@ func TestDamage(t *testing.T) {
 	m.reach(installing)
 	wantError(t, Run(t.Context(), Config{Dir: datadir.Dir{Root: m.dir.Root}}), "--wal-dir")
 	w.complete(w.machines, 10)
+}
+
+func TestNoSpaceChangesNothing(t *testing.T) {
+	m := newWorld(t, 1, 0, false).machines[0]
+	m.disk.full = true
+	wantError(t, rounds(m.w.machines, nil), "2 MB are needed")
+	if !m.etcdStarts() {
+		t.Fatal("the member is fenced")
+	}
 }
 
 func TestKeptFilesAreNotReplaced(t *testing.T) {

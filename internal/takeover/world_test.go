@@ -19,14 +19,11 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
 const testCluster = 0xc1
-
-var noSync = apply.Options{Backend: backend.Options{NoSync: true}}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -87,13 +84,16 @@ func newWorld(t *testing.T, voters, learners int, ownWAL bool) *world {
 
 func (m *machine) url() string { return fmt.Sprintf("http://m%d:2380", m.id) }
 
-// files returns the contents of all files and fences, by name.
+// files returns all files and fences by name, with the contents of small files.
 func (m *machine) files() map[string]string {
 	all := map[string]string{}
 	must(m.w.t, filepath.WalkDir(filepath.Dir(m.dir.Root), func(path string, e fs.DirEntry, err error) error {
 		if err == nil && (!e.IsDir() || e.Name() == fenceName) && e.Name() != "LOCK" {
-			data, _ := os.ReadFile(path) // a fence has none
-			all[path] = string(data)
+			all[path] = ""
+			if info, err := e.Info(); err == nil && info.Size() < 4<<10 {
+				data, _ := os.ReadFile(path) // a fence has none
+				all[path] = string(data)
+			}
 		}
 		return err
 	}))
@@ -230,9 +230,10 @@ func (m *machine) start() error {
 		Dir: m.dir.Dir, Version: "3.7.0", Without: m.without, Network: m.w, Logger: zap.NewNop(),
 		OnWait: func(reason string) { m.reasons = append(m.reasons, reason) },
 	}}
-	return m.taker.open(func(_ datadir.Dir, r *report) (etcdFiles, int64, error) {
+	return m.taker.open(func(_ datadir.Dir, r *report) (etcdFiles, error) {
 		r.ID, r.Cluster, r.Last, r.Term, r.Members = m.id, testCluster, m.last, m.last.Term+1, m.w.members
-		return m, 1 << 20, nil
+		r.size, r.origin = 1<<20, 77
+		return m, nil
 	})
 }
 
@@ -249,6 +250,9 @@ func (m *machine) serve() {
 		log.Meta != (wal.Metadata{MemberID: uint64(m.id), ClusterID: testCluster}) {
 		t.Fatalf("member %v has the WAL %+v and the data file %+v after %+v", m.id, log, at, m.last)
 	}
+	if kept := m.files()[filepath.Join(m.dir.Member(), "standing")]; at.Index > 0 && !strings.Contains(kept, `"origin":77`) {
+		t.Fatalf("member %v does not know its predecessor: %q", m.id, kept)
+	}
 	m.running = &peerpb.InfoResponse{
 		ClusterId: testCluster, MemberId: uint64(m.id), Origin: data.Members.Origin(), AppliedIndex: at.Index, Spans: []*peerpb.Span{{First: at.Index}},
 	}
@@ -261,7 +265,9 @@ func (m *machine) serve() {
 func rounds(machines []*machine, done func() bool) error {
 	for range 25 {
 		for _, m := range machines {
-			m.ask()
+			if m.running == nil {
+				m.ask()
+			}
 			if err := m.step(); err != nil || done != nil && done() {
 				return err
 			}
@@ -295,6 +301,14 @@ func (w *world) complete(machines []*machine, index uint64) {
 type disk struct {
 	vfs.FS
 	dirty map[string]bool
+	full  bool
+}
+
+func (d *disk) Free(string) (int64, error) {
+	if d.full {
+		return 1 << 20, nil
+	}
+	return 1 << 30, nil
 }
 
 func (d *disk) changed(err error, paths ...string) error {

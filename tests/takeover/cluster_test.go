@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -89,6 +90,11 @@ func (s *site) put(m *cluster.Member, value string) {
 	s.t.Helper()
 	c := s.client(m)
 	cluster.Eventually(s.t, limit, func() error {
+		ctx, cancel := context.WithTimeout(s.ctx, time.Second) // etcd would wait for 7 s if its leader is dead
+		defer cancel()
+		if _, err := c.Get(ctx, "k"); err != nil {
+			return err
+		}
 		_, err := c.Put(s.ctx, "k", value)
 		return err
 	})

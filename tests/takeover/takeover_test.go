@@ -2,6 +2,9 @@ package takeover
 
 import (
 	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/internal/testcert"
 	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -99,7 +103,6 @@ func TestCluster(t *testing.T) {
 		s.want("1", s.Members...)
 		s.run(s.etcd, learner)
 
-		first.Stop()
 		s.launch(s.coordd, first)
 		s.logs(first, "still runs etcd")
 		s.put(m, "2")
@@ -165,6 +168,26 @@ func TestLostVoter(t *testing.T) {
 			s.want("3", s.Members[1:]...)
 		})
 	}
+}
+
+// Members are killed at random moments until all serve. They live longer each time.
+func TestKills(t *testing.T) {
+	t.Parallel()
+	r := rand.New(rand.NewPCG(testseed.Or(t, 0), 0))
+	s := newSite(t, "3.7", 3, nil)
+	s.run(s.etcd, s.Members...)
+	value := strings.Repeat("x", 1<<20)
+	for range 5 {
+		s.put(s.Members[0], value)
+	}
+	s.put(s.Members[0], "last")
+	s.launch(s.coordd, s.Members...)
+	for life := 30 * time.Millisecond; s.Members[0].WaitReady(0) != nil && life < time.Second; life += life / 8 {
+		time.Sleep(time.Duration(r.Int64N(int64(life))))
+		s.launch(s.coordd, s.Members[r.IntN(3)])
+	}
+	s.want("last", s.Members...)
+	s.SameHash(t, limit)
 }
 
 func TestForceNewCluster(t *testing.T) {
@@ -250,6 +273,14 @@ func TestEmptyMajority(t *testing.T) {
 	s.Kill()
 	s.launch(s.coordd, m)
 	s.logs(m, "does not answer")
+	for path, want := range map[string]string{"/readyz": "waits until all voters answer", "/livez": "ok"} {
+		resp := must(http.Get(m.ClientURL + path))(t)
+		text := string(must(io.ReadAll(resp.Body))(t))
+		check(t, resp.Body.Close())
+		if !strings.Contains(text, want) || (resp.StatusCode == http.StatusOK) != (want == "ok") {
+			t.Errorf("%s: %s %s", path, resp.Status, text)
+		}
+	}
 	for _, other := range s.Members[1:] {
 		s.args[other] = []string{"--data-dir", t.TempDir()}
 	}
