@@ -3,11 +3,12 @@ package embed
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // expiryWarning is how long before the end of a certificate the warnings begin.
@@ -60,7 +61,7 @@ func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 		}
 	}
 	for _, file := range s.authorities {
-		for _, c := range certificatesIn(file) {
+		for _, c := range s.certificatesIn(file) {
 			if c.NotAfter.Sub(now) < expiryWarning {
 				lg.Warn("an authority expires soon or has expired, and then all of its certificates are refused: replace it",
 					zap.String("file", file), zap.Stringer("subject", c.Subject), zap.Time("not-after", c.NotAfter))
@@ -71,8 +72,9 @@ func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 
 // certificatesIn returns the certificates in a file. It omits what it cannot read, which the next
 // connection reports.
-func certificatesIn(file string) (all []*x509.Certificate) {
-	rest, _ := os.ReadFile(file)
+func (s security) certificatesIn(file string) (all []*x509.Certificate) {
+	rest, _ := s.files.Read(file)
+	rest = usertext.PEM(rest)
 	for {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil {

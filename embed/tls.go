@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // tlsFiles returns the TLS options for the connections of one kind, "client" or "peer". If a
@@ -57,6 +58,7 @@ type security struct {
 	peers     *transport.ServerTLS // for peer listeners
 	dialPeers *transport.ClientTLS // for connections to other members
 
+	files       *usertext.Files
 	authorities []string      // CA files
 	reloaded    chan struct{} // contains a value when a changed file is in use
 }
@@ -77,7 +79,7 @@ func (s security) notify(report func([]string, error)) func([]string, error) {
 
 // newSecurity reads all TLS files.
 func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
-	s.reloaded = make(chan struct{}, 1)
+	s.reloaded, s.files = make(chan struct{}, 1), new(usertext.Files)
 	for _, file := range []string{c.ClientTLS.TrustedCAFile, c.PeerTLS.TrustedCAFile} {
 		if file != "" && !slices.Contains(s.authorities, file) {
 			s.authorities = append(s.authorities, file)
@@ -86,7 +88,7 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if slices.ContainsFunc(clients, isSecure) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)
-		t.OnReload = s.notify(t.OnReload)
+		t.OnReload, t.Files = s.notify(t.OnReload), s.files
 		if err == nil {
 			s.clients, err = t.Server()
 		}
@@ -98,7 +100,7 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 		return s, nil
 	}
 	t, err := c.tlsFiles("peer", c.PeerTLS, slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs), lg)
-	t.OnReload = s.notify(t.OnReload)
+	t.OnReload, t.Files = s.notify(t.OnReload), s.files
 	if err == nil {
 		s.dialPeers, err = t.Client()
 	}

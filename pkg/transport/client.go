@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,6 +9,8 @@ import (
 	"net"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // ClientTLS is the TLS of a client. Create it with [TLSOptions.Client]. Any goroutine may call its
@@ -24,6 +27,7 @@ func (t TLSOptions) Client() (*ClientTLS, error) {
 	if err := t.Validate(); err != nil {
 		return nil, err
 	}
+	t.Files = cmp.Or(t.Files, new(usertext.Files))
 	c := &ClientTLS{options: t}
 	cert, key := t.CertFile, t.KeyFile
 	if t.ClientCertFile != "" {

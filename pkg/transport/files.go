@@ -7,10 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // FileError is the error of a TLS file that cannot be read or parsed.
@@ -31,6 +32,7 @@ func (e *FileError) Unwrap() error { return e.Err }
 // from any goroutine.
 type cached[T any] struct {
 	files  []string
+	source *usertext.Files
 	parse  func(contents [][]byte) (T, error)
 	report func(files []string, err error) // TLSOptions.OnReload; may be nil
 
@@ -77,13 +79,10 @@ func (c *cached[T]) refreshLocked() (changed bool, err error) {
 			contents[i] = contents[0] // a second read could find another version
 			continue
 		}
-		b, err := os.ReadFile(name)
+		b, err := c.source.Read(name)
 		var of *fs.PathError
 		if errors.As(err, &of) {
 			err = of.Err // without the name, which a FileError has
-		}
-		if err == nil && bytes.Count(b, []byte("-----BEGIN ")) != bytes.Count(b, []byte("-----END ")) {
-			err = errors.New("is incomplete")
 		}
 		if err != nil {
 			return false, &FileError{[]string{name}, err}
@@ -94,7 +93,14 @@ func (c *cached[T]) refreshLocked() (changed bool, err error) {
 	if !changed {
 		return false, nil
 	}
-	value, err := c.parse(contents)
+	texts := make([][]byte, len(contents))
+	for i, b := range contents {
+		texts[i] = usertext.PEM(b)
+		if bytes.Count(texts[i], []byte("-----BEGIN ")) != bytes.Count(texts[i], []byte("-----END ")) {
+			return false, &FileError{[]string{c.files[i]}, errors.New("is incomplete")}
+		}
+	}
+	value, err := c.parse(texts)
 	if err != nil {
 		return false, &FileError{c.files, err}
 	}
@@ -105,7 +111,7 @@ func (c *cached[T]) refreshLocked() (changed bool, err error) {
 // keyPair returns the certificate and private key in the files.
 func (t TLSOptions) keyPair(certFile, keyFile string) *cached[*tls.Certificate] {
 	return &cached[*tls.Certificate]{
-		files: []string{certFile, keyFile}, report: t.OnReload,
+		files: []string{certFile, keyFile}, source: t.Files, report: t.OnReload,
 		parse: func(contents [][]byte) (*tls.Certificate, error) {
 			pair, err := tls.X509KeyPair(contents[0], contents[1])
 			return &pair, err
@@ -116,7 +122,7 @@ func (t TLSOptions) keyPair(certFile, keyFile string) *cached[*tls.Certificate] 
 // authorities returns the certificates in TrustedCAFile.
 func (t TLSOptions) authorities() *cached[*x509.CertPool] {
 	return &cached[*x509.CertPool]{
-		files: []string{t.TrustedCAFile}, report: t.OnReload,
+		files: []string{t.TrustedCAFile}, source: t.Files, report: t.OnReload,
 		parse: func(contents [][]byte) (*x509.CertPool, error) {
 			pool := x509.NewCertPool()
 			if !pool.AppendCertsFromPEM(contents[0]) {

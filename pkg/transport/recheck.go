@@ -27,7 +27,7 @@ func (t TLSOptions) revocations() (*revocations, error) {
 		return nil, nil
 	}
 	r := &revocations{conns: map[*checkedConn]struct{}{}, lists: &cached[*revoked]{
-		files: []string{t.CRLFile}, report: t.OnReload,
+		files: []string{t.CRLFile}, source: t.Files, report: t.OnReload,
 		parse: func(contents [][]byte) (*revoked, error) {
 			r, err := parseRevoked(contents[0])
 			return &r, err

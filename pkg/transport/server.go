@@ -1,12 +1,15 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // ServerTLS is the TLS of a server, for [WithTLS]. Create it with [TLSOptions.Server].
@@ -22,6 +25,7 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 	if err := t.Validate(); err != nil {
 		return nil, err
 	}
+	t.Files = cmp.Or(t.Files, new(usertext.Files))
 	if t.CertFile == "" {
 		return nil, errors.New("transport: a TLS server needs a certificate: give a cert file and a key file")
 	}

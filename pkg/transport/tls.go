@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // TLSOptions are the certificates and rules for one end of TLS connections. All files are PEM, and
@@ -43,6 +45,8 @@ type TLSOptions struct {
 	// OnReload is called when files have changed. If err is not nil, they cannot be used, and their
 	// last valid content remains in use. Any goroutine may call OnReload. Nil ignores changes.
 	OnReload func(files []string, err error)
+	// Files reads the files. Options that name the same pipe must share it. Nil is enough for one client or server.
+	Files *usertext.Files
 }
 
 // Validate returns an error if the options contradict each other. It reads no files.

@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"io"
 	"regexp"
+	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -63,4 +64,15 @@ func PEM(content []byte) []byte {
 		return content
 	}
 	return lineBreak.ReplaceAll(joint.ReplaceAll(text, []byte("-----\n-----BEGIN ")), []byte("\n"))
+}
+
+// List returns the items of a list without the spaces around them, and without empty items.
+func List(items []string) []string {
+	var clean []string
+	for _, item := range items {
+		if item = strings.TrimSpace(strings.TrimPrefix(item, "\ufeff")); item != "" {
+			clean = append(clean, item)
+		}
+	}
+	return clean
 }

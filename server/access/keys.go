@@ -14,6 +14,8 @@ import (
 	"slices"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // keys are the keys of JSON Web Tokens.
@@ -28,6 +30,10 @@ func readKeys(o jwtOptions, old *keys) (*keys, error) {
 	k := &keys{}
 	for i, name := range []string{o.publicKey, o.privateKey} {
 		if name == "" {
+			continue
+		}
+		if old != nil && usertext.IsPipe(name) {
+			k.files[i] = old.files[i]
 			continue
 		}
 		var err error
@@ -54,7 +60,7 @@ func (k *keys) parseSecret(o jwtOptions) error {
 	if len(bytes.TrimSpace(secret)) == 0 {
 		return fmt.Errorf("auth: missing key data: %s is empty", o.privateKey)
 	}
-	if public, err := parsePublic(secret); err == nil && len(public) > 0 {
+	if public, err := parsePublic(usertext.PEM(secret)); err == nil && len(public) > 0 {
 		return fmt.Errorf("auth: invalid auth options: %s contains a public key or a certificate, which is no secret", o.privateKey)
 	}
 	k.sign, k.verify.Keys = secret, []jwt.VerificationKey{secret}
@@ -63,7 +69,7 @@ func (k *keys) parseSecret(o jwtOptions) error {
 
 // parsePair parses the public keys and the private key. Both must fit the algorithm.
 func (k *keys) parsePair(o jwtOptions) error {
-	public, err := parsePublic(k.files[0])
+	public, err := parsePublic(usertext.PEM(k.files[0]))
 	if err != nil {
 		return fmt.Errorf("auth: parse key file %s: %w", o.publicKey, err)
 	}
@@ -71,7 +77,7 @@ func (k *keys) parsePair(o jwtOptions) error {
 		return fmt.Errorf("auth: missing key data: %s contains no public key in PEM form", o.publicKey)
 	}
 	if o.privateKey != "" {
-		signer, err := parsePrivate(k.files[1])
+		signer, err := parsePrivate(usertext.PEM(k.files[1]))
 		if err != nil {
 			return fmt.Errorf("auth: parse key file %s: %w", o.privateKey, err)
 		}
