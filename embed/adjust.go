@@ -9,7 +9,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,6 +32,7 @@ func (l *loader) adjust() error {
 		use    any
 		reason string
 	}{
+		{"auth-token", usedTokenOptions(c.AuthToken) != c.AuthToken, usedTokenOptions(c.AuthToken), "the other options have no effect"},
 		{"auth-token-ttl", c.AuthTokenTTL > maxTokenTTL, maxTokenTTL, "that is the maximum"},
 		{"auto-compaction-retention", c.AutoCompactionMode == "revision" && isPeriod, int64(period), "the mode revision counts a duration in nanoseconds; set --auto-compaction-mode to periodic"},
 		{"backend-batch-interval", c.BatchInterval < 0, 0, "it is negative"},
@@ -61,6 +62,23 @@ func (l *loader) adjust() error {
 	return nil
 }
 
+// usedTokenOptions returns the value of --auth-token without the options that etcd ignores.
+func usedTokenOptions(text string) string {
+	parts := strings.Split(text, ",")
+	used := []string{parts[0]}
+	for _, option := range parts[1:] {
+		name, value, valid := strings.Cut(option, "=")
+		d, err := time.ParseDuration(value)
+		isDefault := name == "ttl" && (value == "" || err == nil && d == 0)
+		// Validation refuses a known name in another spelling.
+		known := slices.Contains([]string{"pub-key", "priv-key", "sign-method", "ttl"}, strings.ToLower(strings.TrimSpace(name)))
+		if !valid || parts[0] == "jwt" && known && !isDefault {
+			used = append(used, option)
+		}
+	}
+	return strings.Join(used, ",")
+}
+
 // stray matches characters around a value that rarely belong to it: the line end of Windows, quotes that no shell
 // has removed, and the next flag after a missing value.
 var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
@@ -75,7 +93,7 @@ func (l *loader) checkStray() error {
 		if found == "" {
 			continue
 		}
-		problem := fmt.Sprintf("--%s is %q, including the %s", name, text, strconv.QuoteToASCII(found))
+		problem := fmt.Sprintf("--%s is %q, which begins or ends with %+q", name, text, found)
 		path, isPath := text, slices.Contains(paths, name)
 		if name == "name" && l.Config.Dir == "" {
 			path, isPath = l.Config.resolved().Dir, true

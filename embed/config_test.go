@@ -371,7 +371,7 @@ func TestFileErrors(t *testing.T) {
 		"pre-vote: 'true'":                  "pre-vote: it must be true or false",
 		"pre-vote: 1":                       "pre-vote: it must be true or false, not 1",
 		"listen-client-urls: 17":            "listen-client-urls",
-		"log-outputs: [[1]]":                "log-outputs: it must be a list of texts, but [1] is not a text",
+		"log-outputs: [1]":                  "log-outputs: it must be a list of texts, but 1 is not a text",
 		"heartbeat-interval: 1.5":           "heartbeat-interval",
 		"backend-batch-interval: [1]":       "backend-batch-interval",
 		"backend-batch-interval: fast":      "it must be a duration",

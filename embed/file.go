@@ -2,6 +2,7 @@ package embed
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (l *loader) decode(data []byte) error {
 	if err := d.Decode(&tree); err != nil {
 		return fmt.Errorf("it does not consist of lines such as name: value: %w", err)
 	}
-	if err := l.checkDropped(data); err != nil {
+	if err := cmp.Or(l.checkDropped(data), l.checkNumbers(data, tree)); err != nil {
 		return err
 	}
 	unknown := map[string]any{}
@@ -67,6 +68,20 @@ func (l *loader) decode(data []byte) error {
 	for _, key := range slices.Sorted(maps.Keys(unknown)) {
 		if err := l.ignore(key, unknown[key]); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkNumbers returns an error if YAML changes a text because it looks like a number, such as the name 010.
+func (l *loader) checkNumbers(data []byte, tree map[string]any) error {
+	var written map[string]string
+	_ = yamlv2.Unmarshal(data, &written) // fails for blocks and lists, but decodes all other values
+	for _, key := range slices.Sorted(maps.Keys(written)) {
+		n, isNumber := tree[key].(json.Number)
+		s := byKey(l.all, strings.ToLower(key))
+		if isNumber && s != nil && s.value.kind == kindText && !s.value.anyScalar && s.flag != "auto-compaction-retention" && n.String() != written[key] {
+			return fmt.Errorf("%s: YAML reads %s as the number %s: write the text that you mean in quotes", key, written[key], n)
 		}
 	}
 	return nil

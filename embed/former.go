@@ -125,7 +125,7 @@ func (l *loader) v2Proxy(text string) error {
 // setting returns a setting that only stores the text of the flag.
 func (f formerFlag) setting() *setting {
 	v := text(new(string))
-	v.kind = f.kind
+	v.kind, v.anyScalar = f.kind, true
 	return &setting{flag: f.name, key: f.name, value: v}
 }
 

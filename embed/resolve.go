@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -14,11 +15,16 @@ const inProcessURL = "http://in-process:2380"
 // resolved returns a copy in which fields that are empty have the values that follow from others.
 func (c *Config) resolved() *Config {
 	r, _ := c.mergeGroups() // Validate reports the error
-	for _, p := range []*[]string{&r.ListenPeerURLs, &r.ListenClientURLs, &r.ListenClientHTTPURLs, &r.ListenMetricsURLs, &r.AdvertisePeerURLs, &r.AdvertiseClientURLs} {
-		*p = slices.Clone(*p)
+	for _, p := range []*[]string{&r.ListenPeerURLs, &r.ListenClientURLs, &r.ListenClientHTTPURLs, &r.ListenMetricsURLs, &r.AdvertisePeerURLs, &r.AdvertiseClientURLs, &r.CORS} {
+		*p = lowerSchemes(*p)
 	}
 	if r.Dir == "" {
 		r.Dir = r.Name + ".etcd"
+	}
+	for _, dir := range []*string{&r.Dir, &r.WALDir} {
+		if strings.Contains(*dir, "..") { // the paths of the files in it are cleaned, too
+			*dir = filepath.Clean(*dir)
+		}
 	}
 	r.AdvertisePeerURLs, r.derivedPeerURLs = derive(r.AdvertisePeerURLs, r.derivedPeerURLs, r.ListenPeerURLs)
 	if len(r.AdvertisePeerURLs) == 0 {
@@ -33,6 +39,17 @@ func (c *Config) resolved() *Config {
 		r.InitialCluster = strings.Join(pairs, ",")
 	}
 	return r
+}
+
+// lowerSchemes returns a copy of URLs whose schemes are in lower case.
+func lowerSchemes(urls []string) []string {
+	urls = slices.Clone(urls)
+	for i, u := range urls {
+		if scheme, rest, ok := strings.Cut(u, ":"); ok {
+			urls[i] = strings.ToLower(scheme) + ":" + rest
+		}
+	}
+	return urls
 }
 
 // reachable returns the URLs at which others reach the given listen URLs. It replaces a host that

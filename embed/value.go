@@ -37,6 +37,8 @@ type value struct {
 	unit  string   // unit of the number, for help
 	set   func(text string) error
 	get   func() string
+	// anyScalar reports whether a text may also be what YAML reads as true or false, such as off.
+	anyScalar bool
 	// setItems sets a list whose items may contain commas. It is nil for other values.
 	setItems func(items []string)
 }
@@ -73,7 +75,7 @@ func (v *value) setFile(data any) error {
 		}
 		return v.set(data)
 	case bool:
-		if v.kind == kindBool || v.kind == kindText {
+		if v.kind == kindBool || v.anyScalar {
 			return v.set(strconv.FormatBool(data))
 		}
 	case json.Number:
@@ -96,10 +98,10 @@ func (v *value) setFile(data any) error {
 func (v *value) setList(data []any) error {
 	texts := make([]string, 0, len(data))
 	for _, d := range data {
-		switch d.(type) {
+		switch d := d.(type) {
 		case nil:
-		case string, json.Number, bool:
-			texts = append(texts, fmt.Sprint(d))
+		case string:
+			texts = append(texts, d)
 		default:
 			return fmt.Errorf("it must be a list of texts, but %v is not a text", d)
 		}
