@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 
 	"github.com/coordd/coordd/api/errs"
@@ -88,8 +87,8 @@ type Mirror struct {
 	compare atomic.Int64
 }
 
-// New returns a mirror that copies from one cluster to another, or within one if both clients are
-// the same.
+// New returns a mirror that copies from one cluster to another, or within one. Within one, Run refuses prefixes
+// that overlap. If two clients report the same cluster id and revision, it writes a temporary key to find out.
 func New(from, to *client.Client, opts ...Option) *Mirror {
 	m := &Mirror{from: from, to: to, maxOps: DefaultMaxOps, missed: func(int64) {}}
 	for _, o := range opts {
@@ -141,14 +140,14 @@ type run struct {
 
 // all implements Run.
 func (r *run) all(ctx context.Context) error {
-	if err := r.check(); err != nil {
-		return err
-	}
 	head, err := r.m.from.Get(ctx, r.m.source+"\x00", client.WithCountOnly())
 	if err != nil {
 		return fmt.Errorf("mirror: read the source: %w", err)
 	}
 	r.cluster = head.Header.ClusterId
+	if err := r.checkOverlap(ctx, head.Header.Revision); err != nil {
+		return err
+	}
 	rev, err := r.resume(ctx)
 	if err != nil {
 		return err
@@ -179,15 +178,6 @@ func (r *run) all(ctx context.Context) error {
 		}
 		rev, r.copyExists = 0, true
 	}
-}
-
-// check returns an error if the mirror would copy its own copies.
-func (r *run) check() error {
-	a, b := r.m.source, *r.m.copy
-	if r.m.from == r.m.to && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a)) {
-		return fmt.Errorf("mirror: prefixes %q and %q overlap in one cluster", a, b)
-	}
-	return nil
 }
 
 // copied returns the key of the copy of a key.
