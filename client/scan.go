@@ -41,7 +41,7 @@ type Scan struct {
 // WithSort (except by key, ascending) and the filters by revision.
 func (c *Client) Scan(ctx context.Context, key string, opts ...GetOption) (*Scan, error) {
 	req := newRange(key, opts)
-	if req.SortOrder != SortNone || req.SortTarget != SortByKey {
+	if req.SortOrder == SortDescend || req.SortTarget != SortByKey {
 		return nil, errors.New("client: Scan cannot sort; use Get")
 	}
 	if req.MinModRevision|req.MaxModRevision|req.MinCreateRevision|req.MaxCreateRevision != 0 {

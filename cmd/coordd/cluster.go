@@ -92,7 +92,7 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 // explainTLS writes why a cluster uses TLS without --tls, and how to start one without it.
 func explainTLS(out io.Writer, dir string) {
 	fmt.Fprintf(out, "The cluster in %[1]s was created with --tls, so clients need TLS: add --cacert to their commands, as shown below.\n"+ //nolint:errcheck // as in runCluster
-		"For a cluster without TLS, choose another --data-dir, or delete %[1]s with its data.\n", dir)
+		"For a cluster without TLS, choose another --data-dir, or move %[1]s away.\n", dir)
 }
 
 // settle returns the plan in the directory, or stores the wanted one if there is none. It returns
@@ -111,10 +111,10 @@ func settle(dir string, want plan, contradict func(given, kept plan) bool) (plan
 	}
 	var kept plan
 	if err := json.Unmarshal(data, &kept); err != nil || kept.validate() != nil {
-		return want, fmt.Errorf("%s is damaged: correct it, or delete the directory %s with its data", path, dir)
+		return want, fmt.Errorf("%s is damaged: correct it, or move the directory %s away", path, dir)
 	}
 	if contradict(want, kept) {
-		return want, fmt.Errorf("%s holds a cluster of %d members with base port %d and %s TLS: run it without --size, --base-port and --tls, choose another --data-dir, or delete the directory with its data",
+		return want, fmt.Errorf("%s holds a cluster of %d members with base port %d and %s TLS: run it without --size, --base-port and --tls, choose another --data-dir, or move the directory away",
 			dir, kept.Size, kept.BasePort, map[bool]string{true: "with", false: "without"}[kept.TLS])
 	}
 	return kept, nil

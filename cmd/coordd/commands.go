@@ -52,7 +52,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string, stdout, st
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.SetArgs(args)
-	return finish(stderr, root.ExecuteContext(ctx))
+	return finish(stderr, ctl.ForScripts(stderr, root.ExecuteContext(ctx)))
 }
 
 // newRoot returns the root command with all sub-commands.
@@ -95,6 +95,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 // addStart adds the sub-command start to c. All flags belong to start, so errors about flags before it name it.
 func addStart(c, start *cobra.Command) {
 	c.AddCommand(start)
+	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return ctl.TrimLists(cmd.Flags()) }
 	c.RunE = func(*cobra.Command, []string) error { return c.Help() }
 	c.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {

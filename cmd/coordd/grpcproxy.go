@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,11 +23,14 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/pkg/usertext"
 	"github.com/coordd/coordd/proxy"
 )
 
 // grpcProxyFlags are the flags of coordd grpc-proxy start.
 type grpcProxyFlags struct {
+	files usertext.Files
+
 	listen, metrics string
 	cfg             proxy.Config
 	dataDir         string
@@ -82,6 +84,7 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 
 // register adds the flags to f.
 func (o *grpcProxyFlags) register(f *pflag.FlagSet) {
+	o.cluster.Files, o.clients.Files = &o.files, &o.files
 	f.StringVar(&o.listen, "listen-addr", "127.0.0.1:23790", "address to listen on, in the form IP:port")
 	f.StringVar(&o.metrics, "metrics-addr", "", "URL of another listener for /metrics and /health, such as http://127.0.0.1:9090")
 	f.StringVar(&o.cfg.Namespace, "namespace", "", "prefix of all keys that clients can use; they use the keys without it")
@@ -251,11 +254,11 @@ func (o *grpcProxyFlags) options() ([]client.Option, error) {
 
 // resolverCredentials returns the user for --resolver-prefix, and the password that its file has now.
 func (o *grpcProxyFlags) resolverCredentials(context.Context) (user, password string, err error) {
-	b, err := os.ReadFile(o.resolverPassword)
+	b, err := o.files.Read(o.resolverPassword)
 	if err != nil {
 		return "", "", fmt.Errorf("--resolver-password-file: %w", err)
 	}
-	password, _, _ = strings.Cut(string(b), "\n")
+	password, _, _ = strings.Cut(string(usertext.Decode(b)), "\n")
 	if password = strings.TrimSuffix(password, "\r"); password == "" {
 		return "", "", fmt.Errorf("--resolver-password-file: the first line of %s is empty: write the password there", o.resolverPassword)
 	}

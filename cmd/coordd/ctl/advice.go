@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // advised is an error with advice that depends on the flags.
@@ -43,6 +43,10 @@ func (s *settings) advise(err error) error {
 		return &advised{err, "authentication is enabled, and the member took no user name from --cert: set --user name:password, or start the member with --client-cert-auth"}
 	case errors.Is(err, errs.ErrUserEmpty):
 		return &advised{err, "authentication is enabled: set --user name:password"}
+	case errors.Is(err, errs.ErrAuthFailed) && fromWindows(s.user+s.password):
+		return &advised{err, "--user or --password contains a carriage return or a byte order mark: remove it"}
+	case errors.Is(err, errs.ErrAuthFailed) && strings.Contains(s.user, ":"):
+		return &advised{err, "with --password, all of --user is the name, including its colon: check both"}
 	case !errors.Is(err, errs.ErrPermissionDenied):
 		return err
 	case s.user != "":
@@ -50,18 +54,18 @@ func (s *settings) advise(err error) error {
 	case s.token != "":
 		return &advised{err, "the user of the token has no role that permits this, or does not exist"}
 	case s.cert != "":
-		return &advised{err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", commonName(s.cert, s.key))}
+		return &advised{err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", s.commonName())}
 	}
 	return err
 }
 
-// commonName returns the common name of a certificate, or "" if it cannot be read.
-func commonName(certFile, keyFile string) string {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
-	if err != nil || pair.Leaf == nil {
+// commonName returns the common name in --cert, or "" if it cannot be read.
+func (s *settings) commonName() string {
+	files, err := transport.TLSOptions{CertFile: s.cert, KeyFile: s.key, Files: &s.files}.Client()
+	if err != nil || files.Certificate() == nil {
 		return ""
 	}
-	return pair.Leaf.Subject.CommonName
+	return files.Certificate().Subject.CommonName
 }
 
 // adviseFlag adds the next step to an error of parsing the flags of a command.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // settings has the flags that all commands share.
@@ -38,6 +39,7 @@ type settings struct {
 	debug          bool
 	lockTimeout    time.Duration // of offline commands
 
+	files  usertext.Files                   // reads cert, key and ca
 	lookup func(name string) (string, bool) // returns an environment variable
 	extra  []client.Option                  // for tests
 }
@@ -80,7 +82,7 @@ func (s *settings) online(list ...*cobra.Command) []*cobra.Command {
 			if err := s.discover(cmd.Context(), net.DefaultResolver); err != nil {
 				return err
 			}
-			return s.askPassword(cmd)
+			return s.askPassword(cmd, "--")
 		}
 	}
 	return list
@@ -149,9 +151,9 @@ func (s *settings) register(f *pflag.FlagSet) {
 	f.BoolVar(&s.insecureSRV, "insecure-discovery", true, "also use SRV records of members without TLS")
 	s.registerOutput(f)
 	f.BoolVar(&s.hex, "hex", false, `print bytes as \xNN and ids in hexadecimal`)
-	f.DurationVar(&s.dialTimeout, "dial-timeout", 2*time.Second, "timeout for connecting to a member")
+	f.DurationVar(&s.dialTimeout, "dial-timeout", 2*time.Second, "timeout for connecting to a member; 0 for 20s")
 	f.DurationVar(&s.commandTimeout, "command-timeout", 5*time.Second, "timeout of the command, unless it runs until it is interrupted")
-	f.DurationVar(&s.keepAlive, "keepalive-time", client.DefaultKeepAliveTime, "idle time after which the connection is pinged; at least 10s")
+	f.DurationVar(&s.keepAlive, "keepalive-time", client.DefaultKeepAliveTime, "idle time after which the connection is pinged; at least 10s, or 0 for never")
 	f.DurationVar(&s.keepAliveWait, "keepalive-timeout", 6*time.Second, "timeout for the response to a ping")
 	f.BoolVar(&s.insecure, "insecure-transport", true, "connect without TLS, unless an endpoint or another flag requires TLS")
 	f.BoolVar(&s.skipVerify, "insecure-skip-tls-verify", false, "accept any server certificate, for tests only")
@@ -207,21 +209,27 @@ func (s *settings) fromEnvironment(f *pflag.FlagSet) error {
 	if !knownFormat(s.format) {
 		return fail(exitFeature, "unknown output format %q; use simple, json, fields, table or protobuf", s.format)
 	}
-	return nil
+	return TrimLists(f)
 }
 
-// checkTimes returns an error if a shared flag has a duration that cannot work.
+// never is a duration that does not end while a command runs.
+const never = 10 * 365 * 24 * time.Hour
+
+// checkTimes returns an error if a shared flag has a duration that cannot work. It replaces 0 by what that means
+// for etcdctl.
 func (s *settings) checkTimes() error {
-	for _, x := range []struct {
-		flag  string
-		value time.Duration
-	}{
-		{"dial-timeout", s.dialTimeout}, {"command-timeout", s.commandTimeout},
-		{"keepalive-time", s.keepAlive}, {"keepalive-timeout", s.keepAliveWait},
-	} {
-		if x.value <= 0 {
-			return fail(exitArguments, "--%s is %v: it must be greater than 0, such as 5s", x.flag, x.value)
-		}
+	if s.commandTimeout <= 0 {
+		return fail(exitArguments, "--command-timeout is %v: it must be greater than 0, such as 5s", s.commandTimeout)
+	}
+	const grpcDefault = 20 * time.Second
+	if s.dialTimeout <= 0 {
+		s.dialTimeout = grpcDefault
+	}
+	if s.keepAlive <= 0 {
+		s.keepAlive = never
+	}
+	if s.keepAliveWait <= 0 {
+		s.keepAliveWait = grpcDefault
 	}
 	return nil
 }
@@ -267,13 +275,13 @@ func (s *settings) connect(endpoints ...string) (*client.Client, error) {
 	if tls != nil {
 		opts = append(opts, tls)
 	}
-	if s.user != "" {
+	if s.user != "" && s.token == "" {
 		opts = append(opts, client.WithCredentials(s.user, s.password))
 	}
 	if s.token != "" {
-		opts = append(opts, client.WithToken(s.token))
+		opts = append(opts, client.WithToken(strings.TrimSpace(string(usertext.Decode([]byte(s.token))))))
 	}
-	c, err := client.New(endpoints, append(opts, s.extra...)...)
+	c, err := client.New(dialable(endpoints), append(opts, s.extra...)...)
 	if errors.Is(err, client.ErrNoEndpoints) {
 		err = &advised{err, "set --endpoints to the addresses of members"}
 	}

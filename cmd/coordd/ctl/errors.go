@@ -3,13 +3,16 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 
+	"golang.org/x/term"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -66,8 +69,37 @@ func Report(w io.Writer, err error) int {
 			return code
 		}
 	}
-	report(w, "Error: ", err, "")
+	if errors.As(err, new(terse)) {
+		reportTersely(w, err)
+	} else {
+		report(w, "Error: ", err, "")
+	}
 	return code
+}
+
+// terse is an error that Report writes without advice.
+type terse struct{ error }
+
+// Unwrap returns the error.
+func (t terse) Unwrap() error { return t.error }
+
+// ForScripts returns an error that Report writes as etcdctl does, without advice, unless w is a terminal.
+func ForScripts(w io.Writer, err error) error {
+	if f, ok := w.(*os.File); err == nil || ok && term.IsTerminal(int(f.Fd())) {
+		return err
+	}
+	return terse{err}
+}
+
+// reportTersely writes the line with the error. If that hides why a connection has failed, or that a write may have
+// taken effect, a log line in JSON comes first. etcdctl writes such lines, too.
+func reportTersely(w io.Writer, err error) {
+	text, steps := explain(err)
+	var call *client.CallError
+	if errors.As(err, &call) && call.Last != nil || errors.Is(err, client.ErrUnknownOutcome) {
+		_ = json.NewEncoder(w).Encode(map[string]string{"level": "warn", "msg": strings.Join(steps, "; ")}) // as below
+	}
+	fmt.Fprintln(w, "Error:", text) //nolint:errcheck // there is no other place to report it
 }
 
 // report writes a line with the text of an error between two others, followed by lines with advice.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -42,8 +43,11 @@ func (f *getFlags) register(s *pflag.FlagSet) {
 	s.Int64Var(&f.maxCreate, "max-create-rev", 0, "maximum create revision")
 	s.Int64Var(&f.minMod, "min-mod-rev", 0, "minimum mod revision")
 	s.Int64Var(&f.maxMod, "max-mod-rev", 0, "maximum mod revision")
-	s.BoolVar(&f.stream, "stream", false, "read in several messages, for responses that are too large for one")
+	s.BoolVar(&f.stream, "stream", false, "read in several messages, for responses that are too large for one; no effect with another order or a filter")
 }
+
+// typesetFlag matches a flag whose dashes a word processor or a web page has replaced.
+var typesetFlag = regexp.MustCompile(`^[‐-―−]+-?[a-z][a-z-]*(=|$)`)
 
 // span returns the key and the options for the selected keys. The key is never optional: otherwise,
 // del --prefix $UNSET would delete all keys.
@@ -59,6 +63,9 @@ func span(args []string, prefix, fromKey bool) (key string, opts []client.KeysOp
 	}
 	if len(args) == 0 {
 		return "", nil, fail(exitArguments, "the key is missing")
+	}
+	if len(args) > 1 && typesetFlag.MatchString(args[1]) {
+		return "", nil, fail(exitArguments, "%q begins with a typographic dash, so it would be the end of a range: write flags with --", args[1])
 	}
 	key = args[0]
 	switch {
@@ -85,8 +92,8 @@ func (f *getFlags) options(args []string) (string, []client.GetOption, error) {
 	for _, o := range keys {
 		opts = append(opts, o)
 	}
-	opts = append(opts, client.WithLimit(f.limit), client.WithRev(f.rev),
-		client.WithCreateRevBetween(f.minCreate, f.maxCreate), client.WithModRevBetween(f.minMod, f.maxMod))
+	opts = append(opts, client.WithLimit(f.limit), client.WithRev(max(f.rev, 0)),
+		client.WithCreateRevBetween(max(f.minCreate, 0), max(f.maxCreate, 0)), client.WithModRevBetween(max(f.minMod, 0), max(f.maxMod, 0)))
 	serializable, err := consistency(f.consistency)
 	if err != nil {
 		return "", nil, err
@@ -105,6 +112,13 @@ func (f *getFlags) options(args []string) (string, []client.GetOption, error) {
 		return "", nil, err
 	}
 	return key, append(opts, sorted...), nil
+}
+
+// inKeyOrder reports whether the flags select all keys of a range in their order. Only then can a member send the
+// first pairs before it has read the last ones.
+func (f *getFlags) inKeyOrder() bool {
+	return (f.sortBy == "" || strings.EqualFold(f.sortBy, "KEY")) && !strings.EqualFold(f.order, "DESCEND") &&
+		max(f.minCreate, f.maxCreate, f.minMod, f.maxMod) <= 0
 }
 
 // sort returns the options for --order and --sort-by.
@@ -159,7 +173,7 @@ func newGet(s *settings) *cobra.Command {
 				return fail(exitArguments, "--print-value-only needs -w simple")
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				if f.stream {
+				if f.stream && f.inKeyOrder() {
 					return scan(ctx, c, p, key, opts, f.valueOnly)
 				}
 				resp, err := c.Get(ctx, key, opts...)

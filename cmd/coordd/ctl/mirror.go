@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // mirrorReport is the interval at which make-mirror prints the number of its changes, as in
@@ -47,12 +48,18 @@ With --progress-key, the next run instead continues where this one ended, includ
 that history, the run compares both clusters, and prints a message if deletions may be missing.
 
 Without --progress-key, the destination gets only copied keys. If it does not answer a request, it also gets a temporary key
-until the end of the run, whose name starts with "\x00mirror/".`,
+until the end of the run, whose name starts with "\x00mirror/".
+
+A copy within its own source is refused. If both sides have the same cluster id and revision, a temporary key shows whether
+they are one cluster.`,
 		Example: "  coordd make-mirror 10.1.0.1:2379 --prefix config/ --progress-key mirrors/config\n  coordd make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix copy/ --delete-extra",
 		Args:    arguments(1, 1, "the endpoints of the destination"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.noDestPrefix && f.destPrefix != "" {
 				return fail(exitArguments, "--dest-prefix and --no-dest-prefix exclude each other")
+			}
+			if err := f.dest.askPassword(cmd, "--dest-"); err != nil {
+				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				return f.run(ctx, s, c, p, args[0])
@@ -83,7 +90,8 @@ func (f *mirrorFlags) register(c *cobra.Command) {
 // run copies keys until ctx ends or an error occurs.
 func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client, p *printer, dest string) error {
 	f.dest.dialTimeout, f.dest.keepAlive, f.dest.keepAliveWait, f.dest.extra = s.dialTimeout, s.keepAlive, s.keepAliveWait, s.extra
-	to, err := f.dest.connect(strings.Split(dest, ",")...)
+	f.dest.endpoints = usertext.List(strings.Split(dest, ","))
+	to, err := f.dest.connect()
 	if err != nil {
 		return err
 	}

@@ -77,7 +77,7 @@ func FuzzParseCompare(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if c, err := parseCompare(s); err == nil && len(condition(c).Key) == 0 && !strings.Contains(s, `""`) {
+		if c, err := parseCompare(s); err == nil && len(condition(c).Key) == 0 && !strings.Contains(s, `""`) && !strings.Contains(s, "''") && !strings.Contains(s, "``") {
 			t.Fatalf("%q was accepted without a key", s)
 		}
 		_, _ = parseOp(s + " x")

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -11,24 +12,31 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
-// askPassword splits the password from --user. If there is none, it asks for it on the terminal.
-func (s *settings) askPassword(cmd *cobra.Command) error {
-	name, password, found := strings.Cut(s.user, ":")
-	s.user = name
-	if s.password == "" {
-		s.password = password
-	}
-	if name == "" || found || s.password != "" {
+// askPassword splits the password from --user, unless --password is set. If there is none, it reads it from the
+// standard input. The names of the two flags begin with prefix.
+func (s *settings) askPassword(cmd *cobra.Command, prefix string) (err error) {
+	if s.user == "" || s.password != "" || s.token != "" {
 		return nil
 	}
-	f := terminal(cmd)
-	if f == nil {
-		return fail(exitArguments, "no password for user %q: set --password, or --user %s:PASSWORD", name, name)
+	var found bool
+	if s.user, s.password, found = strings.Cut(s.user, ":"); found {
+		return nil
 	}
-	var err error
-	s.password, err = readHidden(cmd, f, "Password: ")
+	if f := terminal(cmd); f != nil {
+		question := "Password: "
+		if prefix != "--" {
+			question = "Destination Password: "
+		}
+		s.password, err = readHidden(cmd, f, question)
+		return err
+	}
+	if s.password, err = readLine(cmd); err == nil && s.password == "" {
+		return fail(exitArguments, "no password for user %[1]q: set %[2]spassword, or %[2]suser %[1]s:PASSWORD", s.user, prefix)
+	}
 	return err
 }
 
@@ -46,8 +54,9 @@ func terminal(cmd *cobra.Command) *os.File {
 func askNewPassword(cmd *cobra.Command, user string, interactive bool) (string, error) {
 	f := terminal(cmd)
 	if !interactive || f == nil {
-		password, err := readLine(newInput(cmd), user)
-		return password, interrupted(cmd.Context(), err)
+		password, err := readLine(cmd)
+		password = strings.TrimSpace(password) // as etcdctl
+		return password, cmp.Or(err, checkPassword(password, user))
 	}
 	first, err := readHidden(cmd, f, "Password of "+user+": ")
 	if err != nil {
@@ -63,15 +72,23 @@ func askNewPassword(cmd *cobra.Command, user string, interactive bool) (string, 
 	return first, checkPassword(first, user)
 }
 
-// readLine returns the password in the first line of the input.
-func readLine(in io.Reader, user string) (string, error) {
-	line, err := bufio.NewReader(in).ReadString('\n')
+// readLine returns the first line of the standard input. It leaves the rest to the command.
+func readLine(cmd *cobra.Command) (string, error) {
+	line, err := bufio.NewReader(usertext.NewReader(bytewise{newInput(cmd)})).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", fail(exitIO, "cannot read the password from the standard input: %w", err)
+		return "", interrupted(cmd.Context(), fail(exitIO, "cannot read the password from the standard input: %w", err))
 	}
-	password := strings.TrimRight(line, "\r\n")
-	return password, checkPassword(password, user)
+	return strings.TrimRight(line, "\r\n"), nil
 }
+
+// bytewise keeps a buffered reader from reading ahead.
+type bytewise struct{ in io.Reader }
+
+// Read reads at most one byte.
+func (b bytewise) Read(p []byte) (int, error) { return b.in.Read(p[:min(len(p), 1)]) }
+
+// fromWindows reports whether a text has the line end or the byte order mark of a file from Windows.
+func fromWindows(text string) bool { return strings.ContainsAny(text, "\r\ufeff") }
 
 func checkPassword(password, user string) error {
 	if password == "" {

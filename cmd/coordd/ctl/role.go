@@ -119,6 +119,14 @@ func (f *spanFlags) register(c *cobra.Command) {
 	c.Flags().BoolVar(&f.fromKey, "from-key", false, "select all keys from <key> on")
 }
 
+// span returns the key and the options for the keys of a permission.
+func (f *spanFlags) span(args []string) (string, []client.KeysOption, error) {
+	if len(args) > 0 && args[0] == "" && !f.prefix && !f.fromKey { // as etcdctl
+		return "\x00", nil, nil
+	}
+	return span(args, f.prefix, f.fromKey)
+}
+
 func newRoleGrant(s *settings) *cobra.Command {
 	var f spanFlags
 	types := map[string]client.PermissionType{
@@ -135,11 +143,11 @@ func newRoleGrant(s *settings) *cobra.Command {
 			if !ok {
 				return fail(exitArguments, "bad type of access %q; use read, write or readwrite", args[1])
 			}
-			key, keys, err := span(args[2:], f.prefix, f.fromKey)
+			key, keys, err := f.span(args[2:])
 			if err != nil {
 				return err
 			}
-			if len(args) == 4 && args[3] <= key && args[3] != "\x00" {
+			if len(args) == 4 && args[3] != "" && args[3] <= key && args[3] != "\x00" {
 				return fail(exitArguments, "the range from %q to %q is empty: the end must come after the key", key, args[3])
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
@@ -147,6 +155,9 @@ func newRoleGrant(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if args[2] != key {
+cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --prefix ""`)
+}
 				if start := strings.TrimSuffix(key, "*"); len(args) == 3 && !f.prefix && !f.fromKey && (start != key || strings.HasSuffix(key, "/")) {
 					fmt.Fprintf(p.errOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %q\n", key, start, start) //nolint:errcheck // only advice
 				}
@@ -168,7 +179,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 		Example: "  coordd role revoke-permission readers --prefix /config/",
 		Args:    arguments(1, 3, "a role and a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, keys, err := span(args[1:], f.prefix, f.fromKey)
+			key, keys, err := f.span(args[1:])
 			if err != nil {
 				return err
 			}
@@ -177,13 +188,13 @@ func newRoleRevoke(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				what := "key " + key
+				what := "key " + args[1]
 				switch {
 				case f.prefix && key != "":
 					what = "range [" + key + ", " + string(client.PrefixEnd([]byte(key))) + ")"
 				case f.prefix || f.fromKey:
 					what = "range [" + key + ", <open ended>"
-				case len(args) == 3:
+				case len(args) == 3 && args[1] != "" && args[2] != "":
 					what = "range [" + key + ", " + args[2] + ")"
 				}
 				return p.show(done(r.Header, r, "Permission of %s is revoked from role %s", what, args[0]))

@@ -31,7 +31,7 @@ func (s *settings) tlsFiles() (*transport.TLSOptions, error) {
 	if (s.cert == "") != (s.key == "") {
 		return nil, fail(exitArguments, "set both --cert and --key, or neither")
 	}
-	files := &transport.TLSOptions{TrustedCAFile: s.ca, CertFile: s.cert, KeyFile: s.key, InsecureSkipVerify: s.skipVerify}
+	files := &transport.TLSOptions{TrustedCAFile: s.ca, CertFile: s.cert, KeyFile: s.key, InsecureSkipVerify: s.skipVerify, Files: &s.files}
 	if _, err := files.Client(); err != nil {
 		return nil, fail(exitArguments, "cannot use --cacert, --cert and --key: %w", err)
 	}

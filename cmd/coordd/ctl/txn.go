@@ -9,12 +9,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 func newTxn(s *settings) *cobra.Command {
@@ -35,7 +36,7 @@ these commands. Write words with spaces or line breaks in quotes.`,
 		Example: "  printf 'c(\"lock\") = \"0\"\\n\\nput lock me\\n\\nget lock\\n\\n' | coordd txn",
 		Args:    arguments(0, 0, "no arguments: it reads the standard input"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			in := &script{in: bufio.NewReader(newInput(cmd))}
+			in := &script{in: bufio.NewReader(usertext.NewReader(newInput(cmd)))}
 			if interactive {
 				in.prompt = cmd.OutOrStdout()
 			}
@@ -65,36 +66,49 @@ type script struct {
 
 // read returns the three parts.
 func (s *script) read() (conditions []client.Cmp, then, otherwise []client.Op, err error) {
-	err = s.part("compares:", func(line string) error {
+	err = s.part("compares:", inConditions, func(line string) error {
 		c, err := parseCompare(line)
 		conditions = append(conditions, c)
 		return err
 	})
 	if err == nil {
-		err = s.part("success requests (get, put, del):", func(line string) error {
+		err = s.part("success requests (get, put, del):", inOperations, func(line string) error {
 			op, err := parseOp(line)
 			then = append(then, op)
 			return err
 		})
 	}
 	if err == nil {
-		err = s.part("failure requests (get, put, del):", func(line string) error {
+		err = s.part("failure requests (get, put, del):", inOperations, func(line string) error {
 			op, err := parseOp(line)
 			otherwise = append(otherwise, op)
 			return err
 		})
 	}
+	if err == nil {
+		err = s.checkRest()
+	}
 	return conditions, then, otherwise, err
 }
 
+// checkRest returns an error if an operation follows the third part. Then an additional empty line has moved
+// operations into the wrong part. checkRest does not wait for input, because the writer may wait for the result.
+func (s *script) checkRest() error {
+	rest, _ := s.in.Peek(s.in.Buffered()) // cannot fail
+	if words := strings.Fields(string(rest)); len(words) > 0 && slices.Contains(operations, words[0]) {
+		return fail(exitInput, "the transaction ends in line %d, but a %s follows: end each part with exactly one empty line", s.at, words[0])
+	}
+	return nil
+}
+
 // part calls each for all lines before the next empty one.
-func (s *script) part(title string, each func(line string) error) error {
+func (s *script) part(title string, q quoting, each func(line string) error) error {
 	if s.prompt != nil {
 		fmt.Fprintln(s.prompt, title) //nolint:errcheck // the transaction does not depend on the prompt
 	}
 	for {
 		begin := s.at + 1
-		text, err := s.next()
+		text, err := s.next(q)
 		if err != nil && s.at >= begin {
 			return fail(exitInput, "the quote in line %d has no end: %w", begin, err)
 		}
@@ -111,7 +125,7 @@ func (s *script) part(title string, each func(line string) error) error {
 }
 
 // next returns the next line, together with those that follow within quotes.
-func (s *script) next() (string, error) {
+func (s *script) next(q quoting) (string, error) {
 	text := ""
 	for {
 		line, err := s.in.ReadString('\n')
@@ -120,10 +134,10 @@ func (s *script) next() (string, error) {
 		}
 		s.at++
 		text += strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
-		switch openQuote(text) {
+		switch q.open(text) {
 		case '"':
 			text += `\n` // the text in double quotes has the escapes of Go
-		case '\'':
+		case '\'', '`':
 			text += "\n"
 		default:
 			return strings.TrimSpace(text), nil
@@ -131,8 +145,21 @@ func (s *script) next() (string, error) {
 	}
 }
 
-// openQuote returns the quote that has no end in the text, or 0. A quote within a word is a part of it.
-func openQuote(text string) rune {
+// quoting describes the quotes in one kind of line.
+type quoting struct {
+	quotes string
+	after  string // characters after which a quote begins a text
+}
+
+var (
+	inConditions = quoting{"\"'`", " \t(=<>"}
+	inOperations = quoting{`"'`, " \t"}
+
+	operations = []string{"get", "put", "del"}
+)
+
+// open returns the quote that has no end in the text, or 0. A quote within a word is a part of it.
+func (q quoting) open(text string) rune {
 	open, escaped, before := rune(0), false, ' '
 	for _, r := range text {
 		switch {
@@ -141,8 +168,8 @@ func openQuote(text string) rune {
 		case open == '"' && r == '\\':
 			escaped = true
 		case open == r:
-			open = 0
-		case open == 0 && (r == '"' || r == '\'') && !unicode.IsLetter(before) && !unicode.IsDigit(before):
+			open, r = 0, ' ' // a new word begins
+		case open == 0 && strings.ContainsRune(q.quotes, r) && strings.ContainsRune(q.after, before):
 			open = r
 		}
 		before = r
@@ -184,20 +211,47 @@ func parseCompare(line string) (client.Cmp, error) {
 // stop.
 func operand(s, stop string) (value, rest string, err error) {
 	s = strings.TrimSpace(s)
-	if strings.HasPrefix(s, `"`) {
+	if s == "" || strings.Contains(stop, s[:1]) {
+		return "", "", errors.New("it is missing")
+	}
+	if strings.HasPrefix(s, `\"`) || strings.HasPrefix(s, `\'`) {
+		return "", "", errors.New("its quote has a backslash: remove that")
+	}
+	value, rest, err = inConditions.word(s, stop)
+	if !strings.Contains(inConditions.quotes, s[:1]) && strings.TrimRight(value, inConditions.quotes+typesetQuotes) != value {
+		return "", "", errQuotes
+	}
+	return value, rest, err
+}
+
+// typesetQuotes are the characters by which word processors, web pages and input methods replace quotes.
+const typesetQuotes = "“”„‘’‚«»‹›″′´＂＇"
+
+var errQuotes = errors.New("the quotes do not match")
+
+// word parses the word at the start of s, which is not empty. Text in double quotes may have the escapes of Go, and
+// text in other quotes has none. Without quotes, a word ends at a space or at a character in stop.
+func (q quoting) word(s, stop string) (word, rest string, err error) {
+	switch first, _ := utf8.DecodeRuneInString(s); {
+	case first == '"':
 		quoted, err := strconv.QuotedPrefix(s)
 		if err != nil {
-			return "", "", errors.New("the quotes do not match")
+			return "", "", errQuotes
 		}
-		value, err = strconv.Unquote(quoted)
-		return value, s[len(quoted):], err
+		word, err = strconv.Unquote(quoted)
+		return word, s[len(quoted):], err
+	case strings.ContainsRune(q.quotes, first):
+		word, rest, ok := strings.Cut(s[1:], s[:1])
+		if !ok {
+			return "", "", errQuotes
+		}
+		return word, rest, nil
+	case strings.ContainsRune(typesetQuotes, first):
+		return "", "", fmt.Errorf(`%c is a typographic quote: replace it by ", or put the word between two "`, first)
 	}
-	end := strings.IndexAny(s, " \t"+stop)
-	if end < 0 {
-		end = len(s)
-	}
-	if end == 0 {
-		return "", "", errors.New("it is missing")
+	end := strings.IndexAny(s+" ", " \t"+stop)
+	if strings.ContainsAny(s[:end], "\u00a0\u200b\u202f\ufeff") {
+		return "", "", fmt.Errorf("%+q contains an invisible character: remove it, or put the word in quotes", s[:end])
 	}
 	return s[:end], s[end:], nil
 }
@@ -253,6 +307,11 @@ func parseOp(line string) (client.Op, error) {
 	if err != nil {
 		return client.Op{}, err
 	}
+	for _, name := range operations {
+		if words[0] != "" && strings.HasPrefix(name, words[0]) { // as etcdctl
+			words[0] = name
+		}
+	}
 	flags := pflag.NewFlagSet(words[0], pflag.ContinueOnError)
 	flags.Usage = func() {}
 	var get getFlags
@@ -299,34 +358,14 @@ func putOp(f *putFlags, args []string) (client.Op, error) {
 	return client.OpPut(args[0], args[1], opts...), nil
 }
 
-// splitWords splits a line at spaces outside of quotes. Text in double quotes may have the escapes
-// of Go, text in single quotes has none.
+// splitWords splits a line at spaces outside of quotes.
 func splitWords(line string) (words []string, err error) {
 	for rest := strings.TrimSpace(line); rest != ""; rest = strings.TrimLeft(rest, " \t") {
-		switch rest[0] {
-		case '"':
-			quoted, err := strconv.QuotedPrefix(rest)
-			if err != nil {
-				return nil, errors.New("the quotes do not match")
-			}
-			word, err := strconv.Unquote(quoted)
-			if err != nil {
-				return nil, err
-			}
-			words, rest = append(words, word), rest[len(quoted):]
-		case '\'':
-			word, after, ok := strings.Cut(rest[1:], "'")
-			if !ok {
-				return nil, errors.New("the quotes do not match")
-			}
-			words, rest = append(words, word), after
-		default:
-			end := strings.IndexAny(rest, " \t")
-			if end < 0 {
-				end = len(rest)
-			}
-			words, rest = append(words, rest[:end]), rest[end:]
+		var word string
+		if word, rest, err = inOperations.word(rest, ""); err != nil {
+			return nil, err
 		}
+		words = append(words, word)
 	}
 	return words, nil
 }

@@ -105,15 +105,21 @@ func newUserAdd(s *settings) *cobra.Command {
 		Use:   "add <name[:password]>",
 		Short: "Create a user",
 		Long: "Creates a user. Without a password on the command line, it is read from the terminal or from the standard\n" +
-			"input. A user without a password is identified by the common name of its client certificate.",
+			"input. A user without a password is identified by the common name of its client certificate.\n" +
+			"With --new-user-password or --no-password, a colon belongs to the name.",
 		Example: "  coordd user add alice\n  coordd user add worker-7 --no-password",
 		Args:    arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, password, found := strings.Cut(args[0], ":")
+			if without || given != "" { // a colon belongs to the name
+				name, password, found = args[0], "", false
+			}
 			switch {
+			case fromWindows(args[0] + given):
+				return fail(exitArguments, "the name or the password of user %q contains a carriage return or a byte order mark: remove it, or send the password to the standard input", name)
 			case name == "":
 				return fail(exitArguments, "empty user name is not allowed")
-			case without && (found || given != ""):
+			case without && given != "":
 				return fail(exitArguments, "--no-password excludes a password")
 			case given != "":
 				password, found = given, true

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // watchFlags has the flags of watch.
@@ -46,7 +47,7 @@ ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are q
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if interactive {
 				return s.stream(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-					return s.watchLines(ctx, c, p, cmd.InOrStdin())
+					return s.watchLines(ctx, c, p, usertext.NewReader(cmd.InOrStdin()))
 				})
 			}
 			key, opts, command, err := f.parse(s, args, cmd.ArgsLenAtDash())

@@ -66,6 +66,8 @@ func (s *settings) watchLines(ctx context.Context, c *client.Client, p *printer,
 				}
 				watchers = append(watchers, w)
 				go func() { report(follow()) }()
+			case err != nil:
+				fmt.Fprintf(p.errOut, "Invalid command %s (%v)\n", line, err) //nolint:errcheck // as above
 			default:
 				fmt.Fprintf(p.errOut, "Invalid command %s (use watch or progress)\n", line) //nolint:errcheck // as above
 			}
