@@ -5,7 +5,7 @@
 //
 // A member has its data file, and a WAL with the entries after it. [Import] and [Recovery] apply all these
 // entries with the state machine of package apply, so the result has everything that the member has ever
-// acknowledged.
+// acknowledged. The entries of etcd have the outcomes that they have there, see package etcdrules.
 //
 // That includes entries of which the member does not know whether they are committed. A client may have
 // a response to such a write, because the leader tells its followers later than its clients. If it has

@@ -1,5 +1,5 @@
 // Package etcdwal reads the write-ahead log of a stopped etcd member, of the versions 3.5 to 3.7. It
-// changes nothing.
+// changes nothing. It also reads the store for the API version 2, where etcd 3.5 keeps its members.
 //
 // # Format
 //

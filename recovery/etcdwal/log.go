@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -41,28 +40,6 @@ func (l *Log) Last() uint64 { return l.Start.Index + uint64(len(l.Entries)) }
 // member has received a snapshot of the leader with a higher index since.
 func Read(dir string, after uint64) (*Log, error) {
 	return ReadSome(dir, after, func(*raftpb.Entry) bool { return true })
-}
-
-// Exists reports whether dir contains a segment of etcd's log.
-func Exists(dir string) bool {
-	files, _ := os.ReadDir(dir) // what cannot be read is not known to be etcd's
-	return slices.ContainsFunc(files, func(f fs.DirEntry) bool {
-		_, ok := parseName(f.Name())
-		return ok && beginsSegment(filepath.Join(dir, f.Name()))
-	})
-}
-
-// beginsSegment reports whether a file begins with a checksum record.
-func beginsSegment(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer func() { _ = f.Close() }() // only read
-	head := make([]byte, sector)
-	n, _ := f.ReadAt(head, 0) // the file may be shorter
-	rec, ok, _ := (&segment{data: head[:n]}).next()
-	return ok && rec.kind == kindChecksum
 }
 
 // ReadSome is like [Read], but keeps the data only of the wanted entries in memory.

@@ -1,0 +1,157 @@
+package recovery
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// save saves a snapshot of a member, and returns its name.
+func save(t *testing.T, m *cluster.Member, flags ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "snapshot.db")
+	run(t, append([]string{"snapshot", "save", path, "--endpoints", m.ClientURL}, flags...)...)
+	return path
+}
+
+// Each release of etcd serves the data of a running member, of a backup and of a killed member.
+func TestReturnToEtcd(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		m := cluster.New(t, 1, "--bcrypt-cost=4").Members[0]
+		c, root := connect(t, m.ClientURL), "--user=root:secret"
+		writeRandom(t, c, newHistory(t, r, 0).Rand, 100)
+		must(c.Compact(t.Context(), 10))(t)
+		writeUsers(t, c)
+		want := contentsOf(t, m, 10, 0)
+		serve := func(snapshot string) *cluster.Member {
+			t.Helper()
+			e := r.restore(t, snapshot)
+			e.Restart(t)
+			want.check(t, e)
+			put := must(login(t, connect(t, e.ClientURL), "ann", "second").Put(t.Context(), "k", "back"))(t)
+			if put.Header.Revision != want.Revision+1 {
+				t.Errorf("revision %d follows %d", put.Header.Revision, want.Revision)
+			}
+			e.Kill()
+			return e
+		}
+		convert := func(source string) string {
+			path := filepath.Join(t.TempDir(), "etcd.db")
+			run(t, "snapshot", "convert", source, path, "--for-etcd", r.version)
+			if files := must(os.ReadDir(filepath.Dir(path)))(t); len(files) != 1 {
+				t.Errorf("the conversion has left %v", files)
+			}
+			return path
+		}
+		backup := save(t, m, root)
+		e := serve(save(t, m, root, "--for-etcd", r.version))
+		// The row confState of these two still has the member of coordd.
+		want.check(t, created(t, "import", "--from", e.Dir))
+		want.check(t, created(t, "import", "--from", r.restore(t, backup).Dir))
+
+		must(login(t, c, "root", "secret").Put(t.Context(), "last", "in the WAL"))(t)
+		want = contentsOf(t, m, 10, 0)
+		m.Kill()
+		serve(convert(m.Dir))
+
+		m = created(t, "snapshot", "restore", backup)
+		raised := must(login(t, connect(t, m.ClientURL), "root", "secret").Get(t.Context(), "k"))(t).Header.Revision
+		want = contentsOf(t, m, raised, 0)
+		serve(convert(save(t, m, root))).Restart(t)
+	})
+}
+
+// etcd renews a lease to its full TTL, although coordd had stored a remaining time.
+func TestLeaseReturnsToEtcd(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r release) {
+		m := cluster.New(t, 1).Members[0]
+		id := must(connect(t, m.ClientURL).Grant(t.Context(), 10_000))(t).ID
+		m.Stop()
+		data := must(apply.Open(datadir.Dir{Root: m.Dir}.Data(), apply.Options{}))(t)
+		if _, ok := data.Leases.Checkpoint(lease.ID(id), 500); !ok {
+			t.Error("the lease is not in the data file")
+		}
+		must(0, errors.Join(data.Commit(true), data.Close()))(t)
+		path := filepath.Join(t.TempDir(), "piped.db")
+		must(0, os.WriteFile(path, []byte(run(t, "snapshot", "convert", m.Dir, "-", "--for-etcd", "v"+r.version+".1")), 0o600))(t)
+		e := r.restore(t, path)
+		e.Restart(t)
+		c := connect(t, e.ClientURL)
+		must(c.KeepAliveOnce(t.Context(), id))(t)
+		if ttl := must(c.TimeToLive(t.Context(), id))(t).TTL; ttl < 9000 {
+			t.Errorf("the renewed lease has %d s left", ttl)
+		}
+	})
+}
+
+func TestConvertRefuses(t *testing.T) {
+	m := cluster.New(t, 1).Members[0]
+	backup, to := save(t, m), filepath.Join(t.TempDir(), "etcd.db")
+	refused(t, []string{"--for-etcd"}, "snapshot", "convert", backup, to)
+	refused(t, []string{"3.5, 3.6 or 3.7"}, "snapshot", "convert", backup, to, "--for-etcd=3.4")
+	refused(t, []string{"in use"}, "snapshot", "convert", m.Dir, to, "--for-etcd=3.6")
+	data := must(os.ReadFile(backup))(t)
+	data[len(data)/2]++
+	must(0, os.WriteFile(backup, data, 0o600))(t)
+	refused(t, []string{"damaged"}, "snapshot", "convert", backup, to, "--for-etcd=3.6")
+	if files := must(os.ReadDir(filepath.Dir(to)))(t); len(files) > 0 {
+		t.Errorf("the commands have left %v", files)
+	}
+}
+
+// Revisions rise with each restore, in any order of the snapshots. They have 14 digits at most, unless a release
+// of level 1 may have restored the data before.
+func TestRevisionsOfRestores(t *testing.T) {
+	last := int64(0)
+	next := func(m *cluster.Member, short bool) *cluster.Member {
+		t.Helper()
+		c := connect(t, m.ClientURL)
+		if first := must(c.Get(t.Context(), "k", clientv3.WithCountOnly()))(t).Header.Revision; first <= last || (first < 1e14) != short {
+			t.Fatalf("revision %d follows %d; short revisions are wanted: %t", first, last, short)
+		}
+		last = must(c.Put(t.Context(), "k", "v"))(t).Header.Revision
+		return m
+	}
+	m := cluster.New(t, 1).Members[0]
+	cluster.Eventually(t, limit, func() error {
+		r := must(http.Get(m.ClientURL + "/metrics"))(t)
+		defer r.Body.Close()
+		if strings.Contains(string(must(io.ReadAll(r.Body))(t)), "\ncoordd_format_level 1\n") {
+			return errors.New("the format level has not risen")
+		}
+		return nil
+	})
+	first, held := save(t, next(m, true)), save(t, cluster.New(t, 1, "--max-format-level=1").Members[0])
+	second := save(t, next(created(t, "snapshot", "restore", first), true))
+	for _, snapshot := range []string{second, second, first} {
+		m = next(created(t, "snapshot", "restore", snapshot), true)
+		m.Kill()
+	}
+	run(t, "recover", "--data-dir", m.Dir, "--force")
+	m.Restart(t)
+	must(connect(t, next(m, true).ClientURL).MemberAddAsLearner(t.Context(), []string{cluster.NewMember(t, "never").PeerURL}))(t)
+	m.Kill()
+	m.Use(cluster.Program(t), "--force-new-cluster")
+	m.Restart(t)
+	next(m, true)
+	next(created(t, "snapshot", "restore", held, "--revision-clock=short"), true)
+	long := save(t, next(created(t, "snapshot", "restore", held), false))
+	next(created(t, "snapshot", "restore", first, "--revision-clock=long"), false)
+	next(created(t, "snapshot", "restore", long), false)
+	next(created(t, "snapshot", "restore", long), false)
+	refused(t, []string{"cannot fall"}, "snapshot", "restore", long, "--revision-clock=short", "--data-dir", t.TempDir())
+	if r := cluster.Run(t, limit, "snapshot", "restore", held, "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, "--revision-clock short") {
+		t.Errorf("no note about long revisions in %+v", r)
+	}
+}
