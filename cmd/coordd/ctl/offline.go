@@ -251,18 +251,12 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		if !f.Changed("initial-cluster") {
 			*cluster = *name + "=" + strings.Join(urls, ","+*name+"=")
 		}
-		if *bump > maxBump || *bump > 0 && *keep {
-			return fail(exitArguments, "--bump-revision %d: omit it, since the revision is raised above all earlier ones without --keep-revisions", *bump)
-		}
-		if *keep && clock.Clock != "" {
-			return fail(exitArguments, "--revision-clock has no effect with --keep-revisions; omit one of them")
+		if err := checkRevisionFlags(*bump, *mark, *keep, clock); err != nil {
+			return err
 		}
 		urls, err := ownurls.Respell(cmd.Context(), net.DefaultResolver, *name, *cluster, urls)
 		if err != nil {
 			return err
-		}
-		if *mark != (*bump > 0) {
-			return fail(exitArguments, "--mark-compacted and --bump-revision must be set together; omit both, since this is the default")
 		}
 		p := newProgress(cmd)
 		var accept func(error)
@@ -277,19 +271,38 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Clock: clock.Clock, Force: accept,
 		})
 		p.end()
-		if errors.Is(err, snapshot.ErrDamaged) {
-			return fail(exitError, "%w; if there is no better copy, add --force", err)
-		}
-		if errors.Is(err, snapshot.ErrNoChecksum) {
-			return fail(exitError, "%w; if it is a data file, add --skip-hash-check", err)
-		}
 		if err != nil {
-			return fileError(err)
+			return restoreError(err)
 		}
 		clock.note(cmd, datadir.Dir{Root: *dir})
 		return s.printer(cmd).show(restoredView(*dir, made.Self, made.Cluster))
 	}
 	return c
+}
+
+// checkRevisionFlags returns an error if the flags of a restore about its revisions contradict each other.
+func checkRevisionFlags(bump uint64, mark, keep bool, clock clockFlag) error {
+	if bump > maxBump || bump > 0 && keep {
+		return fail(exitArguments, "--bump-revision %d: omit it, since the revision is raised above all earlier ones without --keep-revisions", bump)
+	}
+	if keep && clock.Clock != "" {
+		return fail(exitArguments, "--revision-clock has no effect with --keep-revisions; omit one of them")
+	}
+	if mark != (bump > 0) {
+		return fail(exitArguments, "--mark-compacted and --bump-revision must be set together; omit both, since this is the default")
+	}
+	return nil
+}
+
+// restoreError adds the flag that accepts the snapshot to an error, if there is one.
+func restoreError(err error) error {
+	if errors.Is(err, snapshot.ErrDamaged) {
+		return fail(exitError, "%w; if there is no better copy, add --force", err)
+	}
+	if errors.Is(err, snapshot.ErrNoChecksum) {
+		return fail(exitError, "%w; if it is a data file, add --skip-hash-check", err)
+	}
+	return fileError(err)
 }
 
 func restoredView(dir string, self, cluster member.ID) view {
