@@ -20,6 +20,8 @@ var exportedAnyway = map[string]string{
 	"pkg/interval":  "permissions for ranges of keys need it",
 	"pkg/transport": "TLS needs it",
 
+	"server/membership UnusedRevision": "an earlier release has exported it",
+
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",
