@@ -40,6 +40,7 @@ var testedElsewhere = map[string]string{
 	"import":           "tests/recovery",
 	"overrule":         "TestOverrule in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
+	"snapshot convert": "tests/recovery",
 }
 
 // TestOwnCommands runs the commands of coordd that etcd does not have.

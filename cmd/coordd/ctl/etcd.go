@@ -18,6 +18,7 @@ var additions = []string{
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
 	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
+	"etcdctl snapshot convert", "etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
 }
 
 // Etcdctl returns the command for the name etcdctl. It has the commands and flags of that program, which
