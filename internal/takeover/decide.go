@@ -153,7 +153,13 @@ func (f facts) towards(c *choice) step {
 		i := slices.IndexFunc(f.answers, func(a answer) bool { return a.report != nil && a.report.holds(c) })
 		return step{action: fetch, choice: c, from: f.answers[i]}
 	}
-	for _, m := range f.remaining(c.Parties) {
+	parties := f.remaining(c.Parties)
+	for _, m := range parties {
+		if r := f.reportOf(m.ID); r.Stage >= bound && !r.holds(c) { // only an operator can end this
+			return step{reason: f.busy(r, c)}
+		}
+	}
+	for _, m := range parties {
 		if r := f.reportOf(m.ID); !r.holds(c) || r.Stage < f.self.Stage {
 			return step{reason: f.busy(r, c)}
 		}
@@ -165,9 +171,15 @@ func (f facts) towards(c *choice) step {
 }
 
 // boundChoice returns a choice to which a member is bound and for which this one may vote, or nil. Its own comes first.
+// The choice of another member does not count if a party has aborted, and etcd has written there since.
 func (f facts) boundChoice() *choice {
 	for _, r := range f.reports() {
-		if c := r.Choice; r.Stage >= bound && c != nil && find(c.Parties, f.self.ID) != nil && c.Last.compare(f.self.Last) >= 0 {
+		c := r.Choice
+		if r.Stage < bound || c == nil || find(c.Parties, f.self.ID) == nil {
+			continue
+		}
+		newer := func(o *report) bool { return find(f.remaining(c.Parties), o.ID) != nil && o.Last.compare(c.Last) > 0 }
+		if r == f.self || !slices.ContainsFunc(f.reports(), newer) {
 			return c
 		}
 	}

@@ -50,6 +50,15 @@ func TestDecide(t *testing.T) {
 		{"bound to an older log", func(_ *facts, m2 *report) {
 			m2.Stage, m2.Choice = bound, &choice{Last: position{9, 3}, Parties: list(3)}
 		}, convert, ""},
+		{"bound to a log that a third has passed", func(f *facts, m2 *report) {
+			m2.Stage, m2.Choice = bound, &choice{Last: m2.Last, Parties: list(3)}
+			f.answers[1].report.Last.Term++
+		}, wait, "it waits for m3"},
+		{"bound to different choices", func(f *facts, _ *report) {
+			for i, r := range []*report{f.self, f.answers[1].report} {
+				r.Stage, r.Choice = bound, &choice{Origin: uint64(i + 1), Last: r.Last, Parties: list(3)}
+			}
+		}, wait, "m3 is bound to another attempt"},
 		{"other cluster", func(f *facts, _ *report) { runs(f).ClusterId++ }, wait, "of cluster c2"},
 		{"empty directory", func(f *facts, _ *report) { c := runs(f); c.Blank, c.Leader = true, 0 }, wait, "without etcd's data"},
 		{"latecomer", func(f *facts, _ *report) { runs(f) }, follow, ""},

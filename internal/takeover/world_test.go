@@ -285,7 +285,7 @@ func (w *world) complete(machines []*machine, index uint64) {
 		m.checkFiles()
 		switch c := m.running; {
 		case c == nil:
-			w.t.Fatalf("member %v does not finish: %s", m.id, m.reasons[len(m.reasons)-1])
+			w.t.Errorf("member %v stays in stage %d with %+v: %s", m.id, m.stage(), m.taker.self.Load().Choice, m.reasons[len(m.reasons)-1])
 		case c.Origin != 0 && c.AppliedIndex <= index:
 			w.t.Fatalf("member %v begins at %d, so entry %d is lost", m.id, c.AppliedIndex, index)
 		case c.Origin != 0:
