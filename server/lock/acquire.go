@@ -43,6 +43,9 @@ func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Dura
 	}
 	k := &ownerKey{name: r.name, lease: r.lease}
 	remaining, err := s.enqueueAndWait(ctx, r, k)
+	if errors.Is(err, errs.ErrStopped) && s.stopped.Err() == nil && !s.hub.Closed() {
+		err = errs.Refusal("it cannot watch the queue") // the hub is suspended, so the client waits elsewhere
+	}
 	if err != nil {
 		return nil, 0, err
 	}

@@ -60,9 +60,23 @@ func (s *Service) runGuard(k *ownerKey, delay time.Duration) {
 	})
 }
 
-// waitDeleted waits until an owner key is deleted. It reports false if the service stops, the queue
-// cannot be watched, or the guard g ends first.
+// waitDeleted waits until an owner key is deleted. It reports false if the service stops or the guard g ends
+// first. The guard remains while the queue cannot be watched, as when a disk hangs.
 func (s *Service) waitDeleted(k *ownerKey, g *session) bool {
+	for !s.watchDeleted(k, g) {
+		select {
+		case <-time.After(retries.Max):
+		case <-g.done:
+			return false
+		case <-s.stopped.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// watchDeleted is like waitDeleted, but also reports false if the queue cannot be watched.
+func (s *Service) watchDeleted(k *ownerKey, g *session) bool {
 	c, err := s.openCopy(s.stopped, k.name)
 	if err != nil {
 		return false

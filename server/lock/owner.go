@@ -159,17 +159,33 @@ func (s *Service) abandon(k *ownerKey) {
 
 // deleteUnused deletes the key that a call created, unless another call has written it since. The
 // context of the caller may have ended. deleteUnused tries until the key is deleted or
-// cleanupTimeout has passed.
+// cleanupTimeout has passed. If the member refuses requests, the caller must not wait, so a goroutine
+// tries until the member serves again. Such a member admits no new waiters.
 func (s *Service) deleteUnused(k *ownerKey) {
-	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
-	defer cancel()
-	err := s.retry(ctx, func(ctx context.Context) error {
+	remove := func(ctx context.Context) error {
 		_, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
 			Compare: []*rpcpb.Compare{ifMod(k.key, k.create), ifLease(k.key, k.lease)},
 			Success: []*rpcpb.RequestOp{opDelete(k.key)},
 		})
 		return err
-	})
+	}
+	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
+	defer cancel()
+	s.reportLeft(k, s.retry(ctx, func(ctx context.Context) error {
+		if err := remove(ctx); !errs.IsRefusal(err) {
+			return err
+		}
+		s.start(func() {
+			ctx, release := s.bind(byMember)
+			defer release()
+			s.reportLeft(k, s.retry(ctx, remove))
+		})
+		return nil
+	}))
+}
+
+// reportLeft logs the error of deleteUnused, if there is one.
+func (s *Service) reportLeft(k *ownerKey, err error) {
 	if err != nil {
 		s.lg.Warn("could not delete the key of a waiter that gave up; it is deleted when its lease ends", zap.ByteString("key", k.key), zap.Error(err))
 	}

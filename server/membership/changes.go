@@ -171,7 +171,11 @@ func (c *Changes) Promote(ctx context.Context, id uint64) ([]*rpcpb.Member, erro
 	if err := c.Leader.Promote(ctx, id); err != nil {
 		return nil, err
 	}
-	return c.List(ctx, true)
+	members, err := c.List(ctx, true)
+	if errs.IsRefusal(err) { // which would mean that the call had no effect
+		err = errs.ErrTimeout
+	}
+	return members, err
 }
 
 // PromoteAsLeader is like Promote. It returns errs.ErrNotLeader if this member is not the leader.

@@ -25,7 +25,11 @@ func NewElection(locks *lock.Service, id Identity) *ElectionService {
 
 // Campaign waits until the caller is the leader.
 func (s *ElectionService) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
-	resp, err := s.locks.Campaign(ctx, connectionOf(ctx), r)
+	conn, err := connectionOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := s.locks.Campaign(ctx, conn, r)
 	if err != nil {
 		return nil, lockError(err)
 	}

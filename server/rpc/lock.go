@@ -33,7 +33,11 @@ func newLock(locks *lock.Service, id Identity) *LockService {
 
 // Lock waits for a lock and acquires it.
 func (s *LockService) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	resp, err := s.locks.Lock(ctx, connectionOf(ctx), r)
+	conn, err := connectionOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := s.locks.Lock(ctx, conn, r)
 	if err != nil {
 		return nil, lockError(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/lock"
@@ -104,8 +105,14 @@ type trackedConn struct {
 	alive context.Context // ends when the connection is closed
 	end   context.CancelFunc
 	long  budget.Sender
-	locks atomic.Bool // lock sessions may belong to it
+	fate  atomic.Int32 // 0 at first, then withLocks or dismissed
 }
+
+// The fates of a connection. They exclude each other, see dismiss.
+const (
+	withLocks int32 = 1 + iota // lock sessions may belong to it
+	dismissed
+)
 
 // RemoteAddr implements net.Conn.
 func (c *trackedConn) RemoteAddr() net.Addr { return trackedAddr{c.Conn.RemoteAddr(), c} }
@@ -140,24 +147,26 @@ type trackedAddr struct {
 func (a trackedAddr) close() error { return a.conn.Close() }
 
 // connectionOf returns the connection of a caller. For a caller in the same process, it returns one
-// that never ends.
-func connectionOf(ctx context.Context) lock.Connection {
+// that never ends. It refuses a connection that was dismissed.
+func connectionOf(ctx context.Context) (lock.Connection, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return lock.Connection{Alive: context.Background()}
+		return lock.Connection{Alive: context.Background()}, nil
 	}
 	if a, ok := p.Addr.(trackedAddr); ok {
-		a.conn.locks.Store(true)
-		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping}
+		if a.conn.fate.CompareAndSwap(0, withLocks); a.conn.fate.Load() == dismissed {
+			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
+		}
+		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping}, nil
 	}
-	return lock.Connection{}
+	return lock.Connection{}, nil
 }
 
 // dismiss asks the client of a call to connect again, so that it or its load balancer chooses a member anew. A
 // connection that has asked for locks stays: its end could release a lock without the knowledge of the holder.
 func dismiss(ctx context.Context) {
 	if p, ok := peer.FromContext(ctx); ok {
-		if a, ok := p.Addr.(trackedAddr); ok && !a.conn.locks.Load() {
+		if a, ok := p.Addr.(trackedAddr); ok && a.conn.fate.CompareAndSwap(0, dismissed) {
 			a.conn.goAway()
 		}
 	}

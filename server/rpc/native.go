@@ -26,7 +26,11 @@ func newLocks(locks *lock.Service, id Identity) *LocksService {
 // Hold acquires a lock, or follows one that is held, and reports its loss at once.
 func (s *LocksService) Hold(r *coorddpb.HoldRequest, stream services.Locks_HoldServer) error {
 	ctx := stream.Context()
-	return lockError(s.locks.Hold(ctx, connectionOf(ctx), r, func(m *coorddpb.HoldResponse) error {
+	conn, err := connectionOf(ctx)
+	if err != nil {
+		return err
+	}
+	return lockError(s.locks.Hold(ctx, conn, r, func(m *coorddpb.HoldResponse) error {
 		m.Header = complete(s.id, m.Header)
 		return stream.Send(m)
 	}))
