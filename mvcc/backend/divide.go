@@ -63,6 +63,9 @@ func (b *Backend) awaitReaders(free int64) {
 			return
 		}
 	}
+	if !b.closed.Load() {
+		b.o.Logger.Warn("a long read, such as a snapshot, holds up a compaction and all writes on a nearly full disk: end it, or make room on the disk")
+	}
 }
 
 // removable returns how many of the first rows can be removed by copying about limit bytes. That is at least one.
