@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 )
@@ -173,6 +174,8 @@ func (f facts) against(own side, r rival) decision {
 		aside     = decision{verdict: Aside, rival: &them, reason: f.yielded(them, r.id)}
 	)
 	switch {
+	case f.overrules(r.id) && starting && serves && r.has(f.overruledBy):
+		return decision{verdict: Wait, reason: f.both(them, r.id) + "; each was chosen with coordd overrule, so this member waits while the other cluster serves"}
 	case f.overrules(r.id):
 	case (empty || stale(f.self, them.Card, r.id)) && (starting || serves || r.quorum(takesPart)):
 		return aside
@@ -206,6 +209,13 @@ func precedes(a, b *card) bool {
 // overrules reports whether an operator has chosen our side over another, which may have had no origin then.
 func (f facts) overrules(id sideID) bool {
 	return slices.Contains(f.overruled, id) || id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
+}
+
+// overruledBy reports whether an operator has chosen the side of an answer over ours.
+func (f facts) overruledBy(a answer) bool {
+	return slices.ContainsFunc(a.Card.Overruled, func(s *peerpb.Side) bool {
+		return s.GetClusterId() == f.self.ClusterId && (s.GetOrigin() == f.self.Origin || s.GetOrigin() == 0)
+	})
 }
 
 // remembered decides whether this member continues to stand aside for the rival to which it has yielded.

@@ -153,6 +153,8 @@ func TestVerdicts(t *testing.T) {
 		a.Card.Process, a.Card.Origin, a.Card.Spans, a.Accepted = 0, 0, nil, !a.Known
 		return a
 	}
+	chosen := factsOf(1, "successor", "starting", at(2, "good", "led"))
+	chosen.overruled, chosen.answers[0].Card.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
 	for name, x := range map[string]struct {
 		f     facts
 		want  Verdict
@@ -165,6 +167,7 @@ func TestVerdicts(t *testing.T) {
 		"old copy, caller of level 1":    {f: factsOf(1, "sole copy", "starting", level1(answerOf(2, "good", "led", false))), want: Join},
 		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Aside},
 		"two successors meet":            {f: factsOf(1, "successor", "led", at(2, "successor", "led")), want: Serve, split: true},
+		"operator has chosen anew":       {f: chosen, want: Wait},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
 		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},

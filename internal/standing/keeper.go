@@ -307,7 +307,9 @@ func (k *Keeper) remember(f facts, d decision) {
 		r.Rival, r.Floor, r.Reason = nil, 0, ""
 	}
 	// The end of the last span changes with each write, and follows from the WAL.
-	if spans := k.list(); k.admitted && len(spans) > 0 {
+	if spans := k.list(); d.verdict == Aside {
+		r.Spans = spans
+	} else if k.admitted && len(spans) > 0 {
 		last := &spans[len(spans)-1]
 		last.Last = max(last.First, last.Sample)
 		r.Spans = spans

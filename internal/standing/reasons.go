@@ -79,7 +79,8 @@ func (f facts) bootstrapped(why string) string {
 
 func (f facts) foreign(a answer) string {
 	return fmt.Sprintf("member %s is new in %s, but the member at %s belongs to %s; start all members of a cluster with the same "+
-		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory",
+		"Config.InitialCluster (--initial-cluster) and Config.ClusterToken (--initial-cluster-token), and each new member with an empty data directory; "+
+		"to join that cluster, as after a recovery, run coordd member add, and start this member with a new directory and --initial-cluster-state existing",
 		f.name, describe(f.self), a.URL, describe(a.Card))
 }
 

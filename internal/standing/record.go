@@ -123,6 +123,19 @@ func Begin(files vfs.FS, dir string, origin uint64, old []*member.Member, urls [
 	return store(files, dir, record{Predecessor: p})
 }
 
+// Diverged returns the first term in which the members with the directories a and b have committed different entries,
+// as far as their records show it, or 0.
+func Diverged(files vfs.FS, a, b string) (term uint64, err error) {
+	first, errA := load(files, a)
+	second, errB := load(files, b)
+	for _, s := range second.Spans {
+		if slices.ContainsFunc(first.Spans, s.contradicts) {
+			return s.Term, nil
+		}
+	}
+	return 0, errors.Join(errA, errB)
+}
+
 // ErrNotHeld is returned by Overrule for a member that nothing holds back.
 var ErrNotHeld = errors.New("the member does not stand aside")
 
