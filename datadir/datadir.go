@@ -27,10 +27,14 @@ type Dir struct {
 	FS   vfs.FS // file system of the WAL; nil = the operating system's
 
 	incomplete bool // the member is in member.new
+	bare       bool // the member is in Root, see Source
 }
 
 // Member returns the directory of the member's files.
 func (d Dir) Member() string {
+	if d.bare {
+		return d.Root
+	}
 	if d.incomplete {
 		return filepath.Join(d.Root, newName)
 	}

@@ -22,6 +22,8 @@ type Report struct {
 	Uncertain uint64
 	// Voters are those of the old cluster, and Absent are those whose data was not given.
 	Voters, Absent []*member.Member
+	// Elsewhere is set if a Recovery has given the new member an address that no old member had.
+	Elsewhere bool
 	// Warnings name what else of the data of etcd is missing.
 	Warnings []string
 }

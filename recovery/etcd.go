@@ -59,7 +59,7 @@ func (e *Etcd) Close() error { return e.source.close() }
 // openEtcd opens the data directory of a stopped member of etcd. Its files have the same names as those of
 // coordd.
 func openEtcd(d datadir.Dir) (_ *source, err error) {
-	s := &source{dir: d.Root}
+	s := &source{dir: d.Root, files: d.Member()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())

@@ -18,9 +18,9 @@ import (
 // openOwn opens the data directory of a stopped member of coordd, with the given lock. It changes nothing.
 func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *source, err error) {
 	if !wal.Exists(vfs.OS(), d.WALDir()) {
-		return nil, fmt.Errorf("there is no member in %s: it has no WAL in %s", d.Root, d.WALDir())
+		return nil, errNoWAL(d)
 	}
-	s := &source{dir: d.Root}
+	s := &source{dir: d.Root, files: d.Member()}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, s.close())
@@ -45,6 +45,11 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 		s.torn = fmt.Sprintf("%s at offset %d", log.TornFile, log.TornOffset)
 	}
 	return s, s.setEntries(log.Entries, log.HardState.GetCommit())
+}
+
+func errNoWAL(d datadir.Dir) error {
+	return fmt.Errorf("there is no member in %s: it has no WAL in %s; if the member ran with --wal-dir, name its directories with --from and --from-wal-dir",
+		d.Root, d.WALDir())
 }
 
 // newestData returns the name of the data file that belongs to a WAL that begins at pos. That is a snapshot

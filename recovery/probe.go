@@ -20,7 +20,7 @@ func answers(ctx context.Context, peerURL string, cluster member.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	if info, err := peer.FetchInfo(ctx, peerURL, &peerpb.InfoRequest{}, peer.Dialing{}); err == nil {
-		return member.ID(info.ClusterId) == cluster && !info.Blank
+		return member.ID(info.ClusterId) == cluster && !info.Blank && !info.Aside
 	}
 	u, err := url.Parse(peerURL)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -86,7 +87,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 		dirs, create = append([]datadir.Dir{c.To}, dirs...), c.To.Replace
 	}
 	if len(dirs) == 0 {
-		return r, self, fmt.Errorf("there is no member in %s: it has no WAL in %s", c.To.Root, c.To.WALDir())
+		return r, self, errNoWAL(c.To)
 	}
 	open := func(d datadir.Dir) (*source, error) {
 		if d.Root == c.To.Root { // its files will be moved
@@ -111,6 +112,9 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				return n, fmt.Errorf("the new member needs an address for other members (--initial-advertise-peer-urls): %w", err)
 			}
 			self.PeerURLs, self.ID = urls, member.BootstrapID(urls, rand.Text()) // a new id
+			r.Elsewhere = !slices.ContainsFunc(data.members, func(m *member.Member) bool {
+				return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
+			})
 			n = datadir.Founder(self.ID, []member.Member{self})
 			n.Fill, n.Successor, n.Clock = data.move, true, c.Clock
 			return n, nil
@@ -146,7 +150,7 @@ func check(ctx context.Context, members []*source, data *data) error {
 	var there []string
 	for _, m := range data.Voters {
 		// Several directories may be copies of one member.
-		if i := slices.IndexFunc(members, func(s *source) bool { return s.id == m.ID }); i >= 0 {
+		if i := slices.IndexFunc(members, func(s *source) bool { return s.id == m.ID && !standing.HeldBack(vfs.OS(), s.files) }); i >= 0 {
 			there = append(there, fmt.Sprintf("%s in %s", Label(m), members[i].dir))
 		}
 	}

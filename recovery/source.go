@@ -23,6 +23,7 @@ var (
 // source is the data of a stopped member. No process can use that data until close.
 type source struct {
 	dir         string // data directory
+	files       string // directory of the member's files
 	id, cluster member.ID
 	committed   uint64 // index of the last entry that the member knew to be committed
 	index, term uint64 // position of the last entry
@@ -30,6 +31,7 @@ type source struct {
 
 	file    *backend.Backend // open for reading
 	entries []*raftpb.Entry  // after the position of the file
+	log     []*raftpb.Entry  // all that were read, also those before that position
 	lock    io.Closer
 	etcd    *Etcd // nil for a member of coordd
 }
@@ -37,6 +39,7 @@ type source struct {
 // setEntries sets the entries of the WAL, and the position of the last one.
 func (s *source) setEntries(entries []*raftpb.Entry, committed uint64) error {
 	pos := s.file.Position()
+	s.log = entries
 	for len(entries) > 0 && entries[0].GetIndex() <= pos.Index {
 		entries = entries[1:]
 	}
@@ -45,7 +48,7 @@ func (s *source) setEntries(entries []*raftpb.Entry, committed uint64) error {
 			s.dir, pos.Index, entries[0].GetIndex())
 	}
 	if len(entries) > 0 && entries[0].GetTerm() < pos.Term {
-		entries = nil // a later leader has replaced them, and its entries have reached only the data file
+		entries, s.log = nil, nil // a later leader has replaced them, and its entries have reached only the data file
 	}
 	s.entries, s.index, s.term = entries, pos.Index, pos.Term
 	if n := len(entries); n > 0 {
@@ -77,6 +80,11 @@ func newestOf(sources []*source) (*source, error) {
 		}
 		if cmp.Or(cmp.Compare(s.term, newest.term), cmp.Compare(s.index, newest.index)) > 0 {
 			newest = s
+		}
+	}
+	for _, s := range sources {
+		if err := newest.contains(s); err != nil {
+			return nil, err
 		}
 	}
 	return newest, nil

@@ -156,3 +156,12 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	reason, _, _ = strings.Cut(r.Reason, ". ") // without the advice
 	return reason, errors.Join(f.Close(), files.SyncDir(dir))
 }
+
+// HeldBack reports whether the record in dir keeps its member from voting. So does a record that cannot be read.
+func HeldBack(files vfs.FS, dir string) bool {
+	r, err := load(files, dir)
+	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
+		return false
+	}
+	return err != nil || r.Rival != nil || r.Floor != 0
+}

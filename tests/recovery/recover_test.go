@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,6 +91,22 @@ func TestRecoverOtherDirectories(t *testing.T) {
 	b.Kill()
 	refused(t, []string{"belongs to cluster", dirs[0], dirs[1]}, "recover", "--data-dir", dirs[0], "--from", dirs[1])
 	refused(t, []string{"can have a quorum again"}, "recover", "--data-dir", dirs[0])
-	refused(t, []string{"there is no member in"}, "recover", "--data-dir", t.TempDir())
+	refused(t, []string{"there is no member in", "--from-wal-dir"}, "recover", "--data-dir", t.TempDir())
 	a.Members[0].Restart(t) // nothing has changed
+}
+
+// TestRecoverCopy makes a cluster at another address from the files that an earlier recovery has kept.
+func TestRecoverCopy(t *testing.T) {
+	old, m := cluster.New(t, 1).Members[0], cluster.NewMember(t, "m1")
+	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	old.Kill()
+	run(t, "recover", "--data-dir", old.Dir, "--force")
+	out := run(t, "recover", "--from", filepath.Join(old.Dir, "member.old"), "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL, "--force")
+	if !strings.Contains(out, "--data-dir "+m.Dir+" --initial-advertise-peer-urls "+m.PeerURL) || !strings.Contains(out, "separate copy") {
+		t.Errorf("the output is %q", out)
+	}
+	m.Restart(t)
+	if got := must(connect(t, m.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
+		t.Error("the key is missing")
+	}
 }

@@ -28,7 +28,7 @@ func (o *fromFlags) parse() ([]datadir.Dir, error) {
 	}
 	dirs := make([]datadir.Dir, len(o.dirs))
 	for i, dir := range o.dirs {
-		dirs[i].Root = dir
+		dirs[i] = datadir.Dir{Root: dir}.Source()
 		if len(o.walDirs) > 0 {
 			dirs[i].WAL = o.walDirs[i]
 		}
@@ -127,10 +127,24 @@ func newRecover(s *settings) *cobra.Command {
 			if _, err := os.Stat(r.To.Old()); err == nil {
 				w.line("The old files are in %s. Delete them when everything works", r.To.Old())
 			}
-			w.line("Start this member as before. Then move the data directory of each other member away, and add it with coordd member add")
+			adviseStart(w, r.To, &self, report.Elsewhere)
 		}))
 	}
 	return c
+}
+
+// adviseStart prints the steps after a recovery.
+func adviseStart(w *lines, d datadir.Dir, self *member.Member, elsewhere bool) {
+	dirs := "--data-dir " + d.Root
+	if d.WAL != "" {
+		dirs += " --wal-dir " + d.WAL
+	}
+	w.line("Start this member with %s --initial-advertise-peer-urls %s, in place of its earlier directories and peer URLs", dirs, strings.Join(self.PeerURLs, ","))
+	if elsewhere {
+		w.line("No old member had this address, so this is a separate copy. If it replaces the old cluster, keep the old members from starting")
+	} else {
+		w.line("Then move the data directory of each other member away, and add it with coordd member add")
+	}
 }
 
 // recoveredView shows what a new cluster has, and what may be missing. created describes the new member.
