@@ -8,6 +8,9 @@ func (d Dir) CheckWAL() (last uint64, found bool, err error) {
 	if !wal.Exists(d.fs(), d.WALDir()) {
 		return 0, false, nil
 	}
+	if err := d.CheckPair(); err != nil {
+		return 0, true, err
+	}
 	log, err := wal.Read(d.fs(), d.WALDir())
 	if err != nil {
 		return 0, true, err

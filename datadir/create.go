@@ -92,6 +92,9 @@ func (d Dir) Create(n New, o Options) (*wal.Log, error) {
 
 // createWAL creates the WAL of a new member, and opens it.
 func (d Dir) createWAL(n New, o wal.Options) (*wal.Log, error) {
+	if err := d.Pair(o); err != nil {
+		return nil, err
+	}
 	log, err := wal.Create(d.fs(), d.WALDir(), wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}, o)
 	if err != nil || n.Start.Index == 0 {
 		return log, err

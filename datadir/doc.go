@@ -2,6 +2,7 @@
 // member.
 //
 //	member/LOCK     locked while a process uses the directory
+//	member/pair     a random text, which the directory of the WAL has, too
 //	member/standing what the member knows of other clusters (internal/standing)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/takeover)
 //	member/snap/    the data file db, and received snapshots

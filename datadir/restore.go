@@ -155,7 +155,7 @@ func (d Dir) restore(n New, o Options) error {
 
 // checkEmpty returns an error if the data directory or that of the WAL contains anything.
 func (d Dir) checkEmpty() error {
-	ignore := []string{newName, lostFound}
+	ignore := []string{newName, lostFound, pairName}
 	for _, dir := range []string{d.Root, d.WAL} {
 		if dir == "" {
 			continue

@@ -29,6 +29,9 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 	if s.lock, err = lock(d); err != nil {
 		return nil, err
 	}
+	if err := d.CheckPair(); err != nil {
+		return nil, err
+	}
 	log, err := wal.Read(vfs.OS(), d.WALDir())
 	if err != nil {
 		return nil, fmt.Errorf("%w; to give up the writes that are only in this WAL, run coordd snapshot restore %s --skip-hash-check", err, d.Data())

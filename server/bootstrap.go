@@ -151,6 +151,9 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 // member has stopped between storing a leader's snapshot and installing it. Then reopen installs
 // the snapshot first.
 func (s *storage) reopen(cfg Config, m *metrics) (err error) {
+	if err := cfg.dir().CheckPair(); err != nil {
+		return err
+	}
 	var rec *wal.Recovered
 	if s.log, rec, err = wal.Open(cfg.FS, cfg.dir().WALDir(), cfg.walOptions(m)); err != nil {
 		return err

@@ -134,7 +134,8 @@ func TestOriginInTheWAL(t *testing.T) {
 		t.Fatal("a new data file has an origin, so this test shows nothing")
 	}
 	log := cfg.dir().WALDir()
-	if err := errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(c.cfgs[0].dir().WALDir()))); err != nil {
+	if err := errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(c.cfgs[0].dir().WALDir())),
+		os.Remove(filepath.Join(log, "pair")), os.Remove(filepath.Join(cfg.dir().Member(), "pair"))); err != nil {
 		t.Fatal(err)
 	}
 	s := opened(t, cfg)

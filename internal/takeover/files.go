@@ -196,6 +196,9 @@ func (d dir) beginStanding(c *choice) error {
 
 // installWAL creates the WAL, which begins after the copy. That of a latecomer is empty.
 func (d dir) installWAL(r record, o wal.Options) error {
+	if err := d.Pair(o); err != nil {
+		return err
+	}
 	found := new(wal.Recovered)
 	log, err := wal.Create(d.FS, d.WALDir(), wal.Metadata{MemberID: uint64(r.ID), ClusterID: uint64(r.Cluster)}, o)
 	if errors.Is(err, wal.ErrExists) {

@@ -245,6 +245,7 @@ func (m *machine) serve() {
 	defer func() { must(t, data.Close()) }()
 	log, err := wal.Read(vfs.OS(), m.dir.WALDir())
 	must(t, err)
+	must(t, datadir.Dir{Root: m.dir.Root, WAL: m.dir.WAL}.CheckPair())
 	at := data.Position()
 	if log.Start != (wal.Position{Index: at.Index, Term: at.Term}) || log.HardState.GetTerm() != at.Term || at.Index > 0 && at.Term <= m.last.Term+1 ||
 		log.Meta != (wal.Metadata{MemberID: uint64(m.id), ClusterID: testCluster}) {
