@@ -345,7 +345,7 @@ func TestLoadErrors(t *testing.T) {
 		{false, "conflicting environment variable ETCD_NAME is shadowed by corresponding command-line flag --name", "--name a", []string{"ETCD_NAME=b"}},
 		{false, "ETCD_NAME set the same flag to different values", "", []string{"ETCD_NAME=b", "COORDD_NAME=c"}},
 		{false, "environment variable ETCD_MAX_TXN_OPS", "", []string{"ETCD_MAX_TXN_OPS=many"}},
-		{false, "timeouts for the discovery service must be >0", "--discovery-token t --discovery-endpoints x --discovery-dial-timeout 0", nil},
+		{false, "timeouts for the discovery service must be >0", "--discovery-token t --discovery-endpoints x --discovery-request-timeout 0", nil},
 		{false, "no URL has TLS", "", []string{"ETCD_CLIENT_CERT_AUTH=true"}},
 	} {
 		_, err := load(t, strings.Fields(x.args), x.env)

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -50,7 +51,7 @@ func (l *loader) readFile(vars []variable) error {
 func (l *loader) decode(data []byte) error {
 	text, err := yaml.YAMLToJSON(data)
 	if err != nil {
-		return err
+		return withSyntaxAdvice(err, data)
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber() // large numbers would lose digits as float64
@@ -60,6 +61,9 @@ func (l *loader) decode(data []byte) error {
 	}
 	if err := cmp.Or(l.checkDropped(data), l.checkNumbers(data, tree)); err != nil {
 		return err
+	}
+	if len(tree) == 0 {
+		l.note(zap.WarnLevel, "the configuration file has no settings; using the defaults", zap.String("config-file", l.file))
 	}
 	unknown := map[string]any{}
 	if err := l.walk("", tree, unknown); err != nil {
@@ -71,6 +75,21 @@ func (l *loader) decode(data []byte) error {
 		}
 	}
 	return nil
+}
+
+// withSyntaxAdvice adds the likely cause to an error of the YAML parser.
+func withSyntaxAdvice(err error, data []byte) error {
+	for _, c := range []struct{ pattern, advice string }{
+		{"^```", "is a fence of Markdown: remove it"},
+		{`^ *//`, "is a comment with //: begin it with #"},
+		{`^[^#\n]*\x{a0}`, "has a no-break space: replace it by a space"},
+		{`^ *\t`, "is indented with a tab: use spaces"},
+	} {
+		if at := regexp.MustCompile("(?m)" + c.pattern).FindIndex(data); at != nil {
+			return fmt.Errorf("%w; line %d %s", err, 1+bytes.Count(data[:at[0]], []byte("\n")), c.advice)
+		}
+	}
+	return err
 }
 
 // checkNumbers returns an error if YAML changes a text because it looks like a number, such as the name 010.

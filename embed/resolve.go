@@ -21,6 +21,10 @@ func (c *Config) resolved() *Config {
 	if r.Dir == "" {
 		r.Dir = r.Name + ".etcd"
 	}
+	r.KeepAliveTimeout = max(r.KeepAliveTimeout, 0) // with negative times, gRPC closes every connection at once
+	if r.KeepAliveInterval < 0 || r.KeepAliveTimeout == 0 {
+		r.KeepAliveInterval = 0
+	}
 	for _, dir := range []*string{&r.Dir, &r.WALDir} {
 		if strings.Contains(*dir, "..") { // the paths of the files in it are cleaned, too
 			*dir = filepath.Clean(*dir)

@@ -17,6 +17,7 @@ var additions = []string{
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
+	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
 	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
 	"etcdctl snapshot convert", "etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
 }

@@ -156,8 +156,8 @@ func newRoleGrant(s *settings) *cobra.Command {
 					return err
 				}
 				if args[2] != key {
-cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --prefix ""`)
-}
+					cmd.PrintErrln(`This permits only the key "\x00". For all keys, use --prefix ""`)
+				}
 				if start := strings.TrimSuffix(key, "*"); len(args) == 3 && !f.prefix && !f.fromKey && (start != key || strings.HasSuffix(key, "/")) {
 					fmt.Fprintf(p.errOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %q\n", key, start, start) //nolint:errcheck // only advice
 				}
@@ -190,7 +190,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 				}
 				what := "key " + args[1]
 				switch {
-				case f.prefix && key != "":
+				case f.prefix && key != "" && string(client.PrefixEnd([]byte(key))) != "\x00":
 					what = "range [" + key + ", " + string(client.PrefixEnd([]byte(key))) + ")"
 				case f.prefix || f.fromKey:
 					what = "range [" + key + ", <open ended>"
@@ -228,14 +228,14 @@ func (l *lines) role(name string, r *rpcpb.AuthRoleGetResponse) {
 // keysText returns the keys of a permission, as a key or a range.
 func keysText(l *lines, p *authpb.Permission) string {
 	key := l.text(p.Key)
-	switch {
-	case len(p.RangeEnd) == 0:
+	if len(p.RangeEnd) == 0 {
 		return key
-	case bytes.Equal(p.RangeEnd, []byte{0}):
-		return "[" + key + ", <open ended>"
 	}
 	text := "[" + key + ", " + l.text(p.RangeEnd) + ")"
-	if bytes.Equal(client.PrefixEnd(p.Key), p.RangeEnd) {
+	if bytes.Equal(p.RangeEnd, []byte{0}) {
+		text = "[" + key + ", <open ended>"
+	}
+	if len(p.Key) > 0 && bytes.Equal(client.PrefixEnd(p.Key), p.RangeEnd) {
 		text += " (prefix " + key + ")"
 	}
 	return text

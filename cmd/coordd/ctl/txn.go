@@ -129,6 +129,9 @@ func (s *script) next(q quoting) (string, error) {
 	text := ""
 	for {
 		line, err := s.in.ReadString('\n')
+		if err != nil && strings.Contains(line, "\r") {
+			return "", errors.New("a line ends with a carriage return instead of a line feed")
+		}
 		if err != nil {
 			return "", err
 		}
