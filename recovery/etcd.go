@@ -224,6 +224,10 @@ func (e *Etcd) replay(m *apply.Machine, applied func(size int) error) error {
 		return fmt.Errorf("etcd has found that the data in %s differ from those of the other members (alarm CORRUPT for member %s); "+
 			"use the data of the other members, or replace this member in etcd first", e.source.dir, e.ID)
 	}
+	if _, found := m.Alarms.Find(0, rpcpb.AlarmType_CORRUPT); found {
+		return fmt.Errorf("etcd has found that the data of its members differ, but not whose are wrong (alarm CORRUPT for member 0 in %s); "+
+			"start etcd again, compare with etcdctl endpoint hashkv --cluster, replace the wrong members, and run etcdctl alarm disarm", e.source.dir)
+	}
 	rules.Finish()
 	m.Members.Inherit(e.Members, e.removed)
 	return nil

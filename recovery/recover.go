@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/recovery/etcdwal"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -28,7 +29,12 @@ import (
 // If nothing can be missing, the revisions continue without a gap. Otherwise the new cluster is a
 // successor, see [datadir.New].
 func Import(ctx context.Context, from []datadir.Dir, to datadir.Dir, found func(data string) (datadir.New, error)) (r Report, err error) {
-	err = with(from, openEtcd, func(members []*source) error {
+	err = with(from, openEtcd, func(members []*source) (err error) {
+		for i := 0; i < len(from) && len(from) > 1; i++ { // for the comparison of the members
+			if members[i].log, err = etcdwal.Digests(from[i].WALDir()); err != nil {
+				return err
+			}
+		}
 		return to.RestoreWith(func(dir string) (n datadir.New, err error) {
 			data, err := build(ctx, members, dir)
 			if err != nil {

@@ -3,6 +3,7 @@ package etcdwal
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -210,4 +211,21 @@ func twoNumbers(b []byte) (first, second uint64, err error) {
 		b = b[n:]
 	}
 	return first, second, nil
+}
+
+// Digests returns all entries that the log in dir still has, for a comparison with the log of another member.
+// Their data are replaced by a checksum. Entries of term 1 have none, since each founder writes its own.
+func Digests(dir string) ([]*raftpb.Entry, error) {
+	names, err := list(dir, 0)
+	if err != nil {
+		return nil, err
+	}
+	log, err := ReadSome(dir, names[0].index, func(e *raftpb.Entry) bool {
+		e.Data = protowire.AppendFixed32(nil, crc32.Checksum(e.Data, castagnoli))
+		return e.GetTerm() > 1
+	})
+	if err != nil {
+		return nil, err
+	}
+	return log.Entries, nil
 }

@@ -151,7 +151,16 @@ func TestRevisionsOfRestores(t *testing.T) {
 	next(created(t, "snapshot", "restore", long), false)
 	next(created(t, "snapshot", "restore", long), false)
 	refused(t, []string{"cannot fall"}, "snapshot", "restore", long, "--revision-clock=short", "--data-dir", t.TempDir())
-	if r := cluster.Run(t, limit, "snapshot", "restore", held, "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, "--revision-clock short") {
-		t.Errorf("no note about long revisions in %+v", r)
+	for _, c := range [][2]string{{held, "--revision-clock short"}, {held, "--revision-clock long"}, {first, "--revision-clock long"}} {
+		if r := cluster.Run(t, limit, "snapshot", "restore", c[0], "--data-dir", t.TempDir()); !strings.Contains(r.Stderr, c[1]) {
+			t.Errorf("no note about %s in %+v", c[1], r)
+		}
 	}
+}
+
+func TestSaveForEtcdNeedsQuorum(t *testing.T) {
+	c := cluster.New(t, 2)
+	c.Members[1].Kill()
+	refused(t, []string{"all acknowledged writes", "snapshot convert"}, "snapshot", "save", filepath.Join(t.TempDir(), "etcd.db"),
+		"--for-etcd=3.6", "--endpoints", c.Members[0].ClientURL, "--command-timeout=500ms")
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/testprog"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -113,9 +116,12 @@ func TestUnsupportedData(t *testing.T) {
 	refused(t, []string{"3.10.0", "newer release"}, "import", "--from", newer.Root, "--data-dir", t.TempDir())
 	refused(t, []string{"3.10.0", "newer release"}, "snapshot", "restore", newer.Data(), "--skip-hash-check", "--data-dir", t.TempDir())
 
+	must(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}))(t)
+	e.Server.Backend().ForceCommit()
+	refused(t, []string{"CORRUPT for member 0 "}, "import", "--from", e.killed(t), "--data-dir", t.TempDir())
 	must(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: self, Alarm: pb.AlarmType_CORRUPT}))(t)
 	e.Server.Stop()
-	refused(t, []string{"CORRUPT"}, "import", "--from", e.dir, "--data-dir", t.TempDir())
+	refused(t, []string{"CORRUPT", "replace this member"}, "import", "--from", e.dir, "--data-dir", t.TempDir())
 }
 
 func TestKeysOfVersion2(t *testing.T) {
@@ -126,4 +132,25 @@ func TestKeysOfVersion2(t *testing.T) {
 	if out := run(t, "import", "--from", e.Dir, "--data-dir", t.TempDir()); !strings.Contains(out, "API version 2") {
 		t.Errorf("no warning in %q", out)
 	}
+}
+
+// A directory from before a restore has the same ids as one from after it, and may have a higher term.
+func TestImportDiverged(t *testing.T) {
+	e, backup := release{version: "3.6"}.member(t, "e1"), filepath.Join(t.TempDir(), "old")
+	e.Restart(t)
+	snapshot := save(t, e)
+	e.Stop()
+	e.Restart(t)
+	for range 10 {
+		must(connect(t, e.ClientURL).Put(t.Context(), "k", "old"))(t)
+	}
+	e.Stop()
+	must(0, os.Rename(e.Dir, backup))(t)
+	if r := cluster.RunCommand(t, limit, testprog.Etcd(t, "3.6", "etcdutl"), append([]string{"snapshot", "restore", snapshot}, founder(e)...)...); r.Code != 0 {
+		t.Fatalf("etcdutl: %+v", r)
+	}
+	e.Restart(t)
+	must(connect(t, e.ClientURL).RoleAdd(t.Context(), "new"))(t)
+	e.Stop()
+	refused(t, []string{"committed different entries"}, "import", "--from", e.Dir+","+backup, "--data-dir", t.TempDir())
 }

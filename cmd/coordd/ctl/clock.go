@@ -34,24 +34,38 @@ func (c *clockFlag) Set(name string) error {
 	return nil
 }
 
-// note tells the user of the flag if the new member in d will get long revisions for lack of it.
+// clockNotes name the cases in which the default clock is the wrong one. The data do not show them.
+var clockNotes = map[apply.Clock]string{
+	apply.LongClock: "Note: the revisions will have 16 digits, which clients in Lua, such as APISIX, round.\n" +
+		"If no client has seen such revisions yet, create the members with --revision-clock short instead.\n" +
+		"Otherwise, add --revision-clock long when you restore any other snapshot from before now, or the revisions can fall.\n",
+	apply.ShortClock: "Note: the revisions will have at most 14 digits. If clients have seen 16 digits, as after a restore of a snapshot of etcd\n" +
+		"or of an older release, create the members with --revision-clock long instead, or the revisions will fall.\n",
+}
+
+// note tells the user of the flag if it was not set, and would make a difference for the new member in d.
 func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
-	if c.Clock == "" && becomesLong(d) {
-		_, _ = fmt.Fprint(cmd.ErrOrStderr(), "Note: the revisions will have 16 digits, which clients in Lua, such as APISIX, round.\n"+
-			"If no client has seen such revisions yet, create the members with --revision-clock short instead.\n") // the command has succeeded
+	if c.Clock == "" {
+		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
 	}
 }
 
-// becomesLong reports whether the member in d has short revisions, and will raise them by the long clock.
-func becomesLong(d datadir.Dir) bool {
+// clockOf returns the clock by which the member in d will raise its revision, or "" if there was no choice.
+func clockOf(d datadir.Dir) apply.Clock {
 	b, err := backend.Open(d.Data(), backend.Options{ReadOnly: true})
 	if err != nil {
-		return false // the member has started already
+		return "" // the member has started already
 	}
 	defer b.Close() //nolint:errcheck // only read
 	members, err := member.Open(b)
 	v := b.View()
 	defer v.Release()
 	_, last, _ := v.Bounds()
-	return err == nil && members.Successor() && members.Level() == member.FirstLevel && last.Main < apply.ShortClock.At(time.Now())
+	switch {
+	case err != nil, !members.Successor(), last.Main >= apply.ShortClock.At(time.Now()):
+		return ""
+	case members.Level() == member.FirstLevel:
+		return apply.LongClock
+	}
+	return apply.ShortClock
 }

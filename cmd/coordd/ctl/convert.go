@@ -8,11 +8,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"
@@ -141,4 +145,23 @@ func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
 		return fail(exitError, "%w; for a data file, name its data directory", err)
 	}
 	return fileError(err)
+}
+
+// catchUp waits until the member has everything that its cluster has acknowledged, if the snapshot is for etcd.
+// Unlike a restore of coordd, etcd would use the missing revisions again.
+func (e *forEtcd) catchUp(ctx context.Context, c *client.Client, timeout time.Duration) error {
+	if e.version == "" {
+		return nil
+	}
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	_, err := c.Get(ctx, "any", client.WithCountOnly())
+	if code := status.Code(err); err == nil || code == codes.PermissionDenied || code == codes.InvalidArgument || code == codes.Unauthenticated {
+		return err
+	}
+	return fail(exitError, "cannot confirm that the member has all acknowledged writes: %v; use a voter that has a leader, "+
+		"or stop the members and run coordd snapshot convert with the directories of a majority (--from)", err)
 }

@@ -31,7 +31,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 		Use:   "save <file>",
 		Short: "Save the data of one member to a file",
 		Long: "Saves the data of one member to a file. The file only appears when the data is complete and not damaged.\n" +
-			"The file - is the standard output. Pipes and devices are written to. --command-timeout has no effect.",
+			"The file - is the standard output. Pipes and devices are written to. --command-timeout does not limit the transfer.",
 		Example: "  coordd snapshot save backup.db --endpoints m1:2379\n  coordd snapshot save - | zstd > backup.db.zst",
 		Args:    arguments(1, 1, "a file name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -42,6 +42,9 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				if err := etcd.catchUp(ctx, c, s.commandTimeout); err != nil {
+					return err
+				}
 				var version string
 				err := etcd.write(ctx, cmd.OutOrStdout(), args[0], func(path string) (err error) {
 					version, err = save(ctx, c, s.endpoints[0], path, force, cmd)
