@@ -73,7 +73,7 @@ func openEtcd(d datadir.Dir) (_ *source, err error) {
 	}
 	log, err := etcdwal.Read(d.WALDir(), s.file.Position().Index)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w; if the member has a WAL in another directory (--wal-dir), name it, since the latest writes are only there", err)
+		return nil, fmt.Errorf("%w; if the member has a WAL in another directory (--wal-dir; for an import, --from-wal-dir), name it, since the latest writes are only there", err)
 	}
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/recovery/etcdwal"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
@@ -51,7 +52,10 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 }
 
 func errNoWAL(d datadir.Dir) error {
-	return fmt.Errorf("there is no member in %s: it has no WAL in %s; if the member ran with --wal-dir, name its directories with --from and --from-wal-dir",
+	if _, err := etcdwal.Digests(d.WALDir()); err == nil {
+		return fmt.Errorf("%s has the files of etcd, not of coordd; omit this directory, or read it with coordd import", d.Root)
+	}
+	return fmt.Errorf("there is no member in %s: it has no WAL in %s; if the WAL is elsewhere, name it with --wal-dir, or with --from-wal-dir for a directory of --from",
 		d.Root, d.WALDir())
 }
 

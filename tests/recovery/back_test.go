@@ -56,6 +56,7 @@ func TestReturnToEtcd(t *testing.T) {
 		}
 		backup := save(t, m, root)
 		e := serve(save(t, m, root, "--for-etcd", r.version))
+		refused(t, []string{"has the files of etcd"}, "snapshot", "convert", e.Dir, backup+".new", "--for-etcd", r.version)
 		// The row confState of these two still has the member of coordd.
 		want.check(t, created(t, "import", "--from", e.Dir))
 		want.check(t, created(t, "import", "--from", r.restore(t, backup).Dir))
@@ -101,6 +102,10 @@ func TestConvertRefuses(t *testing.T) {
 	refused(t, []string{"--for-etcd"}, "snapshot", "convert", backup, to)
 	refused(t, []string{"3.5, 3.6 or 3.7"}, "snapshot", "convert", backup, to, "--for-etcd=3.4")
 	refused(t, []string{"in use"}, "snapshot", "convert", m.Dir, to, "--for-etcd=3.6")
+	refused(t, []string{" --wal-dir"}, "snapshot", "convert", t.TempDir(), to, "--for-etcd=3.6")
+	if out := run(t, "snapshot", "save", backup, "--for-etcd=3.6", "--endpoints", m.ClientURL); out != "Snapshot for etcd 3.6 saved at "+backup+"\n" {
+		t.Errorf("the output is %q", out)
+	}
 	data := must(os.ReadFile(backup))(t)
 	data[len(data)/2]++
 	must(0, os.WriteFile(backup, data, 0o600))(t)

@@ -54,7 +54,9 @@ func newSnapshotSave(s *settings) *cobra.Command {
 					return err // other commands may read what was written, so there must be nothing else
 				}
 				text := fmt.Sprintf("Snapshot saved at %s\n", args[0])
-				if version != "" {
+				if etcd.version != "" {
+					text = fmt.Sprintf("Snapshot for etcd %s saved at %s\n", etcd.version, args[0])
+				} else if version != "" {
 					text += fmt.Sprintf("Server version %s\n", version)
 				}
 				if _, err := io.WriteString(p.out, text); err != nil { // in all formats
