@@ -74,7 +74,9 @@ func (d Dir) Make() error {
 		}
 	}
 	for _, dir := range []string{d.Snap(), d.WALDir()} {
-		if err := makeDir(vfs.OS(), dir); err != nil {
+		if err := makeDir(vfs.OS(), dir); errors.Is(err, os.ErrPermission) && d.mayHaveMember() {
+			return d.notOwner(err)
+		} else if err != nil {
 			return fmt.Errorf("cannot create the data directory: %w; choose another one with --data-dir, or allow this user to write there", err)
 		}
 		if err := makeDir(d.fs(), dir); err != nil {
@@ -83,6 +85,18 @@ func (d Dir) Make() error {
 	}
 	// An interrupted start may have created the directories without making them durable.
 	return errors.Join(vfs.OS().SyncDir(d.Root), d.fs().SyncDir(d.Root))
+}
+
+// mayHaveMember reports whether there is a member, or this user cannot tell.
+func (d Dir) mayHaveMember() bool {
+	_, err := os.Lstat(d.Member())
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// notOwner returns the error for existing files that this user may not use.
+func (d Dir) notOwner(err error) error {
+	return fmt.Errorf("user %d cannot use data directory %s (--data-dir): %w; run as its owner, whom ls -ld shows; "+
+		"if another user, such as root, has run a member there, return the files with chown -R", os.Getuid(), d.Root, err)
 }
 
 // checkComplete returns an error if the member is missing because its creation was interrupted.
@@ -164,6 +178,8 @@ func (d Dir) locked(lock io.Closer, err error) (io.Closer, error) {
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
 		return nil, fmt.Errorf("data directory %s is in use by another process or node; stop it, or choose another Config.Dir (--data-dir)", d.Root)
+	case errors.Is(err, os.ErrPermission):
+		return nil, d.notOwner(err)
 	case err != nil:
 		return nil, fmt.Errorf("cannot lock data directory %s: %w", d.Root, err)
 	}

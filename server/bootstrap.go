@@ -160,7 +160,7 @@ func (s *storage) reopen(cfg Config, m *metrics) (err error) {
 	}
 	s.meta = rec.Meta
 	if info, err := os.Stat(cfg.dir().Data()); rec.Start.Index <= 1 && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) {
-		return fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; restore the file, or remove this member and add it again with an empty data directory", cfg.dir().Data(), cfg.dir().WALDir())
+		return fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory", cfg.dir().Data(), cfg.dir().WALDir())
 	}
 	if err := adoptSnapshot(cfg, s.snaps, snap.Position(rec.Start), m); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -29,6 +30,7 @@ type place struct {
 	written       bool // at the start, the WAL had changes by clients
 	origin        origin
 	keeper        *standing.Keeper
+	ofEtcd        sync.Map      // ids of the members whose last answer showed data of etcd
 	readyRevision atomic.Int64  // the revision when this member became ready, or 0
 	gone          chan struct{} // closed when this member has applied its own removal
 
@@ -155,7 +157,7 @@ func (n *Node) ask(ctx context.Context, to standing.Address) (c *peerpb.InfoResp
 	default:
 		c, err = n.cfg.FetchInfo(ctx, or(to.Name, to.URL))
 	}
-	if err != nil {
+	if err := n.noteEtcd(to.Member, c, err); err != nil {
 		return nil, err
 	}
 	if c.Process == 0 {

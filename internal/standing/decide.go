@@ -94,6 +94,9 @@ func (f facts) withoutLog(own side) decision {
 	if f.ownID || len(f.self.Members) == 1 || own.has(func(a answer) bool { return a.Confirmed && find(a.Card.Members, id) != nil }) {
 		return decision{}
 	}
+	if reason := f.besideEtcd(); reason != "" {
+		return decision{verdict: Wait, reason: reason}
+	}
 	for _, a := range f.answers {
 		listed := slices.ContainsFunc(f.self.Members, func(m *rpcpb.Member) bool { return slices.Contains(m.PeerURLs, a.URL) })
 		if c := a.Card; listed && c != nil && c.ClusterId != f.self.ClusterId && !succeeds(f.self, c) {

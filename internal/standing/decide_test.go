@@ -194,3 +194,12 @@ func TestVerdicts(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyMajorityWaitsBesideEtcd(t *testing.T) {
+	for err, want := range map[error]Verdict{ErrEtcd: Wait, errors.New("down"): Serve} {
+		d := decide(factsOf(1, "wiped", "starting", answerOf(2, "wiped", "starting", true), answer{URL: urlOf(3), Known: true, Err: err}))
+		if d.verdict != want || want == Wait && !strings.Contains(d.reason, "--data-dir") {
+			t.Errorf("%v: %+v", err, d)
+		}
+	}
+}

@@ -47,7 +47,10 @@ func decide(f facts) step {
 	if s, ok := f.withRunning(); ok {
 		return s
 	}
-	if reason := f.mixedSnapshots(); reason != "" {
+	if f.self.soleVoter() && slices.ContainsFunc(f.answers, func(a answer) bool { return errors.Is(a.err, errNotAsked) }) {
+		return step{reason: "it asks the other members in its settings"}
+	}
+	if reason := cmp.Or(f.mixedSnapshots(), f.mixedHistories()); reason != "" {
 		return step{reason: reason}
 	}
 	if c := f.boundChoice(); c != nil {
@@ -82,7 +85,7 @@ func (f facts) withRunning() (s step, ok bool) {
 		case me == nil:
 		case me.Started():
 			return step{reason: f.repeated(a)}, true
-		case f.self.Commit >= c.Spans[0].GetFirst() || f.self.Revision > c.Revision:
+		case f.self.Commit >= c.Spans[0].GetFirst() || f.self.Revision > c.Revision || f.self.soleVoter():
 			return step{reason: f.ahead(a)}, true
 		default:
 			s, ok = step{action: follow, from: a}, true
@@ -98,7 +101,7 @@ func (f facts) withoutOthers() step {
 		case errors.Is(a.err, errNotAsked):
 			return step{reason: "it checks that the other members are stopped"}
 		case errors.Is(a.err, peer.ErrEtcd), member.ID(a.card.GetClusterId()) == f.self.Cluster && member.ID(a.card.GetMemberId()) != f.self.ID:
-			return step{reason: "--force-new-cluster is set, but another member runs at " + a.url + ": stop it, or start this member without the flag"}
+			return step{action: refuse, reason: notAlone(a)}
 		}
 	}
 	me := find(f.self.Members, f.self.ID)

@@ -59,6 +59,19 @@ func TestDecide(t *testing.T) {
 				r.Stage, r.Choice = bound, &choice{Origin: uint64(i + 1), Last: r.Last, Parties: list(3)}
 			}
 		}, wait, "m3 is bound to another attempt"},
+		{"committed beyond the newest log", func(_ *facts, m2 *report) { m2.Last, m2.Commit = position{21, 2}, 21 }, wait, "different histories"},
+		{"other entries in one term", func(f *facts, m2 *report) {
+			f.self.Spans, m2.Spans = []*peerpb.Span{{Term: 3, Sample: 5, Sum: 1}}, []*peerpb.Span{{Term: 3, Sample: 5, Sum: 2}}
+		}, wait, "different histories"},
+		{"one restored", func(_ *facts, m2 *report) { m2.Last, m2.Commit, m2.Revision = position{3, 1}, 3, 2 }, wait, "different histories"},
+		{"restored beside a long log", func(f *facts, m2 *report) {
+			f.self.Revision, m2.Last, m2.Commit, m2.Spans = 500, position{900, 8}, 900, []*peerpb.Span{{Term: 8, First: 800, Last: 900}}
+		}, wait, "different histories"},
+		{"survivor beside a longer log", func(f *facts, m2 *report) {
+			f.self.Members, f.self.Commit, m2.Last.Index, m2.Commit = list(1), 10, 30, 30
+		}, wait, "different histories"},
+		{"survivor asks first", func(f *facts, _ *report) { f.self.Members, f.answers = list(1), []answer{{err: errNotAsked}} }, wait, "it asks"},
+		{"survivor comes late", func(f *facts, _ *report) { runs(f); f.self.Members = list(1) }, wait, "only copy"},
 		{"other cluster", func(f *facts, _ *report) { runs(f).ClusterId++ }, wait, "of cluster c2"},
 		{"empty directory", func(f *facts, _ *report) { c := runs(f); c.Blank, c.Leader = true, 0 }, wait, "without etcd's data"},
 		{"latecomer", func(f *facts, _ *report) { runs(f) }, follow, ""},
@@ -68,8 +81,8 @@ func TestDecide(t *testing.T) {
 		{"higher revision", func(f *facts, _ *report) { f.self.Revision = runs(f).Revision + 1 }, wait, "only copy"},
 		{"removed", func(f *facts, _ *report) { runs(f).Removed = []uint64{1} }, refuse, "was removed"},
 		{"forced", func(f *facts, _ *report) { f.alone, f.answers = true, nil }, convert, ""},
-		{"forced beside etcd", func(f *facts, _ *report) { f.alone, f.answers = true, []answer{etcd} }, wait, "another member runs at u3"},
-		{"forced beside coordd", func(f *facts, _ *report) { runs(f); f.alone, f.answers = true, f.answers[1:] }, wait, "another member runs at u3"},
+		{"forced beside etcd", func(f *facts, _ *report) { f.alone, f.answers = true, []answer{etcd} }, refuse, "another member runs at u3"},
+		{"forced beside coordd", func(f *facts, _ *report) { runs(f); f.alone, f.answers = true, f.answers[1:] }, refuse, "another member runs at u3"},
 	} {
 		f := facts{self: of(1), answers: []answer{{url: "u2", report: of(2)}, {url: "u3", report: of(3)}}}
 		c.change(&f, f.answers[0].report)

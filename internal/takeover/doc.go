@@ -31,6 +31,7 @@
 //   - A stage is durable before a report shows it.
 //   - A member is bound only behind a fence, and only to a log that is at least as advanced as its own. This is
 //     a vote. With a majority of them, the choice has all entries that etcd has committed or can ever commit.
+//   - That holds only within one history. Members that find two wait for an operator, see forked.
 //   - What needs much space or can fail on etcd's data happens before any member is bound.
 //   - etcd's files are read and renamed, but never changed or deleted.
 //   - Every step can be repeated after a crash.

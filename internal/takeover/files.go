@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -84,6 +85,24 @@ func (d dir) remove(paths ...string) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkPlaces returns an error if a WAL in another directory may not belong to the data directory.
+func (d dir) checkPlaces() error {
+	if d.WAL == "" {
+		return nil
+	}
+	if _, err := d.FS.Stat(d.Data()); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s has a WAL of etcd, but %s is missing: use the --data-dir that etcd had", d.WAL, d.Data())
+	}
+	inside := newDir(datadir.Dir{Root: d.Root})
+	a, err1 := os.Stat(inside.WALDir())
+	b, err2 := os.Stat(d.WAL)
+	if err1 == nil && err2 == nil && !os.SameFile(a, b) && inside.hasEtcdWAL() {
+		return fmt.Errorf("both %s and %s have a WAL of etcd: if a snapshot was restored without --wal-dir, move both directories to a safe place "+
+			"and restore it with that flag; otherwise move the outdated WAL away", d.WAL, inside.WALDir())
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (f facts) silence(m member.Member) string {
 		case a.card.Blank:
 			return "runs without etcd's data (check its --data-dir)"
 		default:
-			return "already has data of coordd, but no leader"
+			return "already has data of coordd, but no leader (if you restore a snapshot, restore it there, too)"
 		}
 	}
 	return text
@@ -104,9 +104,15 @@ func (f facts) mixedSnapshots() string {
 	return ""
 }
 
+func notAlone(a answer) string {
+	return "--force-new-cluster is set, but another member runs at " + a.url + " and may have newer writes: remove the flag; " +
+		"if a majority remains, name the lost voters with --takeover-without, which loses nothing; otherwise use it only on the member that ran etcd last"
+}
+
 func (f facts) removed(a answer) string {
 	return fmt.Sprintf("member %v was removed from its cluster, which serves at %s; "+
-		"to use this machine again, move the contents of the data directory away and run coordd member add", f.self.ID, a.url)
+		"if --force-new-cluster has removed it, this directory may have the only copy of some writes, and coordd import makes a separate cluster of it; "+
+		"to use this machine again, move the contents of the data directory to a safe place and run coordd member add", f.self.ID, a.url)
 }
 
 func (f facts) repeated(a answer) string {

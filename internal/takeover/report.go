@@ -48,9 +48,10 @@ type report struct {
 	record
 	Last     position        `json:"last"` // of etcd's log
 	Commit   uint64          `json:"commit"`
-	Term     uint64          `json:"term"`     // the highest one that the member has seen
-	Revision int64           `json:"revision"` // of etcd's data file
-	Members  []member.Member `json:"members"`  // after the last entry
+	Term     uint64          `json:"term"`            // the highest one that the member has seen
+	Revision int64           `json:"revision"`        // of etcd's data file
+	Members  []member.Member `json:"members"`         // after the last entry
+	Spans    []*peerpb.Span  `json:"spans,omitempty"` // of the latest committed entries
 	Without  []string        `json:"without,omitempty"`
 	Progress string          `json:"progress,omitempty"` // of the current step
 

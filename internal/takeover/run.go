@@ -71,6 +71,9 @@ type etcdFiles interface {
 type opener func(d datadir.Dir, r *report) (etcdFiles, error)
 
 func (t *taker) openEtcd(d datadir.Dir, r *report) (etcdFiles, error) {
+	if err := t.dir.checkPlaces(); err != nil {
+		return nil, err
+	}
 	e, err := recovery.OpenEtcd(d)
 	if err != nil {
 		return nil, err
@@ -79,6 +82,9 @@ func (t *taker) openEtcd(d datadir.Dir, r *report) (etcdFiles, error) {
 	r.Commit, r.Term, r.Revision, r.size, r.origin = e.Commit, e.HardTerm, e.Revision, e.Size, e.Origin
 	for _, m := range e.Members {
 		r.Members = append(r.Members, *m)
+	}
+	if r.Spans, err = t.dir.spans(r.Commit); err != nil { // the conversion does not need older segments
+		t.Logger.Warn("cannot compare etcd's WAL with those of the other members", zap.Error(err))
 	}
 	for _, warning := range e.Warnings {
 		t.Logger.Warn(warning, zap.String("data-dir", d.Root))

@@ -232,6 +232,16 @@ func TestNoSpaceChangesNothing(t *testing.T) {
 	}
 }
 
+func TestWrongPlaces(t *testing.T) {
+	d := newWorld(t, 1, 0, false).machines[0].dir
+	d.WAL = d.WALDir() + "/."
+	must(t, d.checkPlaces())
+	d.WAL = newWorld(t, 1, 0, true).machines[0].dir.WAL
+	wantError(t, Run(t.Context(), Config{Dir: d.Dir}), "restored without --wal-dir")
+	d.Root = t.TempDir()
+	wantError(t, Run(t.Context(), Config{Dir: d.Dir}), "use the --data-dir")
+}
+
 func TestKeptFilesAreNotReplaced(t *testing.T) {
 	m := newWorld(t, 1, 0, false).machines[0]
 	must(t, os.MkdirAll(filepath.Join(m.dir.kept()[0], "db"), 0o700))

@@ -190,6 +190,33 @@ func TestKills(t *testing.T) {
 	s.SameHash(t, limit)
 }
 
+// Two members are restored and used, and the third keeps its old, longer log.
+func TestTwoHistories(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "3.6", 3, nil)
+	m, old, file := s.Members[0], s.Members[2], filepath.Join(t.TempDir(), "snapshot")
+	s.run(s.etcd, s.Members...)
+	s.ends(false, "", testprog.Etcd(t, "3.6", "etcdctl"), "snapshot", "save", file, "--endpoints", m.ClientURL)
+	for range 20 {
+		s.put(old, "old")
+	}
+	s.Kill()
+	for _, m := range s.Members[:2] {
+		m.Dir += "-restored"
+		s.ends(false, "", testprog.Etcd(t, "3.6", "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
+			"--initial-cluster", initial(s.Members...), "--initial-advertise-peer-urls", m.PeerURL)
+	}
+	s.run(s.etcd, s.Members[:2]...)
+	s.put(m, "first")
+	s.put(m, "new")
+	s.launch(s.coordd, s.Members...)
+	s.logs(m, "different histories")
+	old.Kill()
+	s.args[m] = []string{"--takeover-without", old.Name}
+	s.run(s.coordd, m)
+	s.want("new", s.Members[:2]...)
+}
+
 func TestForceNewCluster(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "3.5", 2, nil)
@@ -199,8 +226,9 @@ func TestForceNewCluster(t *testing.T) {
 	s.args[m] = []string{"--force-new-cluster"}
 	s.launch(s.coordd, m)
 	s.logs(m, "another member runs")
+	must(m.Wait(limit))(t)
 	s.Members[1].Kill()
-	check(t, m.WaitReady(limit))
+	s.run(s.coordd, m)
 	s.want("1", m)
 	s.put(m, "2")
 }
@@ -216,7 +244,7 @@ func TestAbort(t *testing.T) {
 		check(t, os.Mkdir(filepath.Join(m.Dir, "member/takeover.tmp"), 0o700)) // so the step after the conversion fails
 		s.ends(true, "abort-takeover", s.coordd, m.Args()...)
 		s.etcdFails(m)
-		s.ends(false, "Aborted", s.coordd, "abort-takeover", "--data-dir", m.Dir)
+		s.ends(false, "Aborted", "env", "ETCD_DATA_DIR="+m.Dir, s.coordd, "abort-takeover")
 		s.run(s.etcd, m)
 		s.want("1", m)
 		s.put(m, "2")
@@ -270,9 +298,19 @@ func TestEmptyMajority(t *testing.T) {
 	m := s.Members[0]
 	s.run(s.etcd, s.Members...)
 	s.put(m, "1")
-	s.Kill()
+	for _, other := range s.Members[1:] {
+		s.args[other] = []string{"--data-dir", t.TempDir()}
+		s.launch(s.coordd, other)
+	}
+	for _, other := range s.Members[1:] {
+		s.logs(other, "has data of etcd")
+	}
+	m.Kill()
+	if s.Members[1].WaitReady(3*time.Second) == nil {
+		t.Fatal("an empty cluster serves")
+	}
 	s.launch(s.coordd, m)
-	s.logs(m, "does not answer")
+	s.logs(m, "runs without etcd's data")
 	for path, want := range map[string]string{"/readyz": "waits until all voters answer", "/livez": "ok"} {
 		resp := must(http.Get(m.ClientURL + path))(t)
 		text := string(must(io.ReadAll(resp.Body))(t))
@@ -281,12 +319,6 @@ func TestEmptyMajority(t *testing.T) {
 			t.Errorf("%s: %s %s", path, resp.Status, text)
 		}
 	}
-	for _, other := range s.Members[1:] {
-		s.args[other] = []string{"--data-dir", t.TempDir()}
-	}
-	s.launch(s.coordd, s.Members[1:]...)
-	s.logs(m, "runs without etcd's data")
-	s.logs(s.Members[1], "has data, but no leader")
 	clear(s.args)
 	s.run(s.coordd, s.Members[1:]...)
 	s.want("1", s.Members...)

@@ -1,6 +1,8 @@
 package ctl
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/datadir"
@@ -22,6 +24,11 @@ func newAbortTakeover(s *settings) *cobra.Command {
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of the WAL, if it is not in the data directory")
 	force := c.Flags().Bool("force", false, "abort although the member has agreed to the takeover; safe only if all members are stopped and none has completed it")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		for name, value := range map[string]*string{"DATA_DIR": &dir.Root, "WAL_DIR": &dir.WAL} { // as the member reads them
+			own, _ := s.lookup("COORDD_" + name)
+			etcd, _ := s.lookup("ETCD_" + name)
+			*value = cmp.Or(*value, own, etcd)
+		}
 		if dir.Root == "" {
 			return fail(exitArguments, "name the data directory of the member with --data-dir")
 		}
