@@ -55,7 +55,9 @@ func askNewPassword(cmd *cobra.Command, user string, interactive bool) (string, 
 	f := terminal(cmd)
 	if !interactive || f == nil {
 		password, err := readLine(cmd)
-		password = strings.TrimSpace(password) // as etcdctl
+		if cmd.Root().Name() == "etcdctl" { // scripts for coordd rely on the whole line
+			password = strings.TrimSpace(password)
+		}
 		return password, cmp.Or(err, checkPassword(password, user))
 	}
 	first, err := readHidden(cmd, f, "Password of "+user+": ")
