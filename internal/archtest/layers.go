@@ -76,7 +76,7 @@ var alsoAllowed = []edge{
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
 	{from: []string{"snapshot"}, to: []string{"apply", "datadir"}, exact: true, why: "a snapshot is read as a machine, and restored to a data directory"},
 	{from: []string{"recovery"}, to: []string{"apply", "datadir"}, exact: true, why: "the entries of a stopped member are applied, and a new member begins with the result"},
-	{from: []string{"internal/takeover"}, to: []string{"apply", "datadir", "recovery"}, exact: true, why: "a takeover converts the data of etcd as an import does"},
+	{from: []string{"internal/takeover"}, to: []string{"apply", "datadir", "recovery", "recovery/etcdwal"}, exact: true, why: "a takeover reads and converts the data of etcd as an import does"},
 	{from: []string{"server"}, to: []string{"server/lessor"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server/rpc"}, to: []string{"server/audit"}, why: "the audit log gets a line for each call"},
 	{from: []string{"server/rpc"}, to: []string{"server/lock"}, why: "the services Lock and Election are thin layers over package lock"},
