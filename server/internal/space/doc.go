@@ -7,7 +7,7 @@
 // # Terms
 //
 //   - The reserve is that space. It is a number and not a file, so a small store stays small.
-//   - The room is what writes may use: the free space of the disk and the free pages of the file, less the reserve.
+//   - The room is what writes may use: the free space of the disk and most free pages of the file, less the reserve.
 //   - The credit is the part of the room that this member may give to requests before it measures again. Requests use
 //     the disk only some time after their admission, so a burst could otherwise pass the reserve.
 //

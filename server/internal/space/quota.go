@@ -23,7 +23,7 @@ const (
 	// With less room than tightRoom, the disk is measured every tightInterval, since other members admit writes, too.
 	tightRoom     = 256 << 20
 	tightInterval = 50 * time.Millisecond
-	// defragPause is the least time between two defragmentations that a shortage starts.
+	// defragPause is the pause after a defragmentation that has not made enough room.
 	defragPause = 10 * time.Second
 )
 
@@ -108,14 +108,19 @@ func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmReque
 // Run raises the alarm when only the reserve is left, and clears the alarms for which this member is responsible when
 // there is enough space again, until ctx ends.
 func (q *Quota) Run(ctx context.Context) error {
-	var defragmented time.Time
+	var futile time.Time // end of the last defragmentation that has left the disk crowded
 	for backoff.Sleep(ctx, q.pause()) == nil {
-		if u := q.Reserve.measure(); q.Reserve.short.Load() {
+		u := q.Reserve.measure()
+		if q.Reserve.short.Load() {
 			q.raise(ctx)
-			if u.defragHelps() && time.Since(defragmented) >= defragPause {
-				_ = q.Defragment(ctx) // it has logged its error
-				defragmented = time.Now()
+		}
+		if u.crowded() && u.defragHelps() && time.Since(futile) >= defragPause {
+			_ = q.Defragment(ctx) // it has logged its error
+			if q.Reserve.measure().crowded() {
+				futile = time.Now()
 			}
+		}
+		if q.Reserve.short.Load() {
 			continue
 		}
 		for _, a := range q.Data.Alarms().List() {

@@ -14,6 +14,9 @@ import (
 const (
 	// minReserve is enough to rewrite a page with several of the largest values.
 	minReserve = 8 << 20
+	// scattered is the part of the free pages that gives no room. A page with large values needs megabytes in one
+	// piece, and the pages that the last two commits have freed cannot be used yet.
+	scattered = 2 * minReserve
 	// minCredit limits how often requests wait for the data file.
 	minCredit = 256 << 10
 	// amplification is the space that a byte of a request may take: in the WAL, in the data file, and in free pages.
@@ -37,7 +40,9 @@ func (u usage) usable() int64 { return u.free + u.total - u.inUse }
 
 // room returns the room, which is negative if the reserve is incomplete. A quarter of it must be outside of
 // the data file, because the WAL cannot use free pages.
-func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.reserve()/4) }
+func (u usage) room() int64 {
+	return min(max(u.usable()-scattered, u.free)-u.reserve(), u.free-u.reserve()/4)
+}
 
 // lack returns the space that a member needs to end its shortage. The margin keeps the alarm from flapping.
 func (u usage) lack() int64 { return u.reserve()/16 - u.room() }
@@ -50,6 +55,10 @@ func (u usage) keepsReserve() bool {
 
 // credit returns this member's share of the room. The other voters admit requests, too.
 func (u usage) credit() int64 { return max(u.room()/int64(amplification*max(u.voters, 1)), minCredit) }
+
+// crowded reports whether the reserve depends on free pages. Other members may have more room and admit a burst,
+// for which the WAL of this one needs space outside of the data file.
+func (u usage) crowded() bool { return u.keepsReserve() && (u.free < u.reserve() || u.lack() > 0) }
 
 // defragHelps reports whether a defragmentation is possible and frees much.
 func (u usage) defragHelps() bool {

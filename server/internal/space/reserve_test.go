@@ -13,6 +13,7 @@ func TestWhoKeepsReserve(t *testing.T) {
 		"free pages, none for the WAL": {usage{mb, 1000 * mb, 800 * mb, 10 * mb, 3}, true},
 		"other files, one of three":    {usage{mb, 100_000 * mb, 800 * mb, 800 * mb, 3}, false},
 		"other files, the only member": {usage{mb, 100_000 * mb, 800 * mb, 800 * mb, 1}, true},
+		"scattered free pages":         {usage{8 * mb, 64 * mb, 33 * mb, 21 * mb, 1}, true},
 		"a small store":                {usage{2 * mb, 100_000 * mb, mb, mb, 1}, false},
 		"a small disk":                 {usage{5 * mb, 8 * mb, mb, mb, 1}, false},
 	} {
