@@ -93,7 +93,7 @@ func TestParseInitialCluster(t *testing.T) {
 		"n1=":                         "name=url",
 		"n1=http://a":                 "host:port",
 		"n1=http://a:1,n2=http://a:1": "each member needs its own",
-		",":              "name=url",
+		",":                           "name=url",
 	} {
 		if _, err := ParseInitialCluster(s, "tok"); err == nil || !strings.Contains(err.Error(), fragment) {
 			t.Errorf("%q: got %v", s, err)

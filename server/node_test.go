@@ -120,6 +120,11 @@ func (c *cluster) run() *cluster {
 	for _, n := range c.nodes {
 		c.ready(n)
 	}
+	for i, n := range c.nodes {
+		if c.cfgs[i].CommitBy != nil {
+			c.raised(n)
+		}
+	}
 	return c
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 	"github.com/coordd/coordd/server/rpc"
@@ -67,6 +68,13 @@ func hangingCluster(t *testing.T, pass func(disk string)) (nodes []*server.Node,
 	}
 	for _, n := range nodes {
 		<-n.Ready()
+		// The apply loop waits for the data file when it raises the format level, so no disk may hang before.
+		for n.FormatLevel() < member.MaxLevel {
+			<-time.After(10 * time.Millisecond)
+		}
+		if _, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: []byte("first")}); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return nodes, endpoints
 }
