@@ -40,9 +40,9 @@ func TestSpellings(t *testing.T) {
 		{"user|add|root", "\ufeffpw \r\n", "created"},
 		{"auth|enable", "", "Enabled"},
 		{"user|get|team:web|--user=team:web|--password=p", "", "User: team:web"},
-		{"put|k|--user=root", "pw\n\ufeffvalue", "OK"},
-		{"get|k|--user=root:pw", "", "k\n\ufeffvalue\n"},
-		{"make-mirror|same:1|--user=root:pw|--dest-user=root:pw", "", "overlap in one cluster"},
+		{"put|k|--user=root", "pw \n\ufeffvalue", "OK"},
+		{"get|k|--user=root:pw ", "", "k\n\ufeffvalue\n"},
+		{"make-mirror|same:1|--user=root:pw |--dest-user=root:pw ", "", "overlap in one cluster"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		stdout, stderr, _ := tl.run(ctx, c.stdin, append(strings.Split(c.args, "|"), "--command-timeout=1m")...)
