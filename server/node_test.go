@@ -120,10 +120,8 @@ func (c *cluster) run() *cluster {
 	for _, n := range c.nodes {
 		c.ready(n)
 	}
-	for i, n := range c.nodes {
-		if c.cfgs[i].CommitBy != nil {
-			c.raised(n)
-		}
+	for _, n := range c.nodes {
+		c.raised(n)
 	}
 	return c
 }

@@ -153,7 +153,9 @@ func TestOriginOfNewCluster(t *testing.T) {
 	for i := range c.cfgs {
 		c.cfgs[i].BatchInterval, c.cfgs[i].SegmentBytes = time.Hour, 1<<20
 	}
-	c.run()
+	for i := range c.cfgs {
+		c.start(i)
+	}
 	for i, n := range c.nodes {
 		c.ready(n)
 		cfg := c.cfgs[i]
