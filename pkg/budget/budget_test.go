@@ -158,7 +158,8 @@ func TestTurns(t *testing.T) {
 			mu.Lock()
 			order.WriteString(key)
 			mu.Unlock()
-			time.Sleep(time.Second)
+			// All calls end before the first inspection, which would begin a second turn.
+			time.Sleep(inspectEvery / 20)
 		}
 		for range 8 {
 			go read("a")
@@ -171,7 +172,7 @@ func TestTurns(t *testing.T) {
 		time.Sleep(time.Hour)
 		mu.Lock()
 		defer mu.Unlock()
-		if got := order.String(); strings.LastIndexAny(got, "bc") > 5 || len(got) != 11 {
+		if got := order.String(); got != "aabcabaaaaa" {
 			t.Errorf("served in the order %s", got)
 		}
 	})
