@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // serveDNS makes this process resolve names with a server on loopback. It answers with the SRV records of
@@ -67,7 +68,7 @@ func serveDNS(t *testing.T, service string, records []dnsmessage.SRVResource) {
 func newMembers(t *testing.T, n int) (cfgs []*Config) {
 	t.Helper()
 	for i := range n {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", testport.Address(t))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,11 +24,12 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // While the disk of a member is full, clients and health checks get the reason. The wait ends with its context.
 func TestAwaitSpace(t *testing.T) {
-	address := freeAddress(t)
+	address := testport.Address(t)
 	cfg := NewConfig()
 	cfg.Dir, cfg.ListenClientURLs, cfg.AdvertiseClientURLs = t.TempDir(), []string{"http://" + address}, []string{"http://" + address}
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -135,7 +136,7 @@ func TestAwaitSpaceOfMissingDisk(t *testing.T) {
 
 // A node closes Config.PeerListeners, so another Start with them fails, and names what to do.
 func TestClosedPeerListener(t *testing.T) {
-	overTCP, err := net.Listen("tcp", "127.0.0.1:0")
+	overTCP, err := net.Listen("tcp", testport.Address(t))
 	wantNoError(t, err, "listen")
 	inMemory, err := NewNetwork().Listen("m0:2380")
 	wantNoError(t, err, "listen in memory")

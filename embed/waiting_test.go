@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -162,7 +163,7 @@ func TestClientOfWaitingMember(t *testing.T) {
 func TestWaitingForCluster(t *testing.T) {
 	ca := testcert.New(t)
 	files := ca.Issue(t.TempDir(), "member", "127.0.0.1")
-	address := freeAddress(t)
+	address := testport.Address(t)
 	cfg := NewTestConfig(filepath.Join(t.TempDir(), "data"))
 	cfg.Join, cfg.Expect = []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}, 3
 	cfg.ListenPeerURLs, cfg.AdvertisePeerURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:1"}
@@ -218,13 +219,4 @@ func TestWaitingForCluster(t *testing.T) {
 	ln, err := net.Listen("tcp", address)
 	wantNoError(t, err, "listen after Start has failed")
 	_ = ln.Close()
-}
-
-// freeAddress returns a loopback address at which nobody listens.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	wantNoError(t, err, "listen")
-	defer ln.Close() //nolint:errcheck // it is open
-	return ln.Addr().String()
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -78,7 +79,7 @@ func start(t *testing.T, id uint64, st raftnode.Start) *node {
 	if st.Index > 0 {
 		check(t, log.Reset(wal.Position{Index: st.Index, Term: st.Term}, st.HardState))
 	}
-	n.ln, err = net.Listen("tcp", "127.0.0.1:0")
+	n.ln, err = net.Listen("tcp", testport.Address(t))
 	check(t, err)
 	n.tr, err = peer.New(peer.Config{ClusterID: 9, MemberID: id, Raft: n, Service: service{}, Source: n.source, Store: n.store})
 	check(t, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // slowConn is a connection whose first bytes arrive after the call that opened it has ended.
@@ -23,7 +24,7 @@ func (c slowConn) Read(b []byte) (int, error) {
 
 // Calls that are shorter than opening a connection succeed in the end, because they share it.
 func TestQuestionsShareSlowConnection(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

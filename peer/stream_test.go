@@ -24,6 +24,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -105,7 +106,7 @@ func TestStreamIsAskedFor(t *testing.T) {
 		t.Errorf("no protocol: %d %s", code, text)
 	}
 	web := http.Server{Handler: http.NotFoundHandler()}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- web.Serve(ln) }()
@@ -204,7 +205,7 @@ func TestTroubleIsLoggedOnce(t *testing.T) {
 		"hangs up":   func(c *net.TCPConn) error { return c.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
+			ln, err := net.Listen("tcp", testport.Address(t))
 			must(t, err)
 			tries := make(chan error, 100)
 			go func() {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // Append messages arrive complete and in order, at two followers that share the encoded entries.
@@ -138,7 +139,7 @@ func TestFirstMessagesWait(t *testing.T) {
 // New URLs are used at once. If there are several, they are tried in turn.
 func TestURLs(t *testing.T) {
 	a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -283,7 +284,7 @@ func TestCalls(t *testing.T) {
 
 // Close does not wait for a member that reads nothing, and can be called again.
 func TestCloseWhileBlocked(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

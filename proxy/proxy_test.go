@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/proxy"
 )
 
@@ -52,7 +53,7 @@ func begin(t *testing.T, nodes []*embed.Node, change func(*proxy.Config)) (p *pr
 	}
 	p, err := proxy.New(cfg)
 	must(t, err)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	must(t, err)
 	served = make(chan error, 1)
 	go func() { served <- p.Serve(ln) }()

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
@@ -43,7 +44,7 @@ func (c *cluster) wantAnswers(n *Node, want answers) {
 	t.Helper()
 	pages, err1 := httpapi.New(httpapi.Config{Node: n, Gatherer: prometheus.NewRegistry(), RequestTimeout: time.Second})
 	s, err2 := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
-	ln, err3 := net.Listen("tcp", "127.0.0.1:0")
+	ln, err3 := net.Listen("tcp", testport.Address(t))
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/peer"
 )
 
@@ -27,7 +28,7 @@ import (
 // the new member.
 func (c *cluster) newcomer() int {
 	c.t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(c.t))
 	if err != nil {
 		c.t.Fatal(err)
 	}

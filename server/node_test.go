@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -41,7 +42,7 @@ func newCluster(t *testing.T, n int) *cluster {
 	var initial []string
 	for i := range n {
 		name := fmt.Sprintf("m%d", i+1)
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", testport.Address(t))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // Clients reach a member through the gateway, which ends by a signal although clients are connected.
@@ -12,7 +14,7 @@ func TestGateway(t *testing.T) {
 	member, ended, stopMember := background(t, args...)
 	defer stopMember()
 	member.wait(t, `"msg":"ready to serve client requests"`, 1, ended)
-	address := fmt.Sprintf("127.0.0.1:%d", freePort(t, 1))
+	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
 	gateway, ended, stop := background(t, "gateway", "start", "--listen-addr", address, "--endpoints", "127.0.0.1:1,"+url+"/")
 	defer stop()
 	gateway.wait(t, `"msg":"ready to proxy client requests"`, 1, ended)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // Clients reach a member through the proxy with TLS, and the proxy ends by a signal although a client watches.
@@ -18,7 +19,7 @@ func TestGRPCProxy(t *testing.T) {
 	member, ended, stopMember := background(t, args...)
 	defer stopMember()
 	member.wait(t, `"msg":"ready to serve client requests"`, 1, ended)
-	address := fmt.Sprintf("127.0.0.1:%d", freePort(t, 1))
+	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
 	proxy, ended, stop := background(t, "grpc-proxy", "start", "--listen-addr", address, "--endpoints", url,
 		"--auto-tls", "--data-dir", filepath.Join(t.TempDir(), "proxy"), "--metrics-addr", "http://127.0.0.1:0", "--namespace", "app/")
 	defer stop()
@@ -77,7 +78,7 @@ func TestGRPCProxyStandsForMember(t *testing.T) {
 	member.wait(t, `"msg":"ready to serve client requests"`, 1, ended)
 	var address string
 	for _, advertised := range []string{"", "localhost:1"} {
-		address = fmt.Sprintf("127.0.0.1:%d", freePort(t, 1))
+		address = fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
 		flags := []string{"grpc-proxy", "start", "--listen-addr", address, "--endpoints", secure, "--cert", pair.CertFile, "--key", pair.KeyFile, "--cacert", ca.File}
 		if advertised != "" {
 			flags = append(flags, "--advertise-client-url", advertised)

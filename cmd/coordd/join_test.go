@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // Three members whose flags differ only in name, directory and addresses found a cluster. A member whose
 // directory was deleted takes its old place. A member that waits for others ends with a signal.
 func TestJoin(t *testing.T) {
-	dir, base := t.TempDir(), freePort(t, 6)
+	dir, base := t.TempDir(), testport.Reserve(t, 6)
 	var join []string
 	for i := range 3 {
 		join = append(join, fmt.Sprintf("127.0.0.1:%d", base+2*i+1))

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	osexec "os/exec"
@@ -16,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -24,6 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // asProgram is a variable of the environment that has the test binary be coordd.
@@ -98,38 +97,8 @@ func background(t *testing.T, args ...string) (out *output, done chan int, stop 
 	return out, done, stop
 }
 
-// The search for free ports begins at a random one, because other test processes search, too.
-var (
-	firstPort = rand.Int64N(1 << 20)
-	nextPort  atomic.Int64 // number of ports that were tried
-)
-
-// freePort returns the first of count free ports in a row. They are below the range that the kernel uses for outgoing
-// connections, so they remain free until a process listens on them.
-func freePort(t *testing.T, count int) int {
-	t.Helper()
-	const low, high = 12000, 32000
-	for range 1000 {
-		base := low + int(firstPort+nextPort.Add(int64(count)))%(high-low-count)
-		var open []net.Listener
-		for i := range count {
-			if ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+i)); err == nil {
-				open = append(open, ln)
-			}
-		}
-		for _, ln := range open {
-			_ = ln.Close()
-		}
-		if len(open) == count {
-			return base
-		}
-	}
-	t.Fatal("no free ports")
-	return 0
-}
-
 func serverFlags(t *testing.T) (args []string, url string) {
-	base := freePort(t, 2)
+	base := testport.Reserve(t, 2)
 	url = fmt.Sprintf("http://127.0.0.1:%d", base)
 	peer := fmt.Sprintf("http://127.0.0.1:%d", base+1)
 	return []string{
@@ -304,7 +273,7 @@ func TestServe(t *testing.T) {
 }
 
 func TestCluster(t *testing.T) {
-	dir, base := filepath.Join(t.TempDir(), "data"), freePort(t, 22)
+	dir, base := filepath.Join(t.TempDir(), "data"), testport.Reserve(t, 22)
 	args := []string{"cluster", "--data-dir", dir, "--base-port", fmt.Sprint(base)}
 	out, done, stop := background(t, args...)
 	out.wait(t, "Interrupt with ^C", 1, done)
@@ -342,7 +311,7 @@ func TestCluster(t *testing.T) {
 func TestClusterWithTLS(t *testing.T) {
 	t.Setenv("PATH", "") // so that no installed program is found
 	dir := filepath.Join(t.TempDir(), "it's here")
-	args := []string{"cluster", "--size", "1", "--tls", "--data-dir", dir, "--base-port", fmt.Sprint(freePort(t, 2))}
+	args := []string{"cluster", "--size", "1", "--tls", "--data-dir", dir, "--base-port", fmt.Sprint(testport.Reserve(t, 2))}
 	for run := range 2 { // the second run uses the same certificate, also without --tls
 		if run == 1 {
 			args = slices.DeleteFunc(args, func(arg string) bool { return arg == "--tls" })

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The returned function returns all further messages up to one that contains text.
@@ -53,7 +54,7 @@ func TestSystemdReady(t *testing.T) {
 func TestSystemdWaiting(t *testing.T) {
 	until := fakeSystemd(t)
 	args, _ := serverFlags(t)
-	port := freePort(t, 2)
+	port := testport.Reserve(t, 2)
 	own, other := fmt.Sprintf("http://127.0.0.1:%d", port), fmt.Sprintf("http://127.0.0.1:%d", port+1)
 	_, _, stop := background(t, append(args, "--name", "a", "--listen-peer-urls", own, "--initial-advertise-peer-urls", own, "--initial-cluster", "a="+own+",b="+other)...)
 	defer stop()

@@ -57,6 +57,7 @@ var layers = []layer{
 	{"internal/testnode", toolsLayer, "nodes for tests; only tests import it, and they may import any layer"},
 	{"internal/testmount", toolsLayer, "mounts in tests; only tests import it"},
 	{"internal/testseed", toolsLayer, "seeds of random tests; only tests import it"},
+	{"internal/testport", toolsLayer, "reserved ports for tests; only tests import it"},
 	{"internal/testprog", toolsLayer, "releases of etcd and Kubernetes for tests; only tests import it"},
 	{"internal/testcert", toolsLayer, "certificates for tests; only tests import it"},
 	{"internal/testconn", toolsLayer, "a connection with faults for tests of clients; only tests import it"},

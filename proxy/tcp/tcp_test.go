@@ -3,6 +3,7 @@ package tcp_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
 
@@ -80,7 +82,7 @@ func dial(t *testing.T, address string) (conn net.Conn, name string, err error) 
 
 // The members take turns. One that is down gets no clients until it is up again.
 func TestTurns(t *testing.T) {
-	a, b, c := listen(t, "127.0.0.1:0"), listen(t, "127.0.0.2:0"), listen(t, "127.0.0.1:0")
+	a, b, c := listen(t, "127.0.0.1:0"), listen(t, fmt.Sprintf("127.0.0.2:%d", testport.Reserve(t, 1))), listen(t, "127.0.0.1:0")
 	go member(a, "a")
 	go member(c, "c")
 	down := b.Addr().String() // nobody else uses ports of this address
@@ -107,7 +109,7 @@ func TestTurns(t *testing.T) {
 
 // The client of a cluster that is down is disconnected, and can connect when new members are found.
 func TestFind(t *testing.T) {
-	gone := listen(t, "127.0.0.1:0")
+	gone := listen(t, testport.Address(t))
 	must(t, gone.Close())
 	a := listen(t, "127.0.0.1:0")
 	go member(a, "a")

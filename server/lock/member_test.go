@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/server"
 )
 
@@ -45,7 +46,7 @@ func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 	var cfgs []server.Config
 	var initial []string
 	for i := range n {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", testport.Address(t))
 		if err != nil {
 			t.Fatal(err)
 		}

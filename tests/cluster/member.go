@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // StartLimit is the longest time that a member may take to be ready, on a busy machine.
@@ -300,24 +301,13 @@ func Tail(text string, n int) string {
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// FreePorts returns free ports of the loopback interface. They are below the range that the kernel
-// uses for outgoing connections, so they remain free while a killed member is down.
+// FreePorts returns free ports of the loopback interface. They are reserved until the test ends, so
+// they remain free while a killed member is down.
 func FreePorts(t testing.TB, n int) []int {
 	t.Helper()
-	const low, high = 12000, 32000
-	var ports []int
-	var open []net.Listener
-	for try := 0; len(ports) < n; try++ {
-		if try > high-low {
-			t.Fatal("no free ports")
-		}
-		port := low + int(nextPort.Add(1)*stride)%(high-low)
-		if ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
-			open, ports = append(open, ln), append(ports, port)
-		}
-	}
-	for _, ln := range open {
-		_ = ln.Close()
+	ports := make([]int, n)
+	for i := range ports {
+		ports[i] = testport.Reserve(t, 1)
 	}
 	return ports
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
@@ -28,7 +29,7 @@ import (
 // hangingCluster starts three members in this process. The first one calls pass before it writes to a disk.
 func hangingCluster(t *testing.T, pass func(disk string)) (nodes []*server.Node, endpoints []string) {
 	listen := func() net.Listener {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", testport.Address(t))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // etcd is a member of etcd in this process. It writes its data file only when it stops, so its latest
@@ -78,12 +79,7 @@ func (m *etcd) killed(t *testing.T) string {
 
 func freeURL(t *testing.T) url.URL {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return url.URL{Scheme: "http", Host: l.Addr().String()}
+	return url.URL{Scheme: "http", Host: testport.Address(t)}
 }
 
 func connect(t *testing.T, endpoint string) *clientv3.Client {
