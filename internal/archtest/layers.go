@@ -17,6 +17,7 @@ const toolsLayer = 8
 var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/web", 0, "rules that the HTTP handlers of members and proxies share"},
+	{"internal/keytext", 0, "keys, values and their differences as text for a terminal"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},
 	{"snap", 2, "snapshot files, which are uninterpreted bytes, too"},
@@ -51,6 +52,8 @@ var layers = []layer{
 	{"embed", 7, "a server inside another program"},
 	{"client", 7, "the Go client, which other programs import"},
 	{"proxy", 7, "proxies between clients and servers"},
+	{"internal/history", 7, "the versions of keys, read through the client"},
+	{"internal/revert", 7, "old states of keys, written through the client"},
 	{"cmd", toolsLayer, "programs"},
 	{"examples", toolsLayer, "programs that users copy"},
 	{"internal/sim", toolsLayer, "whole clusters in one process"},
@@ -89,6 +92,8 @@ var alsoAllowed = []edge{
 	{from: []string{"server"}, to: []string{"server/internal"}, why: "the server and its services share these parts"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
+	{from: []string{"internal/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
+	{from: []string{"internal/revert"}, to: []string{"client", "internal/history"}, exact: true, why: "a revert reads the history, and writes with transactions"},
 }
 
 // never are imports that are forbidden regardless of the layers. The table names those that are
