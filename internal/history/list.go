@@ -1,0 +1,195 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+)
+
+// The first window of the search for the newest events has firstWindow revisions. Each further one is
+// windowGrowth times as large.
+const (
+	firstWindow  = 1000
+	windowGrowth = 8
+)
+
+// Query selects versions.
+type Query struct {
+	To       int64 // last revision; 0 for the current one
+	Limit    int   // number of the newest versions; 0 for all
+	KeysOnly bool  // omit values and previous versions
+}
+
+// Listing is the result of a query, without its versions.
+type Listing struct {
+	Revision  int64 // last revision that is included
+	Compacted int64 // compacted revision, or 0 if the history is complete
+	More      bool  // the limit leaves out older versions
+
+	keys      Keys
+	keysOnly  bool
+	survivors []*kvpb.KeyValue // without values, oldest first
+	start     position         // of the first event
+}
+
+// position identifies an event by its revision, and the number of events before it in that revision.
+type position struct {
+	rev   int64
+	index int
+}
+
+// List finds the versions that q selects.
+func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
+	_, current, err := k.Count(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	l := &Listing{Revision: cmp.Or(q.To, current), keys: k, keysOnly: q.KeysOnly}
+	if l.Revision > current {
+		return nil, fmt.Errorf("cannot read revision %d, because the cluster is at revision %d: %w", q.To, current, errs.ErrFutureRev)
+	}
+	if l.Compacted, err = k.Compacted(ctx); err != nil {
+		return nil, err
+	}
+	if q.To == 0 {
+		l.Revision = max(l.Revision, l.Compacted)
+	}
+	if l.Revision < l.Compacted {
+		return nil, fmt.Errorf("cannot read revision %d, because the history begins at revision %d: %w", q.To, l.Compacted, errs.ErrCompacted)
+	}
+	l.start.rev = max(l.Compacted, 1)
+	events := 0
+	if q.Limit > 0 {
+		if events, err = l.findStart(ctx, q.Limit); err != nil {
+			return nil, err
+		}
+	}
+	if l.Compacted > 0 && !l.More {
+		room := -1
+		if q.Limit > 0 {
+			room = q.Limit - events
+		}
+		if err := l.findSurvivors(ctx, room); err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// findStart moves the start to the first of the newest limit events, and returns their number.
+func (l *Listing) findStart(ctx context.Context, limit int) (int, error) {
+	oldest := l.start.rev
+	for window := int64(firstWindow); ; window *= windowGrowth {
+		from := max(oldest, l.Revision-window)
+		var newest []position
+		var at position
+		f := l.keys.Follow(ctx, from)
+		err := f.Until(ctx, l.Revision, func(e *kvpb.Event) error {
+			if at.index++; at.rev != e.Kv.ModRevision {
+				at = position{rev: e.Kv.ModRevision}
+			}
+			if newest = append(newest, at); len(newest) > limit {
+				newest, l.More = newest[1:], true
+			}
+			return nil
+		})
+		f.Close()
+		if err != nil {
+			return 0, err
+		}
+		if l.More || from == oldest {
+			l.start = position{rev: l.Revision + 1}
+			if len(newest) > 0 {
+				l.start = newest[0]
+			}
+			return len(newest), nil
+		}
+	}
+}
+
+// findSurvivors finds the newest n survivors, or all if n is negative.
+func (l *Listing) findSurvivors(ctx context.Context, n int) error {
+	trim := func() {
+		slices.SortFunc(l.survivors, func(a, b *kvpb.KeyValue) int {
+			return cmp.Or(cmp.Compare(a.ModRevision, b.ModRevision), bytes.Compare(a.Key, b.Key))
+		})
+		if n >= 0 && len(l.survivors) > n {
+			l.survivors, l.More = slices.Delete(l.survivors, 0, len(l.survivors)-n), true
+		}
+	}
+	for kv, err := range l.keys.At(ctx, l.Compacted, client.WithKeysOnly()) {
+		if err != nil {
+			return err
+		}
+		if kv.ModRevision < l.Compacted {
+			l.survivors = append(l.survivors, kv)
+		}
+		if n >= 0 && len(l.survivors)/2 > n {
+			trim()
+		}
+	}
+	trim()
+	return nil
+}
+
+// Each calls visit for the versions, oldest first. A survivor appears as a put. PrevKv is the version
+// before the event. It is nil if the key did not exist, or if that version is compacted.
+func (l *Listing) Each(ctx context.Context, visit func(*kvpb.Event) error) error {
+	var group []*kvpb.Event
+	flush := func() error {
+		err := Together(ctx, len(group), func(ctx context.Context, i int) error { return l.complete(ctx, group[i]) })
+		for _, e := range group {
+			if err == nil {
+				err = visit(e)
+			}
+		}
+		group = nil
+		return err
+	}
+	add := func(e *kvpb.Event) error {
+		if group = append(group, &kvpb.Event{Type: e.Type, Kv: e.Kv}); len(group) < parallel {
+			return nil
+		}
+		return flush()
+	}
+	for _, kv := range l.survivors {
+		if err := add(&kvpb.Event{Kv: kv}); err != nil {
+			return err
+		}
+	}
+	f := l.keys.Follow(ctx, l.start.rev)
+	defer f.Close()
+	skip := l.start.index
+	err := f.Until(ctx, l.Revision, func(e *kvpb.Event) error {
+		if skip--; skip >= 0 {
+			return nil
+		}
+		return add(e)
+	})
+	if err != nil {
+		return err
+	}
+	return flush()
+}
+
+// complete reads the value of a survivor, or the version before an event.
+func (l *Listing) complete(ctx context.Context, e *kvpb.Event) (err error) {
+	switch rev := e.Kv.ModRevision; {
+	case l.keysOnly:
+		e.Kv.Value = nil
+	case rev < l.Compacted:
+		if e.Kv, _, err = l.keys.Get(ctx, e.Kv.Key, l.Compacted); err == nil && e.Kv == nil {
+			err = errors.New("the endpoints return different keys for one revision: check them with `endpoint health`")
+		}
+	case rev > l.Compacted && e.Kv.Version != 1:
+		e.PrevKv, _, err = l.keys.Get(ctx, e.Kv.Key, rev-1)
+	}
+	return err
+}
