@@ -1,0 +1,30 @@
+// Package revert makes keys what they were at an earlier time, by new writes through the client API.
+//
+// # Terms
+//
+// The old state is the keys at a revision of the cluster or of a [Snapshot]. [Prepare] compares it with
+// the current keys, and returns a [Plan] with one change for each key whose value or lease differs.
+// The base is the revision that the user has seen in a preview. A conflict is a key that differs from
+// the old state, and was put or deleted after the base.
+//
+// # Invariants
+//
+//   - A conflict is never written. Each transaction compares the mod revisions of its keys with those
+//     in the plan.
+//   - A missing key has no mod revision, so a compare cannot show that it was created and deleted again.
+//     A watch collects the changes after the base, and is read before each transaction. It can only
+//     miss a key that is both created and deleted since the previous response of the cluster.
+//   - After an unknown outcome, the keys are read, and only unchanged ones are sent again. The compares
+//     let at most one of the two transactions succeed.
+//   - A revert stores nothing in the cluster except the keys. To continue one, prepare it again with the
+//     same base. The keys that it has written equal the old state, so they are no conflicts.
+//   - A key is attached to its old lease. If that has ended, the key is left as it is.
+//
+// A revert is not atomic: clients see its transactions one by one.
+//
+// # Memory
+//
+// A plan contains the old values, so a compaction after Prepare does not take them away. A large plan
+// is in a temporary file. The ids of the leases, and the names of the keys that have changed after the
+// base, stay in memory.
+package revert
