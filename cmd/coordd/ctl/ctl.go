@@ -50,7 +50,7 @@ func Commands() []*cobra.Command { return commands(&settings{lookup: os.LookupEn
 // commands returns the sub-commands with the given settings.
 func commands(s *settings) []*cobra.Command {
 	list := s.online(
-		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s),
+		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s), newHistory(s), newRevert(s),
 		newLease(s), newMember(s), newEndpoint(s), newAlarm(s), newMoveLeader(s), newDowngrade(s), newDefrag(s), newSnapshot(s),
 		newLock(s), newElect(s), newMakeMirror(s), newBench(s), newAuth(s), newUser(s), newRole(s))
 	for _, c := range list {

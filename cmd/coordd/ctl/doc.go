@@ -2,6 +2,7 @@
 // compaction, lease, member, endpoint, alarm, move-leader, defrag, snapshot, lock, elect, make-mirror, bench,
 // auth, user and role. Others use only files: hashkv, check data, and a part of snapshot. They accept the flags and
 // environment variables of etcdctl and etcdutl, and print the same output, so that scripts for these keep working.
+// The commands history and revert exist only in coordd.
 //
 // The program adds the result of [Commands] to its root command. It executes that command with a
 // context that ends at SIGINT, SIGTERM or SIGHUP. It passes the error to [Report], which prints it
@@ -11,7 +12,8 @@
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.
 // The commands watch, lease keep-alive, lock, elect, snapshot save and make-mirror have no such
-// limit and can be interrupted. The command passes the response to a printer as a view, which has
+// limit and can be interrupted. For history and revert, it applies to each response.
+// The command passes the response to a printer as a view, which has
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All
 // output goes to the writers of the command, never directly to the standard output of the process.
 //

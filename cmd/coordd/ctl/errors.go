@@ -135,7 +135,7 @@ func explain(err error) (text string, steps []string) {
 		steps = append(steps, step)
 	}
 	if errors.Is(err, client.ErrUnknownOutcome) {
-		steps = append(steps, "the write may or may not have taken effect: read the key before you retry")
+		steps = append(steps, unknownOutcomeStep)
 	}
 	return text, steps
 }
@@ -166,6 +166,8 @@ func advice(err error, call *client.CallError) string {
 	}
 	return ""
 }
+
+const unknownOutcomeStep = "the write may or may not have taken effect: read the key before you retry"
 
 const noLeaderStep = "the member has no leader: check with `endpoint status --cluster` that a majority runs"
 

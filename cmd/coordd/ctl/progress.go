@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -13,12 +14,16 @@ import (
 // progressPause is the time between two updates of a progress line.
 const progressPause = 200 * time.Millisecond
 
+// barWidth is the number of characters in a progress bar.
+const barWidth = 20
+
 // progress shows how far a long copy or check is, if the standard error is a terminal.
 type progress struct {
 	out         *os.File // nil = show nothing
 	begin, last time.Time
 	amount      func(uint64) string
 	unit        string // after the amounts
+	bar         bool   // draw a bar before the numbers
 }
 
 // newProgress returns the progress of a copy that begins now.
@@ -39,6 +44,13 @@ func newKeyProgress(cmd *cobra.Command, done string) *progress {
 	return p
 }
 
+// newKeyBar is like newKeyProgress, with a bar.
+func newKeyBar(cmd *cobra.Command, done string) *progress {
+	p := newKeyProgress(cmd, done)
+	p.bar = true
+	return p
+}
+
 // update shows how much is done, from time to time.
 func (p *progress) update(done, size int64) {
 	now := time.Now()
@@ -47,7 +59,11 @@ func (p *progress) update(done, size int64) {
 	}
 	p.last = now
 	rate := p.amount(uint64(float64(done) / now.Sub(p.begin).Seconds()))
-	fmt.Fprintf(p.out, "\r\x1b[K%3d %%  %s of %s%s  %s/s", 100*done/max(size, 1), p.amount(uint64(done)), p.amount(uint64(size)), p.unit, rate) //nolint:errcheck // only information
+	bar := ""
+	if p.bar {
+		bar = fmt.Sprintf("[%-*s] ", barWidth, strings.Repeat("#", int(barWidth*done/max(size, done, 1))))
+	}
+	fmt.Fprintf(p.out, "\r\x1b[K%s%3d %%  %s of %s%s  %s/s", bar, 100*done/max(size, 1), p.amount(uint64(done)), p.amount(uint64(size)), p.unit, rate) //nolint:errcheck // only information
 }
 
 // end removes the progress line.

@@ -1,0 +1,187 @@
+package ctl
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/history"
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+// shownByDefault is the default of --limit for history and revert.
+const shownByDefault = 20
+
+func newHistory(s *settings) *cobra.Command {
+	var q history.Query
+	var prefix bool
+	c := &cobra.Command{
+		Use:   "history [flags] <key>",
+		Short: "List the versions of keys, with deletions and differences",
+		Long: `Lists the newest versions of a key or a prefix, oldest first. Each has its revision, and its difference from the version
+before it. Long differences are cut; -w json has the whole values. Compaction removes old versions, and the output says where.
+
+--command-timeout limits each response of the cluster, not the whole command.`,
+		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only",
+		Args:    arguments(1, 1, "a key"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if q.Limit < 0 || q.To < 0 {
+				return fail(exitArguments, "--limit and --to-rev must not be negative")
+			}
+			if err := s.textOrJSON(); err != nil {
+				return err
+			}
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				l, err := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}.List(ctx, q)
+				if err == nil && p.format == "json" {
+					err = historyJSON(ctx, p, l)
+				} else if err == nil {
+					err = historyText(ctx, p, l, q.KeysOnly)
+				}
+				if errors.Is(err, errs.ErrCompacted) && q.To == 0 {
+					return &advised{err, "the history was compacted while the command read it: run the command again"}
+				}
+				return err
+			})
+		},
+	}
+	c.Flags().BoolVar(&prefix, "prefix", false, "list all keys with this prefix")
+	c.Flags().IntVar(&q.Limit, "limit", shownByDefault, "number of the newest versions to list; 0 for all")
+	c.Flags().Int64Var(&q.To, "to-rev", 0, "last revision to list; 0 for the current one")
+	c.Flags().BoolVar(&q.KeysOnly, "keys-only", false, "omit values and differences")
+	return c
+}
+
+// textOrJSON returns an error unless the format is simple or json.
+func (s *settings) textOrJSON() error {
+	if s.format != "simple" && s.format != "json" {
+		return fail(exitFeature, "%s not supported as output format; use simple or json", s.format)
+	}
+	return nil
+}
+
+// print writes what fill adds, whatever the format is.
+func (p *printer) print(fill func(w *lines)) error {
+	return (&printer{out: p.out, format: "simple", hex: p.hex}).show(view{simple: fill})
+}
+
+// key returns a key as a word without control characters.
+func (l *lines) key(key []byte) string {
+	if l.hex {
+		return l.text(key)
+	}
+	return keytext.Key(key)
+}
+
+// difference adds the indented difference between two versions of a key. nil is a missing key.
+func (l *lines) difference(before, after *kvpb.KeyValue) {
+	was, is := []byte(l.text(before.GetValue())), []byte(l.text(after.GetValue()))
+	switch {
+	case before == nil:
+		l.indented(keytext.Value("+", is))
+	case after == nil:
+		l.indented(keytext.Value("-", was))
+	default:
+		l.indented(keytext.Diff(was, is))
+		if before.Lease != after.Lease {
+			l.line("    lease: %s -> %s", leaseName(before.Lease), leaseName(after.Lease))
+		}
+	}
+}
+
+// indented adds lines below the name of a key.
+func (l *lines) indented(text []string) {
+	for _, line := range text {
+		l.line("    %s", line)
+	}
+}
+
+// leaseName returns the id of a lease as the lease commands print it, or "none".
+func leaseName(id int64) string {
+	if id == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%016x", id)
+}
+
+// historyText prints a listing for people.
+func historyText(ctx context.Context, p *printer, l *history.Listing, keysOnly bool) error {
+	err := p.print(func(w *lines) {
+		if l.Compacted > 0 {
+			w.line("The history is compacted at revision %d. Of earlier versions, only those that were current then remain.", l.Compacted)
+		}
+		if l.More {
+			w.line("Older versions are not shown: raise --limit, or set it to 0.")
+		}
+	})
+	if err != nil {
+		return err
+	}
+	found := false
+	err = l.Each(ctx, func(e *kvpb.Event) error {
+		found = true
+		return p.print(func(w *lines) { w.version(e, keysOnly) })
+	})
+	if err != nil || found {
+		return err
+	}
+	return p.print(func(w *lines) { w.line("No versions up to revision %d.", l.Revision) })
+}
+
+// version adds one event of a history.
+func (l *lines) version(e *kvpb.Event, keysOnly bool) {
+	what, notes, after := "updated", fmt.Sprintf("  version %d", e.Kv.Version), e.Kv
+	if e.Type == kvpb.Event_DELETE {
+		what, notes, after = "deleted", "", nil
+	} else if e.Kv.Version == 1 {
+		what, notes = "created", ""
+	}
+	if e.Kv.Lease != 0 {
+		notes += "  lease " + leaseName(e.Kv.Lease)
+	}
+	l.line("revision %d  %s  %s%s", e.Kv.ModRevision, what, l.key(e.Kv.Key), notes)
+	switch {
+	case keysOnly:
+	case e.PrevKv == nil && e.Kv.Version != 1:
+		l.line("    (the version before is compacted)")
+		l.indented(keytext.Value("=", []byte(l.text(e.Kv.Value))))
+	case e.PrevKv != nil && after != nil && string(e.PrevKv.Value) == string(after.Value) && e.PrevKv.Lease == after.Lease:
+		l.line("    (the same value)")
+	default:
+		l.difference(e.PrevKv, after)
+	}
+}
+
+// historyJSON prints a listing as one JSON object, an event at a time. After an error, the object is
+// incomplete.
+func historyJSON(ctx context.Context, p *printer, l *history.Listing) error {
+	write := func(format string, args ...any) error {
+		return p.print(func(w *lines) { fmt.Fprintf(w, format, args...) })
+	}
+	if err := write(`{"revision":%d,"compact_revision":%d,"more":%t,"events":[`, l.Revision, l.Compacted, l.More); err != nil {
+		return err
+	}
+	separator := ""
+	err := l.Each(ctx, func(e *kvpb.Event) error {
+		b, err := json.Marshal(struct {
+			Type   string         `json:"type"`
+			Kv     *kvpb.KeyValue `json:"kv"`
+			PrevKv *kvpb.KeyValue `json:"prev_kv,omitempty"`
+		}{e.Type.String(), e.Kv, e.PrevKv})
+		if err == nil {
+			err = write("%s%s", separator, b)
+		}
+		separator = ","
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return write("]}\n")
+}

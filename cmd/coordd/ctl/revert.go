@@ -1,0 +1,250 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/history"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/revert"
+)
+
+// reverting is one run of the command revert.
+type reverting struct {
+	s   *settings
+	cmd *cobra.Command
+
+	request     revert.Request
+	snapshot    string
+	yes, dryRun bool
+	report      revertReport
+}
+
+func newRevert(s *settings) *cobra.Command {
+	r := &reverting{s: s}
+	r.cmd = &cobra.Command{
+		Use:   "revert [flags] <key>",
+		Short: "Make keys what they were at a revision or in a snapshot",
+		Long: `Makes a key or a prefix what it was at a revision, by new writes. Keys that did not exist then are deleted. The command
+shows the changes and asks first. It writes in several transactions, while the cluster serves.
+
+Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out.
+Before it writes, the command prints how to continue after an interruption.
+
+--command-timeout limits each response of the cluster, not the whole command.`,
+		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run",
+		Args:    arguments(1, 1, "a key"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.request.Keys.Key = args[0]
+			if err := cmp.Or(s.textOrJSON(), r.check()); err != nil {
+				return err
+			}
+			if r.snapshot != "" {
+				progress := newProgress(cmd)
+				file, err := revert.OpenSnapshot(cmd.Context(), r.snapshot, progress.update)
+				progress.end()
+				if err != nil {
+					return interrupted(cmd.Context(), fileError(err))
+				}
+				defer file.Close() //nolint:errcheck // only read
+				r.request.Snapshot, s.extra = file, append(slices.Clip(s.extra), revert.ReadOrigin())
+			}
+			return s.follow(cmd, r.run)
+		},
+	}
+	f := r.cmd.Flags()
+	f.BoolVar(&r.request.Keys.Prefix, "prefix", false, "revert all keys with this prefix")
+	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
+	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev is set")
+	f.Int64Var(&r.request.Base, "unchanged-since", 0, "write only keys that have not changed after this revision, such as that of an earlier preview")
+	f.BoolVar(&r.yes, "yes", false, "write without asking")
+	f.BoolVar(&r.dryRun, "dry-run", false, "show the changes and write nothing")
+	f.IntVar(&r.report.limit, "limit", shownByDefault, "number of keys to show for each kind of change; 0 for all. It does not limit the writes")
+	return r.cmd
+}
+
+// check returns an error if the flags cannot work.
+func (r *reverting) check() error {
+	given := r.cmd.Flags().Changed
+	switch {
+	case given("from-snapshot") && r.snapshot == "":
+		return fail(exitArguments, "--from-snapshot is empty: name the file of a snapshot")
+	case r.snapshot == "" && !given("rev"):
+		return fail(exitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --from-snapshot")
+	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:
+		return fail(exitArguments, "--rev and --unchanged-since must be greater than 0")
+	case r.snapshot == "" && given("unchanged-since") && r.request.Base < r.request.Revision:
+		return fail(exitArguments, "--unchanged-since is before --rev, so no key could be written: set it to the revision of the preview")
+	case r.report.limit < 0:
+		return fail(exitArguments, "--limit must not be negative")
+	case r.yes || r.dryRun:
+		return nil
+	case r.s.format == "json":
+		return fail(exitArguments, "revert does not ask with -w json: add --dry-run to see the changes, or --yes to make them")
+	case terminal(r.cmd) == nil:
+		return fail(exitArguments, "revert cannot ask, because the standard input is no terminal: add --dry-run to see the changes, or --yes to make them")
+	}
+	return nil
+}
+
+// run shows the preview, asks, and writes.
+func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error {
+	r.request.Keys = history.Keys{Client: c, Key: r.request.Keys.Key, Prefix: r.request.Keys.Prefix, Timeout: r.s.commandTimeout}
+	r.report.p, r.report.DryRun = p, r.dryRun
+	if r.request.Snapshot != nil {
+		var err error
+		if r.report.OtherCluster, err = r.request.Snapshot.Foreign(ctx, r.request.Keys); err != nil {
+			return err
+		}
+	}
+	progress := newKeyBar(r.cmd, "compared")
+	plan, err := revert.Prepare(ctx, r.request, r.report.observer(progress))
+	progress.end()
+	if err != nil {
+		return r.unprepared(ctx, err)
+	}
+	defer plan.Close()
+	if err := r.report.preview(plan); err != nil {
+		return err
+	}
+	if r.report.OtherCluster {
+		r.note("Warning: the snapshot is from another cluster, or from before a restore of this one. Check the file and --endpoints.")
+	}
+	switch {
+	case plan.Changes() == 0:
+	case r.dryRun:
+		r.note("Nothing was written. To make these changes:\n  " + r.line(plan.Base, "dry-run", "write-out"))
+	default:
+		if err := r.confirm(plan); err != nil {
+			return err
+		}
+		r.note("If the revert is interrupted, continue it with:\n  " + r.line(plan.Base))
+		progress = newKeyBar(r.cmd, "written")
+		err = plan.Apply(ctx, r.report.observer(progress))
+		progress.end()
+	}
+	shown := r.report.result(plan, err == nil)
+	if err != nil {
+		return r.stopped(ctx, plan, err)
+	}
+	return cmp.Or(shown, r.incomplete(plan))
+}
+
+// note writes a line to the standard error.
+func (r *reverting) note(text string) {
+	fmt.Fprintln(r.cmd.ErrOrStderr(), text) //nolint:errcheck // there is no other place to report it
+}
+
+// confirm returns nil if the user wants the changes.
+func (r *reverting) confirm(plan *revert.Plan) error {
+	if r.yes {
+		return nil
+	}
+	fmt.Fprintf(r.cmd.ErrOrStderr(), "Change %s? [y/N] ", keyCount(plan.Changes())) //nolint:errcheck // the default is no
+	answer, err := readLine(r.cmd)
+	if answer = strings.ToLower(strings.TrimSpace(answer)); err == nil && answer != "y" && answer != "yes" {
+		return errors.New("the revert was not confirmed, and nothing was written")
+	}
+	return err
+}
+
+// unprepared adds the next step to an error of the preview.
+func (r *reverting) unprepared(ctx context.Context, err error) error {
+	switch {
+	case errors.Is(err, revert.ErrBaseCompacted):
+		return &advised{err, "nothing was written; look at a new preview: " + r.newPreview()}
+	case !errors.Is(err, errs.ErrCompacted):
+		return err
+	}
+	text := fmt.Sprintf("revision %d is compacted", r.request.Revision)
+	if oldest, err := r.request.Keys.Compacted(ctx); err == nil {
+		text += fmt.Sprintf(", and the history begins at revision %d", oldest)
+	}
+	return &advised{errors.New(text), "nothing was written; take the old state from a backup: " + r.line(0, "yes", "write-out", "rev", "unchanged-since", "from-snapshot=FILE")}
+}
+
+// stopped adds the next step to an error of the writes.
+func (r *reverting) stopped(ctx context.Context, plan *revert.Plan, err error) error {
+	done := fmt.Sprintf("at least %s of %s are reverted", humanize.Comma(plan.Reverted), keyCount(plan.Changes()))
+	next := "continue with: " + r.line(plan.Base)
+	if ctx.Err() != nil {
+		r.note("Interrupted: " + done + "; " + next)
+		return err
+	}
+	if errors.Is(err, revert.ErrBaseCompacted) {
+		next = "look at a new preview: " + r.newPreview()
+	}
+	text, steps := explain(r.s.advise(err))
+	steps = slices.DeleteFunc(steps, func(s string) bool { return s == unknownOutcomeStep }) // continuing finds that out
+	if errors.Is(err, errs.ErrNoSpace) {
+		steps = []string{"the data quota is reached, or a disk is full: see `alarm list`. A compaction removes the old state, so run `snapshot save` first, for --from-snapshot"}
+	}
+	return &advised{errors.New(text), strings.Join(append(steps, done+"; "+next), "\n  ")}
+}
+
+// incomplete returns an error if keys were left that the user may still want to revert.
+func (r *reverting) incomplete(plan *revert.Plan) error {
+	conflicts, large := plan.Counts[revert.Conflict], plan.Counts[revert.TooLarge]
+	switch {
+	case r.dryRun:
+	case large > 0:
+		return &advised{fmt.Errorf("%s did not fit into a request", keyCount(large)),
+			"raise --max-request-bytes of the members and of this command, and continue with: " + r.line(plan.Base)}
+	case conflicts > 0:
+		return &advised{fmt.Errorf("the revert has left %s that changed after revision %d", keyCount(conflicts), plan.Base),
+			"to revert such keys too, look at a new preview: " + r.newPreview()}
+	}
+	return nil
+}
+
+// newPreview returns the command line that shows a new preview, and does not write without asking.
+func (r *reverting) newPreview() string {
+	return r.line(0, "yes", "unchanged-since", "write-out")
+}
+
+// line returns the command line of this run, without secrets. If base is not 0, it is the value of
+// --unchanged-since. An edit is the name of a flag to omit, or name=value to set one.
+func (r *reverting) line(base int64, edits ...string) string {
+	if base != 0 {
+		edits = append(edits, fmt.Sprint("unchanged-since=", base))
+	}
+	omit := []string{"password", "auth-jwt-token"}
+	var flags, added []string
+	for _, edit := range edits {
+		name, _, set := strings.Cut(edit, "=")
+		if omit = append(omit, name); set {
+			added = append(added, "--"+edit)
+		}
+	}
+	r.cmd.Flags().Visit(func(f *pflag.Flag) {
+		value := f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			value = strings.Join(list.GetSlice(), ",")
+		}
+		if f.Name == "user" { // it may contain the password
+			value, _, _ = strings.Cut(value, ":")
+		}
+		switch {
+		case slices.Contains(omit, f.Name):
+		case f.Value.Type() == "bool" && value == "true":
+			flags = append(flags, "--"+f.Name)
+		default:
+			flags = append(flags, "--"+f.Name+"="+value)
+		}
+	})
+	words, key := strings.Fields(r.cmd.CommandPath()), r.request.Keys.Key
+	if strings.HasPrefix(key, "-") {
+		return keytext.Command(slices.Concat(words, flags, added, []string{"--", key})...)
+	}
+	return keytext.Command(slices.Concat(words, []string{key}, flags, added)...)
+}

@@ -1,0 +1,47 @@
+package ctl
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// On a terminal, revert writes only after a yes, and not over a change that was made during the question.
+func TestRevertAsks(t *testing.T) {
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skip(err)
+	}
+	defer keyboard.Close()
+	testnode.Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	testnode.Must(t, err)
+	in, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	testnode.Must(t, err)
+	defer in.Close()
+	tl := newTool(t)
+	for _, line := range []string{"put k/a 1", "put k/b 1", "del k/ --prefix"} {
+		tl.expect(line, 0)
+	}
+	for _, tt := range []struct{ answer, meanwhile, err, keys string }{
+		{"\n", "put l 1", "not confirmed", ""},
+		{"no\n", "put l 1", "not confirmed", ""},
+		{"y\n", "put k/a 2", "has left 1 key", "k/a\n2\nk/b\n1\n"},
+	} {
+		err := tl.revertWith(testnode.Context(t), in, func(text string) {
+			if text == "Change 2 keys? [y/N] " {
+				tl.expect(tt.meanwhile, 0)
+				_, err := keyboard.WriteString(tt.answer)
+				testnode.Must(t, err)
+			}
+		}, "k/", "--prefix", "--rev", "3")
+		if keys := tl.expect("get k/ --prefix", 0); err == nil || !strings.Contains(err.Error(), tt.err) || keys != tt.keys {
+			t.Fatalf("answer %q: got %v and the keys %q", tt.answer, err, keys)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// expect runs a command line, and checks its exit code and parts of its output. It returns the output.
+func (tl *tool) expect(line string, code int, parts ...string) string {
+	tl.t.Helper()
+	out, errOut, got := tl.run(testnode.Context(tl.t), "", strings.Fields(line)...)
+	out += errOut
+	for _, part := range append(parts, "") {
+		if got != code || !strings.Contains(out, part) {
+			tl.t.Fatalf("%s: want exit %d and %q, got exit %d:\n%s", line, code, part, got, out)
+		}
+	}
+	return out
+}
+
+func TestRevertFromSnapshot(t *testing.T) {
+	tl, other := newTool(t), newTool(t)
+	path := filepath.Join(tl.dir, "backup.db")
+	for _, line := range []string{"put k/a 1", "put k/a 2", "put l 1", "snapshot save " + path, "del k/a", "put k/b 1", "put l 2", "compaction 7"} {
+		tl.expect(line, 0)
+	}
+	saved, err := os.ReadFile(path)
+	testnode.Must(t, err)
+	from := "revert k/ --prefix --from-snapshot " + path
+	if out := tl.expect(from+" --yes", 0, "Back to revision 4", "Reverted 2 keys."); strings.Contains(out, "Warning") {
+		t.Fatal(out)
+	}
+	tl.expect("get k --from-key", 0, "k/a\n2\nl\n2\n")
+	tl.expect(from+" --rev 2 --dry-run", 0, "- 2\n    + 1\n")
+	tl.expect(from+" --rev 5 --yes", exitError, "revisions from 1 to 4")
+	if out := tl.expect(from+" --unchanged-since 5 --yes", exitError, "look at a new preview"); strings.Contains(out, "--yes") {
+		t.Fatal(out)
+	}
+	other.expect(from+" --dry-run", 0, "Warning: the snapshot is from another cluster") // it has the same ids
+	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, saved) {
+		t.Fatalf("the snapshot has changed: %v", err)
+	}
+	saved[len(saved)/2]++
+	testnode.Must(t, os.WriteFile(path, saved, 0o600))
+	tl.expect(from+" --yes", exitError, "is damaged")
+	tl.expect(from+".missing --yes", exitIO)
+}
+
+// Both commands need only the permissions for their keys, and print no password.
+func TestUndoWithFewRights(t *testing.T) {
+	tl := newTool(t)
+	lease := strings.Fields(tl.expect("lease grant 3600", 0))[1]
+	ended := strings.Fields(tl.expect("lease grant 3600", 0))[1]
+	for _, line := range []string{
+		"put other 1", "put rw/a 1 --lease " + lease, "put rw/b 1 --lease " + ended, "put ro/a 1", "compaction 4", "del r --prefix", "lease revoke " + ended,
+		"user add root --no-password", "user grant-role root root", "user add ann:secret", "role add app", "user grant-role ann app",
+		"role grant-permission app readwrite rw/ --prefix", "role grant-permission app read ro/ --prefix", "auth enable",
+	} {
+		tl.expect(line, 0)
+	}
+	const ann = " --user ann:secret"
+	tl.expect("history rw/ --prefix"+ann, 0, "compacted at revision 4", "revision 6  deleted  rw/b")
+	tl.expect("history rw/none"+ann, 0, "No versions")
+	tl.expect("history other"+ann, exitError, "permission denied")
+	out := tl.expect("revert rw/ --prefix --rev 5 --yes"+ann, 0, "leave   rw/b  (lease has ended)", "Reverted 1 key.", "--user=ann ")
+	out += tl.expect("revert ro/ --prefix --rev 5 --yes --user ann --password secret", exitError, "permission denied", "at least 0 of 1 key", "--unchanged-since=7")
+	if strings.Contains(out, "secret") {
+		t.Fatal(out)
+	}
+}
+
+// revertWith runs the command revert with its own input, and a function that sees each write to the standard error.
+func (tl *tool) revertWith(ctx context.Context, in *os.File, onError func(text string), args ...string) error {
+	root := &cobra.Command{Use: "coordd"}
+	root.SetIn(in)
+	root.SetOut(new(bytes.Buffer))
+	root.SetErr(noting(onError))
+	root.AddCommand(commands(&settings{
+		lookup: func(string) (string, bool) { return "", false },
+		extra:  []client.Option{client.WithDialer(tl.dial)},
+	})...)
+	root.SetArgs(append([]string{"revert"}, args...))
+	return root.ExecuteContext(ctx)
+}
+
+// noting is a writer that calls a function.
+type noting func(text string)
+
+func (n noting) Write(b []byte) (int, error) {
+	n(string(b))
+	return len(b), nil
+}
+
+// The command that an interrupted revert prints continues it, and keeps later changes.
+func TestRevertContinues(t *testing.T) {
+	tl := newTool(t)
+	for _, line := range []string{"put k/a 1", "put k/b 1", "del k/ --prefix"} {
+		tl.expect(line, 0)
+	}
+	ctx, interrupt := context.WithCancel(testnode.Context(t))
+	defer interrupt()
+	var last string
+	err := tl.revertWith(ctx, os.Stdin, func(text string) { last = text; interrupt() }, "k/", "--prefix", "--rev", "3", "--yes")
+	_, again, found := strings.Cut(last, "continue with: coordd ")
+	if err != ErrInterrupted || !found {
+		t.Fatalf("got %v, %q", err, last)
+	}
+	tl.expect("put k/a 2", 0)
+	tl.expect(again, exitError, "leave   k/a  (changed after the preview)", "Reverted 1 key.")
+	tl.expect("get k/ --prefix", 0, "k/a\n2\nk/b\n1\n")
+}
+
+func TestUndoOnlyInCoordd(t *testing.T) {
+	for _, root := range []*cobra.Command{Etcdctl("3.7.0"), Etcdutl("3.7.0")} {
+		for _, c := range root.Commands() {
+			if c.Name() == "history" || c.Name() == "revert" {
+				t.Errorf("%s has the command %s", root.Name(), c.Name())
+			}
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package ctl
+
+import (
+	"github.com/dustin/go-humanize"
+
+	"github.com/coordd/coordd/internal/revert"
+)
+
+// revertReport prints what a revert does. The exported fields are its JSON form.
+type revertReport struct {
+	Revision        int64         `json:"revision"`
+	PreviewRevision int64         `json:"preview_revision"`
+	DryRun          bool          `json:"dry_run"`
+	OtherCluster    bool          `json:"other_cluster"`
+	Finished        bool          `json:"finished"`
+	Planned         plannedCounts `json:"planned"`
+	Reverted        int64         `json:"reverted"`
+	Left            leftCounts    `json:"left"`
+	Keys            []revertedKey `json:"keys"`
+	More            bool          `json:"more"`
+
+	p     *printer
+	limit int
+	shown map[revert.Action]int
+}
+
+// plannedCounts are the numbers of changes in the preview.
+type plannedCounts struct {
+	Create int64 `json:"create"`
+	Update int64 `json:"update"`
+	Delete int64 `json:"delete"`
+}
+
+// leftCounts are the numbers of keys that differ from the old state and are not written.
+type leftCounts struct {
+	Conflict   int64 `json:"conflict"`
+	LeaseEnded int64 `json:"lease_ended"`
+	TooLarge   int64 `json:"too_large"`
+}
+
+// revertedKey is a key with a change, or with the reason why it is left.
+type revertedKey struct {
+	Action revert.Action `json:"action"`
+	Key    []byte        `json:"key"`
+}
+
+// leftBecause has the reasons for leaving a key, in words.
+var leftBecause = map[revert.Action]string{
+	revert.Conflict:   "changed after the preview",
+	revert.LeaseEnded: "lease has ended",
+	revert.TooLarge:   "too large for a request",
+}
+
+// keyCount returns a number of keys in words.
+func keyCount(n int64) string {
+	if n == 1 {
+		return "1 key"
+	}
+	return humanize.Comma(n) + " keys"
+}
+
+// observer returns the observer that shows keys up to the limit, and the progress.
+func (r *revertReport) observer(progress *progress) revert.Observer {
+	if r.shown == nil {
+		r.shown, r.Keys = map[revert.Action]int{}, []revertedKey{}
+	}
+	return revert.Observer{Progress: progress.update, Found: func(d revert.Difference) error {
+		if r.shown[d.Action]++; r.limit > 0 && r.shown[d.Action] > r.limit {
+			r.More = true
+			return nil
+		}
+		if r.p.format == "json" {
+			r.Keys = append(r.Keys, revertedKey{d.Action, d.Key})
+			return nil
+		}
+		progress.end()
+		return r.p.print(func(w *lines) {
+			if reason, left := leftBecause[d.Action]; left {
+				w.line("leave   %s  (%s)", w.key(d.Key), reason)
+				return
+			}
+			w.line("%s  %s", d.Action, w.key(d.Key))
+			w.difference(d.Now, d.Old)
+		})
+	}}
+}
+
+// preview prints the summary of a plan, unless the format is JSON.
+func (r *revertReport) preview(plan *revert.Plan) error {
+	if r.p.format == "json" {
+		return nil
+	}
+	return r.p.print(func(w *lines) {
+		r.more(w)
+		if plan.Changes() == 0 {
+			w.line("No key to change for the state of revision %d.", plan.Revision)
+		} else {
+			w.line("Back to revision %d: %s to create, %s to update, %s to delete.", plan.Revision,
+				keyCount(plan.Counts[revert.Create]), humanize.Comma(plan.Counts[revert.Update]), humanize.Comma(plan.Counts[revert.Delete]))
+		}
+		if plan.Leased > 0 {
+			w.line("The changes include %s with a lease. If a lock or an election uses such a key, its holder may change.", keyCount(plan.Leased))
+		}
+		r.left(w, plan)
+	})
+}
+
+// more adds a line if keys were not shown since the last call.
+func (r *revertReport) more(w *lines) {
+	if r.More {
+		w.line("Further keys are not shown: raise --limit, or set it to 0.")
+	}
+	r.More = false
+}
+
+// left adds the numbers of keys that are not written.
+func (r *revertReport) left(w *lines, plan *revert.Plan) {
+	for _, a := range []revert.Action{revert.Conflict, revert.LeaseEnded, revert.TooLarge} {
+		if n := plan.Counts[a]; n > 0 {
+			w.line("Left out: %s (%s).", keyCount(n), leftBecause[a])
+		}
+	}
+}
+
+// result prints what was done. finished reports whether the command has reached the end of the plan.
+func (r *revertReport) result(plan *revert.Plan, finished bool) error {
+	n := plan.Counts
+	r.Revision, r.PreviewRevision, r.Reverted, r.Finished = plan.Revision, plan.Base, plan.Reverted, finished
+	r.Planned = plannedCounts{n[revert.Create], n[revert.Update], n[revert.Delete]}
+	r.Left = leftCounts{n[revert.Conflict], n[revert.LeaseEnded], n[revert.TooLarge]}
+	return r.p.show(view{json: r, simple: func(w *lines) {
+		if finished && !r.DryRun && plan.Changes() > 0 {
+			r.more(w)
+			w.line("Reverted %s.", keyCount(plan.Reverted))
+			r.left(w, plan)
+		}
+	}})
+}
