@@ -20,6 +20,8 @@ var ownMethods = []string{
 	"/coordd.Locks/Hold coordd.native.HoldRequest stream:coordd.native.HoldResponse",
 	"/coordd.Locks/List coordd.native.ListLocksRequest coordd.native.ListLocksResponse",
 	"/coordd.Elections/Observe coordd.native.ObserveRequest stream:coordd.native.ObserveResponse",
+	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
+	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
 	"/coordd.peer.Peer/Snapshot stream:coordd.peer.SnapshotChunk coordd.peer.SnapshotAck",
 	"/coordd.peer.Peer/LeaseKeepAlive coordd.peer.LeaseKeepAliveRequest coordd.peer.LeaseKeepAliveResponse",
 	"/coordd.peer.Peer/LeaseTimeToLive coordd.rpc.LeaseTimeToLiveRequest coordd.rpc.LeaseTimeToLiveResponse",
@@ -45,6 +47,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterElectionServer(s, services.UnimplementedElectionServer{})
 	services.RegisterLocksServer(s, services.UnimplementedLocksServer{})
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
+	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
 	services.RegisterPeerServer(s, services.UnimplementedPeerServer{})
 	var got, want []string
 	for name, info := range s.GetServiceInfo() {
@@ -93,7 +96,7 @@ func TestClientMethods(t *testing.T) {
 	clients := []any{
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
-		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewPeerClient(r),
+		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewDiagnosticsClient(r), services.NewPeerClient(r),
 	}
 	var got []string
 	for _, client := range clients {

@@ -10,6 +10,7 @@
 package peerpb
 
 import (
+	coorddpb "github.com/coordd/coordd/api/coorddpb"
 	rpcpb "github.com/coordd/coordd/api/rpcpb"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -540,7 +541,9 @@ type InfoRequest struct {
 	// level is the highest format level that the caller supports. 0 means 1.
 	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	// probe is the id of a member, or 0. The member that answers first calls its stored peer URLs.
-	Probe         uint64 `protobuf:"varint,4,opt,name=probe,proto3" json:"probe,omitempty"`
+	Probe uint64 `protobuf:"varint,4,opt,name=probe,proto3" json:"probe,omitempty"`
+	// report asks for InfoResponse.report.
+	Report        bool `protobuf:"varint,5,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -603,6 +606,13 @@ func (x *InfoRequest) GetProbe() uint64 {
 	return 0
 }
 
+func (x *InfoRequest) GetReport() bool {
+	if x != nil {
+		return x.Report
+	}
+	return false
+}
+
 // InfoResponse is the response to an InfoRequest.
 type InfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -662,7 +672,9 @@ type InfoResponse struct {
 	Probed []uint64 `protobuf:"fixed64,26,rep,packed,name=probed,proto3" json:"probed,omitempty"`
 	// takeover is set while the member takes over etcd's data directory. Package internal/takeover
 	// defines the contents.
-	Takeover      []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
+	Takeover []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
+	// report is what the member says about itself, if the request asks for it.
+	Report        *coorddpb.MemberReport `protobuf:"bytes,28,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -882,6 +894,13 @@ func (x *InfoResponse) GetProbed() []uint64 {
 func (x *InfoResponse) GetTakeover() []byte {
 	if x != nil {
 		return x.Takeover
+	}
+	return nil
+}
+
+func (x *InfoResponse) GetReport() *coorddpb.MemberReport {
+	if x != nil {
+		return x.Report
 	}
 	return nil
 }
@@ -1781,7 +1800,7 @@ var File_coordd_peer_peer_proto protoreflect.FileDescriptor
 
 const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x16coordd/peer/peer.proto\x12\vcoordd.peer\x1a\x18coordd/rpc/cluster.proto\">\n" +
+	"\x16coordd/peer/peer.proto\x12\vcoordd.peer\x1a\x1fcoordd/native/diagnostics.proto\x1a\x18coordd/rpc/cluster.proto\">\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\fR\amessage\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\"d\n" +
@@ -1800,12 +1819,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\"?\n" +
 	"\x0fPromoteResponse\x12,\n" +
-	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"q\n" +
+	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\x89\x01\n" +
 	"\vInfoRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x14\n" +
-	"\x05probe\x18\x04 \x01(\x04R\x05probe\"\xc2\x06\n" +
+	"\x05probe\x18\x04 \x01(\x04R\x05probe\x12\x16\n" +
+	"\x06report\x18\x05 \x01(\bR\x06report\"\xf7\x06\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1837,7 +1857,8 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x05split\x18\x18 \x01(\bR\x05split\x12/\n" +
 	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\x12\x16\n" +
 	"\x06probed\x18\x1a \x03(\x06R\x06probed\x12\x1a\n" +
-	"\btakeover\x18\x1b \x01(\fR\btakeover\"S\n" +
+	"\btakeover\x18\x1b \x01(\fR\btakeover\x123\n" +
+	"\x06report\x18\x1c \x01(\v2\x1b.coordd.native.MemberReportR\x06report\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
@@ -1953,6 +1974,7 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*JoinRequest)(nil),            // 22: coordd.peer.JoinRequest
 	(*JoinResponse)(nil),           // 23: coordd.peer.JoinResponse
 	(*rpcpb.Member)(nil),           // 24: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),  // 25: coordd.native.MemberReport
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
@@ -1961,20 +1983,21 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	11, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
 	12, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
 	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
-	24, // 6: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
-	16, // 7: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
-	18, // 8: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
-	19, // 9: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
-	0,  // 10: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
-	1,  // 11: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
-	18, // 12: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
-	1,  // 13: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	24, // 14: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	25, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
+	24, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	16, // 8: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
+	18, // 9: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
+	19, // 10: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
+	0,  // 11: coordd.peer.FoundRequest.step:type_name -> coordd.peer.FoundRequest.Step
+	1,  // 12: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
+	18, // 13: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
+	1,  // 14: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
+	24, // 15: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }

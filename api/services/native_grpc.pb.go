@@ -283,3 +283,153 @@ var Elections_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "coordd/services/native.proto",
 }
+
+const (
+	Diagnostics_Describe_FullMethodName = "/coordd.Diagnostics/Describe"
+	Diagnostics_Activity_FullMethodName = "/coordd.Diagnostics/Activity"
+)
+
+// DiagnosticsClient is the client API for Diagnostics service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Diagnostics shows what a cluster does. Members answer also without a quorum, with a hanging disk, and
+// while they stand aside.
+type DiagnosticsClient interface {
+	// Describe returns the state of all members. It waits at most a second for the others.
+	Describe(ctx context.Context, in *coorddpb.DescribeRequest, opts ...grpc.CallOption) (*coorddpb.DescribeResponse, error)
+	// Activity counts the calls at this member for some time. It needs the role root.
+	Activity(ctx context.Context, in *coorddpb.ActivityRequest, opts ...grpc.CallOption) (*coorddpb.ActivityResponse, error)
+}
+
+type diagnosticsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewDiagnosticsClient(cc grpc.ClientConnInterface) DiagnosticsClient {
+	return &diagnosticsClient{cc}
+}
+
+func (c *diagnosticsClient) Describe(ctx context.Context, in *coorddpb.DescribeRequest, opts ...grpc.CallOption) (*coorddpb.DescribeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.DescribeResponse)
+	err := c.cc.Invoke(ctx, Diagnostics_Describe_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *diagnosticsClient) Activity(ctx context.Context, in *coorddpb.ActivityRequest, opts ...grpc.CallOption) (*coorddpb.ActivityResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.ActivityResponse)
+	err := c.cc.Invoke(ctx, Diagnostics_Activity_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DiagnosticsServer is the server API for Diagnostics service.
+// All implementations must embed UnimplementedDiagnosticsServer
+// for forward compatibility.
+//
+// Diagnostics shows what a cluster does. Members answer also without a quorum, with a hanging disk, and
+// while they stand aside.
+type DiagnosticsServer interface {
+	// Describe returns the state of all members. It waits at most a second for the others.
+	Describe(context.Context, *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error)
+	// Activity counts the calls at this member for some time. It needs the role root.
+	Activity(context.Context, *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error)
+	mustEmbedUnimplementedDiagnosticsServer()
+}
+
+// UnimplementedDiagnosticsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedDiagnosticsServer struct{}
+
+func (UnimplementedDiagnosticsServer) Describe(context.Context, *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
+}
+func (UnimplementedDiagnosticsServer) Activity(context.Context, *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Activity not implemented")
+}
+func (UnimplementedDiagnosticsServer) mustEmbedUnimplementedDiagnosticsServer() {}
+func (UnimplementedDiagnosticsServer) testEmbeddedByValue()                     {}
+
+// UnsafeDiagnosticsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to DiagnosticsServer will
+// result in compilation errors.
+type UnsafeDiagnosticsServer interface {
+	mustEmbedUnimplementedDiagnosticsServer()
+}
+
+func RegisterDiagnosticsServer(s grpc.ServiceRegistrar, srv DiagnosticsServer) {
+	// If the following call panics, it indicates UnimplementedDiagnosticsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Diagnostics_ServiceDesc, srv)
+}
+
+func _Diagnostics_Describe_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.DescribeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiagnosticsServer).Describe(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Diagnostics_Describe_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiagnosticsServer).Describe(ctx, req.(*coorddpb.DescribeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Diagnostics_Activity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.ActivityRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiagnosticsServer).Activity(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Diagnostics_Activity_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiagnosticsServer).Activity(ctx, req.(*coorddpb.ActivityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Diagnostics_ServiceDesc is the grpc.ServiceDesc for Diagnostics service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Diagnostics_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.Diagnostics",
+	HandlerType: (*DiagnosticsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Describe",
+			Handler:    _Diagnostics_Describe_Handler,
+		},
+		{
+			MethodName: "Activity",
+			Handler:    _Diagnostics_Activity_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "coordd/services/native.proto",
+}
