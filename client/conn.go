@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
@@ -56,7 +57,7 @@ func repeatable(req any) (idempotent, waits bool) {
 	case *rpcpb.RangeRequest, *rpcpb.MemberListRequest, *rpcpb.StatusRequest, *rpcpb.HashRequest, *rpcpb.HashKVRequest,
 		*rpcpb.LeaseTimeToLiveRequest, *rpcpb.LeaseLeasesRequest, *rpcpb.AuthenticateRequest, *rpcpb.AuthStatusRequest,
 		*rpcpb.AuthUserGetRequest, *rpcpb.AuthUserListRequest, *rpcpb.AuthRoleGetRequest, *rpcpb.AuthRoleListRequest,
-		*electionpb.LeaderRequest:
+		*electionpb.LeaderRequest, *coorddpb.DescribeRequest:
 		return true, false
 	case *rpcpb.AlarmRequest:
 		return r.GetAction() == rpcpb.AlarmRequest_GET, false

@@ -189,6 +189,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
+	n.member.AddToReports(n.addToReport)
 	return nil
 }
 

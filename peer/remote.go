@@ -27,6 +27,7 @@ type remote struct {
 	told      []string                // as the member itself has given them; tried after urls
 	endStream context.CancelCauseFunc // closes the latest stream; nil before the first
 	active    time.Time               // when the present stream was opened, or zero
+	failure   error                   // why the last stream has failed or could not be opened
 	bulk      *link                   // for snapshots and calls; nil until needed
 	bulkAt    int                     // index of its URL, modulo the number of URLs
 	bulkURL   string                  // its URL
@@ -85,6 +86,9 @@ func (r *remote) run() {
 		if r.ctx.Err() != nil {
 			return
 		}
+		r.mu.Lock()
+		r.failure = err
+		r.mu.Unlock()
 		r.t.logOnce(r.id, outward, "cannot reach another member", err)
 		r.t.sendFailed(r.id, lost)
 		r.t.cfg.Raft.ReportUnreachable(r.id)

@@ -237,6 +237,17 @@ func (t *Transport) ActiveSince(id uint64) time.Time {
 	return time.Time{}
 }
 
+// Failure returns why the last stream to a member has failed or could not be opened, or nil.
+func (t *Transport) Failure(id uint64) error {
+	r := (*t.remotes.Load())[id]
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failure
+}
+
 // Queued returns the size of the messages that wait to be sent to a member.
 func (t *Transport) Queued(id uint64) (bytes int) {
 	if r := (*t.remotes.Load())[id]; r != nil {

@@ -195,6 +195,11 @@ func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
 		out = metadata.AppendToOutgoingContext(out, headers.AcceptDamage, "true")
 	}
+	for _, key := range []string{headers.User, headers.Password} {
+		if v := metadata.ValueFromIncomingContext(ctx, key); len(v) > 0 {
+			out = metadata.AppendToOutgoingContext(out, key, v[0])
+		}
+	}
 	if needsLeader(req) || len(metadata.ValueFromIncomingContext(ctx, leaderKey)) > 0 {
 		out = metadata.AppendToOutgoingContext(out, leaderKey, "true")
 	}

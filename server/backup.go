@@ -6,9 +6,11 @@ import (
 	"errors"
 	"path/filepath"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/schedule"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
 )
 
@@ -20,6 +22,9 @@ func (n *Node) backUp(ctx context.Context) error {
 		return nil
 	}
 	return backup.Run(ctx, backup.Options{
+		OnState: func(err error) {
+			n.reporting.lastBackup.Store(&backupAttempt{err, vfs.SameFileSystem(n.cfg.Backup.Dir, n.cfg.dir().Snap())})
+		},
 		Policy: n.cfg.Backup, Member: n.cfg.Name, Cluster: member.ID(n.clusterID), Metrics: n.metrics.backup, Logger: n.lg,
 		Data: backup.Data{
 			Ledger: filepath.Join(n.cfg.dir().Member(), "backups.json"),
@@ -31,6 +36,27 @@ func (n *Node) backUp(ctx context.Context) error {
 			return image, revision, err
 		},
 	})
+}
+
+// backupAttempt is the outcome of saving a backup.
+type backupAttempt struct {
+	err        error
+	onDataDisk bool
+}
+
+// backups describes the backups of this member.
+func (n *Node) backups() *coorddpb.Backups {
+	b := new(coorddpb.Backups)
+	if n.cfg.Backup.Dir == "" {
+		return b
+	}
+	b.IntervalMs, b.SavedUnixMs = n.cfg.Backup.Interval.Milliseconds(), 1000*int64(valueOf(n.metrics.backup.Last).GetGauge().GetValue())
+	if last := n.reporting.lastBackup.Load(); last != nil {
+		if b.OnDataDisk = last.onDataDisk; last.err != nil {
+			b.Error = last.err.Error()
+		}
+	}
+	return b
 }
 
 // VerifiedSnapshot is like Snapshot, but first compares the data with their checksum. If they are damaged and no

@@ -28,6 +28,7 @@
 //	membership           connects to the other members, and publishes this one
 //	stall.Guard          finds disks that hang (stall.go)
 //	health.State         decides what the member serves and reports (health.go)
+//	reporting            describes this member, and collects the reports of the others (describe.go)
 //	leadership           records the current leader (leadership.go)
 //	peerService          answers the requests of other members (peers.go)
 //
@@ -78,6 +79,7 @@
 //	applier         applies entries, commits to the data file, removes compacted rows
 //	disks           finds disks that hang, and then asks whether other members serve
 //	followHealth    tells changes of the state to those that wait
+//	samples         keeps earlier counters for the reports of this member
 //	jobs            runs background jobs that wait for the disk
 //	readIndexer     runs the rounds of linearizable reads
 //	lessor          renews and expires leases

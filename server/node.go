@@ -70,6 +70,7 @@ type Node struct {
 	disks      *stall.Guard
 	withdrawal *withdrawal
 	announced  announced
+	reporting  reporting
 
 	ids        *idutil.Generator
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
@@ -139,6 +140,7 @@ func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
 	n.disks, disks.Relieve = disks, n.relieve
 	n.withdrawal, n.announced.ready = newWithdrawal(n.presence), make(chan struct{})
 	n.place = newPlace(n)
+	n.reporting.samples.Take = n.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposer{
 		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),
@@ -238,7 +240,7 @@ func (n *Node) start() {
 	for _, loop := range append(n.placeLoops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
-		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels,
+		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels, n.reporting.samples.Run,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

@@ -173,5 +173,8 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 	}
 	card := s.n.keeper.Card()
 	card.Probed = s.n.probe(ctx, r.Probe)
+	if r.Report {
+		card.Report = s.n.report()
+	}
 	return s.n.withLevels(r, card), nil
 }

@@ -35,10 +35,14 @@ type Response struct {
 	count     int  // number of events that convert will add
 	splitting bool // the watcher asked for fragments
 	idField   []byte
+	watched   []byte
 }
 
 // Len returns the number of events.
 func (r *Response) Len() int { return len(r.events) }
+
+// Watched returns the first key of the range of the watcher, if r has events. The caller must not change it.
+func (r *Response) Watched() []byte { return r.watched }
 
 // Progress reports whether r is a progress notice.
 func (r *Response) Progress() bool { return len(r.events) == 0 && !r.Created && !r.Canceled }

@@ -93,5 +93,5 @@ func (o *CreateOptions) keys() (r interval.Range, single bool) {
 
 // response returns a response for w without events.
 func (w *watcher) response() Response {
-	return Response{WatchID: w.id, splitting: w.fragment, idField: w.idField}
+	return Response{WatchID: w.id, splitting: w.fragment, idField: w.idField, watched: w.keys.Begin}
 }

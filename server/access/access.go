@@ -129,6 +129,19 @@ func (a *Access) Login(ctx context.Context, name, password string) (token string
 	}
 }
 
+// CallerByPassword returns the user with a password, as far as this member knows the users. Unlike Login, it needs
+// no quorum, and returns no token. Its errors are those of Login.
+func (a *Access) CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error) {
+	if _, onlyCertificates := a.tokens.(noTokens); onlyCertificates {
+		return nil, errs.ErrAuthFailed
+	}
+	st := a.o.Member.Users()
+	if err := a.passwords.verify(ctx, st.User(name), name, password); err != nil {
+		return nil, err
+	}
+	return &auth.Caller{User: name, Revision: st.Revision}, nil
+}
+
 // Hash returns the bcrypt hash of a password. It returns [errs.ErrPasswordTooLong] above 72 bytes.
 func (a *Access) Hash(ctx context.Context, password string) (string, error) {
 	return a.passwords.hash(ctx, password)

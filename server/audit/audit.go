@@ -180,6 +180,8 @@ var kinds = map[string]kind{
 	services.Locks_Hold_FullMethodName:            write,
 	services.Locks_List_FullMethodName:            read,
 	services.Elections_Observe_FullMethodName:     read,
+	services.Diagnostics_Describe_FullMethodName:  read,
+	services.Diagnostics_Activity_FullMethodName:  read,
 	healthpb.Health_Check_FullMethodName:          read,
 	healthpb.Health_List_FullMethodName:           read,
 	healthpb.Health_Watch_FullMethodName:          read,

@@ -51,8 +51,10 @@ type Options struct {
 	Data    Data
 	// Snapshot opens a snapshot of the member's data, and returns its revision. The caller closes it.
 	Snapshot func(ctx context.Context) (image *backend.Snapshot, revision int64, err error)
-	Metrics  Metrics
-	Logger   *zap.Logger
+	// OnState, if it is set, is called with nil at the start, and with the result of each attempt.
+	OnState func(err error)
+	Metrics Metrics
+	Logger  *zap.Logger
 }
 
 // Metrics are the metrics of backups.
@@ -85,6 +87,10 @@ func Run(ctx context.Context, o Options) error {
 	}
 	s := &saver{Options: o}
 	s.openLedger(ctx)
+	if o.OnState == nil {
+		o.OnState = func(error) {}
+	}
+	o.OnState(nil)
 	for pause := s.untilNext(time.Now()); ; {
 		timer := time.NewTimer(pause)
 		select {
@@ -96,6 +102,7 @@ func Run(ctx context.Context, o Options) error {
 		pause = o.Interval
 		begin := time.Now()
 		path, size, err := s.save(ctx, begin)
+		o.OnState(err)
 		switch {
 		case err == nil:
 			o.Logger.Info("saved a backup", zap.String("path", path), zap.Int64("bytes", size), zap.Duration("took", time.Since(begin)))

@@ -87,13 +87,22 @@ func (s *Service) subscribe(c *queueCopy, key []byte, create int64, count bool) 
 
 // Waiting returns the number of calls on this member that wait until their session is a holder.
 func (s *Service) Waiting() (n int) {
+	for _, calls := range s.Waiters() {
+		n += int(calls)
+	}
+	return n
+}
+
+// Waiters returns the number of those calls for each queue that has some.
+func (s *Service) Waiters() map[string]int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range s.copies {
+	n := map[string]int64{}
+	for name, c := range s.copies {
 		for _, subs := range c.subs {
 			for _, sub := range subs {
 				if !sub.held && !sub.deleted {
-					n++
+					n[name]++
 				}
 			}
 		}

@@ -65,7 +65,14 @@ func (a callers) identify(ctx context.Context, m *method) (context.Context, erro
 	if m.need == needNothing || m.need == needEach {
 		return ctx, nil
 	}
-	c, err := a.caller(ctx)
+	var c *auth.Caller
+	var err error
+	if m.diagnostic {
+		c, err = a.byPassword(ctx)
+	}
+	if c == nil && err == nil {
+		c, err = a.caller(ctx)
+	}
 	if err != nil {
 		return ctx, err
 	}

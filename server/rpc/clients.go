@@ -41,9 +41,10 @@ type clients struct {
 	watched int64                  // see maxWatched
 	refused *prometheus.CounterVec // by flag
 
-	mu      sync.Mutex // guards the fields below and those of each client
-	all     map[string]*client
-	cleanAt int // number of clients at which idle ones are removed
+	mu       sync.Mutex // guards the fields below and those of each client
+	all      map[string]*client
+	cleanAt  int        // number of clients at which idle ones are removed
+	refusals []limitHit // the oldest first
 }
 
 // maxWatched is the memory for the watchers of one client, in bytes. It is enough for a million watchers
@@ -99,12 +100,12 @@ func (c *clients) enter(ctx context.Context, m *method, request any) (*client, e
 	}
 	n := who.count(m)
 	if *n >= c.calls {
-		c.refused.WithLabelValues(callsFlag).Inc()
+		c.refuse(name, callsFlag)
 		return nil, status.Errorf(codes.ResourceExhausted,
 			"coordd: client %s has %d open calls on this member, the maximum: end some of them, or increase --%s", name, *n, callsFlag)
 	}
 	if size > 0 && !who.send(size, c) {
-		c.refused.WithLabelValues(rateFlag).Inc()
+		c.refuse(name, rateFlag)
 		return nil, status.Errorf(codes.ResourceExhausted,
 			"coordd: client %s sends more than %.0f bytes per second to this member: send less, or increase --%s", name, float64(c.rate), rateFlag)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/internal/activity"
 	"github.com/coordd/coordd/server/internal/health"
 )
 
@@ -31,21 +32,23 @@ type method struct {
 	learner learnerRule
 	class   health.Call
 	permission
-	urgent bool              // see urgent
-	waits  bool              // see waiting
-	status func(error) error // translates the error of the handler
+	urgent     bool              // see urgent
+	waits      bool              // see waiting
+	diagnostic bool              // belongs to the service Diagnostics
+	status     func(error) error // translates the error of the handler
 }
 
 // handlers wraps the handlers of services as the package comment describes.
 type handlers struct {
 	callers
-	gate   *gate
-	limits *clients
-	slow   *slowLog
-	audit  *audit.Log
-	trace  trace.Start // nil if disabled
-	leader *leaderWatch
-	calls  *sync.Pool // of *call
+	gate     *gate
+	limits   *clients
+	slow     *slowLog
+	audit    *audit.Log
+	trace    trace.Start // nil if disabled
+	leader   *leaderWatch
+	calls    *sync.Pool // of *call
+	activity *activity.Recorder
 }
 
 // registrar registers services with wrapped handlers.
@@ -82,7 +85,7 @@ func (h *handlers) method(service, name string, stream, clientStreams, serverStr
 		name:     "/" + service + "/" + name, stream: stream, many: clientStreams, status: grpcerr.ToStatus,
 	}
 	m.learner, m.permission, m.urgent, m.waits = learnerRules[m.name], permissions[m.name], urgent[m.name], waiting[m.name]
-	m.class = classOf(m.name)
+	m.class, m.diagnostic = classOf(m.name), service == services.Diagnostics_ServiceDesc.ServiceName
 	if strings.HasPrefix(service, "v3lockpb.") || strings.HasPrefix(service, "v3electionpb.") {
 		m.status = grpcerr.ToUnknown // as in etcd
 	}
@@ -146,7 +149,7 @@ func (c *call) decode(v any) error {
 		return err
 	}
 	c.req = v
-	if c.h.slow.enabled() || c.m.seconds != nil {
+	if c.h.slow.enabled() || c.m.seconds != nil || c.h.activity.Active() {
 		c.begin = time.Now()
 	}
 	c.m.started.Inc()
@@ -200,12 +203,16 @@ func (c *call) end(reply any, err error) {
 		if err == nil {
 			c.m.sent.Inc()
 		}
+		took := time.Duration(-1)
 		if !c.begin.IsZero() {
-			took := time.Since(c.begin)
+			took = time.Since(c.begin)
 			if c.m.seconds != nil {
 				c.m.seconds.Observe(took.Seconds())
 			}
 			c.h.slow.unary(c, took, reply, err)
+		}
+		if c.h.activity.Active() && !c.m.diagnostic {
+			c.h.activity.Call(activity.Call{Method: c.m.name, Client: clientName(c.ctx), Request: c.req, Took: took, Failed: err != nil})
 		}
 		c.h.audit.Call(c.ctx, c.m.name, c.req, reply, err)
 	}
@@ -328,6 +335,7 @@ func (s *countedStream) RecvMsg(v any) error {
 	if err == nil {
 		s.m.received.Inc()
 		if !s.m.many {
+			s.h.activity.Request(v)
 			s.req = v
 		}
 		if s.m.need != needEach {

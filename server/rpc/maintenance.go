@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"strconv"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -40,6 +41,7 @@ type MaintenanceService struct {
 	ops       Operations
 	snapshots Snapshots
 	id        Identity
+	sent      atomic.Int64 // Unix time in milliseconds at which the last whole snapshot was sent
 }
 
 var _ services.MaintenanceServer = (*MaintenanceService)(nil)

@@ -110,6 +110,9 @@ var permissions = map[string]permission{
 	services.Locks_List_FullMethodName:        {need: needKeys},
 	services.Elections_Observe_FullMethodName: {need: needKeys},
 
+	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
+	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
+
 	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName: {need: needNothing},
 
 	healthpb.Health_Check_FullMethodName: {need: needNothing},

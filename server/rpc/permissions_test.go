@@ -255,13 +255,15 @@ func (m *guardedMember) leaseCases() []permissionCase {
 
 func (m *guardedMember) operatorCases() []permissionCase {
 	c, mt := services.NewClusterClient(m.conn), services.NewMaintenanceClient(m.conn)
-	h := healthpb.NewHealthClient(m.conn)
+	h, d := healthpb.NewHealthClient(m.conn), services.NewDiagnosticsClient(m.conn)
 	return []permissionCase{
 		unaryCase(services.Cluster_MemberList_FullMethodName, "", allUsers, c.MemberList, &rpcpb.MemberListRequest{}),
 		unaryCase(services.Cluster_MemberAdd_FullMethodName, "", onlyRoot, c.MemberAdd, &rpcpb.MemberAddRequest{}),
 		unaryCase(services.Cluster_MemberRemove_FullMethodName, "", onlyRoot, c.MemberRemove, &rpcpb.MemberRemoveRequest{}),
 		unaryCase(services.Cluster_MemberUpdate_FullMethodName, "", onlyRoot, c.MemberUpdate, &rpcpb.MemberUpdateRequest{}),
 		unaryCase(services.Cluster_MemberPromote_FullMethodName, "", onlyRoot, c.MemberPromote, &rpcpb.MemberPromoteRequest{}),
+		unaryCase(services.Diagnostics_Describe_FullMethodName, "", allUsers, d.Describe, &coorddpb.DescribeRequest{}),
+		unaryCase(services.Diagnostics_Activity_FullMethodName, "", onlyRoot, d.Activity, &coorddpb.ActivityRequest{DurationMs: 1}),
 		unaryCase(services.Maintenance_Status_FullMethodName, "", allUsers, mt.Status, &rpcpb.StatusRequest{}),
 		unaryCase(services.Maintenance_Alarm_FullMethodName, "list", allUsers, mt.Alarm, &rpcpb.AlarmRequest{}),
 		unaryCase(services.Maintenance_Alarm_FullMethodName, "raise", onlyRoot, mt.Alarm, &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_ACTIVATE}),

@@ -25,6 +25,7 @@ import (
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
+	"github.com/coordd/coordd/server/internal/activity"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/lock"
 	"github.com/coordd/coordd/watch"
@@ -116,12 +117,13 @@ type Services struct {
 	Locks       *LocksService
 	Elections   *ElectionsService
 
-	cfg      Config
-	steps    *budget.Steps
-	locks    *lock.Service
-	metrics  *metrics
-	handlers *handlers
-	health   *healthService
+	cfg         Config
+	steps       *budget.Steps
+	locks       *lock.Service
+	metrics     *metrics
+	handlers    *handlers
+	health      *healthService
+	diagnostics *diagnosticsService
 
 	descriptors protodesc.Resolver
 }
@@ -152,14 +154,15 @@ func New(cfg Config) (*Services, error) {
 	}
 	n := cfg.Node
 	h := &handlers{
-		callers: callers{rights: n, credentials: cfg.Credentials},
-		gate:    &gate{state: n, health: health.Of(n), metrics: m},
-		limits:  limits,
-		slow:    &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
-		audit:   cfg.Audit,
-		trace:   cfg.Trace,
-		leader:  &leaderWatch{state: n, every: cfg.ElectionTimeout},
-		calls:   new(sync.Pool),
+		callers:  callers{rights: n, credentials: cfg.Credentials},
+		gate:     &gate{state: n, health: health.Of(n), metrics: m},
+		limits:   limits,
+		slow:     &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
+		audit:    cfg.Audit,
+		trace:    cfg.Trace,
+		leader:   &leaderWatch{state: n, every: cfg.ElectionTimeout},
+		calls:    new(sync.Pool),
+		activity: new(activity.Recorder),
 	}
 	descriptors, err := services.Descriptors()
 	if err != nil {
@@ -169,7 +172,7 @@ func New(cfg Config) (*Services, error) {
 	if err := registerLocks(cfg.Registerer, locks); err != nil {
 		return nil, err
 	}
-	return &Services{
+	s := &Services{
 		KV: newKV(n, n, answers, int(cfg.MaxTxnOps), int(cfg.MaxRequestBytes)),
 		Watch: newWatch(WatchOptions{
 			Hub: cfg.Hub, Logger: cfg.Logger, OnSend: streams.sent, OnFail: streams.failed("watch"),
@@ -190,8 +193,14 @@ func New(cfg Config) (*Services, error) {
 		metrics:     m,
 		handlers:    h,
 		health:      newHealthService(h.gate.health),
+		diagnostics: &diagnosticsService{node: n, activity: h.activity, locks: locks},
 		descriptors: descriptors,
-	}, nil
+	}
+	s.Watch.activity = h.activity
+	if d, ok := n.(describer); ok {
+		d.AddToReports(s.addToReport)
+	}
+	return s, nil
 }
 
 // wrap returns a registrar that registers services at r, with the handlers wrapped as the package
@@ -222,6 +231,7 @@ func (s *Services) register(r grpc.ServiceRegistrar) {
 	services.RegisterElectionServer(r, s.Election)
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
+	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	healthpb.RegisterHealthServer(r, s.health)
 }
 

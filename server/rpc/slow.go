@@ -14,10 +14,12 @@ import (
 	"github.com/coordd/coordd/api/services"
 )
 
-// waiting are the unary methods that wait until a lock or an election is free. That is not slow.
+// waiting are the unary methods that wait until a lock or an election is free, or for others. That is not slow.
 var waiting = map[string]bool{
-	services.Lock_Lock_FullMethodName:         true,
-	services.Election_Campaign_FullMethodName: true,
+	services.Lock_Lock_FullMethodName:            true,
+	services.Election_Campaign_FullMethodName:    true,
+	services.Diagnostics_Describe_FullMethodName: true,
+	services.Diagnostics_Activity_FullMethodName: true,
 }
 
 // slowLog logs unary calls: slow ones as warnings, and the others at level debug. It never logs

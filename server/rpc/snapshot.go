@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -46,7 +47,11 @@ func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.Serv
 	if in.err != nil {
 		return in.err
 	}
-	return out.finish()
+	if err := out.finish(); err != nil {
+		return err
+	}
+	s.sent.Store(time.Now().UnixMilli())
+	return nil
 }
 
 // verifier is an optional method of [Snapshots].

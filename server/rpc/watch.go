@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/server/internal/activity"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -43,7 +44,8 @@ type WatchOptions struct {
 // responses, and another goroutine receives requests. Both end with the stream.
 type WatchService struct {
 	services.UnimplementedWatchServer
-	o WatchOptions
+	o        WatchOptions
+	activity *activity.Recorder // may be nil
 }
 
 var _ services.WatchServer = (*WatchService)(nil)
@@ -64,7 +66,7 @@ func (s *WatchService) Watch(stream services.Watch_WatchServer) error {
 	ws := s.o.Hub.Open(watch.StreamOptions{Watchers: watchersOf(stream.Context())})
 	defer ws.Close()
 	go s.receive(ctx, end, stream, ws)
-	sender := watchSender{stream: stream, header: s.o.Header, onSend: s.o.OnSend}
+	sender := watchSender{activity: s.activity, stream: stream, header: s.o.Header, onSend: s.o.OnSend}
 	err, sending := sender.run(ctx, ws)
 	err = endOfWatch(stream.Context(), ctx, err)
 	if s.o.OnFail != nil && !errors.Is(err, errs.ErrWatchCanceled) && !errors.Is(err, errs.ErrStopped) {

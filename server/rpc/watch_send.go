@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/server/internal/activity"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -20,9 +21,10 @@ const watchShareFrom = 1 << 8
 
 // watchSender sends the responses of one stream. Only the stream's handler uses it.
 type watchSender struct {
-	stream services.Watch_WatchServer
-	header func(revision int64) *rpcpb.ResponseHeader
-	onSend func(events int, progress bool, took time.Duration)
+	stream   services.Watch_WatchServer
+	header   func(revision int64) *rpcpb.ResponseHeader
+	onSend   func(events int, progress bool, took time.Duration)
+	activity *activity.Recorder // may be nil
 
 	parts   [][]byte // reused by send
 	message watchMessage
@@ -64,6 +66,9 @@ func (s *watchSender) send(r *watch.Response) error {
 		if err := s.encodeHeader(r.Revision); err != nil {
 			return err
 		}
+	}
+	if s.activity != nil && r.Len() > 0 {
+		s.activity.Events(r.Watched(), r.Len())
 	}
 	s.parts = r.AppendWire(append(s.parts[:0], s.head))
 	s.message.buffers = gatherParts(s.parts)

@@ -122,6 +122,14 @@ func (r *Reserve) spend(ctx context.Context, cost int64) (bool, error) {
 	return !r.short.Load(), nil
 }
 
+// Disk returns the free and the whole space of the disk at the last measurement, or zeros if they are unknown.
+func (r *Reserve) Disk() (free, capacity int64) {
+	if u := r.last.Load(); u.capacity != math.MaxInt64/2 {
+		return u.free, u.capacity
+	}
+	return 0, 0
+}
+
 // Shortage returns what the member needs while it refuses writes to keep its reserve, and otherwise "". It does not
 // wait for the disk.
 func (r *Reserve) Shortage() string {

@@ -1,0 +1,154 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/internal/report"
+	"github.com/coordd/coordd/server/retention"
+)
+
+// reporting is the state from which a member makes its report, besides that of its parts.
+type reporting struct {
+	samples    report.Samples
+	lastBackup atomic.Pointer[backupAttempt] // nil before the first
+
+	mu        sync.Mutex // guards additions
+	additions []func(*coorddpb.MemberReport)
+}
+
+// Describe returns the state of all members as this one sees it. It needs no quorum, and waits at
+// most a second for the others. It does not check the rights of the caller.
+func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
+	d := &coorddpb.DescribeResponse{
+		Header: n.Header(0), Origin: n.origin.get(), FormatLevel: uint32(n.FormatLevel()), AuthEnabled: n.Users().Enabled,
+	}
+	for _, m := range n.data.Members().Members() {
+		described := &coorddpb.MemberDescription{
+			Member:    &rpcpb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner},
+			Promoting: m.AutoPromote,
+		}
+		if uint64(m.ID) == n.id {
+			described.Report = n.report()
+		}
+		d.Members = append(d.Members, described)
+	}
+	if n.members.Get(n.id) == nil { // a new member before its first snapshot
+		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.cfg.PeerURLs, IsLearner: true}
+		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report()})
+	}
+	for _, a := range n.data.Alarms().List() {
+		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{MemberId: a.Member, Type: a.Type.String(), Compared: a.Until != 0})
+	}
+	report.Gather(ctx, n.transport, d.Members)
+	return d
+}
+
+// AddToReports registers a function that completes each report of this member. The services and
+// the listeners add what only they know. The function must not block.
+func (n *Node) AddToReports(add func(*coorddpb.MemberReport)) {
+	n.reporting.mu.Lock()
+	defer n.reporting.mu.Unlock()
+	n.reporting.additions = append(n.reporting.additions, add)
+}
+
+// report returns what this member says about itself.
+func (n *Node) report() *coorddpb.MemberReport {
+	h := n.Health()
+	r := &coorddpb.MemberReport{
+		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())),
+		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(),
+		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
+		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
+		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
+		Backups: n.backups(),
+		Setup: &coorddpb.Setup{
+			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
+			PeerUrls: n.advertised.Load().peer, Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
+			ForceNewCluster: n.cfg.ForceNewCluster,
+		},
+	}
+	if leader := n.Leader(); n.connected(leader) { // a learner never forgets its leader
+		r.Leader = leader
+	}
+	r.Space.FileBytes, _ = n.data.File().Size()
+	r.Space.FreeBytes, r.Space.DiskBytes = n.space.Reserve.Disk()
+	n.reporting.mu.Lock()
+	additions := slices.Clone(n.reporting.additions)
+	n.reporting.mu.Unlock()
+	for _, add := range additions {
+		add(r)
+	}
+	return r
+}
+
+// links returns the connections to the other members.
+func (n *Node) links() (links []*coorddpb.Link) {
+	failures, _ := n.transport.(interface{ Failure(id uint64) error })
+	for _, m := range n.data.Members().Members() {
+		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.connected(uint64(m.ID))}
+		if !l.Connected && failures != nil {
+			if err := failures.Failure(l.To); err != nil {
+				l.Error = err.Error()
+			}
+		}
+		if l.To != n.id {
+			links = append(links, l)
+		}
+	}
+	return links
+}
+
+// sample returns the current counters.
+func (n *Node) sample() *coorddpb.Sample {
+	watchers, syncs := n.hub.Stats(), valueOf(n.metrics.disk.walSync).GetHistogram()
+	s := &coorddpb.Sample{
+		CommitIndex: n.raft.Status().Commit, AppliedIndex: n.data.AppliedIndex(),
+		Revision: n.Revision(), CompactedRevision: max(n.data.CompactedRevision(), 0),
+		WalSyncs: syncs.GetSampleCount(), WalSyncUs: int64(syncs.GetSampleSum() * 1e6),
+		Watchers: watchers.Watchers, SlowWatchers: watchers.Slow,
+	}
+	_, s.UsedBytes = n.data.File().Size()
+	if file := n.snapshots.arriving.Load(); file != nil {
+		s.IncomingBytes, s.ReceivedBytes = file.size, file.read.Load()
+	}
+	return s
+}
+
+// valueOf returns the current value of a metric.
+func valueOf(m prometheus.Metric) *dto.Metric {
+	value := new(dto.Metric)
+	_ = m.Write(value) // gauges and histograms return nil
+	return value
+}
+
+// founders returns the number of members with which this one would found a cluster if it had no
+// data, or 0 if it would only join one.
+func (c Config) founders() int {
+	switch {
+	case len(c.Join) > 0:
+		return c.Expect
+	case !c.NewCluster:
+		return 0
+	}
+	listed, _ := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken) // an invalid list founds nothing
+	return len(listed)
+}
+
+// absolute returns a path that does not depend on the working directory, or "" for "".
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil && path != "" {
+		return abs
+	}
+	return path
+}

@@ -1,0 +1,92 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/server/lock"
+)
+
+// maxMeasurement is the longest time for which a call of Activity counts.
+const maxMeasurement = 10 * time.Second
+
+// describer has optional methods of a [Node]. Without them, Describe is not implemented.
+type describer interface {
+	Describe(ctx context.Context) *coorddpb.DescribeResponse
+	AddToReports(add func(*coorddpb.MemberReport))
+}
+
+// diagnosticsService is the service Diagnostics, which the v3 API does not have.
+type diagnosticsService struct {
+	services.UnimplementedDiagnosticsServer
+	node     Node
+	activity *activity.Recorder
+	locks    *lock.Service
+}
+
+// Describe returns the state of all members. Only root sees their settings and the names of clients.
+func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error) {
+	n, ok := s.node.(describer)
+	if !ok {
+		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
+	}
+	d := n.Describe(ctx)
+	if users := s.node.Users(); !users.Enabled || users.Admin(auth.FromContext(ctx)) == nil {
+		return d, nil
+	}
+	d.Restricted = true
+	for _, m := range d.Members {
+		if m.Report != nil {
+			m.Report.Setup = nil
+		}
+		for _, refusal := range m.Report.GetRefusals() {
+			refusal.Client = ""
+		}
+	}
+	return d, nil
+}
+
+// Activity counts the calls at this member for some time.
+func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error) {
+	if r.GetDurationMs() < 0 || r.GetDurationMs() > maxMeasurement.Milliseconds() || r.GetPrefixDepth() < 0 {
+		return nil, status.Errorf(codes.InvalidArgument, "coordd: duration_ms must be between 0 and %d, and prefix_depth must not be negative", maxMeasurement.Milliseconds())
+	}
+	d := cmp.Or(time.Duration(r.GetDurationMs())*time.Millisecond, time.Second)
+	resp, err := s.activity.Measure(ctx, d, cmp.Or(int(r.GetPrefixDepth()), 2))
+	if err != nil {
+		return nil, err
+	}
+	resp.Header, resp.Waiters = complete(s.node, nil), activity.Top(s.locks.Waiters())
+	return resp, nil
+}
+
+// addToReport adds what the services know to a report of the member.
+func (s *Services) addToReport(r *coorddpb.MemberReport) {
+	r.Refusals, r.Backups.SentUnixMs = s.handlers.limits.recentRefusals(), s.Maintenance.sent.Load()
+}
+
+// passwordChecker is an optional method of [Credentials].
+type passwordChecker interface {
+	CallerByPassword(ctx context.Context, name, password string) (*auth.Caller, error)
+}
+
+// byPassword returns the caller of the service Diagnostics whose password is in the metadata. Both
+// results are nil if there is no such password.
+func (a callers) byPassword(ctx context.Context) (*auth.Caller, error) {
+	name, password := metadata.ValueFromIncomingContext(ctx, headers.User), metadata.ValueFromIncomingContext(ctx, headers.Password)
+	checker, ok := a.credentials.(passwordChecker)
+	if !ok || len(name) == 0 || len(password) == 0 {
+		return nil, nil
+	}
+	return checker.CallerByPassword(ctx, name[0], password[0])
+}
