@@ -17,7 +17,7 @@ import (
 // printable is quoted as in Go.
 func Key(key []byte) string {
 	s := string(key)
-	if s == "" || strings.ContainsAny(s, ` "\`) || escape(s) != s {
+	if s == "" || strings.ContainsAny(s, ` "\`) || Printable(s) != s {
 		return strconv.Quote(s)
 	}
 	return s
@@ -41,7 +41,7 @@ func shellWord(s string) string {
 	switch {
 	case s != "" && s[0] != '=' && !strings.ContainsFunc(s, special): // zsh expands =name
 		return s
-	case escape(s) == s:
+	case Printable(s) == s:
 		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 	}
 	var b strings.Builder
@@ -55,8 +55,8 @@ func shellWord(s string) string {
 	return "$'" + b.String() + "'"
 }
 
-// escape replaces the characters that are not printable, and invalid bytes, by the escapes of Go.
-func escape(s string) string {
+// Printable replaces the characters that are not printable, and invalid bytes, by the escapes of Go.
+func Printable(s string) string {
 	var b strings.Builder
 	for s != "" {
 		r, n := utf8.DecodeRuneInString(s)

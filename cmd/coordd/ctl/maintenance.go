@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -61,17 +60,17 @@ func alarmView(r *rpcpb.AlarmResponse) view {
 
 func newMoveLeader(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use:     "move-leader <memberID>",
+		Use:     "move-leader <name or id>",
 		Short:   "Transfer the leadership to a member",
 		Long:    "Transfers the leadership to a member. The current leader must be in --endpoints.",
-		Example: "  coordd move-leader c89feb932daef420 --endpoints m1:2379,m2:2379,m3:2379",
-		Args:    arguments(1, 1, "a member ID in hexadecimal"),
+		Example: "  coordd move-leader m2 --endpoints m1:2379,m2:2379,m3:2379",
+		Args:    arguments(1, 1, "the name or id of a member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			to, err := strconv.ParseUint(args[0], 16, 64)
-			if err != nil {
-				return fail(exitArguments, "bad member ID %q: want a hexadecimal number, as `member list` prints it", args[0])
-			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				to, err := memberID(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
 				leader, id, err := findLeader(ctx, c, s.endpoints)
 				if err != nil {
 					return err

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,11 +80,11 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) v
 
 func newMemberRemove(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use:     "remove <id>",
+		Use:     "remove <name or id>",
 		Short:   "Remove a member from the cluster",
 		Long:    "Removes a member, which then stops. It cannot return with its old data directory.",
-		Example: "  coordd member remove 8e9e05c52164694d",
-		Args:    arguments(1, 1, "the id of a member"),
+		Example: "  coordd member remove m3",
+		Args:    arguments(1, 1, "the name or id of a member"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
 			r, err := c.MemberRemove(ctx, id)
 			return memberView(r.GetHeader(), r, id, r.GetMembers(), "removed from", s.hex), err
@@ -96,10 +95,10 @@ func newMemberRemove(s *settings) *cobra.Command {
 func newMemberUpdate(s *settings) *cobra.Command {
 	var urls []string
 	c := &cobra.Command{
-		Use:     "update <id>",
+		Use:     "update <name or id>",
 		Short:   "Replace the peer URLs of a member",
 		Example: "  coordd member update 8e9e05c52164694d --peer-urls http://10.0.0.5:2380",
-		Args:    arguments(1, 1, "the id of a member"),
+		Args:    arguments(1, 1, "the name or id of a member"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
 			if len(urls) == 0 {
 				return view{}, fail(exitArguments, "member peer urls not provided; set --peer-urls")
@@ -114,11 +113,11 @@ func newMemberUpdate(s *settings) *cobra.Command {
 
 func newMemberPromote(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use:     "promote <id>",
+		Use:     "promote <name or id>",
 		Short:   "Make a learner a voter",
 		Long:    "Makes a learner a voter. The learner must have caught up with the leader.",
 		Example: "  coordd member promote 8e9e05c52164694d",
-		Args:    arguments(1, 1, "the id of a learner"),
+		Args:    arguments(1, 1, "the name or id of a learner"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
 			r, err := c.MemberPromote(ctx, id)
 			return memberView(r.GetHeader(), r, id, r.GetMembers(), "promoted in", s.hex), err
@@ -126,14 +125,14 @@ func newMemberPromote(s *settings) *cobra.Command {
 	}
 }
 
-// onMember returns the function of a command whose argument is the id of a member.
+// onMember returns the function of a command whose argument is the name or id of a member.
 func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uint64) (view, error)) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		id, err := strconv.ParseUint(args[0], 16, 64)
-		if err != nil {
-			return fail(exitArguments, "bad member ID arg (%s), expecting ID in Hex", args[0])
-		}
 		return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			id, err := memberID(ctx, c, args[0])
+			if err != nil {
+				return err
+			}
 			v, err := do(ctx, c, id)
 			if err != nil {
 				return err

@@ -1,0 +1,100 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/pkg/usertext"
+)
+
+// withCredentials returns a context for calls of the service Diagnostics on [client.Client.Conn]. It
+// has the password instead of a token, because a login needs a quorum.
+func (s *settings) withCredentials(ctx context.Context) context.Context {
+	switch {
+	case s.token != "":
+		return metadata.AppendToOutgoingContext(ctx, "token", strings.TrimSpace(string(usertext.Decode([]byte(s.token)))))
+	case s.user != "":
+		return metadata.AppendToOutgoingContext(ctx, headers.User, s.user, headers.Password, s.password)
+	}
+	return ctx
+}
+
+// diagnosticError returns the error of a call of the service Diagnostics, with advice.
+func (s *settings) diagnosticError(err error) error {
+	if status.Code(err) == codes.Unimplemented {
+		return &advised{errors.New("the server does not describe its cluster: it is etcd, an older release of coordd, or a proxy with a namespace"),
+			"use the address of a current member, or `endpoint status --cluster`"}
+	}
+	return s.advise(grpcerr.FromStatus(err))
+}
+
+// describeAll asks all endpoints at once. It returns when all have answered, when enough accepts a
+// description, or when there is a description and the time patience has passed. The error is that of
+// the first endpoint if there is no description.
+func (s *settings) describeAll(ctx context.Context, patience time.Duration, enough func(*coorddpb.DescribeResponse) bool) ([]doctor.Answer, error) {
+	asking, stop := context.WithTimeout(s.withCredentials(ctx), s.commandTimeout)
+	defer stop()
+	answers := make([]doctor.Answer, len(s.endpoints))
+	done := make(chan int, len(answers))
+	for i, endpoint := range s.endpoints {
+		c, err := s.connect(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close() //nolint:errcheck // always returns nil
+		go func() {
+			d, err := services.NewDiagnosticsClient(c.Conn()).Describe(asking, new(coorddpb.DescribeRequest))
+			answers[i] = doctor.Answer{Endpoint: endpoint, Description: d, Err: s.diagnosticError(err)}
+			done <- i
+		}()
+	}
+	if len(answers) == 0 {
+		return nil, fail(exitArguments, "set --endpoints to the addresses of members")
+	}
+	deadline, described := time.Now().Add(patience), false
+	for range answers {
+		d := answers[<-done].Description
+		switch {
+		case d != nil && enough(d):
+			stop()
+		case d != nil && !described:
+			defer time.AfterFunc(time.Until(deadline), stop).Stop()
+		}
+		described = described || d != nil
+	}
+	if !described {
+		return nil, interrupted(ctx, answers[0].Err)
+	}
+	return answers, nil
+}
+
+// connectionFlags returns the flags with which another command connects like this one, without
+// endpoints and secrets.
+func (s *settings) connectionFlags() (flags []string) {
+	for _, f := range [][2]string{{"--cacert", s.ca}, {"--cert", s.cert}, {"--key", s.key}} {
+		if f[1] != "" {
+			flags = append(flags, f[:]...)
+		}
+	}
+	if s.user != "" && !strings.Contains(s.user, ":") {
+		flags = append(flags, "--user", s.user)
+	}
+	if !s.insecure {
+		flags = append(flags, "--insecure-transport=false")
+	}
+	if s.skipVerify {
+		flags = append(flags, "--insecure-skip-tls-verify")
+	}
+	return flags
+}

@@ -1,0 +1,122 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/doctor"
+)
+
+const (
+	// exitDegraded is the exit code of status for a cluster that serves, but needs attention.
+	exitDegraded = 2
+	// statusPatience is the time for which status waits for an endpoint that sees a leader.
+	statusPatience = 1500 * time.Millisecond
+)
+
+func newStatus(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:   "status",
+		Short: "Show the state of the whole cluster on one screen",
+		Long: "Shows all members, how many failures the cluster tolerates, and which members may be restarted. One endpoint is enough,\n" +
+			"and no quorum is needed. The exit code is 0 if the cluster is healthy, 2 if it serves but needs attention, and 1 if\n" +
+			"it has no leader or no endpoint answers.",
+		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
+		Args:    arguments(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			answers, err := s.describeAll(cmd.Context(), statusPatience, func(d *coorddpb.DescribeResponse) bool {
+				return doctor.Summarize(d).Condition != doctor.Unavailable
+			})
+			if err != nil {
+				return err
+			}
+			var sum doctor.Summary
+			for _, a := range answers {
+				if a.Description != nil && (sum.Condition == "" || sum.Condition == doctor.Unavailable) {
+					sum = doctor.Summarize(a.Description)
+				}
+			}
+			v := view{json: sum, simple: func(w *lines) { writeStatus(w, sum) }, table: func() [][]string { return statusRows(sum) }}
+			if err := s.printer(cmd).show(v); err != nil {
+				return err
+			}
+			switch sum.Condition {
+			case doctor.Unavailable:
+				return &ExitError{Code: exitError}
+			case doctor.Degraded:
+				return &ExitError{Code: exitDegraded}
+			}
+			return nil
+		},
+	}
+}
+
+func writeStatus(w *lines, s doctor.Summary) {
+	if s.Condition == doctor.Unavailable {
+		w.line("Cluster %s is unavailable: %s sees no leader with a quorum.", s.ClusterID, s.SeenBy)
+	} else {
+		w.line("Cluster %s is %s. %s leads, at revision %d.", s.ClusterID, s.Condition, s.Leader, s.Revision)
+	}
+	w.line("")
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, row := range statusRows(s) {
+		fmt.Fprintln(table, strings.Join(row, "\t")) //nolint:errcheck // writes to memory
+	}
+	table.Flush() //nolint:errcheck // likewise
+	var restartable []string
+	for _, m := range s.Members {
+		if m.MayRestart {
+			restartable = append(restartable, m.Name)
+		}
+	}
+	restart := cmp.Or(strings.Join(restartable, ", "), "no member, or writes stop")
+	switch {
+	case s.Condition == doctor.Unavailable:
+		restart = "unknown without a leader"
+	case len(restartable) > 1:
+		restart += " (one at a time)"
+	}
+	backup := "none known"
+	if s.BackupAge != nil {
+		backup = doctor.Span(time.Duration(max(*s.BackupAge, 2))*time.Second) + " ago"
+	}
+	w.line("")
+	w.line("Voters:       %d of %d work", s.Working, s.Voters)
+	w.line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
+	w.line("May restart:  %s", restart)
+	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
+	w.line("Last backup:  %s", backup)
+	if s.Condition != doctor.Healthy {
+		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
+	}
+}
+
+// statusRows returns the table of members.
+func statusRows(s doctor.Summary) [][]string {
+	rows := [][]string{{"NAME", "ROLE", "STATE", "LAG", "DATA", "DISK FREE", "RELEASE"}}
+	size := func(n int64) string { return humanize.IBytes(uint64(n)) }
+	for _, m := range s.Members {
+		lag, data, free, release := "-", "-", "-", "-"
+		if m.Answers {
+			lag, release = fmt.Sprint(m.Lag), cmp.Or(m.Release, "older")
+		}
+		if m.Release != "" {
+			if data = size(m.UsedBytes); m.QuotaBytes > 0 {
+				data += " of " + size(m.QuotaBytes)
+			}
+		}
+		if m.FreeBytes > 0 {
+			free = size(m.FreeBytes)
+		}
+		rows = append(rows, []string{m.Name, m.Role, cmp.Or(m.Trouble, "works"), lag, data, free, release})
+	}
+	return rows
+}

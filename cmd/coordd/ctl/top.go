@@ -1,0 +1,134 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/internal/doctor"
+)
+
+// The size of the output of top without a terminal.
+const topWidth, topHeight = 100, 40
+
+func newTop(s *settings) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "top",
+		Short: "Show rates and latencies, and the busiest prefixes, clients, watches and locks",
+		Long: "Shows what the clients of all members do. It calls the other members at their advertised client URLs, and needs the\n" +
+			"role root. Members count only while the command runs. Without a terminal, or with -w json, it prints one measurement.",
+		Example: "  coordd top\n  coordd top --interval 10s -w json",
+		Args:    arguments(0, 0, "no arguments"),
+	}
+	interval := c.Flags().Duration("interval", time.Second, "duration of each measurement, from 100ms to 10s")
+	depth := c.Flags().Int("depth", 2, "number of parts of a key, separated by slashes, that form its prefix")
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *interval < 100*time.Millisecond || *interval > 10*time.Second || *depth < 1 || *depth > top.MaxDepth {
+			return fail(exitArguments, "--interval must be from 100ms to 10s, and --depth from 1 to %d", top.MaxDepth)
+		}
+		m := &meter{settings: s, interval: *interval, clients: map[string]*client.Client{}}
+		defer m.keepClients(nil)
+		frame, err := m.measure(cmd.Context(), *depth)
+		if err != nil {
+			return interrupted(cmd.Context(), err)
+		}
+		if out, ok := cmd.OutOrStdout().(*os.File); ok && term.IsTerminal(int(out.Fd())) && terminal(cmd) != nil && s.format == "simple" {
+			return top.Run(cmd.Context(), cmd.InOrStdin(), out, frame, *depth, m.measure)
+		}
+		return s.printer(cmd).show(view{json: frame, simple: func(w *lines) { w.line("%s", top.Render(frame, topWidth, topHeight)) }})
+	}
+	return c
+}
+
+// meter measures the activity of all members. One goroutine at a time may use it.
+type meter struct {
+	*settings
+	interval time.Duration
+	clients  map[string]*client.Client // by their endpoints, separated by commas
+}
+
+// measure returns a frame. It returns an error if no member has measured anything.
+func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
+	answers, err := m.describeAll(ctx, 0, func(*coorddpb.DescribeResponse) bool { return true })
+	if err != nil {
+		return top.Frame{}, err
+	}
+	first := answers[slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Description != nil })]
+	summary := doctor.Summarize(first.Description)
+	measurements := make([]top.Measurement, len(summary.Members))
+	ctx, cancel := context.WithTimeout(m.withCredentials(ctx), m.interval+m.dialTimeout)
+	defer cancel()
+	var asking sync.WaitGroup
+	var used []string
+	var own *top.Measurement
+	for i, member := range summary.Members {
+		result, endpoints := &measurements[i], member.ClientURLs
+		if result.Member = member.Name; member.Name == summary.SeenBy {
+			own, endpoints = result, []string{first.Endpoint}
+		}
+		if !member.Answers || len(endpoints) == 0 {
+			result.Err = errors.New(cmp.Or(member.Trouble, "has no client URL"))
+			continue
+		}
+		c, err := m.client(endpoints)
+		if result.Err = err; err != nil {
+			continue
+		}
+		used = append(used, strings.Join(endpoints, ","))
+		asking.Go(func() { result.Activity, result.Err = m.ask(ctx, c, member, depth) })
+	}
+	asking.Wait()
+	m.keepClients(used)
+	if own != nil && !slices.ContainsFunc(measurements, func(m top.Measurement) bool { return m.Err == nil }) {
+		return top.Frame{}, own.Err
+	}
+	return top.NewFrame(summary, measurements), nil
+}
+
+// ask returns the activity of a member.
+func (m *meter) ask(ctx context.Context, c *client.Client, member doctor.Member, depth int) (*coorddpb.ActivityResponse, error) {
+	a, err := services.NewDiagnosticsClient(c.Conn()).Activity(ctx, &coorddpb.ActivityRequest{DurationMs: m.interval.Milliseconds(), PrefixDepth: int32(depth)})
+	if err != nil {
+		return nil, m.diagnosticError(err)
+	}
+	if id := fmt.Sprintf("%x", a.GetHeader().GetMemberId()); id != member.ID {
+		return nil, fmt.Errorf("member %s answers at %s", id, strings.Join(c.Endpoints(), ","))
+	}
+	return a, nil
+}
+
+// client returns a client of some endpoints.
+func (m *meter) client(endpoints []string) (_ *client.Client, err error) {
+	key := strings.Join(endpoints, ",")
+	c := m.clients[key]
+	if c == nil {
+		if c, err = m.connect(endpoints...); err != nil {
+			return nil, err
+		}
+		m.clients[key] = c
+	}
+	return c, nil
+}
+
+// keepClients closes all clients but those with some keys.
+func (m *meter) keepClients(keys []string) {
+	for key, c := range m.clients {
+		if !slices.Contains(keys, key) {
+			_ = c.Close() // always returns nil
+			delete(m.clients, key)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package top
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/charmbracelet/x/ansi"
+)
+
+// sideBySide is the width of a screen from which two tables stand next to each other.
+const sideBySide = 80
+
+// table is rows of a name and figures. The first row is the head.
+type table [][]string
+
+// Render returns a frame as text for a screen of a size.
+func Render(f Frame, width, height int) string {
+	members := make([]string, len(f.Members))
+	var problems []string
+	for i, m := range f.Members {
+		if members[i] = m.Name + " " + figure(m.PerSecond); m.Error != "" {
+			members[i], problems = m.Name+" ?", append(problems, m.Name+": "+m.Error)
+		}
+	}
+	lines := append([]string{
+		fmt.Sprintf("Cluster %s is %s. Leader: %s", f.ClusterID, f.Condition, cmp.Or(f.Leader, "none")),
+		"Calls per second: " + strings.Join(members, ", "),
+	}, problems...)
+	methods := table{{"METHOD", "CALLS/S", "ERRORS/S", "MEDIAN", "P99"}}
+	for _, m := range f.Methods {
+		methods = append(methods, []string{m.Name, figure(m.PerSecond), figure(m.Errors), duration(m.MedianUs), duration(m.P99Us)})
+	}
+	locks := table{{"LOCK OR ELECTION", "WAITING", "TRIES/S"}}
+	for _, r := range f.Locks {
+		locks = append(locks, []string{r.Name, fmt.Sprint(r.Waiting), figure(r.PerSecond)})
+	}
+	prefixes, clients, watches := rates("PREFIX", "USES/S", f.Prefixes), rates("CLIENT", "CALLS/S", f.Clients), rates("WATCH", "EVENTS/S", f.Watches)
+	bands := [][]table{{methods}, {prefixes, clients}, {watches, locks}}
+	if width < sideBySide {
+		bands = [][]table{{methods}, {prefixes}, {clients}, {watches}, {locks}}
+	}
+	rows := max((height-len(lines))/len(bands)-1, 2)
+	for _, band := range bands {
+		lines = append(append(lines, ""), beside(band, min(width, 2*sideBySide), rows)...)
+	}
+	for i, line := range lines {
+		lines[i] = ansi.Truncate(strings.TrimRight(line, " "), width, "…")
+	}
+	return strings.Join(lines[:min(len(lines), max(height, 1))], "\n")
+}
+
+func rates(name, unit string, list []Rate) table {
+	t := table{{name, unit}}
+	for _, r := range list {
+		t = append(t, []string{r.Name, figure(r.PerSecond)})
+	}
+	return t
+}
+
+// beside returns at most some rows of tables that share a width.
+func beside(tables []table, width, rows int) (lines []string) {
+	const gap, figureWidth = 4, 10
+	each := (width - gap*(len(tables)-1)) / len(tables)
+	for i := range rows {
+		var cells []string
+		found := false
+		for _, t := range tables {
+			cell := ""
+			if i < len(t) {
+				room := max(each-figureWidth*(len(t[i])-1), 1)
+				cell, found = pad(ansi.Truncate(t[i][0], room, "…"), room), true
+				for _, f := range t[i][1:] {
+					cell += fmt.Sprintf("%*s", figureWidth, f)
+				}
+			}
+			cells = append(cells, pad(cell, each))
+		}
+		if found {
+			lines = append(lines, strings.Join(cells, strings.Repeat(" ", gap)))
+		}
+	}
+	return lines
+}
+
+func pad(s string, width int) string {
+	return s + strings.Repeat(" ", max(width-ansi.StringWidth(s), 0))
+}
+
+func figure(rate float64) string {
+	if rate > 0 && rate < 10 {
+		return fmt.Sprintf("%.1f", rate)
+	}
+	return fmt.Sprintf("%.0f", rate)
+}
+
+// duration returns a number of microseconds, or a dash for 0.
+func duration(us int64) string {
+	switch d := time.Duration(us) * time.Microsecond; {
+	case us == 0:
+		return "-"
+	case d < time.Second:
+		return fmt.Sprintf("%.1f ms", d.Seconds()*1000)
+	default:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	}
+}

@@ -1,0 +1,194 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+// patience is the time for which something must last before it counts as stuck.
+const patience = 10 * time.Second
+
+// cluster is a description with what follows directly from it.
+type cluster struct {
+	*coorddpb.DescribeResponse
+	members []*member // sorted by name
+	self    *member   // has answered; never nil
+	leader  *member   // nil if no report names one
+}
+
+// member is a member of a cluster.
+type member struct {
+	*coorddpb.MemberDescription
+	id   uint64
+	name string // its id if it has none, or if another member has the same
+}
+
+func newCluster(d *coorddpb.DescribeResponse) *cluster {
+	c := &cluster{DescribeResponse: d}
+	names := map[string]int{}
+	for _, m := range d.GetMembers() {
+		names[m.GetMember().GetName()]++
+	}
+	for _, described := range d.GetMembers() {
+		m := &member{described, described.GetMember().GetID(), described.GetMember().GetName()}
+		if m.name == "" || names[m.name] > 1 {
+			m.name = hex(m.id)
+		}
+		c.members = append(c.members, m)
+	}
+	slices.SortFunc(c.members, func(a, b *member) int { return cmp.Compare(a.name, b.name) })
+	id := d.GetHeader().GetMemberId()
+	c.self = cmp.Or(c.byID(id), &member{new(coorddpb.MemberDescription), id, hex(id)})
+	var term uint64
+	for _, m := range c.members {
+		if leader := c.byID(m.Report.GetLeader()); leader != nil && m.Report.Term >= term {
+			c.leader, term = leader, m.Report.Term
+		}
+	}
+	return c
+}
+
+func hex(id uint64) string { return fmt.Sprintf("%x", id) }
+
+// byID returns a member, or nil.
+func (c *cluster) byID(id uint64) *member {
+	if i := slices.IndexFunc(c.members, func(m *member) bool { return m.id == id }); i >= 0 {
+		return c.members[i]
+	}
+	return nil
+}
+
+// those returns the members for which f is true.
+func (c *cluster) those(f func(*member) bool) []*member {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return !f(m) })
+}
+
+func (c *cluster) voters() []*member { return c.those((*member).votes) }
+
+func (c *cluster) quorum() int { return len(c.voters())/2 + 1 }
+
+// reachedBy returns the members that are connected to m, if the answering member is not. Its
+// silence then says nothing about m. Otherwise a connection proves nothing, since the process may
+// be frozen.
+func (c *cluster) reachedBy(m *member) []*member {
+	if c.self.link(m).GetConnected() {
+		return nil
+	}
+	return c.those(func(other *member) bool { return other.link(m).GetConnected() })
+}
+
+// running returns the voters that can take part in a quorum.
+func (c *cluster) running() []*member {
+	return c.those(func(m *member) bool {
+		if m.Report == nil {
+			return m.votes() && len(c.reachedBy(m)) > 0
+		}
+		return m.votes() && m.Report.Aside == "" && m.Report.HangingDisk == ""
+	})
+}
+
+// serves reports whether the cluster has a leader with a quorum.
+func (c *cluster) serves() bool {
+	running := c.running()
+	return len(running) >= c.quorum() && slices.Contains(running, c.leader)
+}
+
+// behind reports whether m still lacks entries that were committed some time ago. The difference of
+// the current indexes would depend on the load.
+func (c *cluster) behind(m *member) bool {
+	return m.Report != nil && c.leader != nil && m.now().GetAppliedIndex() < c.leader.before(patience).GetCommitIndex()
+}
+
+// lag returns the number of committed entries that m has not applied.
+func (c *cluster) lag(m *member) uint64 {
+	var newest uint64
+	for _, other := range c.members {
+		newest = max(newest, other.now().GetCommitIndex(), other.now().GetAppliedIndex())
+	}
+	return newest - m.now().GetAppliedIndex()
+}
+
+// trouble returns why m does not work, or "" if it does.
+func (c *cluster) trouble(m *member) string {
+	r := m.Report
+	switch {
+	case r == nil && m.Member.GetName() == "":
+		return "has never started"
+	case r == nil && len(c.reachedBy(m)) > 0:
+		return "not reached by " + c.self.name
+	case r == nil:
+		return "does not answer"
+	case r.Aside != "":
+		return "stands aside"
+	case r.HangingDisk != "":
+		return "its disk hangs"
+	case r.Repairing:
+		return "repairs its data"
+	case r.Damage != "":
+		return "has damaged data"
+	case r.Leader == 0:
+		return "has no leader"
+	case m.now().GetIncomingBytes() > 0:
+		return fmt.Sprintf("receives a snapshot (%d %%)", 100*m.now().ReceivedBytes/m.now().IncomingBytes)
+	case c.behind(m):
+		return "is behind"
+	case r.Absent != "":
+		return "is starting"
+	}
+	return ""
+}
+
+func (m *member) votes() bool { return !m.Member.GetIsLearner() }
+
+// link returns the connection from m to another member, or nil if m has not reported it.
+func (m *member) link(to *member) *coorddpb.Link {
+	for _, l := range m.Report.GetLinks() {
+		if l.To == to.id {
+			return l
+		}
+	}
+	return nil
+}
+
+// misses reports whether m says that it has no connection to another member.
+func (m *member) misses(to *member) bool {
+	l := m.link(to)
+	return l != nil && !l.Connected
+}
+
+// now returns the current sample, or nil.
+func (m *member) now() *coorddpb.Sample { return m.before(0) }
+
+// before returns the newest sample that has at least an age, or nil.
+func (m *member) before(age time.Duration) *coorddpb.Sample {
+	for _, s := range slices.Backward(m.Report.GetSamples()) {
+		if s.AgeMs >= age.Milliseconds() {
+			return s
+		}
+	}
+	return nil
+}
+
+// within returns the samples that have at most an age, the oldest first.
+func (m *member) within(age time.Duration) []*coorddpb.Sample {
+	return slices.DeleteFunc(slices.Clone(m.Report.GetSamples()), func(s *coorddpb.Sample) bool { return s.AgeMs > age.Milliseconds() })
+}
+
+// since returns the time that has passed on the clock of m since a Unix time in milliseconds.
+func (m *member) since(unixMs int64) time.Duration { return millis(m.Report.GetUnixMs() - unixMs) }
+
+// plainName matches the names that no command takes for a flag or an id.
+var plainName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.-]*$`)
+
+// argument returns how a command names m.
+func (m *member) argument() string {
+	if plainName.MatchString(m.name) {
+		return m.name
+	}
+	return hex(m.id)
+}

@@ -1,0 +1,168 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+// sides reports members that know of another cluster in the place of theirs.
+func (e *exam) sides() {
+	for _, m := range e.members {
+		if why := m.Report.GetAside(); why != "" {
+			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
+				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
+				Step{Text: "Usually the other cluster is the real one. Check that it is healthy, stop " + m.name +
+					", move its data directory to a safe place, and add it to that cluster as a new member (docs/split.md)."},
+				Step{"To keep the data of " + m.name + " instead, save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
+					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
+		}
+	}
+	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
+		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
+			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
+			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.command("snapshot", "save", "side-"+split[0].argument()+".db")},
+			Step{Text: "Choose one side, and stop all members of the other. Move their data directories to a safe place, and add them as new members (docs/split.md)."})
+	}
+}
+
+// dataDir returns the data directory of m, or a placeholder if it is unknown.
+func (m *member) dataDir() string { return cmp.Or(m.Report.GetSetup().GetDataDir(), "DATA_DIR") }
+
+// displaced reports whether the members that are missing may belong to another cluster now. Advice to
+// start or to replace them would be wrong then.
+func (e *exam) displaced() bool { return e.self.Report.GetAside() != "" }
+
+// leadership reports a cluster without a leader.
+func (e *exam) leadership() {
+	if e.serves() || e.displaced() {
+		return
+	}
+	silent := e.those(func(m *member) bool { return m.votes() && m.Report == nil && len(e.reachedBy(m)) == 0 })
+	if len(e.voters())-len(silent) >= e.quorum() {
+		e.add("no-leader", Broken, fmt.Sprintf("The cluster has no working leader, although %d of %d voters run.", len(e.voters())-len(silent), len(e.voters())),
+			"Nobody can write. An election takes a few seconds. If this lasts, the members do not reach each other, or their disks do not work.",
+			Step{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")})
+		return
+	}
+	seen := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.", e.self.name, len(e.voters())-len(silent), len(e.voters()), e.quorum())
+	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
+	for _, m := range answering {
+		seen += fmt.Sprintf(" %s has the data up to revision %d (entry %d).", m.name, m.now().GetRevision(), m.now().GetAppliedIndex())
+	}
+	endpoints := slices.Clone(e.endpoints)
+	for _, m := range silent {
+		seen += fmt.Sprintf(" %s does not answer: %s", m.name, e.silence(m))
+		endpoints = append(endpoints, m.Member.GetClientURLs()...)
+	}
+	next := []Step{
+		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
+	}
+	if len(answering) > 0 {
+		best := mostAdvanced(answering)
+		words := []string{"coordd", "recover", "--data-dir", best.dataDir()}
+		if wal := best.Report.GetSetup().GetWalDir(); wal != "" {
+			words = append(words, "--wal-dir", wal)
+		}
+		next = append(next, Step{"Only if their disks are lost for good: stop all members, and run this on the machine of " + best.name +
+			", which has the newest data that are left. Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)})
+	}
+	e.add("quorum-lost", Broken, seen, "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve.", next...)
+}
+
+// silence returns why m has not answered.
+func (e *exam) silence(m *member) string {
+	return sentence(cmp.Or(e.self.link(m).GetError(), m.Silence))
+}
+
+// silentMembers reports the members that nobody reaches. Without a quorum, leadership names the voters.
+func (e *exam) silentMembers() {
+	if !e.serves() {
+		return
+	}
+	for _, m := range e.those(func(m *member) bool { return m.Report == nil && len(e.reachedBy(m)) == 0 }) {
+		seen := fmt.Sprintf("%s does not answer at %s: %s", m.name, strings.Join(m.Member.GetPeerURLs(), ", "), e.silence(m))
+		remove := e.command("member", "remove", m.argument())
+		if m.Member.GetName() == "" {
+			e.add("member-never-started", Urgent, "The new member "+seen, "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile.",
+				Step{Text: "Start it with an empty data directory and the settings that `member add` has printed."},
+				Step{"If its address is wrong, or you do not need it:", remove})
+			continue
+		}
+		severity, means := Urgent, "It is a learner, so the quorum does not depend on it."
+		if m.votes() {
+			severity, means = Broken, "The cluster continues, but it tolerates one failure less."
+		}
+		e.add("member-down", severity, seen, means,
+			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
+			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})
+	}
+}
+
+// links reports running members that others cannot reach.
+func (e *exam) links() {
+	for _, to := range e.those(func(m *member) bool { return m.Report != nil || len(e.reachedBy(m)) > 0 }) {
+		from := e.those(func(m *member) bool { return m.misses(to) && m.Report.Aside == "" })
+		if len(from) == 0 || to.Report.GetAside() != "" {
+			continue
+		}
+		why := cmp.Or(from[0].link(to).Error, "the connection is not open yet")
+		e.add("member-unreachable", Urgent,
+			fmt.Sprintf("%s runs, but %s cannot reach it at %s: %s", to.name, names(from), strings.Join(to.Member.GetPeerURLs(), ", "), sentence(why)),
+			"The cluster continues as long as a majority reaches the leader. It may tolerate fewer failures.",
+			Step{Text: linkAdvice(why, from[0], to)}, e.again())
+	}
+}
+
+// linkAdvice returns what to do about the error of a connection.
+func linkAdvice(why string, from, to *member) string {
+	has := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
+	}
+	switch {
+	case has("x509", "tls", "TLS", "certificate"):
+		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart.", from.name, to.name)
+	case has("no such host", "lookup "):
+		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)
+	case has("refused"):
+		return fmt.Sprintf("Check that --listen-peer-urls of %s includes that address, and that no firewall rejects %s.", to.name, from.name)
+	}
+	return fmt.Sprintf("Check the route and the firewalls from the machine of %s to that address.", from.name)
+}
+
+// progress reports members that are connected, but do not keep up or do not serve.
+func (e *exam) progress() {
+	if !e.serves() {
+		return
+	}
+	for _, m := range e.members {
+		r, now, earlier := m.Report, m.now(), m.before(patience)
+		if earlier == nil || r.Aside != "" || r.HangingDisk != "" || r.Repairing || e.leader.misses(m) || m.misses(e.leader) {
+			continue // it has only just started, or another finding has the cause
+		}
+		restart := e.restart([]*member{m}, "with its data, unless its log names another cause")
+		switch stands := Span(millis(earlier.AgeMs)); {
+		case now.IncomingBytes > 0 && now.IncomingBytes == earlier.IncomingBytes && now.ReceivedBytes == earlier.ReceivedBytes:
+			e.add("transfer-stuck", Urgent, fmt.Sprintf("%s has received %s of a snapshot of %s, and nothing for %s.", m.name, size(now.ReceivedBytes), size(now.IncomingBytes), stands),
+				"It cannot catch up until the snapshot has arrived.",
+				Step{Text: fmt.Sprintf("Check the network from %s to %s, the disks of both, and --max-snapshot-rate of %[1]s.", e.leader.name, m.name)}, restart)
+		case now.IncomingBytes > 0:
+		case now.AppliedIndex == earlier.AppliedIndex && earlier.AppliedIndex < earlier.CommitIndex:
+			e.add("apply-stuck", Broken, fmt.Sprintf("%s has applied no entry for %s, although %d are committed and wait.", m.name, stands, now.CommitIndex-now.AppliedIndex),
+				"Its data are old, and its clients wait. Usual causes are a disk that does not read, and a machine without free memory.", restart)
+		case e.behind(m):
+			means := "Its clients wait or read old data. If another voter fails, writes wait for this one."
+			if !m.votes() {
+				means = "It cannot become a voter until it has caught up."
+			}
+			e.add("member-behind", Urgent, fmt.Sprintf("%s lacks %d entries, some of which were committed more than %s ago.", m.name, e.lag(m), Span(patience)), means,
+				Step{"Check the disk, the processor time and the network of its machine. Its lag should fall in:", e.command("status")})
+		case r.Absent != "":
+			e.add("member-not-ready", Urgent, fmt.Sprintf("%s has run for %s, and serves no keys: %s", m.name, Span(millis(r.UptimeMs)), sentence(r.Absent)),
+				"Its clients must use the other members.", Step{"Look into its log and that of " + e.leader.name + ". Then check again:", e.command("doctor")})
+		}
+	}
+}

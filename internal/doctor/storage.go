@@ -1,0 +1,198 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+const (
+	slowSync     = 100 * time.Millisecond // mean time of an fsync from which a disk is slow
+	minSyncs     = 5                      // that such a mean needs
+	lowDisk      = 256 << 20              // free bytes below which a disk is almost full
+	nearQuota    = 0.8                    // part of the quota from which it is near
+	historySight = 90 * day               // how far ahead the growth of the history matters
+	oldBackup    = 2 * day                // age from which a snapshot that a client has saved is old
+)
+
+// disks reports disks that hang or are slow.
+func (e *exam) disks() {
+	for _, m := range e.members {
+		if why := m.Report.GetHangingDisk(); why != "" {
+			e.add("disk-hangs", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(why)),
+				"The member cannot store writes. It sends its clients to the others if they have a quorum, and returns by itself when the write has finished.",
+				Step{"Check the disk on the machine of " + m.name + ":", "dmesg -T | tail -n 50"})
+			continue
+		}
+		recent := m.within(time.Minute)
+		if len(recent) < 2 {
+			continue
+		}
+		syncs := m.now().WalSyncs - recent[0].WalSyncs
+		mean := time.Duration(m.now().WalSyncUs-recent[0].WalSyncUs) * time.Microsecond / time.Duration(max(syncs, 1))
+		if syncs < minSyncs || mean < slowSync {
+			continue
+		}
+		next := []Step{{"Move other programs, such as backups and logs, off that disk, or put the WAL on a faster one with --wal-dir. To see who uses it:", "iostat -x 1 5"}}
+		others := e.those(func(o *member) bool { return o != m && o.votes() && e.trouble(o) == "" })
+		if m == e.leader && len(others) > 0 {
+			next = append(next, Step{"Meanwhile, let another member lead:", e.at(m.Member.GetClientURLs(), "move-leader", others[0].argument())})
+		}
+		e.add("disk-slow", Urgent, fmt.Sprintf("On %s, the last %d fsyncs of the WAL took %s on average.", m.name, syncs, Span(mean)),
+			"Writes wait for the disks of a majority, and a slow disk of the leader causes elections. A suitable disk takes less than 10 ms.", next...)
+	}
+}
+
+// compact returns the step that removes the history.
+func (e *exam) compact() Step {
+	var revision int64
+	for _, m := range e.members {
+		revision = max(revision, m.now().GetRevision())
+	}
+	return Step{"Delete the keys that nobody needs, and remove the history. Older revisions can no longer be read or reverted to:",
+		e.command("compaction", strconv.FormatInt(revision, 10))}
+}
+
+// space reports members that have no space left, or will have none soon.
+func (e *exam) space() {
+	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
+	for _, m := range full {
+		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work.",
+			Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())}, e.compact())
+	}
+	near := e.those(func(m *member) bool {
+		quota := m.Report.GetSpace().GetQuotaBytes()
+		return quota > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(quota)
+	})
+	alarmed := slices.ContainsFunc(e.GetAlarms(), func(a *coorddpb.StoredAlarm) bool { return a.Type == "NOSPACE" })
+	switch {
+	case len(near) > 0:
+		quota := near[0].Report.Space.QuotaBytes
+		check, severity, means := "quota-near", Urgent, "At the quota, the cluster refuses writes that need space."
+		if alarmed {
+			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
+		}
+		e.add(check, severity, fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(near[0].now().UsedBytes), size(quota)), means,
+			e.compact(), e.restart(e.members, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", 2*quota)))
+	case alarmed && len(full) == 0:
+		e.add("alarm-nospace", Broken, "The alarm NOSPACE is active, but no member that answers lacks space.", "The cluster refuses writes that need space.",
+			Step{"It ends by itself within seconds. Otherwise:", e.command("alarm", "disarm")})
+	}
+	for _, m := range e.members {
+		s := m.Report.GetSpace()
+		if s.GetDiskBytes() == 0 || m.Report.FullDisk != "" {
+			continue
+		}
+		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
+		switch growth := s.QuotaBytes - s.FileBytes; {
+		case s.FreeBytes < min(lowDisk, s.DiskBytes/10):
+			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes)), "When it is full, the member cannot store writes.", room)
+		case s.FreeBytes < growth:
+			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth)),
+				"The disk will be full before the quota is reached, and alerts about the quota come too late.",
+				room, e.restart([]*member{m}, fmt.Sprintf("with --quota-backend-bytes %d if that is impossible", s.FileBytes+s.FreeBytes/2)))
+		}
+	}
+}
+
+// history reports data that grow because nobody compacts them.
+func (e *exam) history() {
+	m := e.leader
+	if m == nil || m.before(patience) == nil || m.Report.GetSpace().GetAutoCompaction() {
+		return
+	}
+	first, now := m.Report.Samples[0], m.now()
+	observed, growth, room := millis(first.AgeMs), now.UsedBytes-first.UsedBytes, m.Report.GetSpace().GetQuotaBytes()-now.UsedBytes
+	// A client may compact at long intervals, as Kubernetes does.
+	compacts := now.CompactedRevision != first.CompactedRevision || now.CompactedRevision > 0 && observed < 30*time.Minute
+	if compacts || growth <= 0 || room <= 0 || now.Revision == first.Revision {
+		return
+	}
+	left := observed.Seconds() * float64(room) / float64(growth)
+	if left > historySight.Seconds() {
+		return
+	}
+	severity := Advice
+	if left < day.Seconds() && (observed >= 10*time.Minute || room < now.UsedBytes) { // otherwise it may be a short burst
+		severity = Urgent
+	}
+	e.add("history-grows", severity,
+		fmt.Sprintf("Nobody compacts the history, and the data have grown by %s in %s. At this rate they reach the quota in %s.", size(growth), Span(observed), Span(time.Duration(left*float64(time.Second)))),
+		"Each write keeps the old value until a compaction. At the quota, the cluster refuses writes that need space.",
+		e.restart(e.members, "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"), e.compact())
+}
+
+// integrity reports wrong data.
+func (e *exam) integrity() {
+	for _, m := range e.members {
+		switch {
+		case m.Report.GetRepairing():
+			e.add("member-repairs", Urgent, fmt.Sprintf("The data of %s are wrong, and it replaces them by those of the leader.", m.name),
+				"It serves no keys meanwhile. The repair needs a quorum, and no command. The data of a healthy machine do not change.",
+				Step{"Check the memory and the disk of its machine (docs/integrity.md):", "dmesg -T | tail -n 50"})
+		case m.Report.GetDamage() != "":
+			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
+				"No majority of other members can repair it. Its answers may be wrong.",
+				Step{"Rescue a copy of what it has:", e.at(m.Member.GetClientURLs(), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")},
+				Step{Text: "Start the members that are down, if there are any. Otherwise restore a backup from before the damage into a new directory (docs/backup.md)."})
+		}
+	}
+	for _, a := range e.GetAlarms() {
+		switch {
+		case a.Type != "CORRUPT":
+		case !a.Compared:
+			e.add("alarm-corrupt", Broken, "A client has raised the alarm CORRUPT.", "The cluster refuses writes until a client clears it.",
+				Step{"Check that all members have the same hash:", e.command("endpoint", "hashkv", "--cluster")}, Step{"If so:", e.command("alarm", "disarm")})
+		case a.MemberId == 0:
+			e.add("data-differ", Broken, "The members have different data, and no majority agrees.", "The cluster refuses writes, and reads depend on the member.",
+				Step{Text: "Start the members that are down. Their answers can make a majority."},
+				Step{"Otherwise see which members differ, and choose the right ones as docs/integrity.md says:", e.command("endpoint", "hashkv", "--cluster")})
+		}
+	}
+}
+
+// backups reports backups that are missing, old, or would be lost with the data.
+func (e *exam) backups() {
+	scheduled := e.those(func(m *member) bool { return m.Report.GetBackups().GetIntervalMs() > 0 })
+	save := Step{"Save a snapshot now, on another machine:", e.command("snapshot", "save", "backup.db")}
+	for _, m := range scheduled {
+		b := m.Report.Backups
+		// Saving may take longer than a short interval.
+		overdue := min(m.since(b.SavedUnixMs), millis(m.Report.UptimeMs)) > 2*millis(b.IntervalMs)+10*time.Minute
+		if b.Error == "" && !overdue {
+			continue
+		}
+		seen := m.name + " has saved no backup."
+		if b.SavedUnixMs != 0 {
+			seen = fmt.Sprintf("The newest backup of %s is %s old.", m.name, Span(m.since(b.SavedUnixMs)))
+		}
+		if b.Error != "" {
+			seen += " The last attempt has failed: " + sentence(b.Error)
+		}
+		e.add("backup-fails", Urgent, seen, "After the loss of the cluster, all later writes would be lost.",
+			Step{Text: "Check the space and the permissions of its --backup-dir. The member tries again within ten minutes."}, save)
+	}
+	if len(scheduled) > 0 && !slices.ContainsFunc(scheduled, func(m *member) bool { return !m.Report.Backups.OnDataDisk }) && e.complete() {
+		e.add("backup-on-data-disk", Advice, fmt.Sprintf("The backups of %s are in the same file system as the data.", names(scheduled)),
+			"A lost disk takes its backups with it, and backups can fill the disk of the data.",
+			e.restart(scheduled, "with a --backup-dir on another disk"))
+	}
+	if age, ok := e.backupAge(); len(scheduled) == 0 && e.complete() && (!ok || age > oldBackup) {
+		seen := "No member saves backups, and no client has saved a snapshot since the members started."
+		if ok {
+			seen = fmt.Sprintf("No member saves backups, and the last snapshot that a client has saved is %s old.", Span(age))
+		}
+		e.add("no-backup", Advice, seen, "Replicas do not help against a mistaken deletion or the loss of all disks.",
+			save, e.restart(e.members, "with a --backup-dir on another disk"))
+	}
+}
+
+// complete reports whether all members have made a whole report, so that what none has reported does
+// not exist.
+func (e *exam) complete() bool {
+	return !slices.ContainsFunc(e.members, func(m *member) bool { return m.Report.GetRelease() == "" })
+}

@@ -1,0 +1,176 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+// Condition is the state of a whole cluster.
+type Condition string
+
+// The conditions.
+const (
+	Healthy     Condition = "healthy"     // all members work
+	Degraded    Condition = "degraded"    // it has a leader with a quorum, but a member, a connection or an alarm needs attention
+	Unavailable Condition = "unavailable" // the answering member sees no leader with a quorum
+)
+
+// Summary is the state of a cluster in a few figures. Its JSON form is the output of coordd status.
+type Summary struct {
+	ClusterID   string    `json:"cluster_id"`
+	Condition   Condition `json:"condition"`
+	SeenBy      string    `json:"seen_by"` // name of the answering member
+	Leader      string    `json:"leader"`  // its name, or ""
+	Revision    int64     `json:"revision"`
+	FormatLevel uint32    `json:"format_level"`
+	Voters      int       `json:"voters"`
+	Working     int       `json:"working_voters"`
+	Tolerates   int       `json:"tolerated_failures"` // of any voters, in addition to the current ones
+	Alarms      []string  `json:"alarms"`
+	BackupAge   *int64    `json:"last_backup_age_seconds"` // nil if no member knows of a backup
+	Members     []Member  `json:"members"`
+}
+
+// Member is the state of one member. Its figures are 0 if it has not answered.
+type Member struct {
+	Name       string   `json:"name"`
+	ID         string   `json:"id"`
+	Role       string   `json:"role"`    // leader, voter or learner
+	Trouble    string   `json:"trouble"` // "" if it works
+	Answers    bool     `json:"answers"`
+	MayRestart bool     `json:"may_restart"` // the cluster has a quorum without it
+	Lag        uint64   `json:"lag_entries"`
+	Release    string   `json:"release"` // "" if it is unknown
+	UsedBytes  int64    `json:"used_bytes"`
+	QuotaBytes int64    `json:"quota_bytes"`
+	FreeBytes  int64    `json:"disk_free_bytes"`
+	ClientURLs []string `json:"client_urls"`
+}
+
+// Summarize returns the summary of a description.
+func Summarize(d *coorddpb.DescribeResponse) Summary {
+	c := newCluster(d)
+	working := c.those(func(m *member) bool { return m.votes() && c.trouble(m) == "" })
+	s := Summary{
+		ClusterID: hex(d.GetHeader().GetClusterId()), Condition: Healthy, SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
+		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{},
+	}
+	impaired := len(s.Alarms) > 0
+	for _, m := range c.members {
+		row := c.summarize(m)
+		row.MayRestart = c.serves() && hasQuorum(without(working, m), c.quorum())
+		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
+		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
+	}
+	if age, ok := c.backupAge(); ok {
+		s.BackupAge = new(int64(age.Seconds()))
+	}
+	if !c.serves() {
+		s.Condition = Unavailable
+		return s
+	}
+	if impaired {
+		s.Condition = Degraded
+	}
+	s.Leader = keytext.Printable(c.leader.name)
+	for s.Tolerates < maxTolerated && survives(working, 0, s.Tolerates+1, c.quorum()) {
+		s.Tolerates++
+	}
+	return s
+}
+
+func (c *cluster) summarize(m *member) Member {
+	row := Member{
+		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Trouble: keytext.Printable(c.trouble(m)), Answers: m.Report != nil,
+		Release: keytext.Printable(m.Report.GetRelease()), UsedBytes: m.now().GetUsedBytes(),
+		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(), FreeBytes: m.Report.GetSpace().GetFreeBytes(), ClientURLs: []string{},
+	}
+	switch {
+	case m == c.leader && c.serves():
+		row.Role = "leader"
+	case !m.votes():
+		row.Role = "learner"
+	}
+	if row.Answers {
+		row.Lag = c.lag(m)
+	}
+	for _, u := range m.Member.GetClientURLs() {
+		row.ClientURLs = append(row.ClientURLs, keytext.Printable(u))
+	}
+	return row
+}
+
+// alarms returns the stored alarms, and those that only their members know.
+func (c *cluster) alarms() []string {
+	all := []string{}
+	add := func(typ string, m *member) {
+		if m != nil {
+			typ += " on " + m.name
+		}
+		if typ = keytext.Printable(typ); !slices.Contains(all, typ) {
+			all = append(all, typ)
+		}
+	}
+	for _, a := range c.GetAlarms() {
+		add(a.Type, c.byID(a.MemberId))
+	}
+	for _, m := range c.members {
+		if m.Report.GetRepairing() || m.Report.GetDamage() != "" {
+			add("CORRUPT", m)
+		}
+		if m.Report.GetSplit() != "" {
+			add("SPLIT", m)
+		}
+	}
+	return all
+}
+
+// backupAge returns the age of the newest snapshot that a member has saved or sent to a client.
+func (c *cluster) backupAge() (age time.Duration, ok bool) {
+	for _, m := range c.members {
+		if at := max(m.Report.GetBackups().GetSavedUnixMs(), m.Report.GetBackups().GetSentUnixMs()); at != 0 {
+			if !ok || m.since(at) < age {
+				age, ok = max(m.since(at), 0), true
+			}
+		}
+	}
+	return age, ok
+}
+
+// maxTolerated bounds the search for the number of tolerated failures. It is exact for up to ten voters.
+const maxTolerated = 4
+
+// survives reports whether the working voters have a quorum after any n of those from an index on
+// have failed.
+func survives(working []*member, from, n, quorum int) bool {
+	if n == 0 || len(working)-n < quorum {
+		return n == 0 && hasQuorum(working, quorum)
+	}
+	for i := from; i+n <= len(working); i++ {
+		if !survives(without(working, working[i]), i, n-1, quorum) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasQuorum reports whether one of the working voters is connected with enough of them to lead.
+func hasQuorum(working []*member, quorum int) bool {
+	return slices.ContainsFunc(working, func(leader *member) bool {
+		cutOff := func(m *member) bool { return leader.misses(m) || m.misses(leader) }
+		return len(slices.DeleteFunc(slices.Clone(working), cutOff)) >= quorum
+	})
+}
+
+func without(list []*member, m *member) []*member {
+	return slices.DeleteFunc(slices.Clone(list), func(other *member) bool { return other == m })
+}
+
+// mostAdvanced returns the member of a list that has applied the most entries.
+func mostAdvanced(list []*member) *member {
+	return slices.MaxFunc(list, func(a, b *member) int { return cmp.Compare(a.now().GetAppliedIndex(), b.now().GetAppliedIndex()) })
+}

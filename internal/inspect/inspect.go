@@ -1,0 +1,165 @@
+// Package inspect examines the data directory of a stopped member: whose it is, how far it got, and
+// whether it is whole. It changes no file, so the directory may be read-only. While it reads, it
+// holds the lock of the directory, so the member cannot start. It has no goroutines.
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/wal"
+)
+
+// Directory is what a data directory contains. A field is empty if damage hides it. Its JSON form is
+// the output of coordd doctor --data-dir.
+type Directory struct {
+	Name        string   `json:"name"`
+	MemberID    string   `json:"member_id"`
+	ClusterID   string   `json:"cluster_id"`
+	Origin      string   `json:"origin"`
+	FormatLevel uint32   `json:"format_level"`
+	Members     []string `json:"members"`  // as name=URL
+	Revision    int64    `json:"revision"` // in the data file; later entries may have further ones
+	Applied     uint64   `json:"applied_index"`
+	LastIndex   uint64   `json:"last_index"` // of the last entry in the WAL
+	LastTerm    uint64   `json:"last_term"`
+	Whole       bool     `json:"whole"` // the WAL and the data file were read, and match their checksums
+
+	Findings []doctor.Finding `json:"findings"`
+}
+
+// inspection is the state of Examine.
+type inspection struct {
+	Directory
+	dir datadir.Dir
+	id  member.ID // 0 without a WAL
+}
+
+// Examine reads all files of a member. Damage is a finding. It returns an error if d has no member,
+// if the member runs, or if the files may not be read.
+func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
+	in := &inspection{Directory: Directory{Members: []string{}, Findings: []doctor.Finding{}}, dir: d.Source()}
+	d = in.dir
+	if takeover.Pending(d) {
+		in.add("etcd-directory", doctor.Advice, d.Root+" has the data of etcd, or a takeover that is incomplete.", "Its files were not checked.",
+			doctor.Step{Text: "To take it over, start coordd with the flags of etcd on all members (docs/migration.md)."})
+		return in.Directory, nil
+	}
+	_, noData := os.Stat(d.Data())
+	hasWAL := wal.Exists(vfs.OS(), d.WALDir())
+	if noData != nil && (!hasWAL || !errors.Is(noData, fs.ErrNotExist)) {
+		return Directory{}, fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member, and check that its disk is mounted", d.Root, noData)
+	}
+	lock, err := d.LockToRead()
+	if err != nil {
+		return Directory{}, fmt.Errorf("%w; to examine a running member, use --endpoints instead of --data-dir", err)
+	}
+	defer func() { _ = lock.Close() }() // only read
+	walErr := in.readWAL(hasWAL)
+	dataErr := in.readData(ctx)
+	if err := errors.Join(walErr, dataErr); ctx.Err() != nil || errors.Is(err, fs.ErrPermission) {
+		return Directory{}, errors.Join(ctx.Err(), err)
+	}
+	in.Whole = walErr == nil && dataErr == nil
+	in.judge(walErr, dataErr)
+	return in.Directory, nil
+}
+
+func (in *inspection) add(check string, severity doctor.Severity, seen, means string, next ...doctor.Step) {
+	in.Findings = append(in.Findings, doctor.NewFinding(check, severity, seen, means, next...))
+}
+
+// otherWAL is the error for a WAL that is missing, or belongs to another member.
+type otherWAL struct{ error }
+
+func (in *inspection) readWAL(exists bool) error {
+	if !exists {
+		return otherWAL{fmt.Errorf("there is no WAL in %s", in.dir.WALDir())}
+	}
+	if err := in.dir.CheckPair(); err != nil {
+		return otherWAL{err}
+	}
+	log, err := wal.Read(vfs.OS(), in.dir.WALDir())
+	if err != nil {
+		return err
+	}
+	in.id = member.ID(log.Meta.MemberID)
+	in.MemberID, in.ClusterID = in.id.String(), member.ID(log.Meta.ClusterID).String()
+	in.LastIndex, in.LastTerm = log.Start.Index, log.Start.Term
+	if n := len(log.Entries); n > 0 {
+		in.LastIndex, in.LastTerm = log.Entries[n-1].GetIndex(), log.Entries[n-1].GetTerm()
+	}
+	return nil
+}
+
+func (in *inspection) readData(ctx context.Context) error {
+	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{ReadOnly: true}})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = m.Close() }() // only read
+	in.Revision, in.Applied = m.KV.Revision(), m.Position().Index
+	in.Origin, in.FormatLevel = fmt.Sprintf("%x", m.Members.Origin()), uint32(m.Members.Level())
+	for _, other := range m.Members.Members() {
+		for _, u := range other.PeerURLs {
+			in.Members = append(in.Members, other.Name+"="+u)
+		}
+		if other.ID == in.id {
+			in.Name = other.Name
+		}
+	}
+	if slices.Contains(m.Members.RemovedIDs(), in.id) {
+		in.add("member-removed", doctor.Broken, "The member was removed from its cluster.", "It cannot start with these data, which are old.",
+			doctor.Step{Text: "Move the directory to a safe place, and add a new member (docs/members.md)."})
+	}
+	if _, diverged := m.Alarms.Diverged(uint64(in.id)); diverged && in.id != 0 {
+		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not recover a cluster from them.",
+			doctor.Step{Text: "Start the member. It replaces its data by those of the leader (docs/integrity.md)."})
+	}
+	if err := m.Check(); err != nil {
+		return err
+	}
+	image, err := m.Backend.Snapshot()
+	if err != nil {
+		return err
+	}
+	return errors.Join(image.Verify(ctx, nil), image.Close())
+}
+
+// judge adds the findings for the errors of the two files.
+func (in *inspection) judge(walErr, dataErr error) {
+	replace := doctor.Step{Text: "If the other members have a quorum, move the directory to a safe place, and replace the member (docs/members.md)."}
+	rescue := doctor.Step{
+		Text:    "If this is the only copy, make a new cluster of the data file. The writes of the last moments are missing:",
+		Command: keytext.Command("coordd", "snapshot", "restore", in.dir.Data(), "--skip-hash-check", "--data-dir", "rescued"),
+	}
+	if dataErr != nil {
+		rescue = doctor.Step{Text: "Otherwise use the data of another member (docs/recovery.md), or restore a backup (docs/backup.md)."}
+		in.add("data-damaged", doctor.Broken, "The data file is not whole: "+dataErr.Error(), "The member may not start, or may answer wrongly.", replace, rescue)
+	}
+	switch {
+	case errors.As(walErr, new(otherWAL)):
+		in.add("wal-missing", doctor.Broken, "The WAL of the member was not found: "+walErr.Error(), "The member does not start without its votes and its latest writes.",
+			doctor.Step{Text: "If the member has the flag --wal-dir, add it to this command, and check that its disk is mounted."}, replace, rescue)
+	case walErr != nil:
+		in.add("wal-damaged", doctor.Broken, "The WAL is not whole: "+walErr.Error(), "The member does not start.", replace, rescue)
+	}
+	if standing.HeldBack(vfs.OS(), in.dir.Member()) {
+		in.add("held-back", doctor.Urgent, "The member has stopped voting, because it has met another cluster or a leader with entries that it has lost.",
+			"It does not vote after its next start either. Its files may have the only copy of some writes.",
+			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md has the choices."})
+	}
+}
