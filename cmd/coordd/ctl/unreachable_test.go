@@ -27,6 +27,8 @@ txn
 compaction 1
 watch k
 watch k -i
+history k
+revert k --rev 1 --yes
 lease grant 10
 lease revoke 1
 lease timetolive 1
