@@ -173,11 +173,20 @@ func (d Dir) LockToRead() (io.Closer, error) {
 	return d.locked(vfs.LockToRead(filepath.Join(d.Member(), lockName)))
 }
 
+// inUse is the error for the data directory at a path whose lock another process has.
+type inUse string
+
+func (root inUse) Error() string {
+	return fmt.Sprintf("data directory %s is in use by another process or node; stop it, or choose another Config.Dir (--data-dir)", string(root))
+}
+
+func (inUse) Unwrap() error { return vfs.ErrLocked }
+
 // locked returns a lock, or an error that says what to do.
 func (d Dir) locked(lock io.Closer, err error) (io.Closer, error) {
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return nil, fmt.Errorf("data directory %s is in use by another process or node; stop it, or choose another Config.Dir (--data-dir)", d.Root)
+		return nil, inUse(d.Root)
 	case errors.Is(err, os.ErrPermission):
 		return nil, d.notOwner(err)
 	case err != nil:
