@@ -141,10 +141,10 @@ type Config struct {
 type tuning struct {
 	standing func() (aside, split string) // replaces what the member has decided about its cluster
 
-	stall           time.Duration // limit of a write of the WAL
-	repair, quota   time.Duration
-	scrub           scrub.Intervals
-	maxStoppedBytes int
+	stall                 time.Duration // limit of a write of the WAL
+	repair, quota, sample time.Duration
+	scrub                 scrub.Intervals
+	maxStoppedBytes       int
 }
 
 // withDefaults returns the configuration with every zero value replaced.

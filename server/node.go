@@ -140,7 +140,7 @@ func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
 	n.disks, disks.Relieve = disks, n.relieve
 	n.withdrawal, n.announced.ready = newWithdrawal(n.presence), make(chan struct{})
 	n.place = newPlace(n)
-	n.reporting.samples.Take = n.sample
+	n.reporting.samples.Take, n.reporting.samples.Every = n.sample, cfg.tuning.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposer{
 		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),

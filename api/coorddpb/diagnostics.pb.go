@@ -1168,7 +1168,7 @@ type ActivityRequest struct {
 	DurationMs int64 `protobuf:"varint,1,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	// prefix_depth is the number of parts of a key, separated by slashes, that form its prefix. The
 	// default is 2. The last part of a key with several parts never belongs to the prefix.
-	PrefixDepth   int32 `protobuf:"varint,2,opt,name=prefix_depth,json=prefixDepth,proto3" json:"prefix_depth,omitempty"`
+	PrefixDepth   int64 `protobuf:"varint,2,opt,name=prefix_depth,json=prefixDepth,proto3" json:"prefix_depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1210,7 +1210,7 @@ func (x *ActivityRequest) GetDurationMs() int64 {
 	return 0
 }
 
-func (x *ActivityRequest) GetPrefixDepth() int32 {
+func (x *ActivityRequest) GetPrefixDepth() int64 {
 	if x != nil {
 		return x.PrefixDepth
 	}
@@ -1575,7 +1575,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fActivityRequest\x12\x1f\n" +
 	"\vduration_ms\x18\x01 \x01(\x03R\n" +
 	"durationMs\x12!\n" +
-	"\fprefix_depth\x18\x02 \x01(\x05R\vprefixDepth\"\x8e\x03\n" +
+	"\fprefix_depth\x18\x02 \x01(\x03R\vprefixDepth\"\x8e\x03\n" +
 	"\x10ActivityResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x1f\n" +
 	"\vduration_ms\x18\x02 \x01(\x03R\n" +

@@ -4415,7 +4415,7 @@ func (m *ActivityRequest) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.PrefixDepth |= int32(b&0x7F) << shift
+				m.PrefixDepth |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -7751,7 +7751,7 @@ func (m *ActivityRequest) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				m.PrefixDepth |= int32(b&0x7F) << shift
+				m.PrefixDepth |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

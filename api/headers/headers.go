@@ -8,8 +8,9 @@ const (
 	// AcceptDamage, with the value "true" in a call of Snapshot, asks for the data even if they are damaged.
 	// Without it, such a call fails with the code DataLoss.
 	AcceptDamage = "coordd-accept-damage"
-	// User and Password, in a call of the service Diagnostics, identify the caller without a token. A login needs a
-	// quorum, and these calls do not. The member compares the password with its own data, which may be old.
-	User     = "coordd-user-bin"
+	// User, in a call of the service Diagnostics, names the caller instead of a token. A login needs a quorum, and
+	// these calls do not.
+	User = "coordd-user-bin"
+	// Password is the password of User. The member compares it with its own data, which may be old.
 	Password = "coordd-password-bin"
 )

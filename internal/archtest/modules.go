@@ -14,6 +14,7 @@ var embedModules = map[string]string{
 	"github.com/grpc-ecosystem/grpc-gateway/v2": "the JSON gateway; with websocket, it adds 2 % to the size of a program that embeds a node",
 	"github.com/planetscale/vtprotobuf":         "encoding of messages without reflection",
 	"github.com/prometheus/client_golang":       "metrics",
+	"github.com/prometheus/client_model":        "the values of metrics, for reports; client_golang links it anyway",
 	"go.etcd.io/bbolt":                          "the data file",
 	"go.etcd.io/raft/v3":                        "consensus",
 	"go.uber.org/zap":                           "the text log",

@@ -55,7 +55,7 @@ func (e *exam) leadership() {
 	}
 	endpoints := slices.Clone(e.endpoints)
 	for _, m := range silent {
-		seen += fmt.Sprintf(" %s does not answer: %s", m.name, e.silence(m))
+		seen += fmt.Sprintf(" %s does not answer %s", m.name, e.silence(m))
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
 	}
 	next := []Step{
@@ -73,9 +73,15 @@ func (e *exam) leadership() {
 	e.add("quorum-lost", Broken, seen, "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve.", next...)
 }
 
-// silence returns why m has not answered.
+// silence returns where and why m has not answered.
 func (e *exam) silence(m *member) string {
-	return sentence(cmp.Or(e.self.link(m).GetError(), m.Silence))
+	return failure(m, cmp.Or(e.self.link(m).GetError(), m.Silence))
+}
+
+// failure returns the end of a sentence about a failed connection to m.
+func failure(m *member, why string) string {
+	urls := strings.Join(m.Member.GetPeerURLs(), ", ")
+	return "at " + urls + ": " + sentence(strings.TrimPrefix(why, urls+": "))
 }
 
 // silentMembers reports the members that nobody reaches. Without a quorum, leadership names the voters.
@@ -84,7 +90,7 @@ func (e *exam) silentMembers() {
 		return
 	}
 	for _, m := range e.those(func(m *member) bool { return m.Report == nil && len(e.reachedBy(m)) == 0 }) {
-		seen := fmt.Sprintf("%s does not answer at %s: %s", m.name, strings.Join(m.Member.GetPeerURLs(), ", "), e.silence(m))
+		seen := fmt.Sprintf("%s does not answer %s", m.name, e.silence(m))
 		remove := e.command("member", "remove", m.argument())
 		if m.Member.GetName() == "" {
 			e.add("member-never-started", Urgent, "The new member "+seen, "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile.",
@@ -111,7 +117,7 @@ func (e *exam) links() {
 		}
 		why := cmp.Or(from[0].link(to).Error, "the connection is not open yet")
 		e.add("member-unreachable", Urgent,
-			fmt.Sprintf("%s runs, but %s cannot reach it at %s: %s", to.name, names(from), strings.Join(to.Member.GetPeerURLs(), ", "), sentence(why)),
+			fmt.Sprintf("%s runs, but %s cannot reach it %s", to.name, names(from), failure(to, why)),
 			"The cluster continues as long as a majority reaches the leader. It may tolerate fewer failures.",
 			Step{Text: linkAdvice(why, from[0], to)}, e.again())
 	}

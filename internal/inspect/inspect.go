@@ -64,8 +64,11 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 		return Directory{}, fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member, and check that its disk is mounted", d.Root, noData)
 	}
 	lock, err := d.LockToRead()
+	if errors.Is(err, vfs.ErrLocked) {
+		return Directory{}, fmt.Errorf("a process uses data directory %s: to examine a running member, use --endpoints instead of --data-dir", d.Root)
+	}
 	if err != nil {
-		return Directory{}, fmt.Errorf("%w; to examine a running member, use --endpoints instead of --data-dir", err)
+		return Directory{}, err
 	}
 	defer func() { _ = lock.Close() }() // only read
 	walErr := in.readWAL(hasWAL)

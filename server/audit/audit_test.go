@@ -49,7 +49,7 @@ func TestCall(t *testing.T) {
 var notShown = names(`
 	value password hashedPassword token
 	sort_order sort_target min_mod_revision max_mod_revision min_create_revision max_create_revision
-	result target progress_notify progress_request filters fragment checkpoints remaining_TTL ver
+	result target progress_notify progress_request filters fragment checkpoints remaining_TTL ver duration_ms prefix_depth
 `)
 
 // requests calls f with a new message of each type of requests.

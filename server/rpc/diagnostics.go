@@ -34,6 +34,15 @@ type diagnosticsService struct {
 	locks    *lock.Service
 }
 
+// addDiagnostics creates the service Diagnostics, and connects it with the other services and the node.
+func (s *Services) addDiagnostics() {
+	s.diagnostics = &diagnosticsService{node: s.cfg.Node, activity: s.handlers.activity, locks: s.locks}
+	s.Watch.activity = s.handlers.activity
+	if n, ok := s.cfg.Node.(describer); ok {
+		n.AddToReports(s.addToReport)
+	}
+}
+
 // Describe returns the state of all members. Only root sees their settings and the names of clients.
 func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error) {
 	n, ok := s.node.(describer)

@@ -193,13 +193,9 @@ func New(cfg Config) (*Services, error) {
 		metrics:     m,
 		handlers:    h,
 		health:      newHealthService(h.gate.health),
-		diagnostics: &diagnosticsService{node: n, activity: h.activity, locks: locks},
 		descriptors: descriptors,
 	}
-	s.Watch.activity = h.activity
-	if d, ok := n.(describer); ok {
-		d.AddToReports(s.addToReport)
-	}
+	s.addDiagnostics()
 	return s, nil
 }
 

@@ -7,28 +7,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/api/errs/grpcerr"
-	"github.com/coordd/coordd/api/headers"
-	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/pkg/usertext"
 )
-
-// withCredentials returns a context for calls of the service Diagnostics on [client.Client.Conn]. It
-// has the password instead of a token, because a login needs a quorum.
-func (s *settings) withCredentials(ctx context.Context) context.Context {
-	switch {
-	case s.token != "":
-		return metadata.AppendToOutgoingContext(ctx, "token", strings.TrimSpace(string(usertext.Decode([]byte(s.token)))))
-	case s.user != "":
-		return metadata.AppendToOutgoingContext(ctx, headers.User, s.user, headers.Password, s.password)
-	}
-	return ctx
-}
 
 // diagnosticError returns the error of a call of the service Diagnostics, with advice.
 func (s *settings) diagnosticError(err error) error {
@@ -36,14 +19,14 @@ func (s *settings) diagnosticError(err error) error {
 		return &advised{errors.New("the server does not describe its cluster: it is etcd, an older release of coordd, or a proxy with a namespace"),
 			"use the address of a current member, or `endpoint status --cluster`"}
 	}
-	return s.advise(grpcerr.FromStatus(err))
+	return s.advise(err)
 }
 
 // describeAll asks all endpoints at once. It returns when all have answered, when enough accepts a
 // description, or when there is a description and the time patience has passed. The error is that of
 // the first endpoint if there is no description.
 func (s *settings) describeAll(ctx context.Context, patience time.Duration, enough func(*coorddpb.DescribeResponse) bool) ([]doctor.Answer, error) {
-	asking, stop := context.WithTimeout(s.withCredentials(ctx), s.commandTimeout)
+	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
 	defer stop()
 	answers := make([]doctor.Answer, len(s.endpoints))
 	done := make(chan int, len(answers))
@@ -54,7 +37,7 @@ func (s *settings) describeAll(ctx context.Context, patience time.Duration, enou
 		}
 		defer c.Close() //nolint:errcheck // always returns nil
 		go func() {
-			d, err := services.NewDiagnosticsClient(c.Conn()).Describe(asking, new(coorddpb.DescribeRequest))
+			d, err := c.Describe(asking, "")
 			answers[i] = doctor.Answer{Endpoint: endpoint, Description: d, Err: s.diagnosticError(err)}
 			done <- i
 		}()

@@ -3,6 +3,7 @@
 // auth, user and role. Others use only files: hashkv, check data, and a part of snapshot. They accept the flags and
 // environment variables of etcdctl and etcdutl, and print the same output, so that scripts for these keep working.
 // The commands history and revert exist only in coordd.
+// The commands status, doctor and top show what a cluster does. Package doctor draws their conclusions.
 //
 // The program adds the result of [Commands] to its root command. It executes that command with a
 // context that ends at SIGINT, SIGTERM or SIGHUP. It passes the error to [Report], which prints it
@@ -21,6 +22,7 @@
 //
 //	0    success; also when an interrupt ends lock or elect while they hold the lock or the leadership
 //	1    the request failed
+//	2    status has found a degraded cluster
 //	3    the input is invalid
 //	4    the format or feature is not supported
 //	5    the server has ended a watch

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
 	"github.com/coordd/coordd/internal/doctor"
@@ -69,7 +68,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 	first := answers[slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Description != nil })]
 	summary := doctor.Summarize(first.Description)
 	measurements := make([]top.Measurement, len(summary.Members))
-	ctx, cancel := context.WithTimeout(m.withCredentials(ctx), m.interval+m.dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.interval+m.dialTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var used []string
@@ -100,7 +99,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 
 // ask returns the activity of a member.
 func (m *meter) ask(ctx context.Context, c *client.Client, member doctor.Member, depth int) (*coorddpb.ActivityResponse, error) {
-	a, err := services.NewDiagnosticsClient(c.Conn()).Activity(ctx, &coorddpb.ActivityRequest{DurationMs: m.interval.Milliseconds(), PrefixDepth: int32(depth)})
+	a, err := c.Activity(ctx, "", m.interval, depth)
 	if err != nil {
 		return nil, m.diagnosticError(err)
 	}

@@ -27,6 +27,9 @@ txn
 compaction 1
 watch k
 watch k -i
++ status
++ doctor
++ top
 history k
 revert k --rev 1 --yes
 lease grant 10

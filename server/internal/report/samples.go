@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -12,10 +13,12 @@ import (
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
+// defaultInterval is the default time between two samples.
+const defaultInterval = 5 * time.Second
+
 const (
-	interval   = 5 * time.Second // between two samples
-	keepRecent = 12              // samples of a minute
-	keepOld    = 6               // samples of an hour
+	keepRecent = 12 // samples of a minute
+	keepOld    = 6  // samples of an hour
 	oldEvery   = 10 * time.Minute
 )
 
@@ -23,6 +26,8 @@ const (
 type Samples struct {
 	// Take returns the current counters.
 	Take func() *coorddpb.Sample
+	// Every is the time between two samples, or 0 for defaultInterval.
+	Every time.Duration
 
 	mu          sync.Mutex // guards the fields below
 	old, recent []taken    // the oldest first
@@ -36,7 +41,7 @@ type taken struct {
 
 // Run takes samples until ctx ends. It returns nil.
 func (s *Samples) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, interval) == nil {
+	for backoff.Sleep(ctx, cmp.Or(s.Every, defaultInterval)) == nil {
 		s.add(taken{time.Now(), s.Take()})
 	}
 	return nil

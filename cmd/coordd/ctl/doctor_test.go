@@ -1,0 +1,295 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// Each test produces findings on real members, and removes them by their advice. Package server has those that need
+// a broken disk.
+
+const allEndpoints = "--endpoints m1:2379,m2:2379,m3:2379"
+
+func TestDoctorUnderLoad(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.AutoCompactionRetention = "1h" }
+		l.found("m1", "m2", "m3")
+		l.want(strings.Replace(l.findings("", "no-backup")[0].Next[0].Command, "backup.db", filepath.Join(l.dir, "backup.db"), 1), 0)
+		for range 5 {
+			l.write(50, 1000, 100*time.Millisecond)
+			l.want("doctor", 0, "No findings.")
+		}
+	})
+}
+
+func TestDoctorLostMembers(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.stop("m3")
+		l.settle()
+		l.findings(allEndpoints, "member-down")
+		l.findings("--endpoints m1:2379,m9:2379", "member-down", "endpoint-fails")
+		l.start("m3")
+		l.settle()
+		l.findings(allEndpoints)
+
+		l.want("member add m4 --peer-urls http://m4:2380", 0)
+		l.follow(l.findings("", "member-never-started")[0], "member remove")
+		l.findings("")
+
+		l.write(1, 1, 0)
+		l.stop("m2", "m3")
+		l.settle()
+		lost := l.findings("", "quorum-lost")[0]
+		if !strings.Contains(lost.Seen, "m1 has the data up to revision 2") {
+			l.t.Error(lost.Seen)
+		}
+		l.stop("m1")
+		l.follow(lost, "coordd recover")
+		l.start("m1")
+		l.settle()
+		l.findings("")
+
+		l.start("m2") // a lost machine boots
+		l.settle()
+		l.findings("--endpoints m2:2379", "stands-aside")
+		l.findings("--endpoints m1:2379,m2:2379", "different-clusters")
+		l.stop("m2")
+		l.findings("--data-dir "+filepath.Join(l.dir, "m2"), "held-back")
+	})
+}
+
+func TestDoctorPartitions(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.lead("m2")
+		l.sever("m1", "m3", true)
+		l.settle()
+		if f := l.findings("--endpoints m2:2379", "member-unreachable", "member-unreachable")[0]; !strings.Contains(f.Seen, "m1 runs, but m3 cannot reach it at http://m1:2380: no route to host") {
+			l.t.Error(f.Seen)
+		}
+		l.sever("m1", "m2", true)
+		l.settle()
+		// m1 cannot know that the others serve. Its advice finds that out.
+		l.want(l.findings("", "quorum-lost")[0].Next[0].Command, 1, "m1 runs, but m2 and m3 cannot reach it", "0 broken")
+		l.sever("m2", "m3", true)
+		l.settle()
+		l.findings(allEndpoints, "no-leader", "member-unreachable", "member-unreachable", "member-unreachable")
+		for _, link := range [][2]string{{"m1", "m2"}, {"m1", "m3"}, {"m2", "m3"}} {
+			l.sever(link[0], link[1], false)
+		}
+		l.settle()
+		l.findings(allEndpoints)
+	})
+}
+
+func TestDoctorAddresses(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("member update m1 --peer-urls http://localhost:2380", 0)
+		l.follow(l.findings("", "peer-address")[0], "member update")
+		l.findings("")
+
+		l.want("member add m2 --peer-urls http://m2:2380", 0)
+		l.flags = func(c *embed.Config) {
+			c.ClusterState, c.AdvertiseClientURLs = "existing", []string{"http://localhost:2379"}
+		}
+		l.start("m2", "m1", "m2")
+		l.settle()
+		l.findings("", "client-address", "founding-flags")
+		l.flags = func(c *embed.Config) { c.ClusterState = "existing" }
+		for _, name := range []string{"m1", "m2"} {
+			l.stop(name)
+			l.start(name, "m1", "m2")
+		}
+		l.settle()
+		l.findings("")
+
+		l.stop("m1", "m2")
+		l.flags = func(c *embed.Config) { c.ForceNewCluster = true }
+		l.start("m1", "m1")
+		l.settle()
+		l.findings("", "force-new-cluster")
+	})
+}
+
+func TestDoctorReleases(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) {
+			if c.Name == "m2" {
+				c.MaxFormatLevel = 1
+			}
+		}
+		l.found("m1", "m2", "m3")
+		l.findings("", "mixed-releases")
+		l.restart(func(*embed.Config) {})
+		l.findings("")
+	})
+}
+
+func TestDoctorSpace(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.QuotaBytes = 4 << 20 }
+		l.found("m1")
+		l.write(12, 100<<10, time.Second)
+		if f := l.findings("", "history-grows")[0]; f.Severity != "advice" || !strings.Contains(f.Seen, "reach the quota in") {
+			l.t.Error(f)
+		}
+		l.write(21, 100<<10, time.Second)
+		l.findings("", "quota-near", "history-grows")
+		for code := 0; code == 0; l.wait(time.Second) {
+			_, code = l.run("put app/config/key " + strings.Repeat("v", 100<<10))
+		}
+		l.want("status", 2, "Alarms: NOSPACE on m1")
+		out, _ := l.run("doctor")
+		i := strings.Index(out, "coordd compaction")
+		if !strings.HasPrefix(out, "BROKEN: alarm-nospace") || i < 0 {
+			l.t.Fatal(out)
+		}
+		l.want(strings.SplitN(out[i:], "\n", 2)[0], 0)
+		l.settle()
+		l.findings("")
+
+		l.stop("m1")
+		l.flags = func(c *embed.Config) { c.QuotaBytes = 1 << 60 }
+		l.start("m1", "m1")
+		l.settle()
+		if runtime.GOOS == "linux" { // elsewhere the size of a disk is unknown
+			l.findings("", "disk-below-quota")
+		}
+	})
+}
+
+func TestDoctorAlarm(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		_, err := services.NewMaintenanceClient(l.nodes["m1"].Conn()).Alarm(l.t.Context(),
+			&rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_ACTIVATE, Alarm: rpcpb.AlarmType_CORRUPT, MemberID: l.nodes["m1"].ID()})
+		testnode.Must(l.t, err)
+		l.follow(l.findings("", "alarm-corrupt")[0], "alarm disarm")
+		l.findings("")
+	})
+}
+
+func TestDoctorBackups(t *testing.T) {
+	inLab(t, func(l *lab) {
+		blocked := filepath.Join(l.dir, "backups")
+		testnode.Must(l.t, os.WriteFile(blocked, nil, 0o600))
+		l.flags = func(c *embed.Config) { c.Backup.Dir, c.Backup.Interval = filepath.Join(blocked, "m1"), 10*time.Second }
+		l.found("m1")
+		l.findings("", "backup-fails")
+		testnode.Must(l.t, os.Remove(blocked))
+		l.settle()
+		l.findings("", "backup-on-data-disk")
+		l.want("status", 0, "s ago")
+	})
+}
+
+func TestDoctorClients(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.MaxClientCalls, c.AutoCompactionRetention = 2, "1h" }
+		l.found("m1")
+		ctx, cancel := context.WithCancel(l.t.Context())
+		defer cancel()
+		for i := range 3 { // watchers whose client reads nothing
+			if i == 1 {
+				l.write(80, 100<<10, 0)
+				l.settle()
+				l.findings("", "slow-watchers")
+			}
+			w, err := services.NewWatchClient(l.nodes["m1"].Conn()).Watch(ctx)
+			testnode.Must(l.t, err)
+			_ = w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("app/config/key")}}})
+			l.wait(time.Second)
+		}
+		cancel()
+		l.wait(time.Second)
+		l.findings("", "client-limited")
+		l.wait(time.Minute)
+		l.findings("")
+	})
+}
+
+// Listeners need a real network. The member has listeners on all addresses, and nobody calls them.
+func TestDoctorListeners(t *testing.T) {
+	ca := testcert.New(t)
+	pair := ca.Issue(t.TempDir(), "member", "localhost")
+	examine := func(flags func(*embed.Config)) string {
+		cfg := embed.NewTestConfig(t.TempDir())
+		cfg.Logger, cfg.BcryptCost, cfg.QuotaBytes = zap.NewNop(), 4, 1<<20
+		flags(cfg)
+		n, err := embed.Start(t.Context(), cfg)
+		testnode.Must(t, err)
+		defer n.Close()
+		testnode.Must(t, n.WaitReady(testnode.Context(t)))
+		tl := &tool{t: t, node: n}
+		var out string
+		for _, line := range []string{"user add root:secret", "auth enable", "doctor -w json --user root:secret"} {
+			out, _, _ = tl.run(t.Context(), "", strings.Fields(line+" --endpoints m1:2379 --command-timeout 1m")...)
+		}
+		return out
+	}
+	plain := examine(func(c *embed.Config) {
+		c.ListenClientURLs, c.ListenPeerURLs = []string{"http://0.0.0.0:0"}, []string{"http://0.0.0.0:0"}
+	})
+	secure := examine(func(c *embed.Config) {
+		c.ListenClientURLs, c.ListenPeerURLs = []string{"https://0.0.0.0:0"}, []string{"https://0.0.0.0:0"}
+		c.ClientTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile}
+		c.PeerTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}
+	})
+	for _, check := range []string{"peer-port-open", "passwords-without-tls"} {
+		if !strings.Contains(plain, check) || strings.Contains(secure, check) {
+			t.Errorf("%s: without TLS: %s, with TLS: %s", check, plain, secure)
+		}
+	}
+	for _, file := range []string{pair.CertFile, ca.File} { // both are valid for a day
+		if strings.Count(secure, file+" expires in 24 hours") != 1 || !strings.Contains(secure, `"certificate-expires","severity":"urgent"`) {
+			t.Errorf("%s: %s", file, secure)
+		}
+	}
+}
+
+func TestDoctorDataDir(t *testing.T) {
+	inLab(t, func(l *lab) {
+		d := datadir.Dir{Root: filepath.Join(l.dir, "m1"), WAL: filepath.Join(l.dir, "wal")}
+		l.flags = func(c *embed.Config) { c.WALDir = d.WAL }
+		l.found("m1")
+		l.write(3, 2000, time.Second)
+		id, flags := l.nodes["m1"].ID(), fmt.Sprintf("--data-dir %s --wal-dir %s", d.Root, d.WAL)
+		l.want("doctor "+flags, 1, "use --endpoints")
+		l.stop("m1")
+		l.env["COORDD_USER"] = "root" // must not ask for a password
+		l.want("doctor "+flags, 0, fmt.Sprintf("Member: m1 (%x)", id), "revision 4;", "are whole", "No findings")
+		l.want("doctor --data-dir "+l.dir, 1, "cannot find a member")
+		l.findings("--data-dir "+d.Root, "wal-missing")
+		damage := func(path string) {
+			data, err := os.ReadFile(path)
+			testnode.Must(l.t, err)
+			testnode.Must(l.t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("vvvvvvvv"), []byte("vvvvwvvv")), 0o600))
+		}
+		segments, _ := filepath.Glob(filepath.Join(d.WAL, "*.wal"))
+		damage(segments[0])
+		rescue := l.findings(flags, "wal-damaged")[0]
+		delete(l.env, "COORDD_USER")
+		l.want(strings.Replace(rescue.Next[1].Command, " rescued", " "+filepath.Join(l.dir, "rescued"), 1), 0)
+		l.findings("--data-dir " + filepath.Join(l.dir, "rescued"))
+		damage(d.Data())
+		l.findings(flags, "data-damaged", "wal-damaged")
+	})
+}

@@ -1,0 +1,223 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// lab is members in virtual time, with a network in memory. A member m has the addresses m:2379 and m:2380.
+type lab struct {
+	t       *testing.T
+	dir     string
+	network *embed.Network
+	flags   func(*embed.Config) // changes the settings of each member that starts
+	env     map[string]string
+
+	mu    sync.Mutex
+	nodes map[string]*embed.Node
+	cut   map[[2]string]bool // links from a member to a peer address that fail
+	conns map[[2]string][]net.Conn
+}
+
+// inLab runs a test in a lab without members.
+func inLab(t *testing.T, test func(l *lab)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := &lab{
+			t: t, dir: t.TempDir(), network: embed.NewNetwork(), flags: func(*embed.Config) {}, env: map[string]string{"COORDD_ENDPOINTS": "m1:2379"},
+			nodes: map[string]*embed.Node{}, cut: map[[2]string]bool{}, conns: map[[2]string][]net.Conn{},
+		}
+		defer func() {
+			for name := range l.nodes {
+				l.stop(name)
+			}
+		}()
+		test(l)
+	})
+}
+
+// found starts the members of a new cluster.
+func (l *lab) found(names ...string) {
+	for _, name := range names {
+		l.start(name, names...)
+	}
+	l.settle()
+}
+
+// wait lets virtual time pass.
+func (*lab) wait(d time.Duration) { time.Sleep(d) }
+
+// settle waits until members have elected a leader and have some samples.
+func (l *lab) settle() { time.Sleep(16 * time.Second) }
+
+// start starts a member, whose --initial-cluster has the founders, by default m1 to m3.
+func (l *lab) start(name string, founders ...string) {
+	l.t.Helper()
+	if len(founders) == 0 {
+		founders = []string{"m1", "m2", "m3"}
+	}
+	var initial []string
+	for _, f := range founders {
+		initial = append(initial, fmt.Sprintf("%s=http://%[1]s:2380", f))
+	}
+	cfg := embed.NewConfig()
+	cfg.Name, cfg.Dir, cfg.UnsafeNoFsync, cfg.Logger = name, filepath.Join(l.dir, name), true, zap.NewNop()
+	cfg.InitialCluster, cfg.AdvertisePeerURLs = strings.Join(initial, ","), []string{"http://" + name + ":2380"}
+	cfg.AdvertiseClientURLs, cfg.BcryptCost, cfg.QuotaBytes = []string{"http://" + name + ":2379"}, 4, 64<<20
+	cfg.PeerDialer = func(ctx context.Context, address string) (net.Conn, error) { return l.dialPeer(ctx, name, address) }
+	l.flags(cfg)
+	ln, err := l.network.Listen(strings.TrimPrefix(cfg.AdvertisePeerURLs[0], "http://"))
+	testnode.Must(l.t, err)
+	cfg.PeerListeners = []net.Listener{ln}
+	n, err := embed.Start(l.t.Context(), cfg)
+	testnode.Must(l.t, err)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.nodes[name] = n
+}
+
+func (l *lab) stop(names ...string) {
+	for _, name := range names {
+		_ = l.nodes[name].Close() // a removed member has an error
+		l.mu.Lock()
+		delete(l.nodes, name)
+		l.mu.Unlock()
+	}
+}
+
+// restart starts m1 to m3 again, one after another, with other flags.
+func (l *lab) restart(flags func(*embed.Config)) {
+	l.flags = flags
+	for _, name := range []string{"m1", "m2", "m3"} {
+		l.stop(name)
+		l.start(name)
+		time.Sleep(4 * time.Second)
+	}
+	l.settle()
+}
+
+func (l *lab) dialPeer(ctx context.Context, from, address string) (net.Conn, error) {
+	link := [2]string{from, address}
+	conn, err := l.network.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cut[link] {
+		return nil, errors.Join(errors.New("no route to host"), conn.Close())
+	}
+	l.conns[link] = append(l.conns[link], conn)
+	return conn, nil
+}
+
+// sever cuts or restores the links between two members.
+func (l *lab) sever(a, b string, cut bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, link := range [][2]string{{a, b + ":2380"}, {b, a + ":2380"}} {
+		l.cut[link] = cut
+		for _, conn := range l.conns[link] {
+			_ = conn.Close()
+		}
+	}
+}
+
+func (l *lab) dialClient(ctx context.Context, _, address string) (net.Conn, error) {
+	l.mu.Lock()
+	n := l.nodes[strings.TrimSuffix(address, ":2379")]
+	l.mu.Unlock()
+	if n == nil {
+		return nil, errors.New("connection refused")
+	}
+	return n.Dialer()(ctx, address)
+}
+
+// run runs a command line without quotes, and returns all that it has written and its exit code.
+func (l *lab) run(line string) (string, int) {
+	var out bytes.Buffer
+	root := &cobra.Command{Use: "coordd", SilenceErrors: true, SilenceUsage: true}
+	root.SetOut(&out)
+	root.SetErr(&out)
+	root.SetIn(strings.NewReader(""))
+	root.AddCommand(commands(&settings{
+		lookup: func(name string) (string, bool) { v, ok := l.env[name]; return v, ok },
+		extra:  []client.Option{client.WithDialer(l.dialClient)},
+	})...)
+	root.SetArgs(strings.Fields(strings.TrimPrefix(line, "coordd ")))
+	code := Report(&out, root.ExecuteContext(l.t.Context()))
+	return out.String(), code
+}
+
+// want runs a command line, and checks its exit code and parts of its output.
+func (l *lab) want(line string, code int, parts ...string) string {
+	l.t.Helper()
+	out, got := l.run(line)
+	words := strings.Join(strings.Fields(out), " ")
+	if got != code || slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(words, p) }) {
+		l.t.Fatalf("%s: want exit code %d and %q, got %d:\n%s", line, code, parts, got, out)
+	}
+	return out
+}
+
+// findings checks that doctor finds exactly the given checks, and returns its findings. It ignores the lack of backups.
+func (l *lab) findings(flags string, checks ...string) []doctor.Finding {
+	l.t.Helper()
+	out, code := l.run("doctor -w json " + flags)
+	var result struct{ Findings []doctor.Finding }
+	if err := json.Unmarshal([]byte(out), &result); err != nil {
+		l.t.Fatalf("%v: %s", err, out)
+	}
+	found := slices.DeleteFunc(result.Findings, func(f doctor.Finding) bool { return f.Check == "no-backup" && !slices.Contains(checks, f.Check) })
+	severe := slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Severity != doctor.Advice })
+	if !slices.EqualFunc(found, checks, func(f doctor.Finding, check string) bool { return f.Check == check }) || severe != (code == 1) {
+		l.t.Fatalf("want the findings %q, got exit code %d and %s", checks, code, out)
+	}
+	return found
+}
+
+// follow runs the command in the advice of a finding that contains a text.
+func (l *lab) follow(f doctor.Finding, text string) {
+	l.t.Helper()
+	i := slices.IndexFunc(f.Next, func(s doctor.Step) bool { return strings.Contains(s.Command, text) })
+	if i < 0 {
+		l.t.Fatalf("no command with %q in %+v", text, f)
+	}
+	l.want(f.Next[i].Command, 0)
+}
+
+// write puts a value of a size n times, with a pause after each.
+func (l *lab) write(n, size int, pause time.Duration) {
+	l.t.Helper()
+	for range n {
+		_, err := l.nodes["m1"].Client().Put(l.t.Context(), "app/config/key", strings.Repeat("v", size))
+		testnode.Must(l.t, err)
+		time.Sleep(pause)
+	}
+}
+
+// lead makes a member the leader.
+func (l *lab) lead(name string) {
+	l.t.Helper()
+	l.want("move-leader "+name+" --endpoints m1:2379,m2:2379,m3:2379", 0)
+	time.Sleep(time.Second)
+}

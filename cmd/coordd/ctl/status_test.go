@@ -1,0 +1,119 @@
+package ctl
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/cmd/coordd/internal/top"
+	"github.com/coordd/coordd/internal/testnode"
+)
+
+// Status follows a cluster from healthy to unavailable, with a password, and always answers within two seconds.
+func TestStatus(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.lead("m2")
+		l.want("user add root:secret", 0)
+		l.want("user add reader:other", 0)
+		l.want("auth enable", 0)
+		l.want("status", 1, "authentication is enabled")
+		l.want("status --user root:wrong", 1, "authentication failed")
+		l.want("doctor --user reader:other", 0, "that needs the role root")
+		l.want("top --user reader:other", 1, "permission denied")
+		status := func(flags string, code int, parts ...string) {
+			l.t.Helper()
+			begin := time.Now()
+			if l.want("status --user reader:other "+flags, code, parts...); time.Since(begin) > 2*time.Second {
+				l.t.Errorf("took %v", time.Since(begin))
+			}
+		}
+		status("", 0, "is healthy. m2 leads", "Tolerates: 1 more failure", "May restart: m1, m2, m3 (one", "m3 voter works 0")
+
+		l.sever("m1", "m3", true) // without m2, the other two have no quorum
+		l.settle()
+		status("--endpoints m2:2379", 2, "is degraded", "Tolerates: 0 more", "May restart: m1, m3 (one")
+		status("", 2, "m3 voter not reached by m1")
+		l.sever("m1", "m3", false)
+
+		l.stop("m3")
+		l.settle()
+		status("--endpoints m3:2379,m1:2379", 2, "m3 voter does not answer", "2 of 3 work", "May restart: m3 Alarms")
+		l.stop("m2")
+		l.settle()
+		status("", 1, "is unavailable: m1 sees no leader")
+		status("-w json", 1, `"condition":"unavailable"`, `"tolerated_failures":0`)
+		status("--endpoints m3:2379", 1, "connection refused")
+	})
+}
+
+func TestMemberNames(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "db1", "m3") // db1 is a hexadecimal number
+		l.want("move-leader db1 --endpoints m1:2379,db1:2379,m3:2379", 0)
+		l.want("member update m3 --peer-urls http://m3:2380", 0)
+		l.want("member remove m4", 128, "the name of a member")
+		l.want("member remove db2", 1, "member not found")
+		l.want("status", 0, "db1 leads")
+		l.want("member remove db1", 0)
+		l.settle()
+		l.want("status", 0, "2 of 2 work", "no member, or writes stop")
+	})
+}
+
+// Top adds up the calls at all members. Names cannot control the terminal.
+func TestTop(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		ctx, c2, c3 := l.t.Context(), l.nodes["m2"].Client(), l.nodes["m3"].Client()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			l.wait(time.Second)
+			for range 20 {
+				l.want("put app/config/a/b v --endpoints m2:2379", 0)
+				_, err := c3.Put(ctx, "app/config/\x1b[2J", "v")
+				testnode.Must(l.t, err)
+			}
+			_, err := c2.Get(ctx, "\x1b[2J")
+			testnode.Must(l.t, err)
+			s, err := concurrency.NewSession(ctx, c2)
+			testnode.Must(l.t, err)
+			testnode.Must(l.t, concurrency.NewMutex(s, "jobs/nightly").Lock(ctx))
+			testnode.Must(l.t, s.Close())
+		}()
+		w, err := services.NewWatchClient(l.nodes["m1"].Conn()).Watch(ctx)
+		testnode.Must(l.t, err)
+		create := &rpcpb.WatchCreateRequest{Key: []byte("app/"), RangeEnd: []byte("app0")}
+		testnode.Must(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		go func() {
+			for err := error(nil); err == nil; {
+				_, err = w.Recv()
+			}
+		}()
+		var f top.Frame
+		testnode.Must(l.t, json.Unmarshal([]byte(l.want("top --interval 10s -w json", 0)), &f))
+		<-done
+		for _, c := range []struct {
+			list []top.Rate
+			want top.Rate
+		}{
+			{f.Prefixes, top.Rate{Name: "app/config/", PerSecond: 4}}, {f.Prefixes, top.Rate{Name: `"\x1b[2J"`, PerSecond: 0.1}},
+			{f.Watches, top.Rate{Name: "app/", PerSecond: 4}}, {f.Locks, top.Rate{Name: "jobs/nightly", PerSecond: 0.1}},
+		} {
+			if !slices.Contains(c.list, c.want) {
+				l.t.Errorf("%v is not in %v", c.want, c.list)
+			}
+		}
+		if m := f.Methods[0]; m.Name != "Put" || m.PerSecond != 4 || m.Errors != 0 {
+			l.t.Errorf("the methods are %v", f.Methods)
+		}
+		l.stop("m3")
+		l.want("top", 0, "m3: does not answer", "PREFIX")
+		l.want("top --interval 1m", 128, "--interval must be")
+	})
+}

@@ -1,0 +1,180 @@
+package doctor
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+// Packages ctl and server produce findings on real members. These tests have the rules that they cannot reach.
+
+const now = 1_800_000_000_000
+
+// healthy returns the description of n voters without findings. The first one answers and leads.
+func healthy(n int) *coorddpb.DescribeResponse {
+	d := &coorddpb.DescribeResponse{Header: &rpcpb.ResponseHeader{ClusterId: 7, MemberId: 1}}
+	for id := uint64(1); id <= uint64(n); id++ {
+		r := &coorddpb.MemberReport{
+			Release: "1.0.0", Leader: 1, Term: 2, UnixMs: now, UptimeMs: day.Milliseconds(), Setup: &coorddpb.Setup{},
+			Space:   &coorddpb.Space{QuotaBytes: 2 << 30, FreeBytes: 10 << 30, DiskBytes: 20 << 30},
+			Backups: &coorddpb.Backups{IntervalMs: time.Hour.Milliseconds(), SavedUnixMs: now},
+		}
+		for _, age := range []int64{3_600_000, 15_000, 0} {
+			r.Samples = append(r.Samples, &coorddpb.Sample{AgeMs: age, CommitIndex: 100, AppliedIndex: 100, Revision: 50})
+		}
+		for to := uint64(1); to <= uint64(n); to++ {
+			if to != id {
+				r.Links = append(r.Links, &coorddpb.Link{To: to, Connected: true})
+			}
+		}
+		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: &rpcpb.Member{ID: id, Name: fmt.Sprint("m", id)}, Report: r})
+	}
+	return d
+}
+
+func TestFindings(t *testing.T) {
+	type described = *coorddpb.DescribeResponse
+	grow := func(d described, compacted int64) {
+		s := d.Members[0].Report.Samples
+		s[0].CompactedRevision, s[2].CompactedRevision, s[2].Revision, s[2].UsedBytes = 10, compacted, 60, 200<<20
+	}
+	expire := func(d described, in time.Duration, c *coorddpb.Certificate) {
+		c.ExpiryUnixMs = now + in.Milliseconds()
+		d.Members[1].Report.Setup.Certificates = append(d.Members[1].Report.Setup.Certificates, c)
+	}
+	for _, c := range []struct {
+		want   string
+		change func(d described)
+	}{
+		{"", func(described) {}},
+		{"advice clocks-differ: The clock of m2 is 5 s behind that of m1.", func(d described) { d.Members[1].ClockOffsetMs = -5000 }},
+		{"", func(d described) { d.Members[1].ClockOffsetMs = 900 }},
+		{"urgent disk-low: The disk of m2 has only 100 MiB free.", func(d described) { d.Members[1].Report.Space.FreeBytes = 100 << 20 }},
+		{"broken disk-full: On m2, it is full.", func(d described) { d.Members[1].Report.FullDisk = "it is full" }},
+		{"broken split: m2 knows of", func(d described) { d.Members[1].Report.Split = "two" }},
+		{"broken data-differ", func(d described) { d.Alarms = []*coorddpb.StoredAlarm{{Type: "CORRUPT", Compared: true}} }},
+		{"urgent member-behind: m2 lacks 10 entries", func(d described) {
+			for i, s := range d.Members[1].Report.Samples {
+				s.CommitIndex, s.AppliedIndex = uint64(70+10*i), uint64(70+10*i)
+			}
+		}},
+		{"", func(d described) { d.Members[0].Report.Samples[2].CommitIndex = 90_000 }}, // a burst
+		{"urgent member-not-ready", func(d described) { d.Members[1].Report.Absent = "it waits" }},
+		{"urgent history-grows: Nobody compacts the history, and the data have grown by 200 MiB in 60 minutes. At this rate they reach the quota in 9 hours.",
+			func(d described) { grow(d, 10) }},
+		{"", func(d described) { grow(d, 20) }},
+		{"urgent backup-fails: The newest backup of m2 is 3 hours old.", func(d described) { d.Members[1].Report.Backups.SavedUnixMs -= 3 * 3_600_000 }},
+		{"advice mixed-releases: The members differ. m1 and m3: release 1.0.0, format level up to 0; m2: an older release", func(d described) {
+			d.Members[1].Report = &coorddpb.MemberReport{Leader: 1, Samples: []*coorddpb.Sample{{AppliedIndex: 100}}}
+		}},
+		{"", func(d described) { expire(d, 31*day, &coorddpb.Certificate{}) }},
+		{"advice certificate-expires", func(d described) { expire(d, 20*day, &coorddpb.Certificate{}) }},
+		{"broken certificate-expires", func(d described) { expire(d, -day, &coorddpb.Certificate{Authority: true}) }},
+		{"advice certificate-expires", func(d described) { // the old authority of a finished replacement
+			expire(d, -day, &coorddpb.Certificate{Authority: true})
+			expire(d, 900*day, &coorddpb.Certificate{Authority: true, Subject: "new"})
+		}},
+	} {
+		d := healthy(3)
+		c.change(d)
+		var got []string
+		for _, f := range Examine([]Answer{{Description: d}}, nil) {
+			got = append(got, fmt.Sprintf("%s %s: %s", f.Severity, f.Check, f.Seen))
+		}
+		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want)) {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+// The tolerated failures and the members that may be restarted are those that trying all sets of members finds.
+func TestTolerance(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		n := rapid.IntRange(1, 7).Draw(t, "voters")
+		d, working := healthy(n), uint(1)<<n-1
+		var cut [7][7]bool
+		for range rapid.IntRange(0, n).Draw(t, "cut links") {
+			a, b := rapid.IntRange(0, n-1).Draw(t, "from"), rapid.IntRange(0, n-1).Draw(t, "to")
+			for _, l := range d.Members[a].Report.Links {
+				if l.To == uint64(b+1) {
+					l.Connected, cut[a][b], cut[b][a] = false, true, true
+				}
+			}
+		}
+		for i := 1; i < n; i++ {
+			if rapid.IntRange(0, 5).Draw(t, "fault") == 0 {
+				d.Members[i].Report.Repairing, working = true, working&^(1<<i)
+			}
+		}
+		elects := func(set uint) bool {
+			for leader := range n {
+				votes := 0
+				for i := range n {
+					if set&(1<<i) != 0 && set&(1<<leader) != 0 && !cut[leader][i] {
+						votes++
+					}
+				}
+				if votes > n/2 {
+					return true
+				}
+			}
+			return false
+		}
+		fatal := n
+		for lost := range uint(1) << n {
+			if !elects(working &^ lost) {
+				fatal = min(fatal, bits.OnesCount(lost))
+			}
+		}
+		s := Summarize(d)
+		if s.Tolerates != max(fatal-1, 0) {
+			t.Errorf("tolerates %d, but %d failures stop it", s.Tolerates, fatal)
+		}
+		for i, m := range s.Members {
+			if m.MayRestart != elects(working&^(1<<i)) {
+				t.Errorf("%s may restart: %v", m.Name, m.MayRestart)
+			}
+		}
+	})
+}
+
+func TestTextsStayText(t *testing.T) {
+	const name = "-x \x1b[2J'; rm\n\u202e"
+	d := healthy(3)
+	d.Members[1].Member.Name, d.Members[1].Report, d.Members[1].Silence = name, nil, name
+	d.Members[2].Report.Aside, d.Members[2].Report.Setup.DataDir = name, "/my data's"
+	found := Examine([]Answer{{Endpoint: "a:1", Description: d}, {Endpoint: name, Err: errors.New(name)}}, []string{"--user", "a b"})
+	text := fmt.Sprint(found, Summarize(d))
+	if strings.ContainsAny(text, "\x1b\n\u202e") || !strings.Contains(text, `coordd overrule --data-dir '/my data'\''s'`) || !strings.Contains(text, "--user 'a b'") {
+		t.Errorf("%q", text)
+	}
+}
+
+// No description, however odd, ends in a panic or in advice without steps.
+func FuzzExamine(f *testing.F) {
+	for n := range 4 {
+		data, _ := proto.Marshal(healthy(n))
+		f.Add(data)
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		d := new(coorddpb.DescribeResponse)
+		if d.UnmarshalVT(data) != nil || len(d.Members) > 12 {
+			return
+		}
+		found := Examine([]Answer{{Description: d}, {Description: d}}, nil)
+		if _, err := json.Marshal(Summarize(d)); err != nil || slices.ContainsFunc(found, func(f Finding) bool { return len(f.Next) == 0 }) {
+			t.Error(err, found)
+		}
+	})
+}
