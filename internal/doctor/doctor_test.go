@@ -149,6 +149,27 @@ func TestTolerance(t *testing.T) {
 	})
 }
 
+// A member whose certificate is refused runs. Nobody must start, remove or replace it.
+func TestWrongCertificate(t *testing.T) {
+	for silent := 1; silent <= 2; silent++ {
+		d := healthy(3)
+		for i, m := range d.Members {
+			for _, l := range m.Report.Links {
+				if l.To > uint64(3-silent) {
+					l.Connected, l.Error = false, "https://m:2380: remote error: tls: unknown certificate authority"
+				}
+			}
+			if i >= 3-silent {
+				m.Report = nil
+			}
+		}
+		text := fmt.Sprint(Examine([]Answer{{Description: d}}, nil))
+		if !strings.Contains(text, "Correct the peer certificates") || strings.Contains(text, "recover") || strings.Contains(text, "remove") {
+			t.Error(text)
+		}
+	}
+}
+
 func TestTextsStayText(t *testing.T) {
 	const name = "-x \x1b[2J'; rm\n\u202e"
 	d := healthy(3)

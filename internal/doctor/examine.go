@@ -62,7 +62,7 @@ type exam struct {
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
-	(*exam).sides, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).progress,
+	(*exam).sides, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).progress, (*exam).voterCount,
 	(*exam).disks, (*exam).space, (*exam).history, (*exam).integrity, (*exam).backups,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
 	(*exam).certificates, (*exam).listeners, (*exam).clients,
@@ -155,9 +155,13 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			return m.Report == nil && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
 		}
 		if a.Description == nil && !slices.ContainsFunc(e.members, explains) {
+			advice := "Start its member, or remove it from the endpoints of your clients."
+			if aboutTLS(fmt.Sprint(a.Err)) {
+				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
+			}
 			e.add("endpoint-fails", Broken, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
 				"Clients may be unable to use it.",
-				Step{"Start its member, or remove it from the endpoints of your clients. To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
+				Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
 		}
 	}
 }
@@ -182,5 +186,6 @@ func (e *exam) again() Step { return Step{"Then check the result:", e.command("d
 
 // restart returns the step that restarts members with other flags.
 func (e *exam) restart(list []*member, how string) Step {
+	list = slices.DeleteFunc(slices.Clone(list), func(m *member) bool { return m.Report == nil && m.Member.GetName() == "" })
 	return Step{fmt.Sprintf("Restart %s %s. Before each restart, see which members may be restarted:", names(list), how), e.command("status")}
 }

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,6 +59,12 @@ func (e *exam) leadership() {
 		seen += fmt.Sprintf(" %s does not answer %s", m.name, e.silence(m))
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
 	}
+	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
+	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
+		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
+			Step{"Start the members that are down. To ask the others for their view:", e.at(endpoints, "doctor")})
+		return
+	}
 	next := []Step{
 		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
 	}
@@ -70,8 +77,16 @@ func (e *exam) leadership() {
 		next = append(next, Step{"Only if their disks are lost for good: stop all members, and run this on the machine of " + best.name +
 			", which has the newest data that are left. Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)})
 	}
-	e.add("quorum-lost", Broken, seen, "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve.", next...)
+	e.add("quorum-lost", Broken, seen, means, next...)
 }
+
+// refuses reports whether a silent member runs, but TLS fails between it and the answering one.
+func (e *exam) refuses(m *member) bool { return aboutTLS(e.self.link(m).GetError() + m.Silence) }
+
+// tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
+var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
+
+func aboutTLS(why string) bool { return tlsWords.MatchString(why) }
 
 // silence returns where and why m has not answered.
 func (e *exam) silence(m *member) string {
@@ -91,6 +106,11 @@ func (e *exam) silentMembers() {
 	}
 	for _, m := range e.those(func(m *member) bool { return m.Report == nil && len(e.reachedBy(m)) == 0 }) {
 		seen := fmt.Sprintf("%s does not answer %s", m.name, e.silence(m))
+		if e.refuses(m) {
+			e.add("member-unreachable", Broken, fmt.Sprintf("%s runs, but nobody can connect to it %s", m.name, e.silence(m)),
+				"It takes no part in the cluster.", Step{Text: linkAdvice(e.silence(m), e.self, m)}, e.again())
+			continue
+		}
 		remove := e.command("member", "remove", m.argument())
 		if m.Member.GetName() == "" {
 			e.add("member-never-started", Urgent, "The new member "+seen, "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile.",
@@ -129,7 +149,7 @@ func linkAdvice(why string, from, to *member) string {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
 	}
 	switch {
-	case has("x509", "tls", "TLS", "certificate"):
+	case aboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart.", from.name, to.name)
 	case has("no such host", "lookup "):
 		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)
@@ -171,4 +191,18 @@ func (e *exam) progress() {
 				"Its clients must use the other members.", Step{"Look into its log and that of " + e.leader.name + ". Then check again:", e.command("doctor")})
 		}
 	}
+}
+
+// voterCount reports an even number of voters.
+func (e *exam) voterCount() {
+	n := len(e.voters())
+	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
+		return
+	}
+	next := Step{Text: "Add a member (docs/members.md)."}
+	if ready := e.those(func(m *member) bool { return !m.votes() && e.trouble(m) == "" }); len(ready) > 0 {
+		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
+	}
+	e.add("even-voters", Advice, fmt.Sprintf("The cluster has %d voters, and needs %d of them.", n, e.quorum()),
+		fmt.Sprintf("It tolerates no more failures than one with %d. One more voter would tolerate one more.", n-1), next)
 }

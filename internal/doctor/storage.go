@@ -47,14 +47,17 @@ func (e *exam) disks() {
 	}
 }
 
-// compact returns the step that removes the history.
-func (e *exam) compact() Step {
+// compact returns steps that end with the removal of the history.
+func (e *exam) compact(first Step) []Step {
 	var revision int64
 	for _, m := range e.members {
 		revision = max(revision, m.now().GetRevision())
 	}
-	return Step{"Delete the keys that nobody needs, and remove the history. Older revisions can no longer be read or reverted to:",
-		e.command("compaction", strconv.FormatInt(revision, 10))}
+	return []Step{
+		first,
+		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.command("snapshot", "save", "before-compaction.db")},
+		{"Then compact. Deleted keys free their space only if they were deleted before this revision:", e.command("compaction", strconv.FormatInt(revision, 10))},
+	}
 }
 
 // space reports members that have no space left, or will have none soon.
@@ -62,7 +65,7 @@ func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
 	for _, m := range full {
 		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work.",
-			Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())}, e.compact())
+			e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)
 	}
 	near := e.those(func(m *member) bool {
 		quota := m.Report.GetSpace().GetQuotaBytes()
@@ -77,7 +80,7 @@ func (e *exam) space() {
 			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
 		}
 		e.add(check, severity, fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(near[0].now().UsedBytes), size(quota)), means,
-			e.compact(), e.restart(e.members, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", 2*quota)))
+			e.compact(e.restart(e.members, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", 2*quota)))...)
 	case alarmed && len(full) == 0:
 		e.add("alarm-nospace", Broken, "The alarm NOSPACE is active, but no member that answers lacks space.", "The cluster refuses writes that need space.",
 			Step{"It ends by itself within seconds. Otherwise:", e.command("alarm", "disarm")})
@@ -123,7 +126,7 @@ func (e *exam) history() {
 	e.add("history-grows", severity,
 		fmt.Sprintf("Nobody compacts the history, and the data have grown by %s in %s. At this rate they reach the quota in %s.", size(growth), Span(observed), Span(time.Duration(left*float64(time.Second)))),
 		"Each write keeps the old value until a compaction. At the quota, the cluster refuses writes that need space.",
-		e.restart(e.members, "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"), e.compact())
+		e.compact(e.restart(e.members, "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"))...)
 }
 
 // integrity reports wrong data.

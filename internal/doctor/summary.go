@@ -62,7 +62,7 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	impaired := len(s.Alarms) > 0
 	for _, m := range c.members {
 		row := c.summarize(m)
-		row.MayRestart = c.serves() && hasQuorum(without(working, m), c.quorum())
+		row.MayRestart = c.serves() && m.Member.GetName() != "" && hasQuorum(without(working, m), c.quorum())
 		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
 		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
 	}

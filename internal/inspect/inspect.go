@@ -4,6 +4,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/wal"
 )
 
@@ -118,11 +120,16 @@ func (in *inspection) readData(ctx context.Context) error {
 	in.Origin, in.FormatLevel = fmt.Sprintf("%x", m.Members.Origin()), uint32(m.Members.Level())
 	for _, other := range m.Members.Members() {
 		for _, u := range other.PeerURLs {
-			in.Members = append(in.Members, other.Name+"="+u)
+			in.Members = append(in.Members, cmp.Or(other.Name, other.ID.String())+"="+u)
 		}
 		if other.ID == in.id {
 			in.Name = other.Name
 		}
+	}
+	if in.id != 0 && in.LastIndex <= raftnode.FoundingIndex && in.Revision <= 1 {
+		in.add("never-served", doctor.Urgent, "The member was created empty, and has never received an entry from a cluster.",
+			"That is normal before a new cluster has its first leader. If the member had data before, they are not here.",
+			doctor.Step{Text: "Check that the disk with its data is mounted. If the data are lost, replace the member (docs/members.md)."})
 	}
 	if slices.Contains(m.Members.RemovedIDs(), in.id) {
 		in.add("member-removed", doctor.Broken, "The member was removed from its cluster.", "It cannot start with these data, which are old.",

@@ -16,8 +16,8 @@ import (
 // diagnosticError returns the error of a call of the service Diagnostics, with advice.
 func (s *settings) diagnosticError(err error) error {
 	if status.Code(err) == codes.Unimplemented {
-		return &advised{errors.New("the server does not describe its cluster: it is etcd, an older release of coordd, or a proxy with a namespace"),
-			"use the address of a current member, or `endpoint status --cluster`"}
+		return &advised{errors.New("the server does not describe its cluster: it is a peer port, etcd, an older release of coordd, or a proxy with a namespace"),
+			"use the client URL of a current member, or `endpoint status --cluster`"}
 	}
 	return s.advise(err)
 }

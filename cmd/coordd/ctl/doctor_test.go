@@ -112,16 +112,27 @@ func TestDoctorAddresses(t *testing.T) {
 		}
 		l.start("m2", "m1", "m2")
 		l.settle()
-		l.findings("", "client-address", "founding-flags")
+		l.findings("", "even-voters", "client-address", "founding-flags")
 		l.flags = func(c *embed.Config) { c.ClusterState = "existing" }
 		for _, name := range []string{"m1", "m2"} {
 			l.stop(name)
 			l.start(name, "m1", "m2")
 		}
 		l.settle()
+		l.want("member add m3 --learner --peer-urls http://m3:2380", 0)
+		l.start("m3")
+		l.settle()
+		l.follow(l.findings("", "even-voters")[0], "member promote m3")
+		l.settle()
 		l.findings("")
 
+		l.stop("m3") // and it loses its disk
+		testnode.Must(l.t, os.RemoveAll(filepath.Join(l.dir, "m3")))
 		l.stop("m1", "m2")
+		l.flags = func(*embed.Config) {}
+		l.start("m3")
+		l.stop("m3")
+		l.findings("--data-dir "+filepath.Join(l.dir, "m3"), "never-served")
 		l.flags = func(c *embed.Config) { c.ForceNewCluster = true }
 		l.start("m1", "m1")
 		l.settle()

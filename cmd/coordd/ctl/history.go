@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -38,11 +39,12 @@ before it. Long differences are cut; -w json has the whole values. Compaction re
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				l, err := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}.List(ctx, q)
+				keys := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}
+				l, err := keys.List(ctx, q)
 				if err == nil && p.format == "json" {
 					err = historyJSON(ctx, p, l)
 				} else if err == nil {
-					err = historyText(ctx, p, l, q.KeysOnly)
+					err = historyText(ctx, p, l, keys, q.KeysOnly)
 				}
 				if errors.Is(err, errs.ErrCompacted) && q.To == 0 {
 					return &advised{err, "the history was compacted while the command read it: run the command again"}
@@ -111,7 +113,7 @@ func leaseName(id int64) string {
 }
 
 // historyText prints a listing for people.
-func historyText(ctx context.Context, p *printer, l *history.Listing, keysOnly bool) error {
+func historyText(ctx context.Context, p *printer, l *history.Listing, keys history.Keys, keysOnly bool) error {
 	err := p.print(func(w *lines) {
 		if l.Compacted > 0 {
 			w.line("The history is compacted at revision %d. Of earlier versions, only those that were current then remain.", l.Compacted)
@@ -131,7 +133,15 @@ func historyText(ctx context.Context, p *printer, l *history.Listing, keysOnly b
 	if err != nil || found {
 		return err
 	}
+	defer p.hintAtPrefix(keys)
 	return p.print(func(w *lines) { w.line("No versions up to revision %d.", l.Revision) })
+}
+
+// hintAtPrefix notes that a key without results looks like a prefix.
+func (p *printer) hintAtPrefix(keys history.Keys) {
+	if !keys.Prefix && strings.HasSuffix(keys.Key, "/") && p.format == "simple" {
+		fmt.Fprintln(p.errOut, "This was only the key itself. For the keys below it, add --prefix.") //nolint:errcheck // only information
+	}
 }
 
 // version adds one event of a history.

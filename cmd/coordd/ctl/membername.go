@@ -2,8 +2,10 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 )
 
@@ -22,12 +24,19 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 	if err != nil {
 		return 0, err
 	}
+	members := list.Members
+	if !slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.ID != 0 }) { // a proxy lists itself
+		d, _ := c.Describe(ctx, "") // without it, only ids work
+		for _, m := range d.GetMembers() {
+			members = append(members, m.Member)
+		}
+	}
 	var named []uint64
-	for _, m := range list.Members {
+	for _, m := range members {
 		if notID == nil && m.ID == id {
 			return id, nil
 		}
-		if m.Name == arg && arg != "" {
+		if m.Name == arg && arg != "" && m.ID != 0 {
 			named = append(named, m.ID)
 		}
 	}

@@ -122,6 +122,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error
 	}
 	switch {
 	case plan.Changes() == 0:
+		p.hintAtPrefix(r.request.Keys)
 	case r.dryRun:
 		r.note("Nothing was written. To make these changes:\n  " + r.line(plan.Base, "dry-run", "write-out"))
 	default:
@@ -170,7 +171,7 @@ func (r *reverting) unprepared(ctx context.Context, err error) error {
 	if oldest, err := r.request.Keys.Compacted(ctx); err == nil {
 		text += fmt.Sprintf(", and the history begins at revision %d", oldest)
 	}
-	return &advised{errors.New(text), "nothing was written; take the old state from a backup: " + r.line(0, "yes", "write-out", "rev", "unchanged-since", "from-snapshot=FILE")}
+	return &advised{errors.New(text), "nothing was written; take the old state from a backup: " + r.line(0, "yes", "write-out", "unchanged-since", "from-snapshot=FILE")}
 }
 
 // stopped adds the next step to an error of the writes.

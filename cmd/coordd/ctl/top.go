@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
 	"github.com/coordd/coordd/internal/doctor"
@@ -57,7 +58,10 @@ type meter struct {
 	*settings
 	interval time.Duration
 	clients  map[string]*client.Client // by their endpoints, separated by commas
+	proxied  bool                      // --endpoints leads to several members
 }
+
+var errOtherMember = errors.New("another member answers")
 
 // measure returns a frame. It returns an error if no member has measured anything.
 func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
@@ -68,7 +72,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 	first := answers[slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Description != nil })]
 	summary := doctor.Summarize(first.Description)
 	measurements := make([]top.Measurement, len(summary.Members))
-	ctx, cancel := context.WithTimeout(ctx, m.interval+m.dialTimeout)
+	limited, cancel := context.WithTimeout(ctx, m.interval+m.dialTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var used []string
@@ -76,7 +80,9 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 	for i, member := range summary.Members {
 		result, endpoints := &measurements[i], member.ClientURLs
 		if result.Member = member.Name; member.Name == summary.SeenBy {
-			own, endpoints = result, []string{first.Endpoint}
+			if own = result; !m.proxied {
+				endpoints = []string{first.Endpoint} // the advertised URL may be out of reach
+			}
 		}
 		if !member.Answers || len(endpoints) == 0 {
 			result.Err = errors.New(cmp.Or(member.Trouble, "has no client URL"))
@@ -87,10 +93,14 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 			continue
 		}
 		used = append(used, strings.Join(endpoints, ","))
-		asking.Go(func() { result.Activity, result.Err = m.ask(ctx, c, member, depth) })
+		asking.Go(func() { result.Activity, result.Err = m.ask(limited, c, member, depth) })
 	}
 	asking.Wait()
 	m.keepClients(used)
+	if own != nil && errors.Is(own.Err, errOtherMember) && !m.proxied {
+		m.proxied = true
+		return m.measure(ctx, depth)
+	}
 	if own != nil && !slices.ContainsFunc(measurements, func(m top.Measurement) bool { return m.Err == nil }) {
 		return top.Frame{}, own.Err
 	}
@@ -100,11 +110,14 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 // ask returns the activity of a member.
 func (m *meter) ask(ctx context.Context, c *client.Client, member doctor.Member, depth int) (*coorddpb.ActivityResponse, error) {
 	a, err := c.Activity(ctx, "", m.interval, depth)
+	if errors.Is(err, errs.ErrPermissionDenied) {
+		return nil, &advised{err, "top needs the role root, because it shows the names of keys and clients"}
+	}
 	if err != nil {
 		return nil, m.diagnosticError(err)
 	}
-	if id := fmt.Sprintf("%x", a.GetHeader().GetMemberId()); id != member.ID {
-		return nil, fmt.Errorf("member %s answers at %s", id, strings.Join(c.Endpoints(), ","))
+	if fmt.Sprintf("%x", a.GetHeader().GetMemberId()) != member.ID {
+		return nil, fmt.Errorf("%w at %s", errOtherMember, strings.Join(c.Endpoints(), ","))
 	}
 	return a, nil
 }
