@@ -52,6 +52,8 @@ type Node struct {
 	front     *front // serves the listeners
 	leaders   leaders
 
+	certificates certificateList // for reports
+
 	stop     sync.Once
 	stopping chan struct{} // closed by Close
 	ready    chan struct{}
@@ -189,6 +191,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
+	n.certificates.last.Store(new(n.readCertificates()))
 	n.member.AddToReports(n.addToReport)
 	return nil
 }

@@ -6,7 +6,10 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
-	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
 )
@@ -24,14 +27,50 @@ func (n *Node) addToReport(r *coorddpb.MemberReport) {
 			s.PlainClientUrls = append(s.PlainClientUrls, l.url)
 		}
 	}
+	s.Certificates = n.certificates.list(n.readCertificates)
+}
+
+// certificateWait is the time for which a report waits for the files of certificates.
+const certificateWait = 100 * time.Millisecond
+
+// certificateList keeps the certificates that were read last. Their files may be on a disk that hangs.
+type certificateList struct {
+	reading atomic.Bool
+	last    atomic.Pointer[[]*coorddpb.Certificate] // set before the first report
+}
+
+// list returns copies of the current certificates, or of the last ones if read does not return soon. At most one
+// goroutine calls read.
+func (l *certificateList) list(read func() []*coorddpb.Certificate) (list []*coorddpb.Certificate) {
+	if l.reading.CompareAndSwap(false, true) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			l.last.Store(new(read()))
+			l.reading.Store(false)
+		}()
+		select {
+		case <-done:
+		case <-time.After(certificateWait):
+		}
+	}
+	for _, c := range *l.last.Load() {
+		list = append(list, proto.CloneOf(c))
+	}
+	return list
+}
+
+// readCertificates returns the certificates of the node and of its authorities.
+func (n *Node) readCertificates() (all []*coorddpb.Certificate) {
+	c := n.cfg
 	describe := func(cert *x509.Certificate, file string, authority bool) {
 		described := &coorddpb.Certificate{
-			File: file, Subject: strings.ToValidUTF8(cert.Subject.String(), "?"), ExpiryUnixMs: cert.NotAfter.UnixMilli(), Authority: authority,
+			File: file, Subject: cert.Subject.String(), ExpiryUnixMs: cert.NotAfter.UnixMilli(), Authority: authority,
 		}
 		if file == "" {
-			described.File, described.Generated = filepath.Join(s.DataDir, "fixtures"), true
+			described.File, described.Generated = filepath.Join(c.Dir, "fixtures"), true
 		}
-		s.Certificates = append(s.Certificates, described)
+		all = append(all, described)
 	}
 	files := map[string]string{
 		"clients": c.ClientTLS.CertFile, "members": c.PeerTLS.CertFile, "outgoing": cmp.Or(c.PeerTLS.ClientCertFile, c.PeerTLS.CertFile),
@@ -44,6 +83,7 @@ func (n *Node) addToReport(r *coorddpb.MemberReport) {
 			describe(cert, file, true)
 		}
 	}
+	return all
 }
 
 // public reports whether other machines can connect to a listener that the node has opened.

@@ -31,7 +31,7 @@ type reporting struct {
 // most a second for the others. It does not check the rights of the caller.
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
-		Header: n.Header(0), Origin: n.origin.get(), FormatLevel: uint32(n.FormatLevel()), AuthEnabled: n.Users().Enabled,
+		Header: n.Header(0), Origin: n.origin.get(), FormatLevel: uint32(n.FormatLevel()),
 	}
 	for _, m := range n.data.Members().Members() {
 		described := &coorddpb.MemberDescription{
@@ -51,6 +51,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{MemberId: a.Member, Type: a.Type.String(), Compared: a.Until != 0})
 	}
 	report.Gather(ctx, n.transport, d.Members)
+	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
 	return d
 }
 
@@ -67,14 +68,14 @@ func (n *Node) report() *coorddpb.MemberReport {
 	h := n.Health()
 	r := &coorddpb.MemberReport{
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())),
-		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(),
+		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(),
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
-			PeerUrls: n.advertised.Load().peer, Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
+			PeerUrls: slices.Clone(n.advertised.Load().peer), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
@@ -89,6 +90,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 	for _, add := range additions {
 		add(r)
 	}
+	report.Clean(r)
 	return r
 }
 

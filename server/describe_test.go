@@ -9,12 +9,22 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/authpb"
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/doctor"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
+	"github.com/coordd/coordd/server/rpc"
 )
 
 // These tests produce the findings of coordd doctor that need a broken disk or member. Package ctl has the others.
@@ -93,13 +103,9 @@ func TestDescribeSlowDisk(t *testing.T) {
 func TestDescribeStuckApplyLoop(t *testing.T) {
 	t.Parallel()
 	c := sampled(newCluster(t, 3)).run()
-	n, held, release := c.nodes[0], make(chan struct{}), make(chan struct{})
-	free := sync.OnceFunc(func() { close(release) })
+	n := c.nodes[0]
+	free := holdApplyLoop(t, n)
 	defer free()
-	go func() {
-		_ = n.applier.Do(t.Context(), func(*apply.Machine) error { close(held); <-release; return nil })
-	}()
-	<-held
 	c.finds(n, "apply-stuck", true, c.tryPut(c.nodes[1]))
 	free()
 	c.finds(n, "apply-stuck", false)
@@ -131,4 +137,44 @@ func TestDescribeWrongData(t *testing.T) {
 	}
 	changeFile(t, n.data.File().Path(), "some value", "same value")
 	c.finds(n, "data-damaged", true)
+}
+
+// A member that does not know yet that authentication is on must not pass on what the others report.
+func TestDescribeBeforeUsersArrive(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3).run()
+	n, other := c.nodes[0], c.nodes[1]
+	s, err := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	conn := inproc.New(inproc.Options{})
+	defer conn.Close()
+	s.Register(conn)
+	defer holdApplyLoop(t, n)()
+	for _, r := range []*requestpb.InternalRaftRequest{
+		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "root", Options: &authpb.UserAddOptions{NoPassword: true}}},
+		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
+		{AuthEnable: &rpcpb.AuthEnableRequest{}},
+	} {
+		_ = patiently(func() error { _, err := other.ChangeUsers(t.Context(), r); return err }) // a repetition fails
+	}
+	c.eventually("a refusal", func() error {
+		d, err := services.NewDiagnosticsClient(conn).Describe(t.Context(), new(coorddpb.DescribeRequest))
+		if status.Code(err) != codes.Unavailable {
+			return fmt.Errorf("%v, %w", d, err)
+		}
+		return nil
+	})
+}
+
+// holdApplyLoop keeps a member from applying entries until the result is called.
+func holdApplyLoop(t *testing.T, n *Node) (free func()) {
+	held, release := make(chan struct{}), make(chan struct{})
+	go func() {
+		_ = n.applier.Do(t.Context(), func(*apply.Machine) error { close(held); <-release; return nil })
+	}()
+	<-held
+	return sync.OnceFunc(func() { close(release) })
 }

@@ -70,7 +70,7 @@ type DescribeResponse struct {
 	Origin uint64 `protobuf:"fixed64,2,opt,name=origin,proto3" json:"origin,omitempty"`
 	// format_level is the format level of the cluster.
 	FormatLevel uint32 `protobuf:"varint,3,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
-	// auth_enabled is true if authentication is enabled.
+	// auth_enabled is true if authentication is enabled in the newest data of any member.
 	AuthEnabled bool `protobuf:"varint,4,opt,name=auth_enabled,json=authEnabled,proto3" json:"auth_enabled,omitempty"`
 	// members contains all members that the answering one knows.
 	Members []*MemberDescription `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
@@ -352,7 +352,9 @@ type MemberReport struct {
 	// refusals contains clients that have reached a limit in the last minute.
 	Refusals []*Refusal `protobuf:"bytes,18,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// setup contains its settings.
-	Setup         *Setup `protobuf:"bytes,19,opt,name=setup,proto3" json:"setup,omitempty"`
+	Setup *Setup `protobuf:"bytes,19,opt,name=setup,proto3" json:"setup,omitempty"`
+	// auth_enabled is true if authentication is enabled in its data.
+	AuthEnabled   bool `protobuf:"varint,20,opt,name=auth_enabled,json=authEnabled,proto3" json:"auth_enabled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -518,6 +520,13 @@ func (x *MemberReport) GetSetup() *Setup {
 		return x.Setup
 	}
 	return nil
+}
+
+func (x *MemberReport) GetAuthEnabled() bool {
+	if x != nil {
+		return x.AuthEnabled
+	}
+	return false
 }
 
 // Link is the connection from one member to another.
@@ -1490,7 +1499,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\x88\x05\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xab\x05\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1511,7 +1520,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05space\x18\x10 \x01(\v2\x14.coordd.native.SpaceR\x05space\x120\n" +
 	"\abackups\x18\x11 \x01(\v2\x16.coordd.native.BackupsR\abackups\x122\n" +
 	"\brefusals\x18\x12 \x03(\v2\x16.coordd.native.RefusalR\brefusals\x12*\n" +
-	"\x05setup\x18\x13 \x01(\v2\x14.coordd.native.SetupR\x05setup\"J\n" +
+	"\x05setup\x18\x13 \x01(\v2\x14.coordd.native.SetupR\x05setup\x12!\n" +
+	"\fauth_enabled\x18\x14 \x01(\bR\vauthEnabled\"J\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +

@@ -293,10 +293,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Diagnostics shows what a cluster does. Members answer also without a quorum, with a hanging disk, and
-// while they stand aside.
+// Diagnostics shows what a cluster does.
 type DiagnosticsClient interface {
-	// Describe returns the state of all members. It waits at most a second for the others.
+	// Describe returns the state of all members. It waits at most a second for the others. A member
+	// answers also without a quorum, with a hanging disk, and while it stands aside.
 	Describe(ctx context.Context, in *coorddpb.DescribeRequest, opts ...grpc.CallOption) (*coorddpb.DescribeResponse, error)
 	// Activity counts the calls at this member for some time. It needs the role root.
 	Activity(ctx context.Context, in *coorddpb.ActivityRequest, opts ...grpc.CallOption) (*coorddpb.ActivityResponse, error)
@@ -334,10 +334,10 @@ func (c *diagnosticsClient) Activity(ctx context.Context, in *coorddpb.ActivityR
 // All implementations must embed UnimplementedDiagnosticsServer
 // for forward compatibility.
 //
-// Diagnostics shows what a cluster does. Members answer also without a quorum, with a hanging disk, and
-// while they stand aside.
+// Diagnostics shows what a cluster does.
 type DiagnosticsServer interface {
-	// Describe returns the state of all members. It waits at most a second for the others.
+	// Describe returns the state of all members. It waits at most a second for the others. A member
+	// answers also without a quorum, with a hanging disk, and while it stands aside.
 	Describe(context.Context, *coorddpb.DescribeRequest) (*coorddpb.DescribeResponse, error)
 	// Activity counts the calls at this member for some time. It needs the role root.
 	Activity(context.Context, *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error)

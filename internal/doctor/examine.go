@@ -181,6 +181,11 @@ func (e *exam) at(endpoints []string, args ...string) string {
 	return keytext.Command(slices.Concat([]string{"coordd"}, args, e.flags)...)
 }
 
+// save returns the command that saves a snapshot, which accepts only one endpoint.
+func (e *exam) save(file string) string { return e.at(first(e.endpoints), "snapshot", "save", file) }
+
+func first(endpoints []string) []string { return endpoints[:min(len(endpoints), 1)] }
+
 // again returns the step that checks the result of earlier steps.
 func (e *exam) again() Step { return Step{"Then check the result:", e.command("doctor")} }
 

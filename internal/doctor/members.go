@@ -25,7 +25,7 @@ func (e *exam) sides() {
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
-			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.command("snapshot", "save", "side-"+split[0].argument()+".db")},
+			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "side-"+split[0].argument()+".db")},
 			Step{Text: "Choose one side, and stop all members of the other. Move their data directories to a safe place, and add them as new members (docs/split.md)."})
 	}
 }
@@ -68,16 +68,39 @@ func (e *exam) leadership() {
 	next := []Step{
 		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
 	}
-	if len(answering) > 0 {
-		best := mostAdvanced(answering)
-		words := []string{"coordd", "recover", "--data-dir", best.dataDir()}
-		if wal := best.Report.GetSetup().GetWalDir(); wal != "" {
-			words = append(words, "--wal-dir", wal)
-		}
-		next = append(next, Step{"Only if their disks are lost for good: stop all members, and run this on the machine of " + best.name +
-			", which has the newest data that are left. Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)})
+	if whole := slices.DeleteFunc(answering, func(m *member) bool { return m.Report.Repairing || m.Report.Damage != "" }); len(whole) > 0 {
+		next = append(next, recovery(whole))
 	}
 	e.add("quorum-lost", Broken, seen, means, next...)
+}
+
+// recovery returns the step that makes a new cluster of the data of some members. The applied index
+// does not show which of them has the longest Raft log, so the command gets all their directories.
+func recovery(left []*member) Step {
+	at := mostAdvanced(left)
+	text := "Only if their disks are lost for good: stop all members. "
+	var from, wals []string
+	if others := without(left, at); len(others) > 0 {
+		text += fmt.Sprintf("Copy the data directories of %s to the machine of %s, so that the command can choose the newest data. ", names(others), at.name)
+		for _, m := range others {
+			from = append(from, "COPY_OF_"+m.argument())
+			wals = append(wals, "WAL_COPY_OF_"+m.argument())
+		}
+	}
+	text += "Run this on the machine of " + at.name
+	words := []string{"coordd", "recover", "--data-dir", at.dataDir()}
+	if wal := at.Report.GetSetup().GetWalDir(); wal != "" { // such a member cannot be replaced in its place
+		text += ", and start it with the two new directories"
+		words = []string{"coordd", "recover", "--data-dir", at.dataDir() + "-recovered", "--wal-dir", wal + "-recovered"}
+		from, wals = append([]string{at.dataDir()}, from...), append([]string{wal}, wals...)
+	}
+	if len(from) > 0 {
+		words = append(words, "--from", strings.Join(from, ","))
+	}
+	if len(wals) > 0 && slices.ContainsFunc(left, func(m *member) bool { return m.Report.GetSetup().GetWalDir() != "" }) {
+		words = append(words, "--from-wal-dir", strings.Join(wals, ","))
+	}
+	return Step{text + ". Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)}
 }
 
 // refuses reports whether a silent member runs, but TLS fails between it and the answering one.

@@ -48,14 +48,14 @@ func (e *exam) disks() {
 }
 
 // compact returns steps that end with the removal of the history.
-func (e *exam) compact(first Step) []Step {
+func (e *exam) compact(alternative Step) []Step {
 	var revision int64
 	for _, m := range e.members {
 		revision = max(revision, m.now().GetRevision())
 	}
 	return []Step{
-		first,
-		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.command("snapshot", "save", "before-compaction.db")},
+		alternative,
+		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.save("before-compaction.db")},
 		{"Then compact. Deleted keys free their space only if they were deleted before this revision:", e.command("compaction", strconv.FormatInt(revision, 10))},
 	}
 }
@@ -108,11 +108,11 @@ func (e *exam) history() {
 	if m == nil || m.before(patience) == nil || m.Report.GetSpace().GetAutoCompaction() {
 		return
 	}
-	first, now := m.Report.Samples[0], m.now()
-	observed, growth, room := millis(first.AgeMs), now.UsedBytes-first.UsedBytes, m.Report.GetSpace().GetQuotaBytes()-now.UsedBytes
+	oldest, now := m.Report.Samples[0], m.now()
+	observed, growth, room := millis(oldest.AgeMs), now.UsedBytes-oldest.UsedBytes, m.Report.GetSpace().GetQuotaBytes()-now.UsedBytes
 	// A client may compact at long intervals, as Kubernetes does.
-	compacts := now.CompactedRevision != first.CompactedRevision || now.CompactedRevision > 0 && observed < 30*time.Minute
-	if compacts || growth <= 0 || room <= 0 || now.Revision == first.Revision {
+	compacts := now.CompactedRevision != oldest.CompactedRevision || now.CompactedRevision > 0 && observed < 30*time.Minute
+	if compacts || growth <= 0 || room <= 0 || now.Revision == oldest.Revision {
 		return
 	}
 	left := observed.Seconds() * float64(room) / float64(growth)
@@ -140,7 +140,7 @@ func (e *exam) integrity() {
 		case m.Report.GetDamage() != "":
 			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
 				"No majority of other members can repair it. Its answers may be wrong.",
-				Step{"Rescue a copy of what it has:", e.at(m.Member.GetClientURLs(), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")},
+				Step{"Rescue a copy of what it has:", e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")},
 				Step{Text: "Start the members that are down, if there are any. Otherwise restore a backup from before the damage into a new directory (docs/backup.md)."})
 		}
 	}
@@ -161,7 +161,7 @@ func (e *exam) integrity() {
 // backups reports backups that are missing, old, or would be lost with the data.
 func (e *exam) backups() {
 	scheduled := e.those(func(m *member) bool { return m.Report.GetBackups().GetIntervalMs() > 0 })
-	save := Step{"Save a snapshot now, on another machine:", e.command("snapshot", "save", "backup.db")}
+	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
 	for _, m := range scheduled {
 		b := m.Report.Backups
 		// Saving may take longer than a short interval.

@@ -101,10 +101,10 @@ func (w *writer) step(ctx context.Context) error {
 		return w.settle(ctx, batch)
 	case errors.Is(err, errs.ErrTooManyOps) && len(batch) > 1:
 		w.maxOps = len(batch) / 2
-		return nil
+		return w.settle(ctx, batch) // a refusal has no revision
 	case tooLarge(err) && len(batch) > 1:
 		w.halve(batch)
-		return nil
+		return w.settle(ctx, batch)
 	case tooLarge(err):
 		return w.finish([]Action{TooLarge})
 	case errors.Is(err, errs.ErrLeaseNotFound):

@@ -4,16 +4,19 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
@@ -71,10 +74,20 @@ type line struct {
 // Call logs a call that has ended with a response or an error. The context carries the caller, see
 // [auth.FromContext]. A request that could not be decoded is nil.
 func (l *Log) Call(ctx context.Context, method string, req, resp any, err error) {
-	if l == nil || !l.wanted(method, req, err) {
+	if l == nil {
+		return
+	}
+	var claimed []string // the name that came with a password
+	if err != nil && strings.HasPrefix(method, "/"+services.Diagnostics_ServiceDesc.ServiceName+"/") {
+		claimed = metadata.ValueFromIncomingContext(ctx, headers.User)
+	}
+	if len(claimed) > 0 && !l.failed() || len(claimed) == 0 && !l.wanted(method, req, err) {
 		return
 	}
 	e := line{Method: method, Request: describe(req), Code: status.Code(err).String()}
+	if len(claimed) > 0 {
+		e.Request = fields{"name": cut(claimed[0])}
+	}
 	if err != nil {
 		e.Error = cut(status.Convert(err).Message())
 	} else if r, ok := resp.(interface{ GetHeader() *rpcpb.ResponseHeader }); ok {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -20,8 +21,10 @@ import (
 	"github.com/coordd/coordd/api/authpb"
 	_ "github.com/coordd/coordd/api/coorddpb"
 	_ "github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/headers"
 	_ "github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
 )
 
@@ -225,5 +228,17 @@ func TestFloodOfFailures(t *testing.T) {
 	l.Call(context.Background(), "/etcdserverpb.KV/Put", &rpcpb.PutRequest{}, &rpcpb.PutResponse{}, nil)
 	if !strings.Contains(out.String(), `"omitted":9000`) {
 		t.Errorf("got %s", out.String())
+	}
+}
+
+// A password in the metadata is a login, so its failure is logged although reads are not.
+func TestWrongPasswordInMetadata(t *testing.T) {
+	var out bytes.Buffer
+	l := New(Options{Out: &out})
+	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(headers.User, "guesser", headers.Password, "secret"))
+	l.Call(ctx, services.Diagnostics_Describe_FullMethodName, nil, nil, nil)
+	l.Call(ctx, services.Diagnostics_Describe_FullMethodName, nil, nil, status.Error(codes.InvalidArgument, "authentication failed"))
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"request":{"name":"guesser"}`) || strings.Contains(got, "secret") {
+		t.Error(got)
 	}
 }

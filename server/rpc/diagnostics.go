@@ -50,7 +50,10 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
 	}
 	d := n.Describe(ctx)
-	if users := s.node.Users(); !users.Enabled || users.Admin(auth.FromContext(ctx)) == nil {
+	switch users := s.node.Users(); {
+	case !users.Enabled && d.AuthEnabled:
+		return nil, status.Error(codes.Unavailable, "coordd: this member has not received the users of its cluster yet: ask another member")
+	case !users.Enabled, users.Admin(auth.FromContext(ctx)) == nil:
 		return d, nil
 	}
 	d.Restricted = true

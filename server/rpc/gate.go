@@ -41,6 +41,7 @@ const (
 var learnerRules = map[string]learnerRule{
 	services.KV_Range_FullMethodName:             learnerReadsLocally,
 	services.Maintenance_Snapshot_FullMethodName: learnerAnswers,
+	services.Diagnostics_Activity_FullMethodName: learnerAnswers,
 }
 
 // gate decides which calls are served. Any goroutine may use it.

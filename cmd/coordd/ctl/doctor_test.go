@@ -30,7 +30,7 @@ func TestDoctorUnderLoad(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.AutoCompactionRetention = "1h" }
 		l.found("m1", "m2", "m3")
-		l.want(strings.Replace(l.findings("", "no-backup")[0].Next[0].Command, "backup.db", filepath.Join(l.dir, "backup.db"), 1), 0)
+		l.want(strings.Replace(l.findings(allEndpoints, "no-backup")[0].Next[0].Command, "backup.db", filepath.Join(l.dir, "backup.db"), 1), 0)
 		for range 5 {
 			l.write(50, 1000, 100*time.Millisecond)
 			l.want("doctor", 0, "No findings.")
@@ -61,7 +61,7 @@ func TestDoctorLostMembers(t *testing.T) {
 			l.t.Error(lost.Seen)
 		}
 		l.stop("m1")
-		l.follow(lost, "coordd recover")
+		l.want(lost.Next[1].Command+" --force", 0) // otherwise it looks for the others in the real network
 		l.start("m1")
 		l.settle()
 		l.findings("")
@@ -302,5 +302,23 @@ func TestDoctorDataDir(t *testing.T) {
 		l.findings("--data-dir " + filepath.Join(l.dir, "rescued"))
 		damage(d.Data())
 		l.findings(flags, "data-damaged", "wal-damaged")
+	})
+}
+
+// The advice for several survivors with a --wal-dir works. A path in their reports is not UTF-8.
+func TestDoctorRecoversFromAll(t *testing.T) {
+	inLab(t, func(l *lab) {
+		all := []string{"m1", "m2", "m3", "m4", "m5"}
+		l.flags = func(c *embed.Config) { c.WALDir, c.Backup.Dir = c.Dir+"-wal", filepath.Join(l.dir, "caf\xe9") }
+		l.found(all...)
+		l.stop(all[2:]...)
+		l.settle()
+		out, _ := l.run("doctor")
+		l.stop(all[:2]...)
+		_, command, _ := strings.Cut(out, "coordd recover")
+		command, _, _ = strings.Cut(command, "\n")
+		dir := filepath.Join(l.dir, "m2")
+		l.want("recover --force"+strings.NewReplacer("WAL_COPY_OF_m2", dir+"-wal", "COPY_OF_m2", dir).Replace(command), 0)
+		l.findings(fmt.Sprintf("--data-dir %s-recovered --wal-dir %[1]s-wal-recovered", filepath.Join(l.dir, "m1")))
 	})
 }

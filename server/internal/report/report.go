@@ -12,10 +12,14 @@ package report
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
@@ -61,7 +65,7 @@ func ask(ctx context.Context, peers Peers, m *coorddpb.MemberDescription) {
 	case err != nil && time.Since(begin) >= wait:
 		m.Silence = fmt.Sprintf("no answer within %v", wait)
 	case err != nil:
-		m.Silence = status.Convert(err).Message()
+		m.Silence = valid(status.Convert(err).Message())
 	case card.MemberId != m.Member.ID:
 		m.Silence = fmt.Sprintf("member %x of cluster %x answers at its address", card.MemberId, card.ClusterId)
 	case len(card.Takeover) > 0:
@@ -78,3 +82,40 @@ func ask(ctx context.Context, peers Peers, m *coorddpb.MemberDescription) {
 		m.ClockOffsetMs = at - min(max(at, begin.UnixMilli()), time.Now().UnixMilli())
 	}
 }
+
+// Newest returns the whole report of the member that has applied the most entries.
+func Newest(members []*coorddpb.MemberDescription) (newest *coorddpb.MemberReport) {
+	var most uint64
+	for _, m := range members {
+		if r := m.Report; r.GetRelease() != "" && len(r.Samples) > 0 && r.Samples[len(r.Samples)-1].AppliedIndex >= most {
+			newest, most = r, r.Samples[len(r.Samples)-1].AppliedIndex
+		}
+	}
+	return newest
+}
+
+// Clean replaces invalid UTF-8 in all texts of a message, since decoders refuse it. Paths and errors
+// may have any bytes.
+func Clean(message proto.Message) {
+	m := message.ProtoReflect()
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		clean := func(v protoreflect.Value, set func(protoreflect.Value)) {
+			switch {
+			case f.Kind() == protoreflect.MessageKind:
+				Clean(v.Message().Interface())
+			case f.Kind() == protoreflect.StringKind && !utf8.ValidString(v.String()):
+				set(protoreflect.ValueOfString(valid(v.String())))
+			}
+		}
+		if !f.IsList() {
+			clean(v, func(v protoreflect.Value) { m.Set(f, v) })
+			return true
+		}
+		for i := range v.List().Len() {
+			clean(v.List().Get(i), func(item protoreflect.Value) { v.List().Set(i, item) })
+		}
+		return true
+	})
+}
+
+func valid(s string) string { return strings.ToValidUTF8(s, string(utf8.RuneError)) }
