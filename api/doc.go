@@ -1,4 +1,5 @@
-// Package api contains the tests of the wire API. The API itself is in the packages below it.
+// Package api contains the OpenAPI file, and the tests of the wire API. The API itself is in the
+// packages below it.
 //
 // The API is compatible with etcd v3, so the field numbers, field types and method names of that
 // protocol must not change. The .proto files in api/proto have packages and file names of their

@@ -5,15 +5,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/pprof"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/web"
@@ -117,6 +120,9 @@ func (a *API) Handler() http.Handler {
 	mux := a.monitoring()
 	mux.HandleFunc("/version", a.version)
 	mux.HandleFunc("/debug/vars", a.vars)
+	if a.cfg.Gateway != nil {
+		mux.HandleFunc("/openapi.json", openAPI)
+	}
 	for path, h := range a.cfg.Handlers {
 		mux.Handle(path, h)
 	}
@@ -195,6 +201,16 @@ func (a *API) writeVersion(w http.ResponseWriter, r *http.Request, cluster strin
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(body) // fails only if the client has disconnected
+}
+
+// openAPI writes the description of the HTTP API. Its server is the member that answers.
+func openAPI(w http.ResponseWriter, r *http.Request) {
+	if !onlyGet(w, r) {
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	text := strings.Replace(api.OpenAPI(), `"http://localhost:2379"`, `"/"`, 1)
+	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
 }
 
 // onlyGet reports whether the method of a request is GET. If it is not, onlyGet writes an error.
