@@ -41,6 +41,7 @@ type Config struct {
 	ReusePort            bool          // whether to set SO_REUSEPORT on listeners
 	ReuseAddress         bool          // whether to set SO_REUSEADDR on listeners
 	EnableGateway        bool          // whether to serve the API over HTTP, under /v3/ and /v1/kv/
+	Console              string        // "read-write", "read-only" or "disabled"; see ConsoleHandler
 	RaftReadTimeout      time.Duration // no effect
 	RaftWriteTimeout     time.Duration // no effect
 
@@ -150,9 +151,14 @@ type Config struct {
 	// also [Network].
 	PeerDialer func(ctx context.Context, address string) (net.Conn, error)
 	// Handlers serve additional paths on the client listeners. Each key is a name between slashes,
-	// such as "/console/". Start calls the function once with the connection of [Node.Conn]. The
+	// such as "/jobs/". Start calls the function once with the connection of [Node.Conn]. The
 	// handler that the function returns gets all requests whose path begins with the key.
 	Handlers map[string]func(conn grpc.ClientConnInterface) http.Handler
+	// ConsoleHandler returns the handler of /console/. Set it to Handler of package console. If it is
+	// nil, the node has no console, and the program does not link one. Calls on conn have only the
+	// permissions of the HTTP client in their context. Start does not call the function if Console is
+	// "disabled", if EnableGateway is false, or if Handlers has the key "/console/".
+	ConsoleHandler func(conn grpc.ClientConnInterface, readOnly bool) http.Handler
 
 	// The option groups below have the values with which the Config was created. A change of one of their
 	// fields has the same effect on a node as a change of the field above with that name.
@@ -269,6 +275,7 @@ func NewConfig() *Config {
 		MaxConcurrentStreams: 1<<32 - 1,
 		KeepAliveMinTime:     5 * time.Second, KeepAliveInterval: 2 * time.Hour, KeepAliveTimeout: 20 * time.Second,
 		RaftReadTimeout: 5 * time.Second, RaftWriteTimeout: 5 * time.Second, EnableGateway: true,
+		Console: consoleReadWrite,
 
 		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
 		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: 256 << 20,

@@ -159,6 +159,9 @@ func (f *front) attach(n *Node) error {
 			return err
 		}
 		pages.Gateway = s.gateway
+		if h := n.newConsole(); h != nil {
+			pages.Handlers[consolePath] = h
+		}
 	}
 	if s.pages, err = httpapi.New(pages); err != nil {
 		return err

@@ -26,6 +26,7 @@ func listenSettings(t *table, c *Config) {
 	t.nested("raft-read-timeout", "", duration(&c.RaftReadTimeout), "read timeout of connections between members").noEffect("members detect broken connections with pings")
 	t.nested("raft-write-timeout", "", duration(&c.RaftWriteTimeout), "write timeout of connections between members").noEffect("members detect broken connections with pings")
 	t.add("enable-grpc-gateway", boolean(&c.EnableGateway), "whether to serve the API over HTTP, under /v3/ and /v1/kv/")
+	t.add("console", choice(&c.Console, consoleModes...), "console for browsers at /console/: read-write, read-only or disabled; read-only does not restrict the API")
 }
 
 func storageSettings(t *table, c *Config) {

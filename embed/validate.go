@@ -94,6 +94,8 @@ func (c *Config) checkLimits() error {
 		return errors.New("--max-client-calls is 0: set it to at least 1")
 	case c.MaxRequestBytes == 0 || c.MaxRequestBytes > largestRequest:
 		return fmt.Errorf("--max-request-bytes is %d: set it to a number from 1 to %d", c.MaxRequestBytes, largestRequest)
+	case c.Console != "" && !slices.Contains(consoleModes, c.Console):
+		return fmt.Errorf("--console is %q: set it to read-write, read-only or disabled", c.Console)
 	case c.MaxLearners < 0:
 		return fmt.Errorf("--max-learners is %d: set it to 0 or more", c.MaxLearners)
 	case member.Level(c.MaxFormatLevel) > member.MaxLevel:

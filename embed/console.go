@@ -1,0 +1,26 @@
+package embed
+
+import "net/http"
+
+// consolePath is the path of the console.
+const consolePath = "/console/"
+
+// The values of Config.Console.
+const (
+	consoleReadWrite = "read-write"
+	consoleReadOnly  = "read-only"
+	consoleDisabled  = "disabled"
+)
+
+var consoleModes = []string{consoleReadWrite, consoleReadOnly, consoleDisabled}
+
+// newConsole returns the handler of the console, or nil if the node has none. The handler gets the
+// connection for HTTP clients, and never the trusted one. It does not wait for the start of the member,
+// because the console also shows why a member is not ready.
+func (n *Node) newConsole() http.Handler {
+	c := n.cfg
+	if _, taken := c.Handlers[consolePath]; taken || c.ConsoleHandler == nil || c.Console == consoleDisabled {
+		return nil
+	}
+	return c.ConsoleHandler(n.web, c.Console == consoleReadOnly)
+}
