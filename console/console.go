@@ -1,0 +1,25 @@
+// Package console adds the console for browsers to a program that embeds a member:
+//
+//	cfg := embed.NewConfig()
+//	cfg.ListenClientURLs = []string{"http://127.0.0.1:2379"}
+//	cfg.ConsoleHandler = console.Handler
+//
+// The member then serves the console at /console/ on its client listeners. docs/console.md describes it.
+package console
+
+import (
+	"net/http"
+
+	"google.golang.org/grpc"
+
+	"github.com/coordd/coordd/internal/console"
+)
+
+// Handler returns the handler of /console/, and is the value for embed.Config.ConsoleHandler. It calls
+// conn with the credentials of each request. If readOnly is set, it refuses all changes.
+//
+// Do not pass it the connection of embed.Config.Handlers or of Node.Conn. Those connections are
+// trusted, so every visitor could do everything without a login.
+func Handler(conn grpc.ClientConnInterface, readOnly bool) http.Handler {
+	return console.New(console.Config{Conn: conn, ReadOnly: readOnly})
+}

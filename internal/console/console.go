@@ -1,0 +1,230 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/server/httpapi/gateway"
+)
+
+const (
+	pagePath = "/console/"
+	apiPath  = pagePath + "api/"
+	// userHeader marks the requests of the page. Its value is the name of the user in URL encoding, or
+	// empty. The name only selects the roles to look up, and the member checks that lookup.
+	userHeader = "Coordd-Console"
+
+	maxChangeBytes = 8 << 20   // of a request for the gateway; members usually have a lower limit
+	maxQueryBytes  = 128 << 10 // of a request for another route, which is read without a budget
+
+	// callTimeout limits all calls for one request together.
+	callTimeout = 12 * time.Second
+	// scanTime is the time after which a route returns what it has found so far.
+	scanTime = 250 * time.Millisecond
+	// parallel is the maximum number of calls at a time for one request.
+	parallel = 16
+)
+
+// policy is the content security policy of all responses.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// forwarded contains the paths of the gateway that the page uses, and whether they change something.
+var forwarded = map[string]bool{
+	"v3/kv/range": false, "v3/lease/timetolive": false, "v3/auth/authenticate": false,
+	"v3/auth/user/list": false, "v3/auth/user/get": false, "v3/auth/role/list": false, "v3/auth/role/get": false,
+
+	"v3/kv/txn": true, "v3/lease/revoke": true,
+	"v3/auth/user/add": true, "v3/auth/user/delete": true, "v3/auth/user/changepw": true,
+	"v3/auth/user/grant": true, "v3/auth/user/revoke": true,
+	"v3/auth/role/add": true, "v3/auth/role/delete": true, "v3/auth/role/grant": true, "v3/auth/role/revoke": true,
+}
+
+// routes contains the routes that return one JSON object.
+var routes = map[string]func(*visit, context.Context, *query) (any, error){
+	"session": (*visit).session, "overview": (*visit).overview, "activity": (*visit).activity,
+	"list": (*visit).list, "search": (*visit).search, "history": (*visit).history,
+	"leases": (*visit).leases, "locks": (*visit).locks, "queues": (*visit).queues,
+}
+
+// query is the body of a request. Each route uses some of its fields.
+type query struct {
+	Key      []byte   `json:"key"`
+	Prefix   bool     `json:"prefix"` // whether Key stands for all keys that begin with it
+	Text     []byte   `json:"text"`
+	Names    [][]byte `json:"names"`
+	Cursor   []byte   `json:"cursor"` // field Next of the previous page
+	Password string   `json:"password"`
+}
+
+// page is a part of a list.
+type page[T any] struct {
+	Items   []T    `json:"items,omitempty"`
+	Next    []byte `json:"next,omitempty"`    // cursor for the rest; nil at the end
+	Total   int64  `json:"total,omitempty"`   // number of keys or leases in the whole list, if known
+	Partial bool   `json:"partial,omitempty"` // whether the user may read only a part of the keys
+}
+
+// Config is the configuration of a console. Conn is required.
+type Config struct {
+	// Conn calls the services, with the permissions of the metadata and the peer in the context.
+	Conn grpc.ClientConnInterface
+	// ReadOnly refuses all changes.
+	ReadOnly bool
+	// User is the user whose credentials Conn adds to all calls, if it is known. It is only for [Local].
+	User string
+
+	local bool
+}
+
+// handler serves the page and its routes.
+type handler struct {
+	cfg     Config
+	files   map[string]file
+	gateway *gateway.Gateway // needs no Close, because it gets no WebSocket connections
+	broken  error            // why files or gateway is missing
+}
+
+// New returns the handler for all paths that begin with /console/.
+func New(cfg Config) http.Handler {
+	h := &handler{cfg: cfg}
+	var errFiles, errGateway error
+	h.files, errFiles = loadFiles()
+	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn}, MaxRequestBytes: maxChangeBytes})
+	h.broken = cmp.Or(errFiles, errGateway)
+	return h
+}
+
+// ServeHTTP implements http.Handler.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	header := w.Header()
+	header.Set("Content-Security-Policy", policy)
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Referrer-Policy", "same-origin")
+	header.Set("Cross-Origin-Resource-Policy", "same-origin")
+	name, isRoute := strings.CutPrefix(r.URL.Path, apiPath)
+	switch {
+	case h.broken != nil:
+		http.Error(w, "cannot serve the console: "+h.broken.Error(), http.StatusInternalServerError)
+	case !isRoute:
+		h.serveFile(w, r)
+	case r.Method != http.MethodPost || r.Header.Values(userHeader) == nil || crossSite(r):
+		gateway.Refuse(w, status.Error(codes.PermissionDenied, "this path is only for the page of the console: programs use /v1/kv/ or /v3/"))
+	default:
+		header.Set("Cache-Control", "no-store")
+		h.serveRoute(w, r, name)
+	}
+}
+
+// crossSite reports whether a browser has marked a request as that of another origin.
+func crossSite(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	return site != "" && site != "same-origin"
+}
+
+// serveRoute serves a request of the page.
+func (h *handler) serveRoute(w http.ResponseWriter, r *http.Request, name string) {
+	if changes, ok := forwarded[name]; ok {
+		if changes && h.cfg.ReadOnly {
+			gateway.Refuse(w, status.Error(codes.PermissionDenied, "this console is read-only"))
+			return
+		}
+		h.forward(w, r, name)
+		return
+	}
+	route := routes[name]
+	if route == nil && name != "changes" {
+		gateway.Refuse(w, status.Error(codes.NotFound, "the console has no such route: load the page again"))
+		return
+	}
+	q := new(query)
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxQueryBytes)).Decode(q); err != nil {
+		gateway.Refuse(w, status.Errorf(codes.InvalidArgument, "cannot read the request: %v", err))
+		return
+	}
+	ctx := r.Context()
+	if token := r.Header.Get("Authorization"); token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", token)
+	}
+	var err error
+	if v := h.newVisit(r); route == nil {
+		err = v.changes(ctx, q, w)
+	} else {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		var result any
+		if result, err = route(v, ctx, q); err == nil {
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(result) // fails only if the client has disconnected
+		}
+	}
+	if err != nil {
+		gateway.Refuse(w, grpcerr.ToStatus(err))
+	}
+}
+
+// forward passes a request to the gateway. Of its headers, only the token remains.
+func (h *handler) forward(w http.ResponseWriter, r *http.Request, name string) {
+	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+	defer cancel()
+	inner := r.WithContext(ctx)
+	inner.URL, inner.Header = &url.URL{Path: "/" + name}, http.Header{}
+	if token := r.Header.Get("Authorization"); token != "" {
+		inner.Header.Set("Authorization", token)
+	}
+	h.gateway.ServeHTTP(w, inner)
+}
+
+// withCertificates removes the mark by which a member ignores certificates in the calls of a gateway.
+// The mark protects against pages of other origins, which cannot call the routes of the console.
+type withCertificates struct{ grpc.ClientConnInterface }
+
+// Invoke implements grpc.ClientConnInterface.
+func (c withCertificates) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	md, _ := metadata.FromOutgoingContext(ctx) // a copy
+	md.Delete("grpcgateway-accept")
+	return c.ClientConnInterface.Invoke(metadata.NewOutgoingContext(ctx, md), method, req, resp, opts...)
+}
+
+// visit is one request of the page.
+type visit struct {
+	cfg   Config
+	user  string // claimed name of the user, or ""
+	token bool   // whether the request has a token
+	begin time.Time
+	kv    services.KVClient
+	lease services.LeaseClient
+	auth  services.AuthClient
+}
+
+func (h *handler) newVisit(r *http.Request) *visit {
+	conn := h.cfg.Conn
+	v := &visit{
+		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(),
+		kv: services.NewKVClient(conn), lease: services.NewLeaseClient(conn), auth: services.NewAuthClient(conn),
+	}
+	v.user, _ = url.PathUnescape(r.Header.Get(userHeader)) // "" after an error
+	switch {
+	case h.cfg.local:
+		v.user = h.cfg.User
+	case v.user == "" && web.HasCertificate(r):
+		v.user = r.TLS.PeerCertificates[0].Subject.CommonName
+	}
+	return v
+}
+
+// late reports whether the route should return what it has found so far.
+func (v *visit) late() bool { return time.Since(v.begin) > scanTime }

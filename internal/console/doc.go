@@ -1,0 +1,46 @@
+// Package console serves the console for browsers at /console/. docs/console.md describes it for users.
+//
+// # The page
+//
+// The directory static contains the page: modules of JavaScript with JSDoc types, without a build step.
+// static/lib/README.md names its libraries. The page puts keys, values and names only into text nodes and
+// attributes. Its content security policy forbids inline scripts and all assignments of HTML.
+//
+// # Routes
+//
+// The page calls routes below /console/api/ with POST. They belong to the page of the same release, and
+// are no interface for other programs.
+//
+// The routes below api/v3/ are those paths of the JSON gateway that the page needs. The other routes
+// combine several calls, for which a browser would need many round trips:
+//
+//	session   the user, with roles and permissions (session.go)
+//	overview  the state of the members, and the findings of the doctor (overview.go)
+//	activity  the calls at one member (overview.go)
+//	list      the keys and folders in a folder (keys.go)
+//	search    the keys whose names contain a text (keys.go)
+//	history   the last revisions of a key or a prefix (history.go)
+//	changes   a stream that reports when keys change (history.go)
+//	leases    leases with their keys (leases.go)
+//	locks     the names of locks and elections (locks.go)
+//	queues    their holders and waiters (locks.go)
+//
+// A route that may have to read much works for a short time, and returns a cursor with which the page
+// continues. Bytes are base64. Revisions and ids are strings, because they can exceed 53 bits.
+//
+// # Permissions
+//
+// Every call has the credentials of the request: its token, or the certificate of its connection. The
+// package has no permissions of its own. If the user may not read a whole range, a route reads the parts
+// that the roles of the user permit (scope.go).
+//
+// A request needs the header Coordd-Console. A page of another origin cannot send it, because members do
+// not allow it with CORS. So such a page cannot use the certificate of a browser.
+//
+// [Local] is the exception for "coordd console": its connection has the credentials, and a request needs
+// a secret instead.
+//
+// # Goroutines
+//
+// The handlers keep no state between requests. Their goroutines end with the request.
+package console

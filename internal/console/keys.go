@@ -1,0 +1,92 @@
+package console
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/coordd/coordd/api/kvpb"
+)
+
+const (
+	// keysPerPage is the maximum number of entries in a page of keys.
+	keysPerPage = 100
+	// listBatch is the number of keys in one read of list. All but the first key of a folder are read in vain.
+	listBatch = 25
+)
+
+// entry is a key, or a folder: a prefix that ends with a slash.
+type entry struct {
+	Key    []byte `json:"key"`
+	Folder bool   `json:"folder,omitempty"`
+	Keys   int64  `json:"keys,omitempty"` // number of readable keys in a folder
+	Leased bool   `json:"leased,omitempty"`
+}
+
+// list returns the keys and the folders in the folder q.Key. It skips the contents of each folder, so its
+// cost does not depend on their size.
+func (v *visit) list(ctx context.Context, q *query) (any, error) {
+	r, err := v.readable(ctx, prefixSpan(q.Key))
+	if err != nil {
+		return nil, err
+	}
+	p := page[entry]{Total: r.keys, Partial: r.partial}
+	var kvs []*kvpb.KeyValue // read and not listed
+	rest := r.from(q.Cursor) // not listed
+	for len(rest) > 0 && len(p.Items) < keysPerPage && (len(p.Items) == 0 || !v.late()) {
+		if len(kvs) == 0 {
+			var unread scope
+			if kvs, unread, err = v.first(ctx, rest, listBatch); err != nil {
+				return nil, err
+			} else if len(kvs) == 0 {
+				rest = unread
+				continue
+			}
+		}
+		e := entry{Key: kvs[0].Key, Leased: kvs[0].Lease != 0}
+		listed := rangeSpan(e.Key, nil)
+		if i := bytes.IndexByte(e.Key[len(q.Key):], '/'); i >= 0 {
+			e = entry{Key: e.Key[:len(q.Key)+i+1], Folder: true}
+			listed = prefixSpan(e.Key)
+			if e.Keys, _, err = v.count(ctx, r.within(listed), true); err != nil {
+				return nil, err
+			}
+		}
+		p.Items, rest = append(p.Items, e), rest.from(listed.To)
+		for len(kvs) > 0 && !listed.endsBefore(kvs[0].Key) {
+			kvs = kvs[1:]
+		}
+	}
+	p.Next = rest.cursor()
+	return p, nil
+}
+
+// search returns the keys with the prefix q.Key whose names contain q.Text. It ignores the case of
+// ASCII letters.
+func (v *visit) search(ctx context.Context, q *query) (any, error) {
+	r, err := v.readable(ctx, prefixSpan(q.Key))
+	if err != nil {
+		return nil, err
+	}
+	p := page[entry]{Total: r.keys, Partial: r.partial}
+	text := appendLower(nil, q.Text)
+	var name []byte
+	p.Next, err = v.scan(ctx, r.from(q.Cursor), func(kv *kvpb.KeyValue) bool {
+		if name = appendLower(name[:0], kv.Key); bytes.Contains(name, text) {
+			p.Items = append(p.Items, entry{Key: kv.Key, Leased: kv.Lease != 0})
+		}
+		return len(p.Items) < keysPerPage
+	})
+	return p, err
+}
+
+// appendLower appends text with its ASCII letters in lower case. bytes.ToLower would change bytes that
+// are not UTF-8.
+func appendLower(to, text []byte) []byte {
+	for _, c := range text {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		to = append(to, c)
+	}
+	return to
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"context"
+	"strconv"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/doctor"
+)
+
+// overview is the state of the cluster.
+type overview struct {
+	Summary    doctor.Summary     `json:"summary"`
+	Revision   int64              `json:"revision,string"`
+	Findings   []doctor.Finding   `json:"findings,omitempty"`
+	Restricted bool               `json:"restricted"` // whether the user lacks the role root
+	Points     map[string][]point `json:"points"`     // by the id of the member in hex
+}
+
+// point describes the time between two samples of a member.
+type point struct {
+	UnixMs int64    `json:"unixMs"` // of the later sample, on the clock of the member
+	AgeMs  int64    `json:"ageMs"`
+	Writes float64  `json:"writes"` // revisions per second
+	SyncMs *float64 `json:"syncMs"` // mean time of an fsync of the WAL; nil if there was none
+}
+
+// overview returns the state of the cluster. It needs no quorum.
+func (v *visit) overview(ctx context.Context, q *query) (any, error) {
+	if q.Password != "" {
+		ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs(headers.User, v.user, headers.Password, q.Password))
+	}
+	d, err := services.NewDiagnosticsClient(v.cfg.Conn).Describe(ctx, &coorddpb.DescribeRequest{})
+	if err != nil {
+		return nil, err
+	}
+	o := overview{Summary: doctor.Summarize(d), Restricted: d.Restricted, Points: map[string][]point{}}
+	answer := doctor.Answer{Description: d}
+	for _, m := range d.Members {
+		id, urls := m.GetMember().GetID(), m.GetMember().GetClientURLs()
+		o.Points[strconv.FormatUint(id, 16)] = points(m.Report)
+		if id == d.GetHeader().GetMemberId() && len(urls) > 0 {
+			answer.Endpoint = urls[0]
+		}
+	}
+	o.Revision, o.Findings = o.Summary.Revision, doctor.Examine([]doctor.Answer{answer}, nil)
+	return o, nil
+}
+
+// maxStepMs is the longest time between two samples for which there is a point.
+const maxStepMs = 30_000
+
+// points returns the points of a report, the oldest first. The current sample has none, because the time
+// before it can be too short for a rate.
+func points(r *coorddpb.MemberReport) []point {
+	all := []point{}
+	for i := 1; i < len(r.GetSamples())-1; i++ {
+		before, s := r.Samples[i-1], r.Samples[i]
+		step := before.AgeMs - s.AgeMs
+		if step <= 0 || step > maxStepMs {
+			continue
+		}
+		p := point{UnixMs: r.UnixMs - s.AgeMs, AgeMs: s.AgeMs}
+		// A revision can jump without writes, for example at the start of a restored cluster.
+		writes := min(s.Revision-before.Revision, int64(s.AppliedIndex-before.AppliedIndex))
+		p.Writes = float64(max(writes, 0)) * 1000 / float64(step)
+		if s.WalSyncs > before.WalSyncs {
+			p.SyncMs = new(float64(s.WalSyncUs-before.WalSyncUs) / 1000 / float64(s.WalSyncs-before.WalSyncs))
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// activityMs is the time for which the route activity counts.
+const activityMs = 2000
+
+// activity describes the reads and writes of keys at one member.
+type activity struct {
+	Member string `json:"member"` // id in hex
+	Reads  calls  `json:"reads"`
+	Writes calls  `json:"writes"` // including all transactions
+}
+
+// calls describes the calls of some methods.
+type calls struct {
+	Rate  float64  `json:"rate"`  // per second
+	P99Ms *float64 `json:"p99Ms"` // of the slowest method; nil if there was no call
+}
+
+// activity counts the calls at the member that answers. It needs the role root.
+func (v *visit) activity(ctx context.Context, _ *query) (any, error) {
+	resp, err := services.NewDiagnosticsClient(v.cfg.Conn).Activity(ctx, &coorddpb.ActivityRequest{DurationMs: activityMs})
+	if err != nil {
+		return nil, err
+	}
+	a := activity{Member: strconv.FormatUint(resp.GetHeader().GetMemberId(), 16)}
+	for _, m := range resp.Methods {
+		c := &a.Writes
+		switch m.Method {
+		case services.KV_Range_FullMethodName:
+			c = &a.Reads
+		case services.KV_Put_FullMethodName, services.KV_DeleteRange_FullMethodName, services.KV_Txn_FullMethodName:
+		default:
+			continue
+		}
+		c.Rate += float64(m.Calls) * 1000 / float64(max(resp.DurationMs, 1))
+		if ms := float64(m.P99Us) / 1000; c.P99Ms == nil || ms > *c.P99Ms {
+			c.P99Ms = &ms
+		}
+	}
+	return a, nil
+}

@@ -1,0 +1,265 @@
+// The view of one key: its value, its history, and the forms that change it.
+
+import { useMemo, useState } from "./lib/hooks.js";
+import { Conflict, mayWrite, read, write } from "./api.js";
+import { difference } from "./diff.js";
+import {
+  count, escaped, fromHex, hexLines, indented, isText, jsonToken, label, shellWord, size, toArray, toBytes, toText, unescaped, valueText,
+} from "./text.js";
+import { Command, Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, useList, useLoad } from "./ui.js";
+
+/** @import { Revision, Session, Version } from "./api.js" */
+/** @import { Bytes } from "./text.js" */
+
+/** Shows what a change did to a key. @param {{version: number}} props */
+export const Kind = ({ version }) =>
+  html`<span class="badge kind ${["bad", "good"][version] ?? "info"}">${["Deleted", "Created"][version] ?? "Changed"}</span>`;
+
+/** @param {{name: Bytes, session?: Session, again: number, wrote: () => void, tab?: string, revision?: string}} props */
+export function KeyView({ name, session, again, wrote, tab, revision }) {
+  const current = useLoad(name, (signal) => read(name, "0", signal), { again });
+  const [form, setForm] = useState(/** @type {unknown} */ (null));
+  const now = current.data, writable = mayWrite(session, name) && now !== undefined;
+  const shared = { name, seen: now, wrote, close: () => setForm(null) };
+  const revert = (/** @type {Version} */ to) => setForm(html`<${Replace} ...${shared} next=${to} />`);
+  return html`
+    <div class="toolbar tabs">
+      <a href=${href("keys", { key: name })} aria-current=${tab !== "history" && "page"}>Value</a>
+      <a href=${href("keys", { key: name, tab: "history" })} aria-current=${tab === "history" && "page"}>History</a>
+      <span class="spacer"></span>
+      ${writable && html`<button onClick=${() => setForm(html`<${Editor} ...${shared} />`)}>${now ? "Edit" : "Create"}</button>`}
+      ${writable && now && html`<button class="careful" onClick=${() => setForm(html`<${Replace} ...${shared} next=${null} />`)}>Delete</button>`}
+    </div>
+    <${Progress} of=${current} />
+    ${now === undefined ? null
+      : tab === "history" ? html`<${History} name=${name} now=${now} chosen=${revision} revert=${writable && revert} />`
+      : now ? html`<${Value} name=${name} of=${now} />`
+      : html`<${Empty} icon="key" title="This key does not exist">Its history may have an earlier version.<//>`}
+    ${form}`;
+}
+
+/** @param {{options: string[], chosen: string, choose: (option: string) => void}} props */
+const Choice = ({ options, chosen, choose }) => html`
+  <span class="choice" role="group" aria-label="Format">
+    ${options.map((option) => html`<button type="button" aria-pressed=${option === chosen} onClick=${() => choose(option)}>${option}</button>`)}
+  </span>`;
+
+/** The number of bytes of a value that are shown at first. */
+const firstBytes = 16 << 10;
+
+/** @param {{name: Bytes, of: Version}} props */
+function Value({ name, of }) {
+  const json = useMemo(() => indented(of.value), [of.revision]);
+  const usual = useMemo(() => (json ? "JSON" : isText(of.value) ? "Text" : "Hex"), [of.revision]);
+  const [wish, choose] = useState("");
+  const [whole, setWhole] = useState(false);
+  const format = wish === "" || (wish === "JSON" && !json) ? usual : wish;
+  const all = format === "JSON" && json ? json : of.value, cut = !whole && all.length > firstBytes;
+  const content = useMemo(() => {
+    const part = cut ? all.slice(0, firstBytes) : all;
+    if (format === "Hex") return hexLines(part, true).join("\n");
+    return format === "JSON" && part.length <= firstBytes ? colored(valueText(part)) : valueText(part);
+  }, [of.revision, format, cut]);
+  function download() {
+    const link = document.createElement("a");
+    link.href = URL.createObjectURL(new Blob([toArray(of.value)], { type: "application/octet-stream" }));
+    link.download = name.slice(name.lastIndexOf("/") + 1).replace(/[^\w.-]/g, "_") || "value";
+    link.click();
+    URL.revokeObjectURL(link.href);
+  }
+  return html`
+    <dl class="facts">
+      <div><dt>Size</dt><dd>${size(of.value.length)}</dd></div>
+      <div><dt>Version</dt><dd>${of.version}</dd></div>
+      <div><dt>Changed in revision</dt><dd>${of.revision}</dd></div>
+      <div><dt>Created in revision</dt><dd>${of.created}</dd></div>
+      <div><dt>Lease</dt><dd>${of.lease ? html`<${LeaseLink} id=${of.lease} />` : "None"}</dd></div>
+    </dl>
+    <div class="toolbar">
+      <${Choice} options=${json ? ["Text", "JSON", "Hex"] : ["Text", "Hex"]} chosen=${format} choose=${choose} />
+      <span class="spacer"></span>
+      <button class="link" onClick=${download}>Download</button>
+    </div>
+    ${of.value ? html`<pre class="value ${format.toLowerCase()}" tabindex="0">${content}</pre>` : html`<p class="hint">The value is empty.</p>`}
+    ${cut && html`<div class="more"><button onClick=${() => setWhole(true)}>Show all ${size(of.value.length)}</button></div>`}`;
+}
+
+/** Returns JSON with elements for its names and values. @param {string} text */
+function colored(text) {
+  const parts = [];
+  let end = 0;
+  for (const { 0: token, index } of text.matchAll(jsonToken)) {
+    if (/^[{}[\],:]$/.test(token)) continue;
+    const kind = token[0] !== '"' ? "literal" : text[index + token.length] === ":" ? "field" : "string";
+    parts.push(text.slice(end, index), html`<span class=${kind}>${token}</span>`);
+    end = index + token.length;
+  }
+  return [...parts, text.slice(end)];
+}
+
+/** @param {{before?: Version | null, after?: Version | null}} props */
+function Difference({ before, after }) {
+  const lines = useMemo(() => difference(before?.value ?? "", after?.value ?? ""), [before?.revision, after?.revision]);
+  const kinds = { " ": "", "-": "removed", "+": "added", "…": "gap" };
+  return html`
+    ${before && after && before.lease !== after.lease && html`<p class="hint">
+      The lease changes from ${before.lease ? html`<${LeaseLink} id=${before.lease} />` : "none"} to ${after.lease ? html`<${LeaseLink} id=${after.lease} />` : "none"}.</p>`}
+    ${lines.length === 0 ? html`<p class="hint">${before && after ? "The values are equal." : "The value is empty."}</p>` : html`
+      <div class="difference" tabindex="0">${lines.map((l) => html`<div class=${kinds[l.mark]}><span>${l.mark}</span>${l.text}</div>`)}</div>`}`;
+}
+
+/** @param {{name: Bytes, now: Version | null, chosen?: string, revert: false | ((to: Version) => void)}} props */
+function History({ name, now, chosen, revert }) {
+  const list = useList("history", { key: btoa(name) }, (/** @type {Revision} */ r) => r.revision, { step: 25, again: now?.revision });
+  const items = list.data?.items ?? [];
+  const revision = chosen && /^[1-9]\d*$/.test(chosen) ? chosen : items[0]?.revision;
+  const versions = useLoad(revision ?? "", async (signal) => {
+    if (!revision) return null;
+    const orCompacted = (/** @type {Error} */ error) => (/compacted/.test(error.message) ? undefined : Promise.reject(error));
+    const [after, before] = await Promise.all([revision, String(BigInt(revision) - 1n)].map((r) => read(name, r, signal).catch(orCompacted)));
+    // A version that is older than the compaction can be read at the revision of the compaction.
+    const { compacted } = list.data ?? {};
+    const oldest = after === undefined && compacted ? await read(name, compacted, signal).catch(orCompacted) : undefined;
+    return { before, after: oldest?.revision === revision ? oldest : after };
+  }, { again: list.data?.compacted });
+  const { before, after } = versions.data ?? {};
+  const target = after ?? before; // a deletion is reverted to the version before it
+  return html`
+    <${Progress} of=${list} />
+    ${list.data && items.length === 0 && html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`}
+    ${items.length > 0 && html`
+      <div class="history">
+        <div class="versions">
+          ${items.map((r) => html`
+            <a key=${r.revision} href=${href("keys", { key: name, tab: "history", revision: r.revision })} aria-current=${r.revision === revision}>
+              <span class="digits">${r.revision}</span><${Kind} version=${r.changes[0].version} />
+            </a>`)}
+          <${More} list=${list} />
+          ${list.data?.compacted && html`<p class="hint">Revisions before ${list.data.compacted} are compacted.</p>`}
+        </div>
+        <div>
+          <div class="toolbar">
+            <h3>Revision ${revision}</h3>
+            <span class="muted">${after && `version ${after.version}, ${size(after.value.length)}`}${after && after.revision === now?.revision && ", current"}</span>
+            ${revert && target && target.revision !== now?.revision && html`
+              <button onClick=${() => revert(target)}>${after ? "Revert to this version" : "Restore the deleted value"}</button>`}
+          </div>
+          <${Progress} of=${versions} />
+          ${versions.data && before === undefined && html`
+            <p class="hint">${after === undefined ? "This version" : "The version before this one"} is compacted.</p>`}
+          ${target && html`<${Difference} before=${before} after=${after} />`}
+        </div>
+      </div>`}`;
+}
+
+/**
+ * Returns a function that writes a key unless it has another version than base. After such a conflict, base
+ * is the other version, which the form must show before the user tries again.
+ * @param {Version | null} seen @param {() => void} wrote
+ */
+function useWrite(seen, wrote) {
+  const [conflict, setConflict] = useState(/** @type {{key: Bytes, base: Version | null} | null} */ (null));
+  /** @param {Bytes} key @param {(base: Version | null) => {value: Bytes, lease: string} | null} next */
+  async function save(key, next) {
+    const base = conflict?.key === key ? conflict.base : seen;
+    try {
+      await write({ key, seen: base, next: next(base) });
+    } catch (error) {
+      if (error instanceof Conflict) setConflict({ key, base: error.current });
+      throw error;
+    } finally {
+      wrote();
+    }
+  }
+  return { save, conflict };
+}
+
+/** Asks before it deletes a key, or writes an old version. @param {{name: Bytes, seen: Version | null, next: Version | null, wrote: () => void, close: () => void}} props */
+function Replace({ name, seen, next, wrote, close }) {
+  const { save, conflict } = useWrite(seen, wrote);
+  const submit = () => save(name, () => next);
+  return html`
+    <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || Boolean(conflict)}
+      action=${(next ? "Revert" : "Delete") + (conflict ? " anyway" : "")} submit=${submit} close=${close}>
+      <p class="name">${label(name)}</p>
+      <${Difference} before=${conflict ? conflict.base : seen} after=${next} />
+    <//>`;
+}
+
+/**
+ * Undoes what one revision has done in a folder. If the page does not know all keys of the revision, it
+ * only shows the command for the whole folder.
+ * @param {{prefix: Bytes, of: Revision, close: () => void}} props
+ */
+export function Undo({ prefix, of, close }) {
+  const before = String(BigInt(of.revision) - 1n), total = of.puts + of.deletes, known = total === of.changes.length;
+  const plan = useLoad("", (signal) => Promise.all((known ? of.changes : []).map(async (change) => {
+    const key = atob(change.key);
+    return { key, seen: await read(key, of.revision, signal), next: await read(key, before, signal) };
+  })));
+  const submit = () => write(...(plan.data ?? [])).catch((error) => {
+    throw error instanceof Conflict ? new Error("A key has changed again after this revision. Nothing was written.") : error;
+  });
+  return html`
+    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${known && plan.data ? "Undo" : ""} submit=${submit} close=${close}>
+      <${Progress} of=${plan} />
+      ${plan.data?.map(({ key, seen, next }) => html`
+        <p class="change"><${Kind} version=${next ? (seen ? 2 : 1) : 0} /><span class="name">${label(key)}</span></p>
+        <${Difference} before=${seen} after=${next} />`)}
+      ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too many for this form.</p>`}
+      <div>
+        <p class="muted">This command makes the whole folder what it was before this revision. It shows the changes and asks first.</p>
+        <${Command}>coordd revert --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
+      </div>
+    <//>`;
+}
+
+/** Reports whether a text area keeps a value as it is. It would change carriage returns. @param {Bytes} value */
+const editable = (value) => isText(value) && !value.includes("\r");
+
+/**
+ * Edits the key name, or a new key in folder. The key keeps its lease.
+ * @param {{name?: Bytes, folder?: Bytes, seen: Version | null, wrote: () => void, close: () => void}} props
+ */
+export function Editor({ name, folder = "", seen, wrote, close }) {
+  const { save, conflict } = useWrite(seen, wrote);
+  /** @param {Bytes} value @param {boolean} hex */
+  const draftOf = (value, hex) => (hex || !editable(value) ? { hex: true, text: hexLines(value, false).join("\n") } : { hex: false, text: toText(value) ?? "" });
+  const [first] = useState(() => draftOf(seen?.value ?? "", false));
+  const [draft, setDraft] = useState(first);
+  const [problem, setProblem] = useState("");
+  const value = () => (draft.hex ? fromHex(draft.text) : toBytes(draft.text));
+  /** @param {string} format */
+  function choose(format) {
+    try {
+      const next = draftOf(value(), format === "Hex");
+      setProblem(next.hex && format !== "Hex" ? "This value is not plain text, so it can only be edited in hex." : "");
+      setDraft(next);
+    } catch (error) {
+      setProblem(/** @type {Error} */ (error).message);
+    }
+  }
+  /** @param {Record<string, string>} fields */
+  async function submit(fields) {
+    const key = name ?? unescaped(fields.key);
+    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" }));
+    location.hash = href("keys", { key });
+  }
+  const wasJSON = useMemo(() => indented(seen?.value ?? "") !== null, []);
+  return html`
+    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" action=${conflict ? "Overwrite that change" : "Save"} danger=${Boolean(conflict)}
+      guarded=${draft.text !== first.text} submit=${submit} close=${close}>
+      ${name ? html`<p class="name">${label(name)}</p>` : html`
+        <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} defaultValue=${escaped(folder)} /></label>`}
+      <div class="toolbar">
+        <label for="value">Value</label>
+        <span class="spacer"></span>
+        ${wasJSON && !draft.hex && draft.text.length < 100_000 && indented(toBytes(draft.text)) === null && html`<span class="badge warn">Not valid JSON</span>`}
+        <${Choice} options=${["Text", "Hex"]} chosen=${draft.hex ? "Hex" : "Text"} choose=${choose} />
+      </div>
+      <textarea id="value" rows=${conflict ? 6 : 12} autofocus=${Boolean(name)} spellcheck=${false} value=${draft.text}
+        onInput=${(/** @type {{currentTarget: HTMLTextAreaElement}} */ e) => setDraft({ hex: draft.hex, text: e.currentTarget.value })}></textarea>
+      ${problem && html`<${Notice}>${problem}<//>`}
+      ${conflict && html`<h3>The other change</h3><${Difference} before=${seen} after=${conflict.base} />`}
+    <//>`;
+}

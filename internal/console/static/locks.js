@@ -1,0 +1,69 @@
+// The page of locks and elections.
+
+import { useState } from "./lib/hooks.js";
+import { call } from "./api.js";
+import { label, number, unescaped } from "./text.js";
+import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
+
+/**
+ * @typedef {{key: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, value?: string}} Owner
+ * @typedef {{name: string, election: boolean, holders?: Owner[], waiters?: Owner[], holding: number, waiting: number, error?: string}} Queue
+ */
+
+/** The number of queues in one request. */
+const step = 25;
+
+export function Locks() {
+  const [typed, setTyped] = useState("");
+  const prefix = unescaped(useSettled(typed));
+  const list = useList("locks", { key: btoa(prefix) }, (/** @type {string} */ name) => name, { step, every: 2000 });
+  const names = list.data?.items.toSorted((a, b) => (atob(a) < atob(b) ? -1 : 1)) ?? [];
+  const queues = useLoad(prefix, async (signal) => {
+    /** @type {Queue[]} */
+    const all = [];
+    for (let i = 0; i < names.length; i += step) all.push(...(await call("queues", { names: names.slice(i, i + step) }, signal)).items);
+    return all.filter((q) => q.holding > 0 || q.error);
+  }, { every: 1000, gentle: true, again: names.join() });
+  return html`
+    <header><h1>Locks and elections</h1><${Search} label="Names that begin with" value=${typed} onInput=${setTyped} /></header>
+    ${list.data?.partial && html`<${Notice}>This page shows only the queues that your roles permit you to read.<//>`}
+    <${Progress} of=${list.error || !list.data ? list : queues} />
+    ${list.data && !list.data.searching && names.length === 0 && html`
+      <div class="card"><${Empty} icon="lock" title="Nobody holds a lock">
+        To try one, run <code>coordd lock jobs/nightly sleep 60</code> in two terminals.
+      <//></div>`}
+    ${queues.data?.map((queue) => html`<${QueueView} key=${queue.name} queue=${queue} />`)}
+    <${More} list=${list} />`;
+}
+
+/** @param {{queue: Queue}} props */
+function QueueView({ queue }) {
+  const { election, holders = [], waiters = [], holding, waiting } = queue;
+  const name = atob(queue.name), hidden = holding - holders.length + waiting - waiters.length;
+  /** @param {Owner} owner @param {unknown} place */
+  const row = (owner, place) => html`
+    <tr key=${owner.key}>
+      <td>${place}</td>
+      <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
+      <td class="digits">${owner.token}</td>
+      <td>${owner.lease !== "0" && html`<${TimeLeft} left=${owner.leftMs / 1000} granted=${owner.grantedMs / 1000} />`}</td>
+      <td class=${election ? "name" : "muted"}>${election ? label(atob(owner.value ?? "")) : owner.shared ? "shared" : holding > 1 ? "" : "exclusive"}</td>
+    </tr>`;
+  return html`
+    <section class="card queue">
+      <header>
+        <h2><${Icon} name=${election ? "flag" : "lock"} /><a class="name" href=${href("keys", { prefix: name + "/" })}>${label(name)}</a></h2>
+        ${waiting > 0 && html`<span class="badge ${election ? "" : "warn"}">${number(waiting)} waiting</span>`}
+        <span class="badge">${election ? "Election" : "Lock"}</span>
+      </header>
+      ${queue.error ? html`<${Failure} error=${new Error(queue.error.replace("etcdserver: ", ""))} />` : html`
+        <table>
+          <thead><tr><th>Place</th><th>Lease</th><th>Fencing token</th><th>Time left</th><th>${election ? "Value" : "Mode"}</th></tr></thead>
+          <tbody>
+            ${holders.map((owner) => row(owner, html`<span class="badge good">${election ? "Leader" : "Holder"}</span>`))}
+            ${waiters.map((owner, i) => row(owner, html`<span class="muted">${election ? "Candidate" : "Waiter"} ${i + 1}</span>`))}
+          </tbody>
+        </table>`}
+      ${hidden > 0 && html`<p class="hint">${number(hidden)} more are not shown.</p>`}
+    </section>`;
+}

@@ -1,0 +1,170 @@
+// The overview: the state of the cluster, the findings of the doctor, members and plots.
+
+import { useRef } from "./lib/hooks.js";
+import { call } from "./api.js";
+import { Plot, keep } from "./plot.js";
+import { count, duration, number, size } from "./text.js";
+import { Bar, Command, Icon, Progress, html, useLoad } from "./ui.js";
+
+/** @import { Series } from "./plot.js" */
+
+/**
+ * These types are those of overview.go and of package doctor.
+ * @typedef {{name: string, id: string, role: string, trouble: string, answers: boolean, may_restart: boolean, lag_entries: number,
+ *   release: string, used_bytes: number, quota_bytes: number, disk_free_bytes: number, client_urls: string[]}} Member
+ * @typedef {{cluster_id: string, condition: "healthy" | "degraded" | "unavailable", seen_by: string, leader: string, voters: number,
+ *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[]}} Summary
+ * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
+ * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
+ * @typedef {{summary: Summary, revision: string, findings?: Finding[], restricted: boolean, points: Record<string, Point[]>}} State
+ * @typedef {{rate: number, p99Ms: number | null}} Calls
+ */
+
+/** Lines collects the series of one plot. */
+class Lines {
+  /** @type {Map<string, Series & {last: number}>} */
+  byName = new Map();
+
+  /**
+   * Adds a value, unless it is known already. Members repeat their samples, with the same stamp in milliseconds.
+   * @param {string} name @param {number | null} value @param {number} ageMs @param {number} stamp
+   */
+  add(name, value, ageMs = 0, stamp = Date.now()) {
+    const series = this.byName.get(name) ?? { name, times: [], values: [], last: 0 };
+    const time = (Date.now() - ageMs) / 1000;
+    if (stamp < series.last + 200 || time <= (series.times.at(-1) ?? 0)) return;
+    if (time > (series.times.at(-1) ?? time) + 30) { // the tab was hidden, or the member did not answer
+      series.times.push(time - 1);
+      series.values.push(null);
+    }
+    series.times.push(time);
+    series.values.push(value);
+    series.last = stamp;
+    this.byName.set(name, series);
+  }
+
+  /** Returns the series without their old values. */
+  all() {
+    for (const series of this.byName.values()) {
+      while (series.times[0] < Date.now() / 1000 - keep) {
+        series.times.shift();
+        series.values.shift();
+      }
+    }
+    return [...this.byName.values()].filter((s) => s.times.length > 0).sort((a, b) => a.name.localeCompare(b.name));
+  }
+}
+
+export function Overview() {
+  const lines = useRef({ writes: new Lines(), syncs: new Lines() }).current;
+  const state = useLoad("", async (signal) => {
+    /** @type {State} */
+    const next = await call("overview", {}, signal);
+    const source = next.summary.leader || next.summary.seen_by;
+    for (const m of next.summary.members) {
+      for (const p of next.points[m.id] ?? []) {
+        if (m.name === source) lines.writes.add("cluster", p.writes, p.ageMs, p.unixMs);
+        lines.syncs.add(m.name, p.syncMs, p.ageMs, p.unixMs);
+      }
+    }
+    return next;
+  }, { every: 2000 });
+  const { summary, revision = "", findings = [], restricted = true } = state.data ?? {};
+  return html`
+    <header>
+      <h1>Overview</h1>
+      ${summary && html`<span class="muted">Cluster <span class="name">${summary.cluster_id}</span>, as ${summary.seen_by} sees it</span>`}
+    </header>
+    <${Progress} of=${state} />
+    ${summary && html`
+      <${Condition} summary=${summary} revision=${revision} stale=${Boolean(state.error)} />
+      <${Findings} findings=${findings.filter((f) => f.severity !== "advice")} title="Problems" />
+      <${Members} members=${summary.members} />
+      <div class="plots">
+        <${Plot} title="Writes per second" unit="" series=${lines.writes.all()} />
+        <${Plot} title="Mean time of an fsync" unit=" ms" series=${lines.syncs.all()} />
+        ${!restricted && html`<${Activity} members=${summary.members} />`}
+      </div>
+      <${Findings} findings=${findings.filter((f) => f.severity === "advice")} title="Advice" />
+      ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
+}
+
+/** @param {{summary: Summary, revision: string, stale: boolean}} props */
+function Condition({ summary, revision, stale }) {
+  const { condition, tolerated_failures: tolerated, last_backup_age_seconds: backup } = summary;
+  const [tone, title] = stale ? ["", "Unknown"] : { healthy: ["good", "Healthy"], degraded: ["warn", "Degraded"], unavailable: ["bad", "Unavailable"] }[condition];
+  const text = stale ? "This page shows the last known state." : condition === "unavailable" ? "No leader has a quorum."
+    : tolerated > 0 ? `Tolerates the failure of ${count(tolerated, "voter")}.` : "Tolerates no failure of a voter.";
+  return html`
+    <section class="card condition">
+      <div class="verdict ${tone}"><${Icon} name=${tone === "good" ? "check" : "warning"} /><div><h2>${title}</h2><p class="muted">${text}</p></div></div>
+      <dl class="facts">
+        <div><dt>Leader</dt><dd>${summary.leader || "None"}</dd></div>
+        <div><dt>Working voters</dt><dd>${summary.working_voters} of ${summary.voters}</dd></div>
+        <div><dt>Revision</dt><dd>${revision}</dd></div>
+        <div><dt>Last backup</dt><dd>${backup === null ? "None known" : `${duration(backup)} ago`}</dd></div>
+        <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
+      </dl>
+    </section>`;
+}
+
+/** @param {{findings: Finding[], title: string}} props */
+function Findings({ findings, title }) {
+  const kinds = { broken: ["bad", "Broken"], urgent: ["warn", "Urgent"], advice: ["info", "Advice"] };
+  return findings.length > 0 && html`
+    <section class="card" aria-label=${title}>
+      <header><h2>${title}</h2></header>
+      ${findings.map((f) => html`
+        <article class="finding">
+          <span class="badge kind ${kinds[f.severity][0]}">${kinds[f.severity][1]}</span>
+          <div>
+            <h3>${f.seen}</h3>
+            <p class="muted">${f.means}</p>
+            ${f.next?.map((step) => html`<p>${step.text}</p>${step.command && html`<${Command}>${step.command}<//>`}`)}
+          </div>
+        </article>`)}
+    </section>`;
+}
+
+/** @param {{members: Member[]}} props */
+const Members = ({ members }) => html`
+  <section class="card" aria-label="Members">
+    <table>
+      <thead><tr><th>Member</th><th>Role</th><th>State</th><th>Lag</th><th>Space</th><th>Free disk</th><th>Release</th><th>Restart</th></tr></thead>
+      <tbody>${members.map((m) => html`
+        <tr key=${m.id}>
+          <td title=${`Id ${m.id}`}><b>${m.name}</b> <span class="muted address">${m.client_urls[0]?.replace(/^https?:\/\//, "")}</span></td>
+          <td><span class="badge ${m.role === "leader" ? "info" : ""}">${m.role[0].toUpperCase() + m.role.slice(1)}</span></td>
+          <td>${m.trouble ? html`<span class="trouble">${m.trouble}</span>` : html`<span class="badge good dot">Works</span>`}</td>
+          <td class="digits">${m.answers ? number(m.lag_entries) : "–"}</td>
+          <td>${m.used_bytes > 0 ? html`
+            <span class="time-left">
+              ${m.quota_bytes > 0 && html`<${Bar} part=${m.used_bytes / m.quota_bytes} tone=${m.used_bytes > 0.8 * m.quota_bytes ? "bad" : ""} />`}
+              <span>${size(m.used_bytes)} <span class="muted">${m.quota_bytes > 0 && `of ${size(m.quota_bytes)}`}</span></span>
+            </span>` : "–"}
+          </td>
+          <td class="digits">${m.disk_free_bytes > 0 ? size(m.disk_free_bytes) : "–"}</td>
+          <td>${m.release || "–"}</td>
+          <td>${m.may_restart ? "Safe" : html`<span class="muted">Not safe</span>`}</td>
+        </tr>`)}
+      </tbody>
+    </table>
+  </section>`;
+
+/** Shows the calls of the member that answers. Behind a load balancer, that can change. @param {{members: Member[]}} props */
+function Activity({ members }) {
+  const lines = useRef({ rates: new Lines(), times: new Lines() }).current;
+  useLoad("", async (signal) => {
+    /** @type {{member: string, reads: Calls, writes: Calls}} */
+    const answer = await call("activity", {}, signal);
+    const name = members.find((m) => m.id === answer.member)?.name ?? answer.member;
+    for (const kind of /** @type {const} */ (["reads", "writes"])) {
+      lines.rates.add(`${name} ${kind}`, answer[kind].rate);
+      lines.times.add(`${name} ${kind}`, answer[kind].p99Ms);
+    }
+    return answer;
+  }, { every: 1 });
+  return html`
+    <${Plot} title="Calls per second" unit="" series=${lines.rates.all()} />
+    <${Plot} title="Latency, 99th percentile" unit=" ms" series=${lines.times.all()} />`;
+}

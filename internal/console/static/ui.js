@@ -1,0 +1,249 @@
+// Hooks and components that all pages use.
+
+import { h } from "./lib/preact.js";
+import { useLayoutEffect, useMemo, useRef, useState } from "./lib/hooks.js";
+import htm from "./lib/htm.js";
+import { call, events } from "./api.js";
+import { duration, label, leaseHex } from "./text.js";
+
+/** @import { ComponentChildren } from "./lib/preact.js" */
+/** @import { Bytes } from "./text.js" */
+
+/**
+ * Props are the properties of a page. params contains the parameters in the fragment of the address.
+ * @typedef {{session?: import("./api.js").Session, params: Record<string, Bytes | undefined>}} Props
+ */
+
+export const html = htm.bind(h);
+
+/** Returns the address of a page. @param {string} page @param {Record<string, Bytes>} [params] */
+export function href(page, params = {}) {
+  const encode = (/** @type {Bytes} */ bytes) => bytes.replace(/[^\w./:-]/g, (b) => "%" + b.charCodeAt(0).toString(16).padStart(2, "0"));
+  const query = Object.entries(params).map(([name, value]) => `${name}=${encode(value)}`).join("&");
+  return `#/${page}${query && "?"}${query}`;
+}
+
+/** Calls run now if the tab is visible, and otherwise when it becomes so. @param {() => void} run @param {AbortSignal} signal */
+export function whenVisible(run, signal) {
+  if (document.hidden) document.addEventListener("visibilitychange", run, { once: true, signal });
+  else if (!signal.aborted) run();
+}
+
+/**
+ * Loads data, and keeps them while it loads them again. It does so after an error, after a login, when
+ * options.again changes, and after a pause of options.every milliseconds. With options.gentle, a slow load is
+ * followed by a pause of several times its duration, which only reload cuts short. A new id drops the data.
+ * @template T
+ * @param {string} id
+ * @param {(signal: AbortSignal, show: (part: T) => void) => Promise<T>} load may show parts of the first result
+ * @param {{every?: number, gentle?: boolean, again?: unknown}} [options]
+ * @returns {{data?: T, error?: Error, reload: () => void}}
+ */
+export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
+  const [state, setState] = useState(/** @type {{id?: string, data?: T, error?: Error}} */ ({}));
+  const latest = useRef({ load, again, run() {}, soon() {} }).current;
+  latest.load = load;
+  useLayoutEffect(() => {
+    const stop = new AbortController(), signal = stop.signal;
+    let running = false, stale = false, complete = false, timer = 0, notBefore = 0;
+    /** @param {number} pause */
+    function schedule(pause) {
+      clearTimeout(timer);
+      timer = setTimeout(whenVisible, Math.max(pause, notBefore - performance.now()), run, signal);
+    }
+    async function run() {
+      clearTimeout(timer);
+      stale = running;
+      if (running) return;
+      running = true;
+      const begin = performance.now();
+      let pause = every;
+      try {
+        const data = await latest.load(signal, (part) => complete || signal.aborted || setState({ id, data: part }));
+        complete = true;
+        if (!signal.aborted) setState({ id, data });
+      } catch (thrown) {
+        const error = /** @type {Error & {denied?: boolean, needsLogin?: boolean}} */ (thrown);
+        pause = error.needsLogin ? 0 : error.denied ? 30_000 : 2000;
+        if (!signal.aborted) setState((old) => ({ id, data: old.id === id && !error.denied ? old.data : undefined, error }));
+      }
+      running = false;
+      const end = performance.now();
+      notBefore = gentle ? end + Math.min(4 * (end - begin - 250), 15_000) : 0;
+      if (stale || pause > 0) schedule(stale ? 0 : pause);
+    }
+    Object.assign(latest, { run, again, soon: () => (running ? (stale = true) : schedule(0)) });
+    events.addEventListener("loggedin", run, { signal });
+    run();
+    return () => stop.abort();
+  }, [id]);
+  useLayoutEffect(() => {
+    if (latest.again !== again) latest.soon();
+    latest.again = again;
+  }, [again]);
+  return { ...(state.id === id ? state : {}), reload: () => latest.run() };
+}
+
+/**
+ * @template T
+ * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, compacted?: string, at: number}} List
+ */
+
+/**
+ * Loads the pages of a route until there are enough items. showMore asks for options.step more.
+ * @template T
+ * @param {string} route @param {object} query
+ * @param {(item: T) => string} identify returns the same text for repetitions of an item
+ * @param {{step: number, every?: number, again?: unknown}} options
+ */
+export function useList(route, query, identify, { step, every, again }) {
+  const id = route + JSON.stringify(query);
+  const wish = useMemo(() => ({ items: step }), [id]);
+  const result = useLoad(id, async (signal, /** @type {(part: List<T>) => void} */ show) => {
+    /** @type {Map<string, T>} */
+    const found = new Map(), want = wish.items;
+    for (let cursor; ;) {
+      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, compacted?: string}} */
+      const page = await call(route, { ...query, cursor }, signal);
+      for (const item of page.items ?? []) found.set(identify(item), item);
+      cursor = page.next;
+      const searching = Boolean(cursor) && found.size < want;
+      const list = {
+        items: [...found.values()].slice(0, want), more: !searching && (Boolean(cursor) || found.size > want), searching,
+        total: page.total ?? 0, partial: page.partial ?? false, compacted: page.compacted, at: Date.now(),
+      };
+      if (!searching) return list;
+      show(list);
+    }
+  }, { every, gentle: true, again });
+  function showMore() {
+    wish.items += step;
+    result.reload();
+  }
+  return { ...result, showMore };
+}
+
+/** Returns the value after it has not changed for a moment. @param {string} value */
+export function useSettled(value) {
+  const [settled, setSettled] = useState(value);
+  useLayoutEffect(() => {
+    const timer = setTimeout(setSettled, value ? 200 : 0, value);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}
+
+const icons = {
+  overview: "M3 12h4l3-8 4 16 3-8h4",
+  key: "M14 3H7a2 2 0 0 0-2 2v14a2 2 0 0 0 2 2h10a2 2 0 0 0 2-2V8zM14 3v5h5",
+  folder: "M3 7a2 2 0 0 1 2-2h4l2 2.5h8a2 2 0 0 1 2 2V17a2 2 0 0 1-2 2H5a2 2 0 0 1-2-2z",
+  lock: "M6 11h12a1 1 0 0 1 1 1v8a1 1 0 0 1-1 1H6a1 1 0 0 1-1-1v-8a1 1 0 0 1 1-1zM8 11V7a4 4 0 0 1 8 0v4",
+  flag: "M5 21V4h13l-3 4.5 3 4.5H5",
+  lease: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18zM12 7v5l3 2",
+  user: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8zM4 21a8 6.5 0 0 1 16 0",
+  search: "M11 4a7 7 0 1 0 0 14 7 7 0 0 0 0-14zM16 16l5 5",
+  chevron: "M9 6l6 6-6 6",
+  check: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18zM8 12.5l3 3 5-6",
+  warning: "M12 4 2.5 20h19zM12 10v5M12 17.4v.2",
+  info: "M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18zM12 11v6M12 7.5v.2",
+  close: "M7 7l10 10M17 7 7 17",
+  plus: "M12 5v14M5 12h14",
+  theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4 7 7 0 0 0 20 14.5z",
+  exit: "M10 4H5v16h5M15 8l4 4-4 4M9 12h10",
+};
+
+/** @param {{name: keyof typeof icons}} props */
+export const Icon = ({ name }) => html`<svg class="icon ${name}-icon" viewBox="0 0 24 24" aria-hidden="true"><path d=${icons[name]} /></svg>`;
+
+/** Returns a text with a capital letter and a full stop. @param {string} text */
+const sentence = (text) => (/^\w+[ ,:]/.test(text) ? text[0].toUpperCase() + text.slice(1) : text).replace(/([^.!?])$/, "$1.");
+
+/** Shows an error, if there is one. @param {{error?: Error & {needsLogin?: boolean}}} props */
+export const Failure = ({ error }) =>
+  error && !error.needsLogin && html`<p class="notice bad" role="alert"><${Icon} name="warning" /><span>${sentence(error.message)}</span></p>`;
+
+/** @param {{children: ComponentChildren}} props */
+export const Notice = ({ children }) => html`<p class="notice"><${Icon} name="info" /><span>${children}</span></p>`;
+
+/** Shows the error of a load, or that it has no data yet. @param {{of: {data?: unknown, error?: Error}}} props */
+export const Progress = ({ of }) =>
+  of.error ? html`<${Failure} error=${of.error} />` : of.data === undefined && html`<p class="loading" role="status">Loading…</p>`;
+
+/** @param {{icon: keyof typeof icons, title: string, children?: ComponentChildren}} props */
+export const Empty = ({ icon, title, children }) => html`<div class="empty"><${Icon} name=${icon} /><h3>${title}</h3><p>${children}</p></div>`;
+
+/** Ends a list. @param {{list: {data?: List<unknown>, showMore: () => void}}} props */
+export const More = ({ list }) =>
+  list.data?.searching ? html`<p class="loading" role="status">Searching…</p>`
+    : list.data?.more && html`<div class="more"><button onClick=${list.showMore}>Show more</button></div>`;
+
+/** @param {{value: string, onInput: (text: string) => void, label: string}} props */
+export const Search = ({ value, onInput, label }) => html`
+  <label class="search">
+    <${Icon} name="search" />
+    <input type="search" placeholder=${label} aria-label=${label} spellcheck=${false} value=${value}
+      onInput=${(/** @type {{currentTarget: HTMLInputElement}} */ e) => onInput(e.currentTarget.value)} />
+    <kbd>/</kbd>
+  </label>`;
+
+/** @param {{name: Bytes}} props */
+export const KeyLink = ({ name }) => html`<a class="name" href=${href("keys", { key: name })}>${label(name)}</a>`;
+
+/** @param {{id: string}} props */
+export const LeaseLink = ({ id }) => html`<a class="name" href=${href("leases", { id: leaseHex(id) })}>${leaseHex(id)}</a>`;
+
+/** @param {{part: number, tone?: string}} props */
+export const Bar = ({ part, tone = "" }) =>
+  html`<span class="bar ${tone}"><span style=${{ width: `${Math.min(100, Math.max(0, 100 * part))}%` }}></span></span>`;
+
+/** Shows the time left of a lease, in seconds. @param {{left: number, granted: number}} props */
+export const TimeLeft = ({ left, granted }) => left < 0 ? html`<span class="muted">unknown</span>` : html`
+  <span class="time-left"><${Bar} part=${left / granted} tone=${left < granted / 4 ? "warn" : ""} />
+    <span>${duration(left)} <span class="muted">of ${duration(granted)}</span></span></span>`;
+
+/** Shows a command for a shell. A click selects it. @param {{children: ComponentChildren}} props */
+export const Command = ({ children }) => html`<pre class="command">${children}</pre>`;
+
+/**
+ * Shows a modal form. It closes when submit has succeeded, and otherwise shows the error. Without close,
+ * the user cannot leave it. With guarded, the key Escape does not close it.
+ * @param {{title: string, action: string, danger?: boolean, kind?: string, guarded?: boolean, children: ComponentChildren,
+ *   submit: (fields: Record<string, string>) => Promise<unknown>, close?: () => void}} props
+ */
+export function Dialog({ title, action, danger, kind = "", guarded, submit, close, children }) {
+  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  const [state, setState] = useState(/** @type {{busy?: boolean, error?: Error}} */ ({}));
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element?.showModal();
+    return () => element?.close(); // returns the focus
+  }, []);
+  /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
+  async function onSubmit(event) {
+    event.preventDefault();
+    if (state.busy || !action) return;
+    const fields = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(event.currentTarget)));
+    setState({ busy: true });
+    try {
+      await submit(fields);
+      close?.();
+    } catch (error) {
+      setState({ error: /** @type {Error} */ (error) });
+    }
+  }
+  /** @param {KeyboardEvent & {currentTarget: HTMLFormElement}} event */
+  const onKeyDown = (event) => event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey) && event.currentTarget.requestSubmit();
+  const onClose = () => dialog.current?.isConnected && (close && !guarded ? close() : dialog.current.showModal());
+  return html`
+    <dialog ref=${dialog} class=${kind} aria-label=${title} onClose=${onClose}>
+      <form onSubmit=${onSubmit} onKeyDown=${onKeyDown}>
+        <h2>${title}</h2>
+        ${children}
+        <${Failure} error=${state.error} />
+        <footer>
+          ${close && html`<button type="button" onClick=${close}>Cancel</button>`}
+          ${action && html`<button class=${danger ? "danger" : "primary"} aria-busy=${Boolean(state.busy)}>${action}</button>`}
+        </footer>
+      </form>
+    </dialog>`;
+}

@@ -1,0 +1,162 @@
+// The page of users and roles.
+
+import { useState } from "./lib/hooks.js";
+import { call } from "./api.js";
+import { label, nameLabel, prefixEnd, unescaped } from "./text.js";
+import { Dialog, Icon, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
+
+/** @import { Session } from "./api.js" */
+
+/**
+ * @typedef {{permType?: "WRITE" | "READWRITE", key?: string, range_end?: string}} Permission
+ * @typedef {Record<string, string>} Fields
+ * @typedef {(title: string, action: string, content: unknown, route: string, body: (fields: Fields) => object) => () => void} Ask
+ */
+
+/** The number of users, and of roles, that are shown at first. */
+const step = 25;
+
+/** Returns the users and roles whose names contain a text. @param {Session} session @param {string} text @param {number} limit @param {AbortSignal} signal */
+async function load(session, text, limit, signal) {
+  const ask = (/** @type {string} */ route, body = {}) => call("v3/auth/" + route, body, signal);
+  /** @type {[{users?: string[]}, {roles?: string[]}]} */
+  const [{ users = [] }, { roles = [] }] = session.root
+    ? await Promise.all([ask("user/list"), ask("role/list")])
+    : [{ users: session.user ? [session.user] : [] }, session];
+  const [userNames, roleNames] = [users, roles].map((names) => names.filter((name) => name.toLowerCase().includes(text.toLowerCase())));
+  const orDeleted = (/** @type {Error} */ error) => (/not found/.test(error.message) ? {} : Promise.reject(error));
+  return {
+    allRoles: [...new Set([...roles, "root"])],
+    more: Math.max(userNames.length, roleNames.length) > limit,
+    users: await Promise.all(userNames.slice(0, limit).map(async (name) =>
+      ({ name, roles: /** @type {string[]} */ ((await ask("user/get", { name }).catch(orDeleted)).roles ?? []) }))),
+    roles: await Promise.all(roleNames.slice(0, limit).map(async (name) =>
+      ({ name, permissions: /** @type {Permission[]} */ ((await ask("role/get", { role: name }).catch(orDeleted)).perm ?? []) }))),
+  };
+}
+
+/** @param {import("./ui.js").Props} props */
+export function Users({ session }) {
+  const [typed, setTyped] = useState("");
+  const [limit, setLimit] = useState(step);
+  const [form, setForm] = useState(/** @type {unknown} */ (null));
+  const text = useSettled(typed);
+  const all = useLoad("", async (signal) => load(await call("session", {}, signal), text, limit, signal), { every: 10_000, gentle: true, again: `${limit} ${text}` });
+  /** Returns a handler that opens a form. @type {Ask} */
+  const open = (title, action, content, route, body) => () => setForm(html`
+    <${Dialog} title=${title} action=${action} danger=${/^(Delete|Revoke)$/.test(action)} close=${() => setForm(null)}
+      submit=${async (/** @type {Fields} */ fields) => call("v3/auth/" + route, body(fields)).then(all.reload)}>${content}<//>`);
+  const ask = session?.root && !session.readOnly ? open : null;
+  return html`
+    <header><h1>Users and roles</h1><${Search} label="Search names" value=${typed} onInput=${setTyped} /></header>
+    ${session && !session.auth && html`<${Notice}>
+      Authentication is disabled, so everybody may do everything. To enable it, add the user root, and run <code>coordd auth enable</code>.<//>`}
+    ${session && !session.root && html`<${Notice}>This page shows your own roles. Only users with the role root see and change the others.<//>`}
+    <${Progress} of=${all} />
+    ${all.data && html`
+      <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} ask=${ask} />
+      <${RoleTable} roles=${all.data.roles} ask=${ask} />
+      ${all.data.more && html`<div class="more"><button onClick=${() => setLimit(limit + step)}>Show more</button></div>`}`}
+    ${form}`;
+}
+
+const nameField = () => html`<label>Name <input name="name" required autofocus autocomplete="off" spellcheck=${false} /></label>`;
+
+/** @param {boolean} required */
+const passwordFields = (required) => html`
+  <label>Password <input name="password" type="password" autocomplete="new-password" required=${required} /></label>
+  <label>Password again <input name="again" type="password" autocomplete="new-password" required=${required} /></label>`;
+
+/** @param {Fields} fields */
+function passwordOf(fields) {
+  if (fields.password !== fields.again) throw new Error("The passwords differ.");
+  return fields.password;
+}
+
+/** @param {{label: string, onClick: () => void}} props */
+const Remove = ({ label, onClick }) => html`<button class="remove" aria-label=${label} title=${label} onClick=${onClick}><${Icon} name="close" /></button>`;
+
+/** @param {{users: {name: string, roles: string[]}[], allRoles: string[], ask: Ask | null}} props */
+function UserTable({ users, allRoles, ask }) {
+  const add = ask?.("New user", "Add", html`${nameField()}${passwordFields(false)}<p class="muted">Without a password, the user needs a client certificate.</p>`,
+    "user/add", (f) => ({ name: f.name, password: passwordOf(f), options: { no_password: f.password === "" } }));
+  return html`
+    <section class="card" aria-label="Users">
+      <header><h2>Users</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New user</button>`}</header>
+      ${users.length === 0 ? html`<p class="hint">No users.</p>` : html`
+        <table>
+          <thead><tr><th>Name</th><th>Roles</th><th></th></tr></thead>
+          <tbody>${users.map(({ name, roles }) => {
+            const shown = nameLabel(name), others = allRoles.filter((role) => !roles.includes(role));
+            const choice = html`<label>Role <select name="role">${others.map((role) => html`<option value=${role}>${nameLabel(role)}</option>`)}</select></label>`;
+            return html`
+              <tr key=${name}>
+                <td class="name">${shown}</td>
+                <td>${roles.length === 0 && html`<span class="muted">none</span>`}${roles.map((role) => html`
+                  <span class="badge chip ${role === "root" ? "warn" : "info"}"><span class="name">${nameLabel(role)}</span>${ask && html`
+                    <${Remove} label=${`Revoke ${nameLabel(role)} from ${shown}`} onClick=${ask("Revoke a role", "Revoke",
+                      html`<p>The user <b>${shown}</b> loses the role <b>${nameLabel(role)}</b>.</p>`, "user/revoke", () => ({ name, role }))} />`}
+                  </span>`)}
+                </td>
+                <td class="actions">${ask && html`
+                  ${others.length > 0 && html`
+                    <button class="link" onClick=${ask(`Grant a role to ${shown}`, "Grant", choice, "user/grant", (f) => ({ user: name, role: f.role }))}>Grant role</button>`}
+                  <button class="link" onClick=${ask(`New password for ${shown}`, "Change", passwordFields(true), "user/changepw",
+                    (f) => ({ name, password: passwordOf(f) }))}>Change password</button>
+                  <button class="link careful" onClick=${ask("Delete a user", "Delete",
+                    html`<p>All calls of the user <b>${shown}</b> fail from now on.</p>`, "user/delete", () => ({ name }))}>Delete</button>`}
+                </td>
+              </tr>`;
+          })}</tbody>
+        </table>`}
+    </section>`;
+}
+
+/** Shows the keys of a permission. @param {{of: Permission}} props */
+function PermittedKeys({ of }) {
+  const key = atob(of.key ?? ""), end = atob(of.range_end ?? "");
+  if (end === "") return html`<a class="name" href=${href("keys", { key })}>${label(key)}</a>`;
+  if (end === "\0") return key <= "\0" ? "all keys" : html`<span>from <span class="name">${label(key)}</span> on</span>`;
+  if (end === prefixEnd(key)) return html`<span><span class="muted">prefix </span><a class="name" href=${href("keys", { prefix: key })}>${label(key)}</a></span>`;
+  return html`<span>from <span class="name">${label(key)}</span> to before <span class="name">${label(end)}</span></span>`;
+}
+
+const accessNames = { READ: "Read", WRITE: "Write", READWRITE: "Read and write" };
+
+/** @param {{roles: {name: string, permissions: Permission[]}[], ask: Ask | null}} props */
+function RoleTable({ roles, ask }) {
+  const add = ask?.("New role", "Add", nameField(), "role/add", (f) => ({ name: f.name }));
+  const fields = () => html`
+    <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} /></label>
+    <label class="check"><input type="checkbox" name="prefix" defaultChecked /> All keys with this prefix</label>
+    <label>Access <select name="access">${Object.entries(accessNames).map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select></label>`;
+  /** @param {Fields} f */
+  const permission = (f) => ({ permType: f.access, key: btoa(unescaped(f.key)), range_end: btoa(f.prefix ? prefixEnd(unescaped(f.key)) || "\0" : "") });
+  return html`
+    <section class="card" aria-label="Roles">
+      <header><h2>Roles</h2>${add && html`<button onClick=${add}><${Icon} name="plus" />New role</button>`}</header>
+      ${roles.length === 0 ? html`<p class="hint">No roles.</p>` : html`
+        <table>
+          <thead><tr><th>Name</th><th>Permissions</th><th></th></tr></thead>
+          <tbody>${roles.map(({ name, permissions }) => html`
+            <tr key=${name}>
+              <td class="name">${nameLabel(name)}</td>
+              <td>${name === "root" ? "Everything" : permissions.length === 0 ? html`<span class="muted">none</span>` : permissions.map((p) => html`
+                <div class="change">
+                  <span class="badge access">${accessNames[p.permType ?? "READ"]}</span><${PermittedKeys} of=${p} />
+                  ${ask && html`<${Remove} label=${`Revoke the permission for ${label(atob(p.key ?? ""))}`} onClick=${ask("Revoke a permission", "Revoke",
+                    html`<p>The role <b>${nameLabel(name)}</b> loses its permission for <${PermittedKeys} of=${p} />.</p>`,
+                    "role/revoke", () => ({ role: name, key: p.key, range_end: p.range_end }))} />`}
+                </div>`)}
+              </td>
+              <td class="actions">${ask && name !== "root" && html`
+                <button class="link" onClick=${ask(`Grant a permission to ${nameLabel(name)}`, "Grant", fields(), "role/grant",
+                  (f) => ({ name, perm: permission(f) }))}>Grant permission</button>
+                <button class="link careful" onClick=${ask("Delete a role", "Delete",
+                  html`<p>All users lose the role <b>${nameLabel(name)}</b>.</p>`, "role/delete", () => ({ role: name }))}>Delete</button>`}
+              </td>
+            </tr>`)}
+          </tbody>
+        </table>`}
+    </section>`;
+}
