@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -159,7 +160,7 @@ func (p plan) config(dir string, i int, own embed.TLSOptions) *embed.Config {
 		_, peer := p.ports(j)
 		c.Join = append(c.Join, fmt.Sprintf("127.0.0.1:%d", peer))
 	}
-	c.Expect = p.Size
+	c.Expect, c.ConsoleHandler = p.Size, console.Handler
 	c.ClientTLS, c.PeerTLS = own, own
 	c.PeerTLS.TrustedCAFile = own.CertFile
 	client, peer := p.ports(i)
@@ -306,14 +307,15 @@ func (p plan) advice(certificate string) string {
 	if p.BasePort == defaultBasePort {
 		own = trust // the endpoint is the client's default
 	}
-	return fmt.Sprintf(`Try in another terminal:
+	return fmt.Sprintf(`Console: %[4]s://%[5]s/console/
+Try in another terminal:
   %[3]s put greeting hello%[1]s
   %[3]s get greeting%[1]s
   %[3]s endpoint status -w table%[2]s
 or with etcd's client:
   etcdctl%[2]s put greeting hello
 Interrupt with ^C to stop.
-`, own, endpoints, programName())
+`, own, endpoints, programName(), p.scheme(), all[0])
 }
 
 // programName returns the command that runs this program in a shell: its name if the shell finds

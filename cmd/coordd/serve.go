@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/tracing"
+	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -37,7 +38,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 		return fail(stderr, err)
 	}
 	defer surviveClosedPipes()()
-	loaded.Config.Logger = lg
+	loaded.Config.Logger, loaded.Config.ConsoleHandler = lg, console.Handler
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)

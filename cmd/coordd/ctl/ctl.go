@@ -53,7 +53,7 @@ func commands(s *settings) []*cobra.Command {
 		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s), newHistory(s), newRevert(s),
 		newLease(s), newMember(s), newEndpoint(s), newAlarm(s), newMoveLeader(s), newDowngrade(s), newDefrag(s), newSnapshot(s),
 		newLock(s), newElect(s), newMakeMirror(s), newBench(s), newAuth(s), newUser(s), newRole(s))
-	list = append(append(list, s.online(newStatus(s), newTop(s))...), newDoctor(s))
+	list = append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s))
 	for _, c := range list {
 		s.register(c.PersistentFlags())
 		prepare(c)
@@ -280,7 +280,7 @@ func (s *settings) connect(endpoints ...string) (*client.Client, error) {
 		opts = append(opts, client.WithCredentials(s.user, s.password))
 	}
 	if s.token != "" {
-		opts = append(opts, client.WithToken(strings.TrimSpace(string(usertext.Decode([]byte(s.token))))))
+		opts = append(opts, client.WithToken(s.fixedToken()))
 	}
 	c, err := client.New(dialable(endpoints), append(opts, s.extra...)...)
 	if errors.Is(err, client.ErrNoEndpoints) {

@@ -30,6 +30,7 @@ watch k -i
 + status
 + doctor
 + top
++ console
 history k
 revert k --rev 1 --yes
 lease grant 10
