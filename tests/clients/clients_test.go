@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 
 // missing skips the test, or fails it if COORDD_TEST_CLIENTS is "required". The message names what to
 // install.
-func missing(t *testing.T, install string) {
+func missing(t testing.TB, install string) {
 	t.Helper()
 	if os.Getenv("COORDD_TEST_CLIENTS") == "required" {
 		t.Fatalf("not installed: %s", install)
@@ -26,7 +26,7 @@ func missing(t *testing.T, install string) {
 }
 
 // program returns the path of a program of a Debian package.
-func program(t *testing.T, name, debianPackage string) string {
+func program(t testing.TB, name, debianPackage string) string {
 	t.Helper()
 	file, err := exec.LookPath(name)
 	if err != nil {
