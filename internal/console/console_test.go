@@ -215,6 +215,10 @@ func TestHistory(t *testing.T) {
 	check(query{Key: []byte("a/key")}, want[:31])
 	check(query{Key: []byte("a/old")}, []int64{2})
 	check(query{Key: []byte("a/"), Prefix: true}, want[:30])
+	deleted, err := s.node.Client().Delete(testnode.Context(t), "a/old")
+	testnode.Must(t, err)
+	s.put("a/old")
+	check(query{Key: []byte("a/old")}, []int64{deleted.Header.Revision + 1, deleted.Header.Revision, 2})
 }
 
 // Without credentials, no route returns anything. So the console does not use the trusted connection.

@@ -22,10 +22,10 @@ import (
 const (
 	revisionsPerPage   = 25
 	changesPerRevision = 10
-	// The first window in which history looks has firstWindow revisions. Each further one is windowGrowth
-	// times as large.
+	// A window in which history looks has windowGrowth times as many revisions as follow it, and at least
+	// firstWindow.
 	firstWindow  = 64
-	windowGrowth = 8
+	windowGrowth = 2
 	// progressPause is the time between progress requests. A member ignores them while it reads old events.
 	progressPause = 10 * time.Millisecond
 	// changesPause is the time between two lines of the route changes, if there are changes.
@@ -93,11 +93,17 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 	}
 	last := r.revision
 	if n, err := strconv.ParseInt(string(q.Cursor), 10, 64); err == nil {
-		last = min(last, n)
+		last = min(last, max(n, 1))
 	}
-	var p historyPage
 	var found recent
-	for window := int64(firstWindow); last >= max(p.Compacted, 1) && len(found) < revisionsPerPage; {
+	if !q.Prefix {
+		if found, err = v.versions(ctx, q.Key, last); err != nil {
+			return nil, err
+		}
+	}
+	p := historyPage{page: page[*revision]{Total: r.keys, Partial: r.partial}}
+	for begin, done := last, len(found) > 0; !done; {
+		window := max(firstWindow, min(r.revision-last, last/windowGrowth+1)*windowGrowth)
 		first := max(last-window+1, p.Compacted, 1)
 		inWindow := slices.Clone(found) // add does not change the newer revisions
 		compacted, err := v.replay(ctx, r.scope, first, last, inWindow.add)
@@ -108,22 +114,44 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 			p.Compacted = compacted
 		default:
 			found, last = inWindow, first-1
-			window = min(window, last/windowGrowth+1) * windowGrowth
+		}
+		if done = len(found) == revisionsPerPage; !done && last < max(p.Compacted, 1) {
+			if p.Items = found; !q.Prefix && p.Compacted > 0 {
+				p.Items, err = v.withSurvivor(ctx, found, q.Key, p.Compacted, begin)
+			}
+			return p, err
+		}
+		if !done && last < begin && v.late() {
+			p.Items, p.Next, p.Compacted = found, strconv.AppendInt(nil, last, 10), 0
+			return p, nil
 		}
 	}
-	p.Items, p.Total, p.Partial = found, r.keys, r.partial
-	if len(found) == revisionsPerPage {
-		p.Next, p.Compacted = strconv.AppendInt(nil, found[len(found)-1].Revision-1, 10), 0
-	} else if !q.Prefix && p.Compacted > 0 {
-		p.Items, err = v.withSurvivor(ctx, found, q.Key, p.Compacted)
-	}
-	return p, err
+	p.Items, p.Next, p.Compacted = found, strconv.AppendInt(nil, found[len(found)-1].Revision-1, 10), 0
+	return p, nil
 }
 
-// withSurvivor appends the version of a key that is older than the compaction, and so has no event.
-func (v *visit) withSurvivor(ctx context.Context, found recent, key []byte, compacted int64) (recent, error) {
+// versions returns the last versions of a key up to a revision, back to its creation. Each is one read, while
+// a watcher would read the rows of all keys.
+func (v *visit) versions(ctx context.Context, key []byte, last int64) (found recent, err error) {
+	for last > 0 && len(found) < revisionsPerPage {
+		resp, err := v.kv.Range(ctx, &rpcpb.RangeRequest{Key: key, Revision: last})
+		if err != nil && !is(err, errs.ErrCompacted) {
+			return nil, err
+		}
+		if len(resp.GetKvs()) == 0 {
+			break
+		}
+		found.add(&kvpb.Event{Kv: resp.Kvs[0]})
+		last = resp.Kvs[0].ModRevision - 1
+	}
+	return found, nil
+}
+
+// withSurvivor appends the version of a key that is older than the compaction, and so has no event. It leaves
+// out a version after the revision last.
+func (v *visit) withSurvivor(ctx context.Context, found recent, key []byte, compacted, last int64) (recent, error) {
 	resp, err := v.kv.Range(ctx, &rpcpb.RangeRequest{Key: key, Revision: compacted})
-	if kvs := resp.GetKvs(); len(kvs) > 0 && kvs[0].ModRevision < compacted {
+	if kvs := resp.GetKvs(); len(kvs) > 0 && kvs[0].ModRevision < compacted && kvs[0].ModRevision <= last {
 		found.add(&kvpb.Event{Kv: kvs[0]})
 	}
 	return found, err

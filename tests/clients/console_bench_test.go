@@ -30,6 +30,7 @@ func BenchmarkConsole(b *testing.B) {
 		{"changes", "keys", "", ".changes", "Created"},
 		{"1000 folders", "keys?prefix=apps/", "", ".row", "0099/"},
 		{"500000 keys in a folder", "keys?prefix=flat/", "", ".row", "0000198"},
+		{"changes in that folder", "keys?prefix=flat/", "", ".changes", "Created"},
 		{"value", "keys?key=flat/0500000", "", ".value", "vvv"},
 		{"history", "keys?key=flat/0500000&tab=history", "", ".difference", "vvv"},
 		{"search, first results", "keys", "99", "[aria-label=Results]", "99"},

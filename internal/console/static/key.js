@@ -126,7 +126,8 @@ function History({ name, now, chosen, revert }) {
   const target = after ?? before; // a deletion is reverted to the version before it
   return html`
     <${Progress} of=${list} />
-    ${list.data && items.length === 0 && html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`}
+    ${list.data && items.length === 0 && (list.data.searching ? html`<${More} list=${list} />`
+      : html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`)}
     ${items.length > 0 && html`
       <div class="history">
         <div class="versions">

@@ -193,7 +193,7 @@ function FolderView({ prefix, session, again }) {
       <button onClick=${() => setPaused(paused ? null : items)}>${paused ? "Continue" : "Pause"}</button>
     </div>
     <${Progress} of=${history} />
-    ${history.data && items.length === 0 && html`<${Empty} icon="folder" title="No changes">Changes appear here as they happen.<//>`}
+    ${history.data && !history.data.searching && items.length === 0 && html`<${Empty} icon="folder" title="No changes">Changes appear here as they happen.<//>`}
     ${items.length > 0 && html`
       <table class="changes">
         <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
