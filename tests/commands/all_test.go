@@ -35,6 +35,7 @@ var ownCommands = map[string]struct{ line, want string }{
 var testedElsewhere = map[string]string{
 	"abort-takeover":   "tests/takeover",
 	"cluster":          "TestCluster in cmd/coordd",
+	"console":          "TestConsole in tests/clients",
 	"gateway start":    "TestGateway in cmd/coordd",
 	"grpc-proxy start": "tests/scenarios",
 	"import":           "tests/recovery",
