@@ -68,6 +68,11 @@ func TestHistoryFillsDisk(t *testing.T) {
 			cfgs = append(cfgs, cfg)
 		}
 		nodes := startAll(t, cfgs)
+		defer func() { // a client only says that it is closed
+			for _, n := range nodes {
+				wantNoError(t, n.Close(), "the end of a member")
+			}
+		}()
 		for round := range 3 {
 			fillDisk(t, nodes, func(int, int) string { return "k" }, 1<<20>>(2*round))
 			compactAll(t, nodes[0].Client())

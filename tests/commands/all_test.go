@@ -28,6 +28,10 @@ var ownCommands = map[string]struct{ line, want string }{
 	"lock list":       {"lock jobs --endpoints URL PROGRAM lock list jobs --endpoints URL", `^holder jobs/`},
 	"check data":      {"check data FILE", `is correct: 1 keys`},
 	"snapshot verify": {"snapshot verify FILE", `is correct: 1 keys`},
+	"status":          {"status --endpoints URL --command-timeout 1m --dial-timeout 1m", `is healthy\. m1 leads`},
+	"top":             {"top --interval 100ms --endpoints URL --command-timeout 1m --dial-timeout 1m", `(?m)^Calls per second: m1 `},
+	"history":         {"history k --endpoints URL", `(?m)^revision 2  created  k\n +\+ v$`},
+	"revert":          {"revert k --rev 1 --dry-run --endpoints URL", `1 to delete`},
 	"sample-config":   {"sample-config", `(?m)^# name: 'default'$`},
 }
 
@@ -36,6 +40,7 @@ var testedElsewhere = map[string]string{
 	"abort-takeover":   "tests/takeover",
 	"cluster":          "TestCluster in cmd/coordd",
 	"console":          "TestConsole in tests/clients",
+	"doctor":           "TestDoctor... in cmd/coordd/ctl; here its exit code would depend on the disk",
 	"gateway start":    "TestGateway in cmd/coordd",
 	"grpc-proxy start": "tests/scenarios",
 	"import":           "tests/recovery",
