@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,6 +52,13 @@ var forwarded = map[string]bool{
 	"v3/auth/user/add": true, "v3/auth/user/delete": true, "v3/auth/user/changepw": true,
 	"v3/auth/user/grant": true, "v3/auth/user/revoke": true,
 	"v3/auth/role/add": true, "v3/auth/role/delete": true, "v3/auth/role/grant": true, "v3/auth/role/revoke": true,
+}
+
+// certificateMethods contains the forwarded methods for which a certificate is enough.
+var certificateMethods = []string{
+	services.KV_Range_FullMethodName, services.KV_Txn_FullMethodName, services.Lease_LeaseTimeToLive_FullMethodName,
+	services.Auth_UserList_FullMethodName, services.Auth_UserGet_FullMethodName,
+	services.Auth_RoleList_FullMethodName, services.Auth_RoleGet_FullMethodName,
 }
 
 // routes contains the routes that return one JSON object.
@@ -103,7 +111,7 @@ func New(cfg Config) http.Handler {
 	h := &handler{cfg: cfg}
 	var errFiles, errGateway error
 	h.files, errFiles = loadFiles()
-	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn}, MaxRequestBytes: maxChangeBytes})
+	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn, cfg.local}, MaxRequestBytes: maxChangeBytes})
 	h.broken = cmp.Or(errFiles, errGateway)
 	return h
 }
@@ -188,12 +196,19 @@ func (h *handler) forward(w http.ResponseWriter, r *http.Request, name string) {
 	h.gateway.ServeHTTP(w, inner)
 }
 
-// withCertificates removes the mark by which a member ignores certificates in the calls of a gateway.
-// The mark protects against pages of other origins, which cannot call the routes of the console.
-type withCertificates struct{ grpc.ClientConnInterface }
+// withCertificates removes the mark by which a member ignores certificates in the calls of a gateway, for
+// reads and for writes of keys, which /v1/kv/ permits, too. Changes of users, roles and leases keep the mark,
+// because the certificate may be that of an HTTP proxy.
+type withCertificates struct {
+	grpc.ClientConnInterface
+	all bool // whether all calls lose the mark, because the certificate is that of the command line
+}
 
 // Invoke implements grpc.ClientConnInterface.
 func (c withCertificates) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	if !c.all && !slices.Contains(certificateMethods, method) {
+		return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+	}
 	md, _ := metadata.FromOutgoingContext(ctx) // a copy
 	md.Delete("grpcgateway-accept")
 	return c.ClientConnInterface.Invoke(metadata.NewOutgoingContext(ctx, md), method, req, resp, opts...)

@@ -340,6 +340,35 @@ func TestCertificate(t *testing.T) {
 	}
 }
 
+// The certificate of root, which may be that of a proxy, changes keys but no users, roles or leases.
+func TestCertificateNeedsLogin(t *testing.T) {
+	ca := testcert.New(t)
+	server, root := ca.Issue(t.TempDir(), "member", "127.0.0.1"), ca.Issue(t.TempDir(), "root")
+	s := newSite(t, func(c *embed.Config) {
+		c.ListenClientURLs = []string{"https://127.0.0.1:0"}
+		c.ClientTLS = embed.TLSOptions{CertFile: server.CertFile, KeyFile: server.KeyFile, ClientCertAuth: true, TrustedCAFile: ca.File}
+	})
+	s.web.Transport = &http.Transport{TLSClientConfig: clientTLS(t, ca.File, root)}
+	s.enableAuth()
+	body := map[string]any{
+		"key": []byte("a"), "name": "alice", "password": "secret", "role": "reader", "user": "alice", "ID": "1",
+		"success": []any{map[string]any{"request_put": map[string]any{"key": []byte("a")}}},
+	}
+	for route, changes := range forwarded {
+		code, text := s.call(route, body)
+		if refused := changes && route != "v3/kv/txn"; refused && !strings.Contains(text, "user name is empty") || !refused && code != http.StatusOK {
+			t.Errorf("%s: %d %s", route, code, text)
+		}
+	}
+	if _, text := s.call("session", query{}); !strings.Contains(text, `"byCertificate":true`) {
+		t.Errorf("session: %s", text)
+	}
+	s.logIn("root")
+	if code, text := s.call("v3/auth/role/add", map[string]string{"name": "new"}); code != http.StatusOK {
+		t.Errorf("after a login: %d %s", code, text)
+	}
+}
+
 func clientTLS(t *testing.T, caFile string, own testcert.Pair) *tls.Config {
 	pair, err := tls.LoadX509KeyPair(own.CertFile, own.KeyFile)
 	testnode.Must(t, err)

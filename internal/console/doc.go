@@ -30,7 +30,8 @@
 //
 // # Permissions
 //
-// Every call has the credentials of the request: its token, or the certificate of its connection. The
+// Every call has the credentials of the request: its token, or the certificate of its connection. A
+// certificate is enough to read, and to write keys. Changes of users, roles and leases need a token. The
 // package has no permissions of its own. If the user may not read a whole range, a route reads the parts
 // that the roles of the user permit (scope.go).
 //

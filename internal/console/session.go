@@ -16,6 +16,8 @@ type session struct {
 	Root     bool     `json:"root"` // whether the user may do everything
 	Roles    []string `json:"roles,omitempty"`
 	Writable []span   `json:"writable,omitempty"` // keys that the user may write
+	// ByCertificate is set if the user has not logged in, and so cannot change users, roles and leases.
+	ByCertificate bool `json:"byCertificate,omitempty"`
 }
 
 // session returns the session. It fails if the user has to log in.
@@ -28,7 +30,7 @@ func (v *visit) session(ctx context.Context, _ *query) (any, error) {
 	if !s.Auth {
 		return s, nil
 	}
-	s.User = v.user
+	s.User, s.ByCertificate = v.user, !v.token && !v.cfg.local
 	if s.Roles, err = v.roles(ctx); err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@
  * @property {boolean} auth whether authentication is enabled
  * @property {string} user
  * @property {boolean} root whether the user may do everything
+ * @property {boolean} [byCertificate] whether the user has not logged in, and so cannot change users, roles and leases
  * @property {string[]} [roles]
  * @property {{from?: string, to?: string}[]} [writable]
  */

@@ -3,7 +3,7 @@
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { count, leaseHex, leaseID, number } from "./text.js";
-import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
+import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, NeedsLogin, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
 
 /** @typedef {{id: string, left: number, granted: number, keys?: string[], count: number}} Lease */
 
@@ -21,7 +21,8 @@ export function Leases({ session, params }) {
       <h1>${params.id ? html`<a href=${href("leases")}>Leases</a>` : "Leases"}</h1>
       <form onSubmit=${find}><${Search} label="Open an id in hex" value=${typed} onInput=${setTyped} /></form>
     </header>
-    ${id ? html`<${LeaseView} key=${id} id=${id} writable=${session && !session.readOnly} />`
+    ${id && session?.byCertificate && !session.readOnly && html`<${NeedsLogin} what="revoke a lease" />`}
+    ${id ? html`<${LeaseView} key=${id} id=${id} writable=${session && !session.readOnly && !session.byCertificate} />`
       : params.id ? html`<div class="card"><${Empty} icon="lease" title="This is no id of a lease">An id has up to 16 hex digits.<//></div>`
       : html`<${LeaseList} />`}`;
 }

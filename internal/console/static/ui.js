@@ -165,6 +165,10 @@ export const Failure = ({ error }) =>
 /** @param {{children: ComponentChildren}} props */
 export const Notice = ({ children }) => html`<p class="notice"><${Icon} name="info" /><span>${children}</span></p>`;
 
+/** Says that a certificate is not enough for some changes. @param {{what: string}} props */
+export const NeedsLogin = ({ what }) =>
+  html`<${Notice}>A client certificate is not enough to ${what}. Log in with a password, or run <code>coordd console</code>.<//>`;
+
 /** Shows the error of a load, or that it has no data yet. @param {{of: {data?: unknown, error?: Error}}} props */
 export const Progress = ({ of }) =>
   of.error ? html`<${Failure} error=${of.error} />` : of.data === undefined && html`<p class="loading" role="status">Loading…</p>`;

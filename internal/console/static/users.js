@@ -3,7 +3,7 @@
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { label, nameLabel, prefixEnd, unescaped } from "./text.js";
-import { Dialog, Icon, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
+import { Dialog, Icon, NeedsLogin, Notice, Progress, Search, href, html, useLoad, useSettled } from "./ui.js";
 
 /** @import { Session } from "./api.js" */
 
@@ -46,12 +46,13 @@ export function Users({ session }) {
   const open = (title, action, content, route, body) => () => setForm(html`
     <${Dialog} title=${title} action=${action} danger=${/^(Delete|Revoke)$/.test(action)} close=${() => setForm(null)}
       submit=${async (/** @type {Fields} */ fields) => call("v3/auth/" + route, body(fields)).then(all.reload)}>${content}<//>`);
-  const ask = session?.root && !session.readOnly ? open : null;
+  const ask = session?.root && !session.readOnly && !session.byCertificate ? open : null;
   return html`
     <header><h1>Users and roles</h1><${Search} label="Search names" value=${typed} onInput=${setTyped} /></header>
     ${session && !session.auth && html`<${Notice}>
       Authentication is disabled, so everybody may do everything. To enable it, add the user root, and run <code>coordd auth enable</code>.<//>`}
     ${session && !session.root && html`<${Notice}>This page shows your own roles. Only users with the role root see and change the others.<//>`}
+    ${session?.root && !session.readOnly && session.byCertificate && html`<${NeedsLogin} what="change users and roles" />`}
     <${Progress} of=${all} />
     ${all.data && html`
       <${UserTable} users=${all.data.users} allRoles=${all.data.allRoles} ask=${ask} />
