@@ -2,7 +2,7 @@
 
 import { render } from "./lib/preact.js";
 import { useLayoutEffect, useState } from "./lib/hooks.js";
-import { call, events, logIn, logOut, loginName } from "./api.js";
+import { APIError, call, events, logIn, logOut, loginName } from "./api.js";
 import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
 import { Locks } from "./locks.js";
@@ -49,11 +49,11 @@ function shortcut(event) {
   }
 }
 
-/** @param {{done: () => void}} props */
-function Login({ done }) {
+/** @param {{done: () => void, close?: () => void}} props */
+function Login({ done, close }) {
   const submit = (/** @type {Record<string, string>} */ fields) => logIn(fields.name, fields.password).then(done);
   return html`
-    <${Dialog} title="Log in to coordd" action="Log in" kind="login" submit=${submit}>
+    <${Dialog} title="Log in to coordd" action="Log in" kind="login" submit=${submit} close=${close}>
       <p class="muted">${location.host}</p>
       <label>User <input name="name" autocomplete="username" autocapitalize="off" required autofocus /></label>
       <label>Password <input name="password" type="password" autocomplete="current-password" required /></label>
@@ -64,7 +64,13 @@ function App() {
   const [{ page, params }, setRoute] = useState(route);
   const [user, setUser] = useState(loginName);
   const [login, setLogin] = useState(false);
-  const { data: session } = useLoad(user, (signal) => call("session", {}, signal), { every: 30_000, again: page });
+  const { data: session, error } = useLoad(user, (signal) => call("session", {}, signal), { every: 30_000, again: page });
+  // A certificate that names no user is refused. A login cannot replace the secret of "coordd console".
+  const refused = error instanceof APIError && (error.denied || /user name not found/.test(error.message)) && !/lacks the secret/.test(error.message);
+  const mayLogIn = refused || session?.byCertificate;
+  useLayoutEffect(() => {
+    if (refused) setLogin(true);
+  }, [refused]);
   useLayoutEffect(() => {
     addEventListener("hashchange", () => (location.hash.startsWith("#secret=") ? location.reload() : setRoute(route())));
     addEventListener("keydown", shortcut);
@@ -94,12 +100,13 @@ function App() {
       <footer>
         ${session?.readOnly && html`<span class="badge warn">Read-only</span>`}
         ${session?.auth && session.user && html`<p><${Icon} name="user" /><span class="name">${nameLabel(session.user)}</span></p>`}
+        ${mayLogIn && html`<button onClick=${() => setLogin(true)}><${Icon} name="user" />Log in</button>`}
         ${user && html`<button onClick=${leave}><${Icon} name="exit" />Log out</button>`}
         <button onClick=${switchTheme}><${Icon} name="theme" />Light or dark</button>
       </footer>
     </aside>
     <main tabindex="-1" class=${page.path}><${page.component} key=${user} session=${session} params=${params} /></main>
-    ${login && html`<${Login} done=${loggedIn} />`}`;
+    ${login && html`<${Login} done=${loggedIn} close=${mayLogIn ? () => setLogin(false) : undefined} />`}`;
 }
 
 document.documentElement.dataset.theme = localStorage.getItem("coordd-theme") ?? "";
