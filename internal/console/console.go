@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -28,11 +29,16 @@ const (
 	// empty. The name only selects the roles to look up, and the member checks that lookup.
 	userHeader = "Coordd-Console"
 
-	maxChangeBytes = 8 << 20   // of a request for the gateway; members usually have a lower limit
-	maxQueryBytes  = 128 << 10 // of a request for another route, which is read without a budget
+	maxChangeBytes = 2 << 20   // of a request for the gateway, which reads twice as much JSON
+	maxQueryBytes  = 256 << 10 // of a request for another route, which is read without a budget
+	maxKeyBytes    = 64 << 10  // of a key that fits into such a request, together with a cursor
+	// pageBytes is the size of the keys in a page, in base64, after which it ends. Pages are written without a budget.
+	pageBytes = 1 << 20
 
 	// callTimeout limits all calls for one request together.
 	callTimeout = 12 * time.Second
+	// writeTime is the time that a client has at least to read a response.
+	writeTime = 15 * time.Second
 	// scanTime is the time after which a route returns what it has found so far.
 	scanTime = 250 * time.Millisecond
 	// parallel is the maximum number of calls at a time for one request.
@@ -86,6 +92,20 @@ type page[T any] struct {
 	Partial bool   `json:"partial,omitempty"` // whether the user may read only a part of the keys
 }
 
+// weight is the number of bytes that some keys take in a page.
+type weight int
+
+// add adds a key.
+func (w *weight) add(key []byte) { *w += weight(base64.StdEncoding.EncodedLen(len(key))) }
+
+// full reports whether a page of this weight has to end.
+func (w weight) full() bool { return w >= pageBytes }
+
+// limitWrites ends a response that the client has not read writeTime after a pause.
+func limitWrites(w http.ResponseWriter, pause time.Duration) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pause + writeTime)) // not every writer has deadlines
+}
+
 // Config is the configuration of a console. Conn is required.
 type Config struct {
 	// Conn calls the services, with the permissions of the metadata and the peer in the context.
@@ -133,6 +153,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		gateway.Refuse(w, status.Error(codes.PermissionDenied, "this path is only for the page of the console: programs use /v1/kv/ or /v3/"))
 	default:
 		header.Set("Cache-Control", "no-store")
+		limitWrites(w, callTimeout)
 		h.serveRoute(w, r, name)
 	}
 }

@@ -15,7 +15,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"pgregory.net/rapid"
@@ -419,4 +421,63 @@ func TestScope(t *testing.T) {
 			t.Fatalf("got %v, want %v", got, want)
 		}
 	})
+}
+
+// Pages of long names end after about pageBytes, and their cursors lead to all items.
+func TestLongNames(t *testing.T) {
+	s := newSite(t, nil)
+	ctx := testnode.Context(t)
+	const n, length = 8, 300_000
+	for id := int64(1); id <= n; id++ {
+		s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: id, TTL: 1000}))
+		key := fmt.Appendf(nil, "%d%s/%x", id, strings.Repeat("k", length), id)
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: key, Lease: id}))
+	}
+	for _, test := range []struct {
+		route  string
+		cursor []byte
+	}{{"list", nil}, {"search", nil}, {"history", nil}, {"locks", nil}, {"leases", nil}, {"leases", []byte{byKey}}} {
+		q := query{Prefix: true, Cursor: test.cursor}
+		if _, text := s.call(test.route, q); len(text) > pageBytes+2*length {
+			t.Errorf("%s %q: a page has %d bytes", test.route, test.cursor, len(text))
+		}
+		if got := all[json.RawMessage](s, test.route, q); len(got) != n {
+			t.Errorf("%s %q: got %d items, want %d", test.route, test.cursor, len(got), n)
+		}
+	}
+}
+
+// deadlineWriter reports whether a write deadline has reached the connection.
+type deadlineWriter struct {
+	http.ResponseWriter
+	set *atomic.Bool
+}
+
+func (w deadlineWriter) SetWriteDeadline(at time.Time) error {
+	err := http.NewResponseController(w.ResponseWriter).SetWriteDeadline(at)
+	w.set.Store(err == nil && !at.IsZero())
+	return err
+}
+
+func TestLimits(t *testing.T) {
+	var set atomic.Bool
+	s := newSite(t, func(c *embed.Config) {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+			h := New(Config{Conn: conn})
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(deadlineWriter{w, &set}, r) })
+		}
+	})
+	for _, route := range []string{"list", "v3/kv/range", "changes"} {
+		if s.call(route, "no object"); !set.Swap(false) {
+			t.Errorf("%s has no write deadline", route)
+		}
+	}
+	h := New(Config{Conn: s.node.Conn()})
+	for spaces, accepted := range map[int]bool{3 << 20: true, 4 << 20: false} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, apiPath+"v3/kv/txn", strings.NewReader("{"+strings.Repeat(" ", spaces)+"}"))
+		r.Header = s.header
+		if h.ServeHTTP(w, r); (w.Code == http.StatusOK) != accepted {
+			t.Errorf("%d bytes: %d %s", spaces, w.Code, w.Body)
+		}
+	}
 }

@@ -26,7 +26,8 @@
 //	queues    their holders and waiters (locks.go)
 //
 // A route that may have to read much works for a short time, and returns a cursor with which the page
-// continues. Bytes are base64. Revisions and ids are strings, because they can exceed 53 bits.
+// continues. A page also ends after about 1 MiB, and a client has a limited time to read it.
+// Bytes are base64. Revisions and ids are strings, because they can exceed 53 bits.
 //
 // # Permissions
 //

@@ -40,6 +40,7 @@ type revision struct {
 	Puts     int      `json:"puts"`
 	Deletes  int      `json:"deletes"`
 	Changes  []change `json:"changes"` // the first ones
+	size     weight   // of Changes
 }
 
 // change is a put or a deletion, without the value.
@@ -63,15 +64,29 @@ func (r *recent) add(e *kvpb.Event) {
 		*r = slices.Insert(*r, i, &revision{Revision: kv.GetModRevision()})
 	}
 	x := (*r)[i]
-	*r = (*r)[:min(len(*r), revisionsPerPage)]
 	if e.Type == kvpb.Event_DELETE {
 		x.Deletes++
 	} else {
 		x.Puts++
 	}
-	if len(x.Changes) < changesPerRevision {
+	if len(x.Changes) < changesPerRevision && !x.size.full() {
 		x.Changes = append(x.Changes, change{kv.GetKey(), kv.GetVersion(), len(kv.GetValue())})
+		x.size.add(kv.GetKey())
 	}
+	if n := r.pageEnd(); n > 0 {
+		*r = slices.Delete(*r, n, len(*r))
+	}
+}
+
+// pageEnd returns the number of revisions that fill a page, or 0 if there is room for more.
+func (r recent) pageEnd() int {
+	var size weight
+	for i, x := range r {
+		if size += x.size; size.full() || i+1 == revisionsPerPage {
+			return i + 1
+		}
+	}
+	return 0
 }
 
 // historyPage is a page of revisions, the newest first.
@@ -115,7 +130,7 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 		default:
 			found, last = inWindow, first-1
 		}
-		if done = len(found) == revisionsPerPage; !done && last < max(p.Compacted, 1) {
+		if done = found.pageEnd() > 0; !done && last < max(p.Compacted, 1) {
 			if p.Items = found; !q.Prefix && p.Compacted > 0 {
 				p.Items, err = v.withSurvivor(ctx, found, q.Key, p.Compacted, begin)
 			}
@@ -133,7 +148,7 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 // versions returns the last versions of a key up to a revision, back to its creation. Each is one read, while
 // a watcher would read the rows of all keys.
 func (v *visit) versions(ctx context.Context, key []byte, last int64) (found recent, err error) {
-	for last > 0 && len(found) < revisionsPerPage {
+	for last > 0 && found.pageEnd() == 0 {
 		resp, err := v.kv.Range(ctx, &rpcpb.RangeRequest{Key: key, Revision: last})
 		if err != nil && !is(err, errs.ErrCompacted) {
 			return nil, err
@@ -254,6 +269,7 @@ func (v *visit) changes(ctx context.Context, q *query, w http.ResponseWriter) er
 	changed := true
 	var written time.Time
 	write := func() bool {
+		limitWrites(w, beat)
 		_, err := fmt.Fprintln(w, changed)
 		changed, written = false, time.Now()
 		return err == nil && http.NewResponseController(w).Flush() == nil

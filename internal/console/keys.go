@@ -32,7 +32,8 @@ func (v *visit) list(ctx context.Context, q *query) (any, error) {
 	p := page[entry]{Total: r.keys, Partial: r.partial}
 	var kvs []*kvpb.KeyValue // read and not listed
 	rest := r.from(q.Cursor) // not listed
-	for len(rest) > 0 && len(p.Items) < keysPerPage && (len(p.Items) == 0 || !v.late()) {
+	var size weight
+	for len(rest) > 0 && len(p.Items) < keysPerPage && !size.full() && (len(p.Items) == 0 || !v.late()) {
 		if len(kvs) == 0 {
 			var unread scope
 			if kvs, unread, err = v.first(ctx, rest, listBatch); err != nil {
@@ -51,6 +52,7 @@ func (v *visit) list(ctx context.Context, q *query) (any, error) {
 				return nil, err
 			}
 		}
+		size.add(e.Key)
 		p.Items, rest = append(p.Items, e), rest.from(listed.To)
 		for len(kvs) > 0 && !listed.endsBefore(kvs[0].Key) {
 			kvs = kvs[1:]
@@ -70,11 +72,13 @@ func (v *visit) search(ctx context.Context, q *query) (any, error) {
 	p := page[entry]{Total: r.keys, Partial: r.partial}
 	text := appendLower(nil, q.Text)
 	var name []byte
+	var size weight
 	p.Next, err = v.scan(ctx, r.from(q.Cursor), func(kv *kvpb.KeyValue) bool {
 		if name = appendLower(name[:0], kv.Key); bytes.Contains(name, text) {
 			p.Items = append(p.Items, entry{Key: kv.Key, Leased: kv.Lease != 0})
+			size.add(kv.Key)
 		}
-		return len(p.Items) < keysPerPage
+		return len(p.Items) < keysPerPage && !size.full()
 	})
 	return p, err
 }

@@ -62,14 +62,14 @@ func (v *visit) leaseIDs(ctx context.Context, cursor []byte) (ids []int64, total
 }
 
 // eachLease calls each with the index and the state of the leases that still exist, from several goroutines.
-// The state has no keys if the user may not read all of them.
-func (v *visit) eachLease(ctx context.Context, ids []int64, each func(int, *rpcpb.LeaseTimeToLiveResponse)) error {
+// With keys, the state has the keys, if the user may read all of them.
+func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func(int, *rpcpb.LeaseTimeToLiveResponse)) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for worker := range min(parallel, len(ids)) {
 		g.Go(func() error {
 			for i := worker; i < len(ids); i += parallel {
-				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: true})
-				if denied(err) {
+				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys})
+				if keys && denied(err) {
 					resp, err = v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i]})
 				}
 				if err != nil {
@@ -92,46 +92,74 @@ type lease struct {
 	Granted int64    `json:"granted"`
 	Keys    [][]byte `json:"keys,omitempty"` // the first ones
 	Count   int      `json:"count"`          // of all keys
+	size    weight   // of Keys
+}
+
+// addKey counts a key, and keeps it if it is one of the first.
+func (l *lease) addKey(key []byte) {
+	if l.Count++; len(l.Keys) < keysPerLease && !l.size.full() {
+		l.Keys = append(l.Keys, key)
+		l.size.add(key)
+	}
 }
 
 // leases returns a page of all leases. A user who may not list them gets the leases of the readable keys.
-// Then several pages can contain the same lease.
 func (v *visit) leases(ctx context.Context, q *query) (any, error) {
-	var p page[*lease]
-	ids, total, err := v.leaseIDs(ctx, q.Cursor)
 	from, scanning := keyOf(q.Cursor)
-	seen := map[int64][]byte{} // one readable key of each lease
-	switch {
-	case scanning || denied(err):
-		r, err := v.readable(ctx, span{})
-		if err != nil {
-			return nil, err
-		}
-		ids = nil
-		next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
-			if kv.Lease != 0 && seen[kv.Lease] == nil {
-				ids, seen[kv.Lease] = append(ids, kv.Lease), kv.Key
-			}
-			return len(ids) < leasesPerPage
-		})
-		if err != nil {
-			return nil, err
-		}
-		p.Next, p.Partial = keyCursor(next), true
-	case err != nil:
+	ids, total, err := v.leaseIDs(ctx, q.Cursor)
+	if scanning || denied(err) {
+		return v.leasesOfKeys(ctx, from)
+	} else if err != nil {
 		return nil, err
-	default:
-		n := min(len(ids), leasesPerPage)
-		ids, p.Next, p.Total = ids[:n], leaseCursor(ids[n:]), int64(total)
 	}
-	p.Items = make([]*lease, len(ids))
-	err = v.eachLease(ctx, ids, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
-		if key := seen[l.ID]; len(l.Keys) == 0 && key != nil {
-			l.Keys = [][]byte{key}
-		}
+	found := make([]*lease, min(len(ids), leasesPerPage))
+	err = v.eachLease(ctx, ids[:len(found)], true, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
+		found[i] = &lease{ID: l.ID, Left: l.TTL, Granted: l.GrantedTTL}
 		slices.SortFunc(l.Keys, bytes.Compare)
-		p.Items[i] = &lease{l.ID, l.TTL, l.GrantedTTL, slices.Clone(l.Keys[:min(len(l.Keys), keysPerLease)]), len(l.Keys)}
+		for _, key := range l.Keys {
+			found[i].addKey(key)
+		}
 	})
-	p.Items = slices.DeleteFunc(p.Items, func(l *lease) bool { return l == nil })
+	p := page[*lease]{Total: int64(total)}
+	var size weight
+	for ; len(found) > 0 && !size.full(); found, ids = found[1:], ids[1:] {
+		if l := found[0]; l != nil {
+			p.Items, size = append(p.Items, l), size+l.size
+		}
+	}
+	p.Next = leaseCursor(ids)
+	return p, err
+}
+
+// leasesOfKeys returns the leases of the readable keys from a key on. Several pages can contain the same lease,
+// each with the keys that it has found.
+func (v *visit) leasesOfKeys(ctx context.Context, from []byte) (any, error) {
+	r, err := v.readable(ctx, span{})
+	if err != nil {
+		return nil, err
+	}
+	p := page[*lease]{Partial: true}
+	var ids []int64
+	var size weight
+	next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
+		if kv.Lease == 0 {
+			return true
+		}
+		i := slices.Index(ids, kv.Lease)
+		if i < 0 {
+			i, ids, p.Items = len(ids), append(ids, kv.Lease), append(p.Items, &lease{ID: kv.Lease})
+		}
+		before := p.Items[i].size
+		p.Items[i].addKey(kv.Key)
+		size += p.Items[i].size - before
+		return len(ids) < leasesPerPage && !size.full()
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = v.eachLease(ctx, ids, false, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
+		p.Items[i].Left, p.Items[i].Granted = l.TTL, l.GrantedTTL
+	})
+	p.Items, p.Next = slices.DeleteFunc(p.Items, func(l *lease) bool { return l.Granted == 0 }), keyCursor(next)
 	return p, err
 }

@@ -41,10 +41,12 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 		return nil, err
 	}
 	p := page[[]byte]{Partial: r.partial}
+	var size weight
 	add := func(key []byte, lease int64) {
 		name, ok := lockName(key, lease)
-		if ok && bytes.HasPrefix(name, q.Key) && len(p.Items) < 4*leaseBatch && !slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }) {
+		if ok && bytes.HasPrefix(name, q.Key) && len(p.Items) < 4*leaseBatch && !size.full() && !slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }) {
 			p.Items = append(p.Items, name)
+			size.add(name)
 		}
 	}
 	from, scanning := keyOf(q.Cursor)
@@ -57,21 +59,21 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 	if scanning || err != nil {
 		next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
 			add(kv.Key, kv.Lease)
-			return len(p.Items) < locksPerPage
+			return len(p.Items) < locksPerPage && !size.full()
 		})
 		p.Next = keyCursor(next)
 		return p, err
 	}
 	var mu sync.Mutex // guards p
 	for batch := range slices.Chunk(ids, leaseBatch) {
-		err = v.eachLease(ctx, batch, func(_ int, l *rpcpb.LeaseTimeToLiveResponse) {
+		err = v.eachLease(ctx, batch, true, func(_ int, l *rpcpb.LeaseTimeToLiveResponse) {
 			mu.Lock()
 			defer mu.Unlock()
 			for _, key := range l.Keys {
 				add(key, l.ID)
 			}
 		})
-		if ids = ids[len(batch):]; err != nil || v.late() || len(p.Items) >= locksPerPage {
+		if ids = ids[len(batch):]; err != nil || v.late() || len(p.Items) >= locksPerPage || size.full() {
 			break
 		}
 	}
@@ -90,9 +92,8 @@ type queue struct {
 	Error    string  `json:"error,omitempty"`
 }
 
-// owner is a holder or a waiter.
+// owner is a holder or a waiter. It lacks the key, which can be long.
 type owner struct {
-	Key       []byte `json:"key"`
 	Lease     int64  `json:"lease,string"`
 	Token     int64  `json:"token,string"`
 	LeftMs    int64  `json:"leftMs"` // -1 if the leader has not answered
@@ -132,7 +133,7 @@ func (v *visit) queue(ctx context.Context, name []byte) (queue, error) {
 	holders := min(len(resp.Holders), ownersPerLock)
 	var owners []owner
 	for i, e := range slices.Concat(resp.Holders[:holders], resp.Waiters) {
-		o := owner{Key: e.Key, Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs, Shared: e.Shared}
+		o := owner{Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs, Shared: e.Shared}
 		if i == 0 || q.Election {
 			read, err := v.kv.Range(ctx, &rpcpb.RangeRequest{Key: e.Key, Serializable: true})
 			if err != nil {

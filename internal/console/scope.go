@@ -174,7 +174,7 @@ func (v *visit) scan(ctx context.Context, sc scope, each func(*kvpb.KeyValue) bo
 		}
 		for _, kv := range kvs {
 			if !each(kv) {
-				return after(kv.Key), nil
+				return shortCursor(after(kv.Key)), nil
 			}
 		}
 		if sc = rest; v.late() {
@@ -190,5 +190,14 @@ func (sc scope) cursor() []byte {
 		return nil
 	}
 	key, _ := sc[0].bounds()
-	return key
+	return shortCursor(key)
+}
+
+// shortCursor returns a cursor that fits into a request. For a longer key, it skips the keys that begin with
+// the same maxKeyBytes+1 bytes.
+func shortCursor(key []byte) []byte {
+	if len(key) <= maxKeyBytes+1 {
+		return key
+	}
+	return prefixSpan(key[:maxKeyBytes+1]).To
 }

@@ -6,7 +6,7 @@ import { label, number, unescaped } from "./text.js";
 import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
- * @typedef {{key: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, value?: string}} Owner
+ * @typedef {{lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, value?: string}} Owner
  * @typedef {{name: string, election: boolean, holders?: Owner[], waiters?: Owner[], holding: number, waiting: number, error?: string}} Queue
  */
 
@@ -42,7 +42,7 @@ function QueueView({ queue }) {
   const name = atob(queue.name), hidden = holding - holders.length + waiting - waiters.length;
   /** @param {Owner} owner @param {unknown} place */
   const row = (owner, place) => html`
-    <tr key=${owner.key}>
+    <tr key=${`${owner.lease} ${owner.token}`}>
       <td>${place}</td>
       <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
       <td class="digits">${owner.token}</td>
