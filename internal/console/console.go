@@ -124,6 +124,7 @@ type handler struct {
 	files   map[string]file
 	gateway *gateway.Gateway // needs no Close, because it gets no WebSocket connections
 	broken  error            // why files or gateway is missing
+	cache   rightsCache
 }
 
 // New returns the handler for all paths that begin with /console/.
@@ -240,6 +241,8 @@ type visit struct {
 	cfg   Config
 	user  string // claimed name of the user, or ""
 	token bool   // whether the request has a token
+	id    identity
+	cache *rightsCache
 	begin time.Time
 	kv    services.KVClient
 	lease services.LeaseClient
@@ -259,6 +262,7 @@ func (h *handler) newVisit(r *http.Request) *visit {
 	case v.user == "" && web.HasCertificate(r):
 		v.user = r.TLS.PeerCertificates[0].Subject.CommonName
 	}
+	v.id, v.cache = identify(r, v.user), &h.cache
 	return v
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -479,5 +480,61 @@ func TestLimits(t *testing.T) {
 		if h.ServeHTTP(w, r); (w.Code == http.StatusOK) != accepted {
 			t.Errorf("%d bytes: %d %s", spaces, w.Code, w.Body)
 		}
+	}
+}
+
+// spyConn records the calls that an audit log always contains: refusals, and lookups of users and roles.
+type spyConn struct {
+	grpc.ClientConnInterface
+	logged *atomic.Int64
+}
+
+func (c spyConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	err := c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+	if denied(err) || strings.Contains(method, "Auth/User") || strings.Contains(method, "Auth/Role") {
+		c.logged.Add(1)
+	}
+	return err
+}
+
+// Polls add nothing to the audit log, and still follow a change of the roles at once.
+func TestQuietPolls(t *testing.T) {
+	var logged atomic.Int64
+	s := newSite(t, func(c *embed.Config) {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+			return New(Config{Conn: spyConn{conn, &logged}})
+		}
+	})
+	ctx := testnode.Context(t)
+	s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 1, TTL: 1000}))
+	for _, key := range []string{"a/1", "b/1"} {
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: []byte(key), Lease: 1}))
+	}
+	s.enableAuth("a/")
+	s.logIn("alice")
+	for range 2 {
+		for _, route := range []string{"session", "list", "search", "history", "leases", "locks"} {
+			if code, text := s.call(route, query{Prefix: true}); code != http.StatusOK {
+				t.Errorf("%s: %d %s", route, code, text)
+			}
+		}
+	}
+	if n := logged.Load(); n != 2 {
+		t.Errorf("%d calls for the audit log, want one for the user and one for the role", n)
+	}
+	s.header.Del("Authorization")
+	if code, text := s.call("session", query{}); code == http.StatusOK {
+		t.Errorf("session without the token: %s", text)
+	}
+	s.logIn("alice")
+	alice := s.header
+	s.call("session", query{}) // the console keeps the rights
+	s.logIn("root")
+	if code, text := s.call("v3/auth/role/grant", map[string]any{"name": "reader", "perm": query{Key: []byte("b/1")}}); code != http.StatusOK {
+		t.Fatalf("grant: %d %s", code, text)
+	}
+	s.header = alice
+	if got := names(all[entry](s, "list", query{})); got != "a/1 b/1" {
+		t.Errorf("after a grant: %s", got)
 	}
 }

@@ -103,13 +103,17 @@ func (l *lease) addKey(key []byte) {
 	}
 }
 
-// leases returns a page of all leases. A user who may not list them gets the leases of the readable keys.
+// leases returns a page of all leases. A user who may not read all keys gets the leases of the readable keys.
 func (v *visit) leases(ctx context.Context, q *query) (any, error) {
-	from, scanning := keyOf(q.Cursor)
-	ids, total, err := v.leaseIDs(ctx, q.Cursor)
-	if scanning || denied(err) {
+	rights, err := v.rights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if from, scanning := keyOf(q.Cursor); scanning || !rights.readsAll() {
 		return v.leasesOfKeys(ctx, from)
-	} else if err != nil {
+	}
+	ids, total, err := v.leaseIDs(ctx, q.Cursor)
+	if err != nil {
 		return nil, err
 	}
 	found := make([]*lease, min(len(ids), leasesPerPage))

@@ -50,19 +50,17 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 		}
 	}
 	from, scanning := keyOf(q.Cursor)
-	var ids []int64
-	if scanning = scanning || len(q.Cursor) == 0 && (r.partial || r.keys <= fewKeys); !scanning {
-		if ids, _, err = v.leaseIDs(ctx, q.Cursor); err != nil && !denied(err) {
-			return nil, err
-		}
-	}
-	if scanning || err != nil {
+	if scanning || !r.all || len(q.Cursor) == 0 && r.keys <= fewKeys {
 		next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
 			add(kv.Key, kv.Lease)
 			return len(p.Items) < locksPerPage && !size.full()
 		})
 		p.Next = keyCursor(next)
 		return p, err
+	}
+	ids, _, err := v.leaseIDs(ctx, q.Cursor)
+	if err != nil {
+		return nil, err
 	}
 	var mu sync.Mutex // guards p
 	for batch := range slices.Chunk(ids, leaseBatch) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/kvpb"
@@ -95,6 +94,14 @@ func (sc scope) within(outer span) scope {
 	return part
 }
 
+// covers reports whether the scope contains all keys of s.
+func (sc scope) covers(s span) bool {
+	first, _ := s.bounds()
+	return slices.ContainsFunc(sc, func(x span) bool {
+		return bytes.Compare(x.From, first) <= 0 && (len(x.To) == 0 || s.endsBefore(x.To))
+	})
+}
+
 // from returns the keys of the scope from key on.
 func (sc scope) from(key []byte) scope { return sc.within(span{From: key}) }
 
@@ -108,27 +115,25 @@ func denied(err error) bool { return is(err, errs.ErrPermissionDenied) }
 type readable struct {
 	scope
 	partial  bool  // whether that is not the whole span
+	all      bool  // whether the user may read all keys, also outside the span
 	keys     int64 // number of keys
 	revision int64 // current revision; 0 if the scope is empty
 }
 
-// readable returns the part of s that the user may read.
+// readable returns the part of s that the user may read. It follows the roles, because each refusal would be
+// a line in the audit log. Only if they are unknown, it has to try.
 func (v *visit) readable(ctx context.Context, s span) (readable, error) {
-	r := readable{scope: scope{s}}
-	var err error
-	if r.keys, r.revision, err = v.count(ctx, r.scope, false); !denied(err) {
-		return r, err
-	}
-	roles, err := v.roles(ctx)
+	rights, err := v.rights(ctx)
 	if err != nil {
-		return r, err
+		return readable{}, err
 	}
-	all, err := v.permitted(ctx, roles, authpb.Permission_READ)
-	if err != nil {
-		return r, err
+	r := readable{scope: scope{s}, all: rights.readsAll()}
+	if !rights.unknown && !rights.read.covers(s) {
+		r.scope, r.partial = rights.read.within(s), true
 	}
-	r.scope, r.partial = all.within(s), true
-	r.keys, r.revision, err = v.count(ctx, r.scope, false)
+	if r.keys, r.revision, err = v.count(ctx, r.scope, false); rights.unknown && denied(err) {
+		return readable{partial: true}, nil
+	}
 	return r, err
 }
 

@@ -9,6 +9,7 @@
  * @property {string} user
  * @property {boolean} root whether the user may do everything
  * @property {boolean} [byCertificate] whether the user has not logged in, and so cannot change users, roles and leases
+ * @property {string} revision of users and roles
  * @property {string[]} [roles]
  * @property {{from?: string, to?: string}[]} [writable]
  */

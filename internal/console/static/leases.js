@@ -1,6 +1,6 @@
 // The page of leases, and the view of one lease.
 
-import { useState } from "./lib/hooks.js";
+import { useRef, useState } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { count, leaseHex, leaseID, number } from "./text.js";
 import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, NeedsLogin, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
@@ -59,12 +59,17 @@ function LeaseList() {
 function LeaseView({ id, writable }) {
   const [shown, setShown] = useState(100);
   const [revoking, setRevoking] = useState(false);
+  const refused = useRef(false); // each refusal is a line in the audit log
   const lease = useLoad(id, async (signal) => {
     const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys }, signal);
-    const answer = await ask(true).catch(async (error) => (error.denied ? { ...(await ask(false)), hidden: true } : Promise.reject(error)));
+    const answer = await ask(!refused.current).catch((error) => {
+      if (!error.denied) throw error;
+      refused.current = true;
+      return ask(false);
+    });
     /** @type {string[]} */
     const keys = (answer.keys ?? []).map(atob).sort();
-    return { left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: Boolean(answer.hidden) };
+    return { left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: refused.current };
   }, { every: 1000, gentle: true });
   if (!lease.data) return html`<${Progress} of=${lease} />`;
   const { left, granted, keys, hidden } = lease.data;
