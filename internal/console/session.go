@@ -5,7 +5,8 @@ import "context"
 // session describes the console and its user.
 type session struct {
 	ReadOnly bool     `json:"readOnly"`
-	Auth     bool     `json:"auth"` // whether authentication is enabled
+	Local    bool     `json:"local,omitempty"` // whether this is "coordd console"
+	Auth     bool     `json:"auth"`            // whether authentication is enabled
 	User     string   `json:"user"`
 	Root     bool     `json:"root"` // whether the user may do everything
 	Roles    []string `json:"roles,omitempty"`
@@ -21,7 +22,7 @@ func (v *visit) session(ctx context.Context, _ *query) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := session{ReadOnly: v.cfg.ReadOnly, Auth: r.auth, Root: r.root, Roles: r.roles, Writable: r.write, Revision: r.revision}
+	s := session{ReadOnly: v.cfg.ReadOnly, Local: v.cfg.local, Auth: r.auth, Root: r.root, Roles: r.roles, Writable: r.write, Revision: r.revision}
 	if s.Auth {
 		s.User, s.ByCertificate = v.user, !v.token && !v.cfg.local
 	}

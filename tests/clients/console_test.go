@@ -137,6 +137,8 @@ func consoleTree(s *store, b *tab) {
 	undone := s.put("config/api/retries", "30")
 	b.clickInRow(fmt.Sprint(undone), "Undo")
 	b.see(".difference .removed", "30")
+	b.see(".notice", "only in the folder config/api/")
+	b.lack(".command", "revert")
 	b.screenshot("undo")
 	b.submit("Undo")
 	s.expect("config/api/retries", "3")
@@ -167,7 +169,8 @@ func consoleTree(s *store, b *tab) {
 	b.click(".path a", "many/")
 	b.see(".changes", "120 deleted")
 	b.click("button", "Undo")
-	b.see(".command", fmt.Sprintf("coordd revert --prefix --rev %d many/", deleted.Header.Revision-1))
+	b.see(".command", fmt.Sprintf("coordd revert --endpoints %s --dry-run --prefix --rev %d many/", strings.TrimSuffix(s.console, "/console/"), deleted.Header.Revision-1))
+	b.see("p", "including all later changes")
 }
 
 func consoleValues(s *store, b *tab) {

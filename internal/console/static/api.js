@@ -6,6 +6,7 @@
  * @typedef {object} Session
  * @property {boolean} readOnly
  * @property {boolean} auth whether authentication is enabled
+ * @property {boolean} [local] whether this is "coordd console"
  * @property {string} user
  * @property {boolean} root whether the user may do everything
  * @property {boolean} [byCertificate] whether the user has not logged in, and so cannot change users, roles and leases

@@ -190,28 +190,36 @@ function Replace({ name, seen, next, wrote, close }) {
 /**
  * Undoes what one revision has done in a folder. If the page does not know all keys of the revision, it
  * only shows the command for the whole folder.
- * @param {{prefix: Bytes, of: Revision, close: () => void}} props
+ * @param {{prefix: Bytes, of: Revision, partial?: boolean, local?: boolean, close: () => void}} props
  */
-export function Undo({ prefix, of, close }) {
+export function Undo({ prefix, of, partial, local, close }) {
   const before = String(BigInt(of.revision) - 1n), total = of.puts + of.deletes, known = total === of.changes.length;
   const plan = useLoad("", (signal) => Promise.all((known ? of.changes : []).map(async (change) => {
     const key = atob(change.key);
     return { key, seen: await read(key, of.revision, signal), next: await read(key, before, signal) };
   })));
+  const possible = known && Boolean(plan.data);
+  const endpoint = local ? "ENDPOINTS" : shellWord(location.origin); // the address of "coordd console" is no member
   const submit = () => write(...(plan.data ?? [])).catch((error) => {
     throw error instanceof Conflict ? new Error("A key has changed again after this revision. Nothing was written.") : error;
   });
   return html`
-    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${known && plan.data ? "Undo" : ""} submit=${submit} close=${close}>
+    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${possible ? "Undo" : ""} submit=${submit} close=${close}>
+      ${possible && prefix && html`<${Notice}>
+        This undoes the revision only in the folder <span class="name">${label(prefix)}</span>. If it has also changed other keys, they stay as they are.<//>`}
+      ${possible && partial && html`<${Notice}>Keys that you may not read stay as they are, even if this revision has changed them.<//>`}
       <${Progress} of=${plan} />
       ${plan.data?.map(({ key, seen, next }) => html`
         <p class="change"><${Kind} version=${next ? (seen ? 2 : 1) : 0} /><span class="name">${label(key)}</span></p>
         <${Difference} before=${seen} after=${next} />`)}
-      ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too many for this form.</p>`}
-      <div>
-        <p class="muted">This command makes the whole folder what it was before this revision. It shows the changes and asks first.</p>
-        <${Command}>coordd revert --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
-      </div>
+      ${!possible && (!known || plan.error) && html`
+        <div>
+          ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too much for this form.</p>`}
+          <p>The command below does more than undo this revision: it rolls back ${prefix ? "the whole folder" : "the whole store"} to
+            ${" "}revision ${before}, <b>including all later changes</b>, and deletes the keys that were created since.</p>
+          <${Command}>coordd revert --endpoints ${endpoint} --dry-run --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
+          <p class="muted">With --dry-run, it only shows the changes. ${local && "Replace ENDPOINTS by those of coordd console. "}Add the flags for your credentials.</p>
+        </div>`}
     <//>`;
 }
 

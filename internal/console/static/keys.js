@@ -216,6 +216,6 @@ function FolderView({ prefix, session, again }) {
         </tbody>
       </table>`}
     ${!paused && html`<${More} list=${history} />`}
-    ${undoing && html`<${Undo} prefix=${prefix} of=${undoing} close=${() => setUndoing(null)} />`}
+    ${undoing && html`<${Undo} prefix=${prefix} of=${undoing} partial=${history.data?.partial} local=${session?.local} close=${() => setUndoing(null)} />`}
     ${history.data?.compacted && html`<p class="hint">Revisions before ${history.data.compacted} are compacted.</p>`}`;
 }
