@@ -41,6 +41,8 @@ const (
 	writeTime = 15 * time.Second
 	// scanTime is the time after which a route returns what it has found so far.
 	scanTime = 250 * time.Millisecond
+	// giveUpTime is the time after which a route ends a list in which it has made no progress.
+	giveUpTime = callTimeout - 2*time.Second
 	// parallel is the maximum number of calls at a time for one request.
 	parallel = 16
 )
@@ -90,6 +92,7 @@ type page[T any] struct {
 	Next    []byte `json:"next,omitempty"`    // cursor for the rest; nil at the end
 	Total   int64  `json:"total,omitempty"`   // number of keys or leases in the whole list, if known
 	Partial bool   `json:"partial,omitempty"` // whether the user may read only a part of the keys
+	Cut     bool   `json:"cut,omitempty"`     // whether items are missing to which no cursor leads
 }
 
 // weight is the number of bytes that some keys take in a page.
@@ -238,21 +241,22 @@ func (c withCertificates) Invoke(ctx context.Context, method string, req, resp a
 
 // visit is one request of the page.
 type visit struct {
-	cfg   Config
-	user  string // claimed name of the user, or ""
-	token bool   // whether the request has a token
-	id    identity
-	cache *rightsCache
-	begin time.Time
-	kv    services.KVClient
-	lease services.LeaseClient
-	auth  services.AuthClient
+	cfg    Config
+	user   string // claimed name of the user, or ""
+	token  bool   // whether the request has a token
+	id     identity
+	cache  *rightsCache
+	begin  time.Time
+	giveUp time.Time // see giveUpTime
+	kv     services.KVClient
+	lease  services.LeaseClient
+	auth   services.AuthClient
 }
 
 func (h *handler) newVisit(r *http.Request) *visit {
 	conn := h.cfg.Conn
 	v := &visit{
-		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(),
+		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(), giveUp: time.Now().Add(giveUpTime),
 		kv: services.NewKVClient(conn), lease: services.NewLeaseClient(conn), auth: services.NewAuthClient(conn),
 	}
 	v.user, _ = url.PathUnescape(r.Header.Get(userHeader)) // "" after an error

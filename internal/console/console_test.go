@@ -538,3 +538,40 @@ func TestQuietPolls(t *testing.T) {
 		t.Errorf("after a grant: %s", got)
 	}
 }
+
+// stallingConn lets some streams pass. Later ones stall until they are canceled.
+type stallingConn struct {
+	grpc.ClientConnInterface
+	pass int
+}
+
+func (c *stallingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if c.pass--; c.pass < 0 {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
+}
+
+// A window that takes too long ends the page with a cursor, or the list if it is the first one.
+func TestSlowHistory(t *testing.T) {
+	s := newSite(t, nil)
+	for range 2 * firstWindow {
+		s.put("b")
+	}
+	s.put("a/key")
+	history := func(pass int, patience time.Duration) historyPage {
+		h := &handler{cfg: Config{Conn: &stallingConn{s.node.Conn(), pass}}}
+		v := h.newVisit(httptest.NewRequest(http.MethodPost, "/", nil))
+		v.giveUp = v.begin.Add(patience)
+		p, err := v.history(testnode.Context(t), &query{Key: []byte("a/"), Prefix: true})
+		testnode.Must(t, err)
+		return p.(historyPage)
+	}
+	if p := history(1, time.Hour); len(p.Items) != 1 || p.Cut || string(p.Next) != fmt.Sprint(p.Items[0].Revision-firstWindow) {
+		t.Errorf("slow second window: %+v", p)
+	}
+	if p := history(0, 0); len(p.Items) != 0 || !p.Cut || p.Next != nil {
+		t.Errorf("slow first window: %+v", p)
+	}
+}

@@ -97,7 +97,9 @@ type historyPage struct {
 }
 
 // history returns the last revisions that have changed the keys of q. The cursor is the highest revision.
-// A watcher only runs forward, so history looks in growing windows before that revision.
+// A watcher only runs forward, so history looks in growing windows before that revision. If the keys rarely
+// change, a watcher reads on to the current revision, however small the window is. So history interrupts a
+// window when the time is over, and ends the list if a whole request is too short for one window.
 func (v *visit) history(ctx context.Context, q *query) (any, error) {
 	r, err := v.readable(ctx, q.span())
 	if err != nil {
@@ -121,8 +123,22 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 		window := max(firstWindow, min(r.revision-last, last/windowGrowth+1)*windowGrowth)
 		first := max(last-window+1, p.Compacted, 1)
 		inWindow := slices.Clone(found) // add does not change the newer revisions
-		compacted, err := v.replay(ctx, r.scope, first, last, inWindow.add)
+		end := v.giveUp
+		if last < begin {
+			end = v.begin.Add(scanTime)
+		}
+		slice, cancel := context.WithCancel(ctx)
+		timer := time.AfterFunc(time.Until(end), cancel)
+		compacted, err := v.replay(slice, r.scope, first, last, inWindow.add)
+		interrupted := !timer.Stop() && err != nil
+		cancel()
 		switch {
+		case interrupted && last == begin: // the same cursor would fail again
+			p.Cut, p.Compacted = true, 0
+			return p, nil
+		case interrupted: // the next request begins with this window
+			p.Items, p.Next, p.Compacted = found, strconv.AppendInt(nil, last, 10), 0
+			return p, nil
 		case err != nil:
 			return nil, err
 		case compacted > first:

@@ -15,6 +15,9 @@ import { Command, Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, 
 export const Kind = ({ version }) =>
   html`<span class="badge kind ${["bad", "good"][version] ?? "info"}">${["Deleted", "Created"][version] ?? "Changed"}</span>`;
 
+/** Ends a history whose rest takes too long to read. */
+export const TooOld = () => html`<${Notice}>Older revisions take too long to search for this page. Use <code>coordd history</code>.<//>`;
+
 /** @param {{name: Bytes, session?: Session, again: number, wrote: () => void, tab?: string, revision?: string}} props */
 export function KeyView({ name, session, again, wrote, tab, revision }) {
   const current = useLoad(name, (signal) => read(name, "0", signal), { again });
@@ -127,7 +130,7 @@ function History({ name, now, chosen, revert }) {
   return html`
     <${Progress} of=${list} />
     ${list.data && items.length === 0 && (list.data.searching ? html`<${More} list=${list} />`
-      : html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`)}
+      : !list.data.cut && html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`)}
     ${items.length > 0 && html`
       <div class="history">
         <div class="versions">
@@ -150,7 +153,8 @@ function History({ name, now, chosen, revert }) {
             <p class="hint">${after === undefined ? "This version" : "The version before this one"} is compacted.</p>`}
           ${target && html`<${Difference} before=${before} after=${after} />`}
         </div>
-      </div>`}`;
+      </div>`}
+    ${list.data?.cut && html`<${TooOld} />`}`;
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useRef, useState } from "./lib/hooks.js";
 import { APIError, follow, mayWrite } from "./api.js";
-import { Editor, KeyView, Kind, Undo } from "./key.js";
+import { Editor, KeyView, Kind, TooOld, Undo } from "./key.js";
 import { count, label, number, size, unescaped } from "./text.js";
 import { Empty, Icon, More, Notice, Progress, Search, href, html, useList, useSettled, whenVisible } from "./ui.js";
 
@@ -193,7 +193,7 @@ function FolderView({ prefix, session, again }) {
       <button onClick=${() => setPaused(paused ? null : items)}>${paused ? "Continue" : "Pause"}</button>
     </div>
     <${Progress} of=${history} />
-    ${history.data && !history.data.searching && items.length === 0 && html`<${Empty} icon="folder" title="No changes">Changes appear here as they happen.<//>`}
+    ${history.data && !history.data.searching && !history.data.cut && items.length === 0 && html`<${Empty} icon="folder" title="No changes">Changes appear here as they happen.<//>`}
     ${items.length > 0 && html`
       <table class="changes">
         <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
@@ -216,6 +216,7 @@ function FolderView({ prefix, session, again }) {
         </tbody>
       </table>`}
     ${!paused && html`<${More} list=${history} />`}
+    ${history.data?.cut && html`<${TooOld} />`}
     ${undoing && html`<${Undo} prefix=${prefix} of=${undoing} partial=${history.data?.partial} local=${session?.local} close=${() => setUndoing(null)} />`}
     ${history.data?.compacted && html`<p class="hint">Revisions before ${history.data.compacted} are compacted.</p>`}`;
 }

@@ -86,7 +86,7 @@ export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
 
 /**
  * @template T
- * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, compacted?: string, at: number}} List
+ * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, cut: boolean, compacted?: string, at: number}} List
  */
 
 /**
@@ -102,15 +102,16 @@ export function useList(route, query, identify, { step, every, again }) {
   const result = useLoad(id, async (signal, /** @type {(part: List<T>) => void} */ show) => {
     /** @type {Map<string, T>} */
     const found = new Map(), want = wish.items;
-    for (let cursor; ;) {
-      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, compacted?: string}} */
+    for (let cursor, cut = false; ;) {
+      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, cut?: boolean, compacted?: string}} */
       const page = await call(route, { ...query, cursor }, signal);
       for (const item of page.items ?? []) found.set(identify(item), item);
       cursor = page.next;
+      cut ||= Boolean(page.cut);
       const searching = Boolean(cursor) && found.size < want;
       const list = {
         items: [...found.values()].slice(0, want), more: !searching && (Boolean(cursor) || found.size > want), searching,
-        total: page.total ?? 0, partial: page.partial ?? false, compacted: page.compacted, at: Date.now(),
+        total: page.total ?? 0, partial: page.partial ?? false, cut, compacted: page.compacted, at: Date.now(),
       };
       if (!searching) return list;
       show(list);
