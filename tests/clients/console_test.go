@@ -238,7 +238,7 @@ func consoleEdits(s *store, b *tab) {
 	b.click("button", "New key")
 	b.fill("[name=key]", `edits/a\x01`)
 	b.click("button", "Save")
-	b.see(".notice", "Nothing was written")
+	b.see(".notice", "already exists")
 	b.submit("Cancel")
 
 	b.click("button", "Edit")
@@ -263,7 +263,21 @@ func consoleEdits(s *store, b *tab) {
 	s.expect("edits/a\x01", "newer")
 	b.submit("Delete anyway")
 	s.expect("edits/a\x01", "missing")
+
+	const asks = `!dispatchEvent(new Event("beforeunload", {cancelable: true}))`
+	s.put("edits/a\x01", "leased", clientv3.WithLease(lease))
+	b.see(".value", "leased")
+	b.click("button", "Edit")
+	b.fill("textarea", "kept")
+	b.until(asks)
 	s.must(s.Revoke(s.ctx(), lease))
+	b.click("button", "Save")
+	b.see(".notice", "The key was deleted")
+	b.click("button", "Overwrite that change")
+	b.see(".notice", "has ended")
+	b.submit("Save without the lease")
+	s.expect("edits/a\x01", "kept")
+	b.until("!" + asks)
 }
 
 func consoleHistory(s *store, b *tab) {

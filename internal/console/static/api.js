@@ -166,6 +166,9 @@ export class Conflict extends Error {
   }
 }
 
+/** The error of a write with a lease that no longer exists. */
+export class LeaseEnded extends Error {}
+
 /**
  * Replaces the version seen of each key by next, in one transaction, or throws a Conflict with the current
  * version of the first key. null stands for a missing key.
@@ -178,7 +181,7 @@ export async function write(...changes) {
       next ? { request_put: { key: btoa(key), value: btoa(next.value), lease: next.lease || "0" } } : { request_delete_range: { key: btoa(key) } }),
     failure: [{ request_range: { key: btoa(changes[0].key) } }],
   }).catch((error) => {
-    if (/lease not found/.test(error.message)) throw new Error("The lease of this version has ended. Nothing was written.");
+    if (/lease not found/.test(error.message)) throw new LeaseEnded("The lease of this version has ended. Nothing was written. Without the lease, the key stays until it is deleted.");
     throw error.unavailable ? new APIError(`${error.message}. The change may still take place`, error.code) : error;
   });
   if (!response.succeeded) throw new Conflict(versionOf(response.responses[0].response_range.kvs?.[0]));

@@ -1,7 +1,7 @@
 // The view of one key: its value, its history, and the forms that change it.
 
 import { useMemo, useState } from "./lib/hooks.js";
-import { Conflict, mayWrite, read, write } from "./api.js";
+import { Conflict, LeaseEnded, mayWrite, read, write } from "./api.js";
 import { difference } from "./diff.js";
 import {
   count, escaped, fromHex, hexLines, indented, isText, jsonToken, label, shellWord, size, toArray, toBytes, toText, unescaped, valueText,
@@ -159,33 +159,37 @@ function History({ name, now, chosen, revert }) {
 
 /**
  * Returns a function that writes a key unless it has another version than base. After such a conflict, base
- * is the other version, which the form must show before the user tries again.
+ * is the other version, which the form must show before the user tries again. If the lease has ended, leaseless
+ * is set, and the next try leaves out that lease.
  * @param {Version | null} seen @param {() => void} wrote
  */
 function useWrite(seen, wrote) {
   const [conflict, setConflict] = useState(/** @type {{key: Bytes, base: Version | null} | null} */ (null));
+  const [ended, setEnded] = useState("");
   /** @param {Bytes} key @param {(base: Version | null) => {value: Bytes, lease: string} | null} next */
   async function save(key, next) {
     const base = conflict?.key === key ? conflict.base : seen;
+    const version = next(base);
     try {
-      await write({ key, seen: base, next: next(base) });
+      await write({ key, seen: base, next: version && version.lease === ended ? { ...version, lease: "" } : version });
     } catch (error) {
       if (error instanceof Conflict) setConflict({ key, base: error.current });
+      if (error instanceof LeaseEnded) setEnded(version?.lease ?? "");
       throw error;
     } finally {
       wrote();
     }
   }
-  return { save, conflict };
+  return { save, conflict, leaseless: Boolean(ended) };
 }
 
 /** Asks before it deletes a key, or writes an old version. @param {{name: Bytes, seen: Version | null, next: Version | null, wrote: () => void, close: () => void}} props */
 function Replace({ name, seen, next, wrote, close }) {
-  const { save, conflict } = useWrite(seen, wrote);
+  const { save, conflict, leaseless } = useWrite(seen, wrote);
   const submit = () => save(name, () => next);
   return html`
     <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || Boolean(conflict)}
-      action=${(next ? "Revert" : "Delete") + (conflict ? " anyway" : "")} submit=${submit} close=${close}>
+      action=${(next ? "Revert" : "Delete") + (leaseless ? " without the lease" : conflict ? " anyway" : "")} submit=${submit} close=${close}>
       <p class="name">${label(name)}</p>
       <${Difference} before=${conflict ? conflict.base : seen} after=${next} />
     <//>`;
@@ -235,7 +239,7 @@ const editable = (value) => isText(value) && !value.includes("\r");
  * @param {{name?: Bytes, folder?: Bytes, seen: Version | null, wrote: () => void, close: () => void}} props
  */
 export function Editor({ name, folder = "", seen, wrote, close }) {
-  const { save, conflict } = useWrite(seen, wrote);
+  const { save, conflict, leaseless } = useWrite(seen, wrote);
   /** @param {Bytes} value @param {boolean} hex */
   const draftOf = (value, hex) => (hex || !editable(value) ? { hex: true, text: hexLines(value, false).join("\n") } : { hex: false, text: toText(value) ?? "" });
   const [first] = useState(() => draftOf(seen?.value ?? "", false));
@@ -255,12 +259,15 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
   /** @param {Record<string, string>} fields */
   async function submit(fields) {
     const key = name ?? unescaped(fields.key);
-    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" }));
+    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" })).catch((error) => {
+      throw error instanceof Conflict && !seen && error.current ? new Error("This key already exists. Nothing was written.") : error;
+    });
     location.hash = href("keys", { key });
   }
   const wasJSON = useMemo(() => indented(seen?.value ?? "") !== null, []);
   return html`
-    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" action=${conflict ? "Overwrite that change" : "Save"} danger=${Boolean(conflict)}
+    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" danger=${Boolean(conflict)}
+      action=${leaseless ? "Save without the lease" : !conflict ? "Save" : seen ? "Overwrite that change" : "Overwrite that key"}
       guarded=${draft.text !== first.text} submit=${submit} close=${close}>
       ${name ? html`<p class="name">${label(name)}</p>` : html`
         <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} defaultValue=${escaped(folder)} /></label>`}
@@ -273,6 +280,6 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
       <textarea id="value" rows=${conflict ? 6 : 12} autofocus=${Boolean(name)} spellcheck=${false} value=${draft.text}
         onInput=${(/** @type {{currentTarget: HTMLTextAreaElement}} */ e) => setDraft({ hex: draft.hex, text: e.currentTarget.value })}></textarea>
       ${problem && html`<${Notice}>${problem}<//>`}
-      ${conflict && html`<h3>The other change</h3><${Difference} before=${seen} after=${conflict.base} />`}
+      ${conflict && html`<h3>${seen ? "The other change" : "Its value"}</h3><${Difference} before=${seen} after=${conflict.base} />`}
     <//>`;
 }

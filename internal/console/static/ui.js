@@ -211,7 +211,8 @@ export const Command = ({ children }) => html`<pre class="command">${children}</
 
 /**
  * Shows a modal form. It closes when submit has succeeded, and otherwise shows the error. Without close,
- * the user cannot leave it. With guarded, the key Escape does not close it.
+ * the user cannot leave it. With guarded, the key Escape does not close it, and the
+ * browser asks before it leaves the page.
  * @param {{title: string, action: string, danger?: boolean, kind?: string, guarded?: boolean, children: ComponentChildren,
  *   submit: (fields: Record<string, string>) => Promise<unknown>, close?: () => void}} props
  */
@@ -223,6 +224,11 @@ export function Dialog({ title, action, danger, kind = "", guarded, submit, clos
     element?.showModal();
     return () => element?.close(); // returns the focus
   }, []);
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    if (guarded) addEventListener("beforeunload", (event) => event.preventDefault(), { signal: stop.signal });
+    return () => stop.abort();
+  }, [guarded]);
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   async function onSubmit(event) {
     event.preventDefault();
