@@ -575,3 +575,22 @@ func TestSlowHistory(t *testing.T) {
 		t.Errorf("slow first window: %+v", p)
 	}
 }
+
+// A page says so if its leases have more locks than it can contain.
+func TestLocksCut(t *testing.T) {
+	s := newSite(t, nil)
+	ctx := testnode.Context(t)
+	s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 1, TTL: 1000}))
+	for n := 1; n <= maxLockNames+1; n++ {
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: fmt.Appendf(nil, "lock%d/1", n), Lease: 1}))
+		if n < maxLockNames {
+			continue
+		}
+		_, text := s.call("locks", query{Cursor: leaseCursor([]int64{1})})
+		var p page[[]byte]
+		testnode.Must(t, json.Unmarshal([]byte(text), &p))
+		if len(p.Items) != maxLockNames || p.Cut != (n > maxLockNames) {
+			t.Errorf("%d locks: got %d names, cut %v", n, len(p.Items), p.Cut)
+		}
+	}
+}

@@ -23,6 +23,7 @@ const (
 	ownersPerLock = 10  // maximum number of holders, and of waiters
 	valueBytes    = 200 // maximum part of a proclaimed value
 	leaseBatch    = 128 // number of leases between two looks at the time
+	maxLockNames  = 512 // in a page; the cursor of a lease cannot lead to more
 	fewKeys       = 50_000
 )
 
@@ -44,7 +45,11 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 	var size weight
 	add := func(key []byte, lease int64) {
 		name, ok := lockName(key, lease)
-		if ok && bytes.HasPrefix(name, q.Key) && len(p.Items) < 4*leaseBatch && !size.full() && !slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }) {
+		switch {
+		case !ok || !bytes.HasPrefix(name, q.Key) || slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }):
+		case len(p.Items) == maxLockNames || size.full():
+			p.Cut = true
+		default:
 			p.Items = append(p.Items, name)
 			size.add(name)
 		}

@@ -27,6 +27,7 @@ export function Locks() {
   return html`
     <header><h1>Locks and elections</h1><${Search} label="Names that begin with" value=${typed} onInput=${setTyped} /></header>
     ${list.data?.partial && html`<${Notice}>This page shows only the queues that your roles permit you to read.<//>`}
+    ${list.data?.cut && html`<${Notice}>This list is cut, because some leases hold very many locks. Type the beginning of a name to find the others.<//>`}
     <${Progress} of=${list.error || !list.data ? list : queues} />
     ${list.data && !list.data.searching && names.length === 0 && html`
       <div class="card"><${Empty} icon="lock" title="Nobody holds a lock">
