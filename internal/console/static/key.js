@@ -209,6 +209,7 @@ export function Undo({ prefix, of, partial, local, close }) {
   const possible = known && Boolean(plan.data);
   const endpoint = local ? "ENDPOINTS" : shellWord(location.origin); // the address of "coordd console" is no member
   const submit = () => write(...(plan.data ?? [])).catch((error) => {
+    if (error instanceof LeaseEnded) throw new Error("The lease of an old version has ended. Nothing was written. The history of its key can restore it without the lease.");
     throw error instanceof Conflict ? new Error("A key has changed again after this revision. Nothing was written.") : error;
   });
   return html`
