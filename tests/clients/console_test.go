@@ -30,6 +30,7 @@ func TestConsole(t *testing.T) {
 	}{
 		{"tree", consoleTree}, {"values", consoleValues}, {"edits", consoleEdits}, {"history", consoleHistory},
 		{"locks", consoleLocks}, {"leases", consoleLeases}, {"keyboard", consoleKeyboard},
+		{"refused session", consoleRefusedSession},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}
@@ -401,6 +402,18 @@ func consoleKeyboard(s *store, b *tab) {
 	b.until("!(" + dark + ")")
 	b.click("button", "Light or dark")
 	b.until(dark)
+}
+
+// The page offers a login if its session is denied, as for a certificate that names no user.
+func consoleRefusedSession(_ *store, b *tab) {
+	b.see("h1", "Overview")
+	b.until(`window.realFetch ??= fetch, window.fetch = async (url, init) =>
+		url === "api/session" ? Response.json({code: 7, message: "etcdserver: permission denied"}, {status: 403}) : realFetch(url, init)`)
+	b.open("leases")
+	b.see("h2", "Log in")
+	b.submit("Cancel")
+	b.click("aside button", "Log in")
+	b.see("h2", "Log in")
 }
 
 // A page of another origin cannot call the routes, although the member allows all origins for its API.
