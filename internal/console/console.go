@@ -3,9 +3,11 @@ package console
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,13 +29,20 @@ const (
 	// empty. The name only selects the roles to look up, and the member checks that lookup.
 	userHeader = "Coordd-Console"
 
-	maxChangeBytes = 8 << 20   // of a request for the gateway; members usually have a lower limit
-	maxQueryBytes  = 128 << 10 // of a request for another route, which is read without a budget
+	maxChangeBytes = 2 << 20   // of a request for the gateway, which reads twice as much JSON
+	maxQueryBytes  = 256 << 10 // of a request for another route, which is read without a budget
+	maxKeyBytes    = 64 << 10  // of a key that fits into such a request, together with a cursor
+	// pageBytes is the size of the keys in a page, in base64, after which it ends. Pages are written without a budget.
+	pageBytes = 1 << 20
 
 	// callTimeout limits all calls for one request together.
 	callTimeout = 12 * time.Second
+	// writeTime is the time that a client has at least to read a response.
+	writeTime = 15 * time.Second
 	// scanTime is the time after which a route returns what it has found so far.
 	scanTime = 250 * time.Millisecond
+	// giveUpTime is the time after which a route ends a list in which it has made no progress.
+	giveUpTime = callTimeout - 2*time.Second
 	// parallel is the maximum number of calls at a time for one request.
 	parallel = 16
 )
@@ -51,6 +60,13 @@ var forwarded = map[string]bool{
 	"v3/auth/user/add": true, "v3/auth/user/delete": true, "v3/auth/user/changepw": true,
 	"v3/auth/user/grant": true, "v3/auth/user/revoke": true,
 	"v3/auth/role/add": true, "v3/auth/role/delete": true, "v3/auth/role/grant": true, "v3/auth/role/revoke": true,
+}
+
+// certificateMethods contains the forwarded methods for which a certificate is enough.
+var certificateMethods = []string{
+	services.KV_Range_FullMethodName, services.KV_Txn_FullMethodName, services.Lease_LeaseTimeToLive_FullMethodName,
+	services.Auth_UserList_FullMethodName, services.Auth_UserGet_FullMethodName,
+	services.Auth_RoleList_FullMethodName, services.Auth_RoleGet_FullMethodName,
 }
 
 // routes contains the routes that return one JSON object.
@@ -76,6 +92,21 @@ type page[T any] struct {
 	Next    []byte `json:"next,omitempty"`    // cursor for the rest; nil at the end
 	Total   int64  `json:"total,omitempty"`   // number of keys or leases in the whole list, if known
 	Partial bool   `json:"partial,omitempty"` // whether the user may read only a part of the keys
+	Cut     bool   `json:"cut,omitempty"`     // whether items are missing to which no cursor leads
+}
+
+// weight is the number of bytes that some keys take in a page.
+type weight int
+
+// add adds a key.
+func (w *weight) add(key []byte) { *w += weight(base64.StdEncoding.EncodedLen(len(key))) }
+
+// full reports whether a page of this weight has to end.
+func (w weight) full() bool { return w >= pageBytes }
+
+// limitWrites ends a response that the client has not read writeTime after a pause.
+func limitWrites(w http.ResponseWriter, pause time.Duration) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pause + writeTime)) // not every writer has deadlines
 }
 
 // Config is the configuration of a console. Conn is required.
@@ -96,6 +127,7 @@ type handler struct {
 	files   map[string]file
 	gateway *gateway.Gateway // needs no Close, because it gets no WebSocket connections
 	broken  error            // why files or gateway is missing
+	cache   rightsCache
 }
 
 // New returns the handler for all paths that begin with /console/.
@@ -103,7 +135,7 @@ func New(cfg Config) http.Handler {
 	h := &handler{cfg: cfg}
 	var errFiles, errGateway error
 	h.files, errFiles = loadFiles()
-	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn}, MaxRequestBytes: maxChangeBytes})
+	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn, cfg.local}, MaxRequestBytes: maxChangeBytes})
 	h.broken = cmp.Or(errFiles, errGateway)
 	return h
 }
@@ -125,6 +157,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		gateway.Refuse(w, status.Error(codes.PermissionDenied, "this path is only for the page of the console: programs use /v1/kv/ or /v3/"))
 	default:
 		header.Set("Cache-Control", "no-store")
+		limitWrites(w, callTimeout)
 		h.serveRoute(w, r, name)
 	}
 }
@@ -188,12 +221,19 @@ func (h *handler) forward(w http.ResponseWriter, r *http.Request, name string) {
 	h.gateway.ServeHTTP(w, inner)
 }
 
-// withCertificates removes the mark by which a member ignores certificates in the calls of a gateway.
-// The mark protects against pages of other origins, which cannot call the routes of the console.
-type withCertificates struct{ grpc.ClientConnInterface }
+// withCertificates removes the mark by which a member ignores certificates in the calls of a gateway, for
+// reads and for writes of keys, which /v1/kv/ permits, too. Changes of users, roles and leases keep the mark,
+// because the certificate may be that of an HTTP proxy.
+type withCertificates struct {
+	grpc.ClientConnInterface
+	all bool // whether all calls lose the mark, because the certificate is that of the command line
+}
 
 // Invoke implements grpc.ClientConnInterface.
 func (c withCertificates) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	if !c.all && !slices.Contains(certificateMethods, method) {
+		return c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+	}
 	md, _ := metadata.FromOutgoingContext(ctx) // a copy
 	md.Delete("grpcgateway-accept")
 	return c.ClientConnInterface.Invoke(metadata.NewOutgoingContext(ctx, md), method, req, resp, opts...)
@@ -201,19 +241,22 @@ func (c withCertificates) Invoke(ctx context.Context, method string, req, resp a
 
 // visit is one request of the page.
 type visit struct {
-	cfg   Config
-	user  string // claimed name of the user, or ""
-	token bool   // whether the request has a token
-	begin time.Time
-	kv    services.KVClient
-	lease services.LeaseClient
-	auth  services.AuthClient
+	cfg    Config
+	user   string // claimed name of the user, or ""
+	token  bool   // whether the request has a token
+	id     identity
+	cache  *rightsCache
+	begin  time.Time
+	giveUp time.Time // see giveUpTime
+	kv     services.KVClient
+	lease  services.LeaseClient
+	auth   services.AuthClient
 }
 
 func (h *handler) newVisit(r *http.Request) *visit {
 	conn := h.cfg.Conn
 	v := &visit{
-		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(),
+		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(), giveUp: time.Now().Add(giveUpTime),
 		kv: services.NewKVClient(conn), lease: services.NewLeaseClient(conn), auth: services.NewAuthClient(conn),
 	}
 	v.user, _ = url.PathUnescape(r.Header.Get(userHeader)) // "" after an error
@@ -223,6 +266,7 @@ func (h *handler) newVisit(r *http.Request) *visit {
 	case v.user == "" && web.HasCertificate(r):
 		v.user = r.TLS.PeerCertificates[0].Subject.CommonName
 	}
+	v.id, v.cache = identify(r, v.user), &h.cache
 	return v
 }
 

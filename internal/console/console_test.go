@@ -3,6 +3,7 @@ package console
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -15,7 +16,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"pgregory.net/rapid"
@@ -340,6 +343,35 @@ func TestCertificate(t *testing.T) {
 	}
 }
 
+// The certificate of root, which may be that of a proxy, changes keys but no users, roles or leases.
+func TestCertificateNeedsLogin(t *testing.T) {
+	ca := testcert.New(t)
+	server, root := ca.Issue(t.TempDir(), "member", "127.0.0.1"), ca.Issue(t.TempDir(), "root")
+	s := newSite(t, func(c *embed.Config) {
+		c.ListenClientURLs = []string{"https://127.0.0.1:0"}
+		c.ClientTLS = embed.TLSOptions{CertFile: server.CertFile, KeyFile: server.KeyFile, ClientCertAuth: true, TrustedCAFile: ca.File}
+	})
+	s.web.Transport = &http.Transport{TLSClientConfig: clientTLS(t, ca.File, root)}
+	s.enableAuth()
+	body := map[string]any{
+		"key": []byte("a"), "name": "alice", "password": "secret", "role": "reader", "user": "alice", "ID": "1",
+		"success": []any{map[string]any{"request_put": map[string]any{"key": []byte("a")}}},
+	}
+	for route, changes := range forwarded {
+		code, text := s.call(route, body)
+		if refused := changes && route != "v3/kv/txn"; refused && !strings.Contains(text, "user name is empty") || !refused && code != http.StatusOK {
+			t.Errorf("%s: %d %s", route, code, text)
+		}
+	}
+	if _, text := s.call("session", query{}); !strings.Contains(text, `"byCertificate":true`) {
+		t.Errorf("session: %s", text)
+	}
+	s.logIn("root")
+	if code, text := s.call("v3/auth/role/add", map[string]string{"name": "new"}); code != http.StatusOK {
+		t.Errorf("after a login: %d %s", code, text)
+	}
+}
+
 func clientTLS(t *testing.T, caFile string, own testcert.Pair) *tls.Config {
 	pair, err := tls.LoadX509KeyPair(own.CertFile, own.KeyFile)
 	testnode.Must(t, err)
@@ -390,4 +422,175 @@ func TestScope(t *testing.T) {
 			t.Fatalf("got %v, want %v", got, want)
 		}
 	})
+}
+
+// Pages of long names end after about pageBytes, and their cursors lead to all items.
+func TestLongNames(t *testing.T) {
+	s := newSite(t, nil)
+	ctx := testnode.Context(t)
+	const n, length = 8, 300_000
+	for id := int64(1); id <= n; id++ {
+		s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: id, TTL: 1000}))
+		key := fmt.Appendf(nil, "%d%s/%x", id, strings.Repeat("k", length), id)
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: key, Lease: id}))
+	}
+	for _, test := range []struct {
+		route  string
+		cursor []byte
+	}{{"list", nil}, {"search", nil}, {"history", nil}, {"locks", nil}, {"leases", nil}, {"leases", []byte{byKey}}} {
+		q := query{Prefix: true, Cursor: test.cursor}
+		if _, text := s.call(test.route, q); len(text) > pageBytes+2*length {
+			t.Errorf("%s %q: a page has %d bytes", test.route, test.cursor, len(text))
+		}
+		if got := all[json.RawMessage](s, test.route, q); len(got) != n {
+			t.Errorf("%s %q: got %d items, want %d", test.route, test.cursor, len(got), n)
+		}
+	}
+}
+
+// deadlineWriter reports whether a write deadline has reached the connection.
+type deadlineWriter struct {
+	http.ResponseWriter
+	set *atomic.Bool
+}
+
+func (w deadlineWriter) SetWriteDeadline(at time.Time) error {
+	err := http.NewResponseController(w.ResponseWriter).SetWriteDeadline(at)
+	w.set.Store(err == nil && !at.IsZero())
+	return err
+}
+
+func TestLimits(t *testing.T) {
+	var set atomic.Bool
+	s := newSite(t, func(c *embed.Config) {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+			h := New(Config{Conn: conn})
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { h.ServeHTTP(deadlineWriter{w, &set}, r) })
+		}
+	})
+	for _, route := range []string{"list", "v3/kv/range", "changes"} {
+		if s.call(route, "no object"); !set.Swap(false) {
+			t.Errorf("%s has no write deadline", route)
+		}
+	}
+	h := New(Config{Conn: s.node.Conn()})
+	for spaces, accepted := range map[int]bool{3 << 20: true, 4 << 20: false} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, apiPath+"v3/kv/txn", strings.NewReader("{"+strings.Repeat(" ", spaces)+"}"))
+		r.Header = s.header
+		if h.ServeHTTP(w, r); (w.Code == http.StatusOK) != accepted {
+			t.Errorf("%d bytes: %d %s", spaces, w.Code, w.Body)
+		}
+	}
+}
+
+// spyConn records the calls that an audit log always contains: refusals, and lookups of users and roles.
+type spyConn struct {
+	grpc.ClientConnInterface
+	logged *atomic.Int64
+}
+
+func (c spyConn) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	err := c.ClientConnInterface.Invoke(ctx, method, req, resp, opts...)
+	if denied(err) || strings.Contains(method, "Auth/User") || strings.Contains(method, "Auth/Role") {
+		c.logged.Add(1)
+	}
+	return err
+}
+
+// Polls add nothing to the audit log, and still follow a change of the roles at once.
+func TestQuietPolls(t *testing.T) {
+	var logged atomic.Int64
+	s := newSite(t, func(c *embed.Config) {
+		c.ConsoleHandler = func(conn grpc.ClientConnInterface, _ bool) http.Handler {
+			return New(Config{Conn: spyConn{conn, &logged}})
+		}
+	})
+	ctx := testnode.Context(t)
+	s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 1, TTL: 1000}))
+	for _, key := range []string{"a/1", "b/1"} {
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: []byte(key), Lease: 1}))
+	}
+	s.enableAuth("a/")
+	s.logIn("alice")
+	for range 2 {
+		for _, route := range []string{"session", "list", "search", "history", "leases", "locks"} {
+			if code, text := s.call(route, query{Prefix: true}); code != http.StatusOK {
+				t.Errorf("%s: %d %s", route, code, text)
+			}
+		}
+	}
+	if n := logged.Load(); n != 2 {
+		t.Errorf("%d calls for the audit log, want one for the user and one for the role", n)
+	}
+	s.header.Del("Authorization")
+	if code, text := s.call("session", query{}); code == http.StatusOK {
+		t.Errorf("session without the token: %s", text)
+	}
+	s.logIn("alice")
+	alice := s.header
+	s.call("session", query{}) // the console keeps the rights
+	s.logIn("root")
+	if code, text := s.call("v3/auth/role/grant", map[string]any{"name": "reader", "perm": query{Key: []byte("b/1")}}); code != http.StatusOK {
+		t.Fatalf("grant: %d %s", code, text)
+	}
+	s.header = alice
+	if got := names(all[entry](s, "list", query{})); got != "a/1 b/1" {
+		t.Errorf("after a grant: %s", got)
+	}
+}
+
+// stallingConn lets some streams pass. Later ones stall until they are canceled.
+type stallingConn struct {
+	grpc.ClientConnInterface
+	pass int
+}
+
+func (c *stallingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if c.pass--; c.pass < 0 {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
+}
+
+// A window that takes too long ends the page with a cursor, or the list if it is the first one.
+func TestSlowHistory(t *testing.T) {
+	s := newSite(t, nil)
+	for range 2 * firstWindow {
+		s.put("b")
+	}
+	s.put("a/key")
+	history := func(pass int, patience time.Duration) historyPage {
+		h := &handler{cfg: Config{Conn: &stallingConn{s.node.Conn(), pass}}}
+		v := h.newVisit(httptest.NewRequest(http.MethodPost, "/", nil))
+		v.giveUp = v.begin.Add(patience)
+		p, err := v.history(testnode.Context(t), &query{Key: []byte("a/"), Prefix: true})
+		testnode.Must(t, err)
+		return p.(historyPage)
+	}
+	if p := history(1, time.Hour); len(p.Items) != 1 || p.Cut || string(p.Next) != fmt.Sprint(p.Items[0].Revision-firstWindow) {
+		t.Errorf("slow second window: %+v", p)
+	}
+	if p := history(0, 0); len(p.Items) != 0 || !p.Cut || p.Next != nil {
+		t.Errorf("slow first window: %+v", p)
+	}
+}
+
+// A page says so if its leases have more locks than it can contain.
+func TestLocksCut(t *testing.T) {
+	s := newSite(t, nil)
+	ctx := testnode.Context(t)
+	s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 1, TTL: 1000}))
+	for n := 1; n <= maxLockNames+1; n++ {
+		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: fmt.Appendf(nil, "lock%d/1", n), Lease: 1}))
+		if n < maxLockNames {
+			continue
+		}
+		_, text := s.call("locks", query{Cursor: leaseCursor([]int64{1})})
+		var p page[[]byte]
+		testnode.Must(t, json.Unmarshal([]byte(text), &p))
+		if len(p.Items) != maxLockNames || p.Cut != (n > maxLockNames) {
+			t.Errorf("%d locks: got %d names, cut %v", n, len(p.Items), p.Cut)
+		}
+	}
 }

@@ -30,6 +30,7 @@ func TestConsole(t *testing.T) {
 	}{
 		{"tree", consoleTree}, {"values", consoleValues}, {"edits", consoleEdits}, {"history", consoleHistory},
 		{"locks", consoleLocks}, {"leases", consoleLeases}, {"keyboard", consoleKeyboard},
+		{"refused session", consoleRefusedSession},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}
@@ -137,6 +138,8 @@ func consoleTree(s *store, b *tab) {
 	undone := s.put("config/api/retries", "30")
 	b.clickInRow(fmt.Sprint(undone), "Undo")
 	b.see(".difference .removed", "30")
+	b.see(".notice", "only in the folder config/api/")
+	b.lack(".command", "revert")
 	b.screenshot("undo")
 	b.submit("Undo")
 	s.expect("config/api/retries", "3")
@@ -167,7 +170,8 @@ func consoleTree(s *store, b *tab) {
 	b.click(".path a", "many/")
 	b.see(".changes", "120 deleted")
 	b.click("button", "Undo")
-	b.see(".command", fmt.Sprintf("coordd revert --prefix --rev %d many/", deleted.Header.Revision-1))
+	b.see(".command", fmt.Sprintf("coordd revert --endpoints %s --dry-run --prefix --rev %d many/", strings.TrimSuffix(s.console, "/console/"), deleted.Header.Revision-1))
+	b.see("p", "including all later changes")
 }
 
 func consoleValues(s *store, b *tab) {
@@ -235,7 +239,7 @@ func consoleEdits(s *store, b *tab) {
 	b.click("button", "New key")
 	b.fill("[name=key]", `edits/a\x01`)
 	b.click("button", "Save")
-	b.see(".notice", "Nothing was written")
+	b.see(".notice", "already exists")
 	b.submit("Cancel")
 
 	b.click("button", "Edit")
@@ -260,7 +264,21 @@ func consoleEdits(s *store, b *tab) {
 	s.expect("edits/a\x01", "newer")
 	b.submit("Delete anyway")
 	s.expect("edits/a\x01", "missing")
+
+	const asks = `!dispatchEvent(new Event("beforeunload", {cancelable: true}))`
+	s.put("edits/a\x01", "leased", clientv3.WithLease(lease))
+	b.see(".value", "leased")
+	b.click("button", "Edit")
+	b.fill("textarea", "kept")
+	b.until(asks)
 	s.must(s.Revoke(s.ctx(), lease))
+	b.click("button", "Save")
+	b.see(".notice", "The key was deleted")
+	b.click("button", "Overwrite that change")
+	b.see(".notice", "has ended")
+	b.submit("Save without the lease")
+	s.expect("edits/a\x01", "kept")
+	b.until("!" + asks)
 }
 
 func consoleHistory(s *store, b *tab) {
@@ -384,6 +402,18 @@ func consoleKeyboard(s *store, b *tab) {
 	b.until("!(" + dark + ")")
 	b.click("button", "Light or dark")
 	b.until(dark)
+}
+
+// The page offers a login if its session is denied, as for a certificate that names no user.
+func consoleRefusedSession(_ *store, b *tab) {
+	b.see("h1", "Overview")
+	b.until(`window.realFetch ??= fetch, window.fetch = async (url, init) =>
+		url === "api/session" ? Response.json({code: 7, message: "etcdserver: permission denied"}, {status: 403}) : realFetch(url, init)`)
+	b.open("leases")
+	b.see("h2", "Log in")
+	b.submit("Cancel")
+	b.click("aside button", "Log in")
+	b.see("h2", "Log in")
 }
 
 // A page of another origin cannot call the routes, although the member allows all origins for its API.

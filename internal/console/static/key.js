@@ -1,7 +1,7 @@
 // The view of one key: its value, its history, and the forms that change it.
 
 import { useMemo, useState } from "./lib/hooks.js";
-import { Conflict, mayWrite, read, write } from "./api.js";
+import { Conflict, LeaseEnded, mayWrite, read, write } from "./api.js";
 import { difference } from "./diff.js";
 import {
   count, escaped, fromHex, hexLines, indented, isText, jsonToken, label, shellWord, size, toArray, toBytes, toText, unescaped, valueText,
@@ -14,6 +14,9 @@ import { Command, Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, 
 /** Shows what a change did to a key. @param {{version: number}} props */
 export const Kind = ({ version }) =>
   html`<span class="badge kind ${["bad", "good"][version] ?? "info"}">${["Deleted", "Created"][version] ?? "Changed"}</span>`;
+
+/** Ends a history whose rest takes too long to read. */
+export const TooOld = () => html`<${Notice}>Older revisions take too long to search for this page. Use <code>coordd history</code>.<//>`;
 
 /** @param {{name: Bytes, session?: Session, again: number, wrote: () => void, tab?: string, revision?: string}} props */
 export function KeyView({ name, session, again, wrote, tab, revision }) {
@@ -127,7 +130,7 @@ function History({ name, now, chosen, revert }) {
   return html`
     <${Progress} of=${list} />
     ${list.data && items.length === 0 && (list.data.searching ? html`<${More} list=${list} />`
-      : html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`)}
+      : !list.data.cut && html`<${Empty} icon="lease" title="No history">The cluster has no version of this key.<//>`)}
     ${items.length > 0 && html`
       <div class="history">
         <div class="versions">
@@ -150,38 +153,43 @@ function History({ name, now, chosen, revert }) {
             <p class="hint">${after === undefined ? "This version" : "The version before this one"} is compacted.</p>`}
           ${target && html`<${Difference} before=${before} after=${after} />`}
         </div>
-      </div>`}`;
+      </div>`}
+    ${list.data?.cut && html`<${TooOld} />`}`;
 }
 
 /**
  * Returns a function that writes a key unless it has another version than base. After such a conflict, base
- * is the other version, which the form must show before the user tries again.
+ * is the other version, which the form must show before the user tries again. If the lease has ended, leaseless
+ * is set, and the next try leaves out that lease.
  * @param {Version | null} seen @param {() => void} wrote
  */
 function useWrite(seen, wrote) {
   const [conflict, setConflict] = useState(/** @type {{key: Bytes, base: Version | null} | null} */ (null));
+  const [ended, setEnded] = useState("");
   /** @param {Bytes} key @param {(base: Version | null) => {value: Bytes, lease: string} | null} next */
   async function save(key, next) {
     const base = conflict?.key === key ? conflict.base : seen;
+    const version = next(base);
     try {
-      await write({ key, seen: base, next: next(base) });
+      await write({ key, seen: base, next: version && version.lease === ended ? { ...version, lease: "" } : version });
     } catch (error) {
       if (error instanceof Conflict) setConflict({ key, base: error.current });
+      if (error instanceof LeaseEnded) setEnded(version?.lease ?? "");
       throw error;
     } finally {
       wrote();
     }
   }
-  return { save, conflict };
+  return { save, conflict, leaseless: Boolean(ended) };
 }
 
 /** Asks before it deletes a key, or writes an old version. @param {{name: Bytes, seen: Version | null, next: Version | null, wrote: () => void, close: () => void}} props */
 function Replace({ name, seen, next, wrote, close }) {
-  const { save, conflict } = useWrite(seen, wrote);
+  const { save, conflict, leaseless } = useWrite(seen, wrote);
   const submit = () => save(name, () => next);
   return html`
     <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || Boolean(conflict)}
-      action=${(next ? "Revert" : "Delete") + (conflict ? " anyway" : "")} submit=${submit} close=${close}>
+      action=${(next ? "Revert" : "Delete") + (leaseless ? " without the lease" : conflict ? " anyway" : "")} submit=${submit} close=${close}>
       <p class="name">${label(name)}</p>
       <${Difference} before=${conflict ? conflict.base : seen} after=${next} />
     <//>`;
@@ -190,28 +198,37 @@ function Replace({ name, seen, next, wrote, close }) {
 /**
  * Undoes what one revision has done in a folder. If the page does not know all keys of the revision, it
  * only shows the command for the whole folder.
- * @param {{prefix: Bytes, of: Revision, close: () => void}} props
+ * @param {{prefix: Bytes, of: Revision, partial?: boolean, local?: boolean, close: () => void}} props
  */
-export function Undo({ prefix, of, close }) {
+export function Undo({ prefix, of, partial, local, close }) {
   const before = String(BigInt(of.revision) - 1n), total = of.puts + of.deletes, known = total === of.changes.length;
   const plan = useLoad("", (signal) => Promise.all((known ? of.changes : []).map(async (change) => {
     const key = atob(change.key);
     return { key, seen: await read(key, of.revision, signal), next: await read(key, before, signal) };
   })));
+  const possible = known && Boolean(plan.data);
+  const endpoint = local ? "ENDPOINTS" : shellWord(location.origin); // the address of "coordd console" is no member
   const submit = () => write(...(plan.data ?? [])).catch((error) => {
+    if (error instanceof LeaseEnded) throw new Error("The lease of an old version has ended. Nothing was written. The history of its key can restore it without the lease.");
     throw error instanceof Conflict ? new Error("A key has changed again after this revision. Nothing was written.") : error;
   });
   return html`
-    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${known && plan.data ? "Undo" : ""} submit=${submit} close=${close}>
+    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${possible ? "Undo" : ""} submit=${submit} close=${close}>
+      ${possible && prefix && html`<${Notice}>
+        This undoes the revision only in the folder <span class="name">${label(prefix)}</span>. If it has also changed other keys, they stay as they are.<//>`}
+      ${possible && partial && html`<${Notice}>Keys that you may not read stay as they are, even if this revision has changed them.<//>`}
       <${Progress} of=${plan} />
       ${plan.data?.map(({ key, seen, next }) => html`
         <p class="change"><${Kind} version=${next ? (seen ? 2 : 1) : 0} /><span class="name">${label(key)}</span></p>
         <${Difference} before=${seen} after=${next} />`)}
-      ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too many for this form.</p>`}
-      <div>
-        <p class="muted">This command makes the whole folder what it was before this revision. It shows the changes and asks first.</p>
-        <${Command}>coordd revert --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
-      </div>
+      ${!possible && (!known || plan.error) && html`
+        <div>
+          ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too much for this form.</p>`}
+          <p>The command below does more than undo this revision: it rolls back ${prefix ? "the whole folder" : "the whole store"} to
+            ${" "}revision ${before}, <b>including all later changes</b>, and deletes the keys that were created since.</p>
+          <${Command}>coordd revert --endpoints ${endpoint} --dry-run --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
+          <p class="muted">With --dry-run, it only shows the changes. ${local && "Replace ENDPOINTS by those of coordd console. "}Add the flags for your credentials.</p>
+        </div>`}
     <//>`;
 }
 
@@ -223,7 +240,7 @@ const editable = (value) => isText(value) && !value.includes("\r");
  * @param {{name?: Bytes, folder?: Bytes, seen: Version | null, wrote: () => void, close: () => void}} props
  */
 export function Editor({ name, folder = "", seen, wrote, close }) {
-  const { save, conflict } = useWrite(seen, wrote);
+  const { save, conflict, leaseless } = useWrite(seen, wrote);
   /** @param {Bytes} value @param {boolean} hex */
   const draftOf = (value, hex) => (hex || !editable(value) ? { hex: true, text: hexLines(value, false).join("\n") } : { hex: false, text: toText(value) ?? "" });
   const [first] = useState(() => draftOf(seen?.value ?? "", false));
@@ -243,12 +260,15 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
   /** @param {Record<string, string>} fields */
   async function submit(fields) {
     const key = name ?? unescaped(fields.key);
-    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" }));
+    await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" })).catch((error) => {
+      throw error instanceof Conflict && !seen && error.current ? new Error("This key already exists. Nothing was written.") : error;
+    });
     location.hash = href("keys", { key });
   }
   const wasJSON = useMemo(() => indented(seen?.value ?? "") !== null, []);
   return html`
-    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" action=${conflict ? "Overwrite that change" : "Save"} danger=${Boolean(conflict)}
+    <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" danger=${Boolean(conflict)}
+      action=${leaseless ? "Save without the lease" : !conflict ? "Save" : seen ? "Overwrite that change" : "Overwrite that key"}
       guarded=${draft.text !== first.text} submit=${submit} close=${close}>
       ${name ? html`<p class="name">${label(name)}</p>` : html`
         <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} defaultValue=${escaped(folder)} /></label>`}
@@ -261,6 +281,6 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
       <textarea id="value" rows=${conflict ? 6 : 12} autofocus=${Boolean(name)} spellcheck=${false} value=${draft.text}
         onInput=${(/** @type {{currentTarget: HTMLTextAreaElement}} */ e) => setDraft({ hex: draft.hex, text: e.currentTarget.value })}></textarea>
       ${problem && html`<${Notice}>${problem}<//>`}
-      ${conflict && html`<h3>The other change</h3><${Difference} before=${seen} after=${conflict.base} />`}
+      ${conflict && html`<h3>${seen ? "The other change" : "Its value"}</h3><${Difference} before=${seen} after=${conflict.base} />`}
     <//>`;
 }

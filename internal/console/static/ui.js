@@ -86,7 +86,7 @@ export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
 
 /**
  * @template T
- * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, compacted?: string, at: number}} List
+ * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, cut: boolean, compacted?: string, at: number}} List
  */
 
 /**
@@ -102,15 +102,16 @@ export function useList(route, query, identify, { step, every, again }) {
   const result = useLoad(id, async (signal, /** @type {(part: List<T>) => void} */ show) => {
     /** @type {Map<string, T>} */
     const found = new Map(), want = wish.items;
-    for (let cursor; ;) {
-      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, compacted?: string}} */
+    for (let cursor, cut = false; ;) {
+      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, cut?: boolean, compacted?: string}} */
       const page = await call(route, { ...query, cursor }, signal);
       for (const item of page.items ?? []) found.set(identify(item), item);
       cursor = page.next;
+      cut ||= Boolean(page.cut);
       const searching = Boolean(cursor) && found.size < want;
       const list = {
         items: [...found.values()].slice(0, want), more: !searching && (Boolean(cursor) || found.size > want), searching,
-        total: page.total ?? 0, partial: page.partial ?? false, compacted: page.compacted, at: Date.now(),
+        total: page.total ?? 0, partial: page.partial ?? false, cut, compacted: page.compacted, at: Date.now(),
       };
       if (!searching) return list;
       show(list);
@@ -165,6 +166,10 @@ export const Failure = ({ error }) =>
 /** @param {{children: ComponentChildren}} props */
 export const Notice = ({ children }) => html`<p class="notice"><${Icon} name="info" /><span>${children}</span></p>`;
 
+/** Says that a certificate is not enough for some changes. @param {{what: string}} props */
+export const NeedsLogin = ({ what }) =>
+  html`<${Notice}>A client certificate is not enough to ${what}. Log in with a password, or run <code>coordd console</code>.<//>`;
+
 /** Shows the error of a load, or that it has no data yet. @param {{of: {data?: unknown, error?: Error}}} props */
 export const Progress = ({ of }) =>
   of.error ? html`<${Failure} error=${of.error} />` : of.data === undefined && html`<p class="loading" role="status">Loading…</p>`;
@@ -206,7 +211,8 @@ export const Command = ({ children }) => html`<pre class="command">${children}</
 
 /**
  * Shows a modal form. It closes when submit has succeeded, and otherwise shows the error. Without close,
- * the user cannot leave it. With guarded, the key Escape does not close it.
+ * the user cannot leave it. With guarded, the key Escape does not close it, and the
+ * browser asks before it leaves the page.
  * @param {{title: string, action: string, danger?: boolean, kind?: string, guarded?: boolean, children: ComponentChildren,
  *   submit: (fields: Record<string, string>) => Promise<unknown>, close?: () => void}} props
  */
@@ -218,6 +224,11 @@ export function Dialog({ title, action, danger, kind = "", guarded, submit, clos
     element?.showModal();
     return () => element?.close(); // returns the focus
   }, []);
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    if (guarded) addEventListener("beforeunload", (event) => event.preventDefault(), { signal: stop.signal });
+    return () => stop.abort();
+  }, [guarded]);
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   async function onSubmit(event) {
     event.preventDefault();
