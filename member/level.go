@@ -18,8 +18,11 @@ const (
 	FirstLevel Level = 1
 	// OriginLevel is the level from which each cluster has an origin.
 	OriginLevel Level = 2
+	// FailoverLevel is the level from which members elect a leader as soon as the process of the
+	// old one is gone, and remember the results of writes that clients may repeat.
+	FailoverLevel Level = 3
 	// MaxLevel is the highest level that this release supports. It grows with new releases.
-	MaxLevel = OriginLevel
+	MaxLevel = FailoverLevel
 )
 
 // Formats of the texts that a release of level 1 cannot parse, and quotes in its error.
