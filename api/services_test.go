@@ -22,6 +22,8 @@ var ownMethods = []string{
 	"/coordd.Elections/Observe coordd.native.ObserveRequest stream:coordd.native.ObserveResponse",
 	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
 	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
+	"/coordd.Calls/Begin coordd.native.BeginRequest coordd.native.BeginResponse",
+	"/coordd.Calls/Batch stream:coordd.native.BatchRequest stream:coordd.native.BatchResponse",
 	"/coordd.peer.Peer/Snapshot stream:coordd.peer.SnapshotChunk coordd.peer.SnapshotAck",
 	"/coordd.peer.Peer/LeaseKeepAlive coordd.peer.LeaseKeepAliveRequest coordd.peer.LeaseKeepAliveResponse",
 	"/coordd.peer.Peer/LeaseTimeToLive coordd.rpc.LeaseTimeToLiveRequest coordd.rpc.LeaseTimeToLiveResponse",
@@ -48,6 +50,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterLocksServer(s, services.UnimplementedLocksServer{})
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
 	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
+	services.RegisterCallsServer(s, services.UnimplementedCallsServer{})
 	services.RegisterPeerServer(s, services.UnimplementedPeerServer{})
 	var got, want []string
 	for name, info := range s.GetServiceInfo() {
@@ -96,7 +99,7 @@ func TestClientMethods(t *testing.T) {
 	clients := []any{
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
-		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewDiagnosticsClient(r), services.NewPeerClient(r),
+		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
 	}
 	var got []string
 	for _, client := range clients {

@@ -47,6 +47,9 @@ type Result struct {
 	Window *backend.Window
 	// Begin is when this member began to apply the entry. The caller of Apply sets it, for traces.
 	Begin time.Time
+
+	// made is the response to a write that was applied, even if pairs are missing in it.
+	made any
 }
 
 // Applier is one link of the chain that a request passes through. It carries out the request, or

@@ -8,14 +8,15 @@ import (
 
 // assemble returns the chain for the active alarms, first link first:
 //
-//	corrupt → capped → guarded → executor
+//	corrupt → recalling → capped → guarded → recording → executor
 //
 // So alarms take precedence over permissions, and nothing is read before the permission is checked.
 func assemble(x *executor, alarms *Alarms) Applier {
-	var chain Applier = guarded{next: x, auth: x.auth, leases: x.leases}
+	var chain Applier = guarded{next: recording{x}, auth: x.auth, leases: x.leases}
 	if alarms.Active(rpcpb.AlarmType_NOSPACE) {
 		chain = capped{next: chain}
 	}
+	chain = recalling{next: chain, x: x}
 	if alarms.Active(rpcpb.AlarmType_CORRUPT) {
 		chain = corrupt{next: chain}
 	}

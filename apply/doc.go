@@ -50,6 +50,13 @@
 // The first two steps use the state before the transaction. The third step cannot fail, so a
 // transaction happens as a whole or not at all. All its changes have the same main revision.
 //
+// # Writes that are sent again
+//
+// The header of a write may identify it. The machine then stores its outcome (package internal/outcome). Another entry
+// with the same identity changes nothing, and has the first result. An outcome has only what all members compute: the
+// revision, the chosen branches and the numbers of deleted keys. The member where the caller waits reads the pairs of
+// the response again from the history.
+//
 // # Use by the apply loop
 //
 //	m, err := apply.Open(path, opts)

@@ -6,6 +6,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/outcome"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -19,6 +20,10 @@ type executor struct {
 	alarms  *Alarms
 	auth    *auth.Store
 	index   uint64 // of the current entry
+
+	outcomes *outcome.Table
+	outcome  []byte // memory for the outcome of the current entry
+
 	// rev and compacted are the revisions after the last request. The store's own revisions change
 	// only with Publish. Outcomes must not depend on them, since they depend on how entries are
 	// batched.
@@ -70,6 +75,9 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 		return Result{}
 	case r.GetDivergence() != nil:
 		return x.divergence(r.GetDivergence())
+	case r.GetEpochEnd() != nil:
+		x.outcomes.EndEpoch(r.GetEpochEnd().GetEpoch())
+		return Result{}
 	case r.GetWindowEnd() != nil:
 		return Result{} // see Machine.Apply
 	case r.GetDowngradeVersionTest() != nil:

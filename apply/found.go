@@ -39,6 +39,7 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	if successor {
 		m.Members.SetLevel(level) // it selects the Clock
 	}
+	m.Outcomes.Restart(m.Members.Level() >= member.FailoverLevel)
 	m.Auth.MergePermissions()
 	for _, a := range m.Alarms.List() {
 		if a.Type == rpcpb.AlarmType_NOSPACE || a.Until != 0 {

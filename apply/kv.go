@@ -25,7 +25,7 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 		return failed(err)
 	}
 	resp := putIn(t, r, c.Wanted)
-	return Result{Events: x.finish(t), Response: resp}
+	return Result{Events: x.finish(t), Response: resp, made: resp}
 }
 
 // mayPut checks a put against the state. Its lease must exist. So must the key, if the put keeps
@@ -96,7 +96,7 @@ func (x *executor) deleteRange(c *Call, r *rpcpb.DeleteRangeRequest) Result {
 // answer ends t and returns its result. err is the reason why there is no response, or nil.
 func (x *executor) answer(t *mvcc.Txn, resp any, err error) Result {
 	changed := t.Changed()
-	res := Result{Events: x.finish(t), Err: err}
+	res := Result{Events: x.finish(t), Err: err, made: resp}
 	switch {
 	case err == nil:
 		res.Response = resp

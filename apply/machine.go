@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/outcome"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -39,6 +40,8 @@ type Machine struct {
 	Members *member.Set
 	Alarms  *Alarms
 	Auth    *auth.Store
+	// Outcomes has the outcomes of writes that clients may send again.
+	Outcomes *outcome.Table
 
 	verify verify.Level
 	exec   *executor
@@ -71,7 +74,7 @@ func Open(path string, o Options) (*Machine, error) {
 
 func load(b *backend.Backend, o Options) (*Machine, error) {
 	m := &Machine{Backend: b, pos: b.Position(), verify: o.Verify}
-	var failed [5]error // all are reported, so that the user learns of all damaged parts
+	var failed [6]error // all are reported, so that the user learns of all damaged parts
 	m.Alarms, failed[0] = openAlarms(b)
 	m.Members, failed[1] = member.Open(b)
 	m.Auth, failed[2] = auth.Open(b)
@@ -79,11 +82,12 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 		o.Store.OnLive = func(key []byte, id int64) { m.Leases.Attach(lease.ID(id), key) }
 	}
 	m.KV, failed[4] = mvcc.Open(b, o.Store)
+	m.Outcomes, failed[5] = outcome.Open(b)
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
 	m.exec = &executor{
-		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth,
+		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes,
 		rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
 	}
 	if !o.Backend.ReadOnly {
@@ -235,11 +239,17 @@ func (m *Machine) Publish() (rev int64, events []mvcc.Event) {
 	return m.KV.Revision(), events
 }
 
+// maxPendingOutcomes is the number of changed slots at which a commit is due.
+const maxPendingOutcomes = 10_000
+
 // CommitIfDue starts to write the applied changes and the position to the data file, if there are
 // many or the last commit was long ago. See [backend.Backend.CommitIfDue].
 func (m *Machine) CommitIfDue() error {
 	if m.broken != nil {
 		return m.broken
+	}
+	if m.Outcomes.Pending() >= maxPendingOutcomes { // writes that change no key would cause no commit
+		return m.Backend.Commit(m.pos, m.Outcomes.Pending() >= 10*maxPendingOutcomes)
 	}
 	return m.Backend.CommitIfDue(m.pos)
 }

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
@@ -46,6 +45,8 @@ type call struct {
 	// stream sends the request over a stream and returns its first response. It is nil for unary
 	// methods.
 	stream func(ctx context.Context, conn grpc.ClientConnInterface, req, resp any) error
+	// write is set for a write that may get an id, see invokeOnce.
+	write *write
 }
 
 // attempt is the result of sending a call once.
@@ -57,7 +58,9 @@ type attempt struct {
 	connects bool
 	// timedOut means that the time limit of this attempt passed, not the deadline of the call.
 	timedOut bool
-	token    string
+	// identified means that the request had its id, and that the server remembers its outcome.
+	identified bool
+	token      string
 }
 
 // invoke sends a call until it gets a response, the context ends, or another attempt could run the
@@ -74,7 +77,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			return err
 		}
 		var bound time.Duration
-		if n := c.pool.size(); k.idempotent && !k.waits && n > 1 {
+		if n := c.pool.size(); (k.idempotent || k.write != nil) && !k.waits && n > 1 {
 			bound = c.opts.retry.perTry(failures, n)
 		}
 		begin := time.Now()
@@ -93,7 +96,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			}
 			return c.contextError(ctx, k, e, a, last)
 		}
-		v := c.checkPermanent(e, a, c.decide(k, a))
+		v := c.checkPermanent(e, a, c.decideOnce(k, e, a, c.decide(k, a)))
 		if v.newToken {
 			c.tokens.expire(a.token)
 			if renewals++; renewals > maxRenewals {
@@ -144,30 +147,18 @@ func (c *Client) try(ctx context.Context, e *endpoint, k call, req, resp any, bo
 		sub, done = c.watchHealth(sub, e)
 		defer done()
 	}
-	out, err := c.outgoing(sub, k)
-	if err != nil {
-		return attempt{err: err, connects: e.dialled != nil}
+	var a attempt
+	if k.write != nil {
+		if a.err = c.prepare(sub, e, k.write); a.err == nil && k.write.id == nil {
+			sub, bound = ctx, 0 // it cannot be repeated
+		}
 	}
-	sent := true
-	if k.stream != nil {
-		err = k.stream(out, e.conn, req, resp)
-	} else {
-		// gRPC sets the peer only when the request was written to a connection, and so do the
-		// connections with setsPeer.
-		var p peer.Peer
-		err = e.conn.Invoke(out, k.method, req, resp, grpc.Peer(&p))
-		sent = !e.setsPeer || p.Addr != nil
+	if a.err == nil {
+		a = c.send(sub, e, k, req, resp)
 	}
-	if err == nil {
-		return attempt{}
-	}
-	return attempt{
-		err:      err,
-		sent:     sent,
-		connects: e.dialled != nil,
-		timedOut: bound > 0 && passed(sub) && ctx.Err() == nil,
-		token:    sentToken(out),
-	}
+	a.connects = e.dialled != nil
+	a.timedOut = a.err != nil && bound > 0 && passed(sub) && ctx.Err() == nil
+	return a
 }
 
 // passed reports whether the deadline of a context has passed. The server has the same deadline, so
@@ -253,7 +244,7 @@ func (c *Client) decide(k call, a attempt) decision {
 		v.setAside, v.retry = true, true
 		return v
 	case a.timedOut:
-		v.setAside, v.retry = true, true // only idempotent calls have a time limit for each attempt
+		v.setAside, v.retry = true, retriable
 	case status.Code(a.err) == codes.Unavailable:
 		v.setAside, v.retry = true, retriable
 	case status.Code(a.err) == codes.Canceled:
@@ -306,7 +297,8 @@ func (c *Client) decideServerError(k call, v decision) decision {
 	case errs.Canceled, errs.DeadlineExceeded:
 		v.setAside, v.elsewhere, v.maybeApplied = true, k.idempotent, !k.idempotent
 	case errs.Unknown:
-		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge)
+		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge ||
+			v.err == errs.ErrAppliedResponseGone)
 	}
 	return v
 }

@@ -20,6 +20,7 @@ type Client struct {
 	tokens *tokens            // nil if calls need no token
 	watch  map[bool]*watchMux // by whether the stream requires a leader
 	leases *leaseMux
+	slots  slots
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc

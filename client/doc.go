@@ -40,15 +40,24 @@
 // client, the logger of [WithLogger] gets a warning with the reason after 5 s, and then every minute. If an error can
 // also have its cause in the request, such as HTTP 500 from a proxy, each endpoint is tried once.
 //
-// Put, Delete, Compact, membership changes and every Txn that can write run at most once. They are
-// repeated only if the server certainly did not run them: the request was never written to a
-// connection, or the server refused it. In all other cases the error satisfies
+// Put, Delete and every Txn that can write run exactly once. Each has an id, and the cluster remembers its outcome. So
+// the client repeats an interrupted write like a read, and gets the first result. docs/retries.md has the cases in
+// which that is not possible, such as an ended context, or etcd as the server. Then these writes run at most once, as
+// Compact and membership changes always do. They are repeated only if the server certainly did not run them: the
+// request was never written to a connection, or the server refused it. Otherwise the error satisfies
 //
 //	errors.Is(err, client.ErrUnknownOutcome)
 //
 // Then the write may have been applied, or may still be applied later. To find out, read the key,
 // or make the write a Txn with a condition on the ModRevision. After any other error, the write was
 // not applied and will not be.
+//
+// # Batches
+//
+// While the client has many small reads and writes of keys, it sends them to each member in batches, which takes less
+// processor time on both sides. No call waits for a batch to fill, or for another call. Calls are plain ones with
+// [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for responses, with gRPC metadata in
+// their context, and at servers without batches.
 //
 // # Errors
 //
@@ -79,7 +88,7 @@
 // # Goroutines
 //
 // Close waits for all goroutines of the client. There are a sender and a receiver for the watch
-// stream while there are watchers, the same for the keepalive stream while there are leases, a
+// stream while there are watchers, the same for the keepalive stream while there are leases, and for each stream of batches, a
 // probe for each endpoint that is set aside, one goroutine for each [Client.Lock] that waits, and
 // one for [WithAutoSync].
 //

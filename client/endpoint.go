@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -99,8 +100,8 @@ func withPort(host string) (string, error) {
 	return net.JoinHostPort(bare, defaultPort), nil
 }
 
-// connect returns the gRPC connection of an endpoint. It does not dial.
-func (o *options) connect(name string) (*grpc.ClientConn, error) {
+// connect returns the gRPC connection of an endpoint. It does not dial. It counts later connections in dials.
+func (o *options) connect(name string, dials *atomic.Uint64) (*grpc.ClientConn, error) {
 	a, err := parseEndpoint(name)
 	if err != nil {
 		return nil, err
@@ -118,6 +119,7 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(a.authority),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			dials.Add(1)
 			return dial(ctx, a.network, a.dial)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
@@ -133,8 +135,9 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
 	}
+	opts = append(append(opts, o.dialOptions...), grpc.WithChainUnaryInterceptor(stamping))
 	// With passthrough, the dialer resolves the name at each attempt.
-	conn, err := grpc.NewClient("passthrough:///"+a.dial, append(opts, o.dialOptions...)...)
+	conn, err := grpc.NewClient("passthrough:///"+a.dial, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("client: endpoint %q: %w", name, err)
 	}

@@ -32,10 +32,10 @@ func newRange(key string, opts []GetOption) *rpcpb.RangeRequest {
 	return req
 }
 
-// Put writes a key. The request is sent at most once; see ErrUnknownOutcome.
+// Put writes a key. The request runs at most once; see ErrUnknownOutcome.
 func (c *Client) Put(ctx context.Context, key, value string, opts ...PutOption) (*rpcpb.PutResponse, error) {
 	resp := new(rpcpb.PutResponse)
-	if err := c.invoke(ctx, call{method: services.KV_Put_FullMethodName}, newPut(key, value, opts), resp); err != nil {
+	if err := c.invokeOnce(ctx, call{method: services.KV_Put_FullMethodName}, newPut(key, value, opts), resp); err != nil {
 		return nil, err
 	}
 	return resp, nil
@@ -50,10 +50,10 @@ func newPut(key, value string, opts []PutOption) *rpcpb.PutRequest {
 }
 
 // Delete deletes one key, or several with WithPrefix, WithRange or WithFromKey. The response
-// contains the number of deleted keys. The request is sent at most once; see ErrUnknownOutcome.
+// contains the number of deleted keys. The request runs at most once; see ErrUnknownOutcome.
 func (c *Client) Delete(ctx context.Context, key string, opts ...DeleteOption) (*rpcpb.DeleteRangeResponse, error) {
 	resp := new(rpcpb.DeleteRangeResponse)
-	err := c.invoke(ctx, call{method: services.KV_DeleteRange_FullMethodName}, newDelete(key, opts), resp)
+	err := c.invokeOnce(ctx, call{method: services.KV_DeleteRange_FullMethodName}, newDelete(key, opts), resp)
 	if err != nil {
 		return nil, err
 	}

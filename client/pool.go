@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -24,6 +25,10 @@ type endpoint struct {
 	// ctx ends when the endpoint leaves the pool.
 	ctx    context.Context
 	remove context.CancelFunc
+
+	dials   atomic.Uint64         // number of connections that dialled has had
+	offer   atomic.Pointer[offer] // nil if unknown
+	batcher batcher
 
 	// pool.mu guards the fields below.
 
@@ -78,15 +83,16 @@ func (p *pool) set(names []string) error {
 			next = append(next, p.eps[i])
 			continue
 		}
-		conn, err := p.opts.connect(name)
+		e := p.newEndpoint(name, nil)
+		conn, err := p.opts.connect(name, &e.dials)
 		if err != nil {
+			e.remove()
 			for _, e := range fresh {
 				e.dropLocked()
 			}
 			return err
 		}
-		e := p.newEndpoint(name, conn)
-		e.dialled, e.setsPeer = conn, true
+		e.conn, e.dialled, e.setsPeer = conn, conn, true
 		next, fresh = append(next, e), append(fresh, e)
 	}
 	for _, e := range p.eps {

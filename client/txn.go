@@ -58,11 +58,14 @@ func (t *Txn) Then(ops ...Op) *Txn { addTxn(t.req, nil, ops, nil); return t }
 // Else adds operations that run if a condition is false.
 func (t *Txn) Else(ops ...Op) *Txn { addTxn(t.req, nil, nil, ops); return t }
 
-// Commit sends the transaction. A transaction that only reads is repeated like Get. Any other is
-// sent at most once; see ErrUnknownOutcome.
+// Commit sends the transaction. A transaction that only reads is repeated like Get. Any other
+// runs at most once; see ErrUnknownOutcome.
 func (t *Txn) Commit() (*rpcpb.TxnResponse, error) {
-	resp := new(rpcpb.TxnResponse)
-	if err := t.c.invoke(t.ctx, txnCall(t.req), t.req, resp); err != nil {
+	resp, k, invoke := new(rpcpb.TxnResponse), txnCall(t.req), t.c.invokeOnce
+	if k.idempotent {
+		invoke = t.c.invoke
+	}
+	if err := invoke(t.ctx, k, t.req, resp); err != nil {
 		return nil, err
 	}
 	return resp, nil

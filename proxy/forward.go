@@ -64,7 +64,7 @@ func (p *Proxy) stream(g grpc.ServerStream, serve func(context.Context) error) e
 
 // checkMetadata returns an error if gRPC could not send the metadata of a client to a member.
 func checkMetadata(ctx context.Context) error {
-	for _, key := range []string{tokenKey, authorizationKey, versionKey} {
+	for _, key := range []string{tokenKey, authorizationKey, versionKey, headers.IdempotencyKey} {
 		for _, v := range metadata.ValueFromIncomingContext(ctx, key) {
 			if strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r > '~' }) {
 				return status.Errorf(codes.InvalidArgument, "proxy: the metadata %q has other characters than printable ASCII", key)
@@ -199,6 +199,9 @@ func (p *Proxy) outgoing(ctx context.Context, req any) context.Context {
 		if v := metadata.ValueFromIncomingContext(ctx, key); len(v) > 0 {
 			out = metadata.AppendToOutgoingContext(out, key, v[0])
 		}
+	}
+	for _, key := range metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey) {
+		out = metadata.AppendToOutgoingContext(out, headers.IdempotencyKey, key)
 	}
 	if needsLeader(req) || len(metadata.ValueFromIncomingContext(ctx, leaderKey)) > 0 {
 		out = metadata.AppendToOutgoingContext(out, leaderKey, "true")

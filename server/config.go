@@ -55,6 +55,9 @@ type Config struct {
 
 	QuotaBytes      int64 // maximum size of live data in the data file; 0 = 2 GiB, negative = none
 	MaxRequestBytes uint  // maximum size of an encoded request; 0 = 1.5 MiB
+	// OutcomeBytes is the room for the outcomes of writes with ids, 0 = 8 MiB, and that for the idempotency keys of
+	// one user, 0 = 32 MiB. It applies to the writes that this member proposes. Tests use it to fill the table.
+	OutcomeBytes uint64
 
 	Version         string        // of this member; "" = APIVersion. Tests use it to mix releases
 	VersionInterval time.Duration // between two checks whether the cluster can use a newer version; 0 = 5 s

@@ -29,6 +29,7 @@ type Keys struct {
 	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
+	room     uint64 // see Config.OutcomeBytes
 
 	withdrawal *withdrawal
 }
@@ -75,7 +76,7 @@ func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse
 	if err := k.space.Admit(ctx, check.PutCost(r), r); err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.PutResponse](k.proposer.propose(ctx, req, false))
+	return response[*rpcpb.PutResponse](k.write(ctx, req, false))
 }
 
 // DeleteRange deletes keys. See Txn for responses that need much memory.
@@ -91,7 +92,7 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 	if err := k.space.Admit(ctx, 0, r); err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.DeleteRangeResponse](k.proposer.propose(ctx, req, false))
+	return response[*rpcpb.DeleteRangeResponse](k.write(ctx, req, false))
 }
 
 // Txn runs a transaction. One that only reads does not go through the log. This member answers it,
@@ -125,7 +126,15 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 	if err := k.space.Admit(ctx, check.TxnCost(r), r); err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.TxnResponse](k.proposer.propose(ctx, req, later))
+	return response[*rpcpb.TxnResponse](k.write(ctx, req, later))
+}
+
+// write replicates a write of keys, and returns its result.
+func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, later bool) (any, error) {
+	if err := k.identify(ctx, req); err != nil {
+		return nil, err
+	}
+	return k.proposer.propose(ctx, req, later)
 }
 
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {

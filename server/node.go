@@ -204,7 +204,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	}
 	n.Keys = &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
-		withdrawal: n.withdrawal,
+		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes,
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
@@ -239,7 +239,7 @@ func (n *Node) start() {
 	}
 	for _, loop := range append(n.placeLoops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
-		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
+		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels, n.reporting.samples.Run,
 	) {
 		n.group.Go(func() error { return loop(ctx) })

@@ -188,7 +188,7 @@ func (w *proposed) submit(later bool) error {
 	if err != nil {
 		return err
 	}
-	if len(data) > w.maxBytes {
+	if len(data) > w.maxBytes && len(data)-identityBytes(w.req.Header) > w.maxBytes {
 		return errs.ErrRequestTooLarge
 	}
 	w.seen = w.applied.Load() // loaded before Propose, so that no later change is missed

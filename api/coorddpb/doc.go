@@ -1,5 +1,5 @@
-// Package coorddpb contains the messages of the services Locks, Elections and Diagnostics, which the
-// v3 API does not have.
+// Package coorddpb contains the messages of the services Locks, Elections, Diagnostics and Calls, which
+// the v3 API does not have.
 //
 // The code is generated from api/proto by tools/pbgen. Besides the usual protobuf methods, each
 // message has MarshalVT, SizeVT, UnmarshalVT and UnmarshalVTUnsafe, which do not use reflection.

@@ -89,6 +89,12 @@ var table = []*Error{
 	ErrOtherMode,
 	ErrLockRequest,
 	ErrTimeoutWaitLeaseApplied,
+	ErrOutcomeDropped,
+	ErrAppliedResponseGone,
+	ErrIdempotencyKeyInvalid,
+	ErrIdempotencyKeyReused,
+	ErrIdempotencyKeyUnsupported,
+	ErrTooManyIdempotencyKeys,
 }
 
 // byText contains all errors by their texts.

@@ -123,4 +123,5 @@ const (
 	InternalRaftRequestDowngradeVersionTest     protowire.Number = 9900
 	InternalRaftRequestWindowEnd                protowire.Number = 20000
 	InternalRaftRequestDivergence               protowire.Number = 20001
+	InternalRaftRequestEpochEnd                 protowire.Number = 20002
 )

@@ -10,6 +10,7 @@
 package requestpb
 
 import (
+	coorddpb "github.com/coordd/coordd/api/coorddpb"
 	memberpb "github.com/coordd/coordd/api/memberpb"
 	rpcpb "github.com/coordd/coordd/api/rpcpb"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -43,7 +44,13 @@ type RequestHeader struct {
 	Proposer uint64 `protobuf:"fixed64,20001,opt,name=proposer,proto3" json:"proposer,omitempty"`
 	// by_member is set for requests that the proposing member makes itself, such as the revoke of an
 	// expired lease. They need no permission.
-	ByMember      bool `protobuf:"varint,20002,opt,name=by_member,json=byMember,proto3" json:"by_member,omitempty"`
+	ByMember bool `protobuf:"varint,20002,opt,name=by_member,json=byMember,proto3" json:"by_member,omitempty"`
+	// write or key is set for a write that its client may send again. Both need format level 3.
+	Write *coorddpb.WriteID `protobuf:"bytes,20003,opt,name=write,proto3" json:"write,omitempty"`
+	Key   *IdempotencyKey   `protobuf:"bytes,20004,opt,name=key,proto3" json:"key,omitempty"`
+	// room is the number of bytes for the outcomes of all slots, or for those of the keys of one user.
+	// 0 stands for the default.
+	Room          uint64 `protobuf:"varint,20005,opt,name=room,proto3" json:"room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +127,82 @@ func (x *RequestHeader) GetByMember() bool {
 	return false
 }
 
+func (x *RequestHeader) GetWrite() *coorddpb.WriteID {
+	if x != nil {
+		return x.Write
+	}
+	return nil
+}
+
+func (x *RequestHeader) GetKey() *IdempotencyKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *RequestHeader) GetRoom() uint64 {
+	if x != nil {
+		return x.Room
+	}
+	return 0
+}
+
+// IdempotencyKey identifies a write by a name that its client has chosen.
+type IdempotencyKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is a digest of the name and the user.
+	Name []byte `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// request is a digest of the request.
+	Request       []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdempotencyKey) Reset() {
+	*x = IdempotencyKey{}
+	mi := &file_coordd_request_request_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdempotencyKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdempotencyKey) ProtoMessage() {}
+
+func (x *IdempotencyKey) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdempotencyKey.ProtoReflect.Descriptor instead.
+func (*IdempotencyKey) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *IdempotencyKey) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *IdempotencyKey) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // InternalRaftRequest is the data of an entry. At most one of the requests is set.
 type InternalRaftRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -159,13 +242,14 @@ type InternalRaftRequest struct {
 	DowngradeVersionTest     *rpcpb.DowngradeVersionTestRequest     `protobuf:"bytes,9900,opt,name=downgrade_version_test,json=downgradeVersionTest,proto3" json:"downgrade_version_test,omitempty"`
 	WindowEnd                *WindowEndRequest                      `protobuf:"bytes,20000,opt,name=window_end,json=windowEnd,proto3" json:"window_end,omitempty"`
 	Divergence               *DivergenceRequest                     `protobuf:"bytes,20001,opt,name=divergence,proto3" json:"divergence,omitempty"`
+	EpochEnd                 *EpochEndRequest                       `protobuf:"bytes,20002,opt,name=epoch_end,json=epochEnd,proto3" json:"epoch_end,omitempty"`
 	unknownFields            protoimpl.UnknownFields
 	sizeCache                protoimpl.SizeCache
 }
 
 func (x *InternalRaftRequest) Reset() {
 	*x = InternalRaftRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[1]
+	mi := &file_coordd_request_request_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +261,7 @@ func (x *InternalRaftRequest) String() string {
 func (*InternalRaftRequest) ProtoMessage() {}
 
 func (x *InternalRaftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[1]
+	mi := &file_coordd_request_request_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +274,7 @@ func (x *InternalRaftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalRaftRequest.ProtoReflect.Descriptor instead.
 func (*InternalRaftRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{1}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *InternalRaftRequest) GetHeader() *RequestHeader {
@@ -431,6 +515,59 @@ func (x *InternalRaftRequest) GetDivergence() *DivergenceRequest {
 	return nil
 }
 
+func (x *InternalRaftRequest) GetEpochEnd() *EpochEndRequest {
+	if x != nil {
+		return x.EpochEnd
+	}
+	return nil
+}
+
+// EpochEndRequest ends an epoch, so that idempotency keys expire. It needs format level 3.
+type EpochEndRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// epoch is the epoch that has lasted long enough. The request has no effect in another one.
+	Epoch         uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EpochEndRequest) Reset() {
+	*x = EpochEndRequest{}
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EpochEndRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EpochEndRequest) ProtoMessage() {}
+
+func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EpochEndRequest.ProtoReflect.Descriptor instead.
+func (*EpochEndRequest) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *EpochEndRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
 // WindowEndRequest ends a window of the log, and begins the next one. Members compare checksums of
 // what the entries of a window have changed.
 type WindowEndRequest struct {
@@ -441,7 +578,7 @@ type WindowEndRequest struct {
 
 func (x *WindowEndRequest) Reset() {
 	*x = WindowEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[2]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +590,7 @@ func (x *WindowEndRequest) String() string {
 func (*WindowEndRequest) ProtoMessage() {}
 
 func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[2]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,7 +603,7 @@ func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowEndRequest.ProtoReflect.Descriptor instead.
 func (*WindowEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{2}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
 }
 
 // DivergenceRequest raises the alarm CORRUPT for a member whose data differ from those of the
@@ -489,7 +626,7 @@ type DivergenceRequest struct {
 
 func (x *DivergenceRequest) Reset() {
 	*x = DivergenceRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +638,7 @@ func (x *DivergenceRequest) String() string {
 func (*DivergenceRequest) ProtoMessage() {}
 
 func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +651,7 @@ func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceRequest.ProtoReflect.Descriptor instead.
 func (*DivergenceRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DivergenceRequest) GetMember() uint64 {
@@ -563,7 +700,7 @@ type DivergenceAnswer struct {
 
 func (x *DivergenceAnswer) Reset() {
 	*x = DivergenceAnswer{}
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +712,7 @@ func (x *DivergenceAnswer) String() string {
 func (*DivergenceAnswer) ProtoMessage() {}
 
 func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +725,7 @@ func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceAnswer.ProtoReflect.Descriptor instead.
 func (*DivergenceAnswer) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DivergenceAnswer) GetMember() uint64 {
@@ -614,7 +751,7 @@ type EmptyResponse struct {
 
 func (x *EmptyResponse) Reset() {
 	*x = EmptyResponse{}
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -626,7 +763,7 @@ func (x *EmptyResponse) String() string {
 func (*EmptyResponse) ProtoMessage() {}
 
 func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -639,7 +776,7 @@ func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyResponse.ProtoReflect.Descriptor instead.
 func (*EmptyResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
 }
 
 // InternalAuthenticateRequest stores the token of a user.
@@ -657,7 +794,7 @@ type InternalAuthenticateRequest struct {
 
 func (x *InternalAuthenticateRequest) Reset() {
 	*x = InternalAuthenticateRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +806,7 @@ func (x *InternalAuthenticateRequest) String() string {
 func (*InternalAuthenticateRequest) ProtoMessage() {}
 
 func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +819,7 @@ func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalAuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*InternalAuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InternalAuthenticateRequest) GetName() string {
@@ -710,7 +847,7 @@ var File_coordd_request_request_proto protoreflect.FileDescriptor
 
 const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
-	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xbe\x01\n" +
+	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
 	"\rRequestHeader\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12#\n" +
@@ -718,7 +855,13 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
 	"lease_term\x18\xa0\x9c\x01 \x01(\x04R\tleaseTerm\x12\x1c\n" +
 	"\bproposer\x18\xa1\x9c\x01 \x01(\x06R\bproposer\x12\x1d\n" +
-	"\tby_member\x18\xa2\x9c\x01 \x01(\bR\bbyMember\"\xb4\x13\n" +
+	"\tby_member\x18\xa2\x9c\x01 \x01(\bR\bbyMember\x12.\n" +
+	"\x05write\x18\xa3\x9c\x01 \x01(\v2\x16.coordd.native.WriteIDR\x05write\x122\n" +
+	"\x03key\x18\xa4\x9c\x01 \x01(\v2\x1e.coordd.request.IdempotencyKeyR\x03key\x12\x14\n" +
+	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
+	"\x0eIdempotencyKey\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\xf4\x13\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -765,7 +908,10 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"window_end\x18\xa0\x9c\x01 \x01(\v2 .coordd.request.WindowEndRequestR\twindowEnd\x12C\n" +
 	"\n" +
 	"divergence\x18\xa1\x9c\x01 \x01(\v2!.coordd.request.DivergenceRequestR\n" +
-	"divergenceJ\x04\b\x02\x10\x03R\x02v2\"\x12\n" +
+	"divergence\x12>\n" +
+	"\tepoch_end\x18\xa2\x9c\x01 \x01(\v2\x1f.coordd.request.EpochEndRequestR\bepochEndJ\x04\b\x02\x10\x03R\x02v2\"'\n" +
+	"\x0fEpochEndRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\x12\n" +
 	"\x10WindowEndRequest\"\xaf\x01\n" +
 	"\x11DivergenceRequest\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x06R\x06member\x12\x14\n" +
@@ -794,85 +940,91 @@ func file_coordd_request_request_proto_rawDescGZIP() []byte {
 	return file_coordd_request_request_proto_rawDescData
 }
 
-var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_coordd_request_request_proto_goTypes = []any{
 	(*RequestHeader)(nil),                         // 0: coordd.request.RequestHeader
-	(*InternalRaftRequest)(nil),                   // 1: coordd.request.InternalRaftRequest
-	(*WindowEndRequest)(nil),                      // 2: coordd.request.WindowEndRequest
-	(*DivergenceRequest)(nil),                     // 3: coordd.request.DivergenceRequest
-	(*DivergenceAnswer)(nil),                      // 4: coordd.request.DivergenceAnswer
-	(*EmptyResponse)(nil),                         // 5: coordd.request.EmptyResponse
-	(*InternalAuthenticateRequest)(nil),           // 6: coordd.request.InternalAuthenticateRequest
-	(*rpcpb.RangeRequest)(nil),                    // 7: coordd.rpc.RangeRequest
-	(*rpcpb.PutRequest)(nil),                      // 8: coordd.rpc.PutRequest
-	(*rpcpb.DeleteRangeRequest)(nil),              // 9: coordd.rpc.DeleteRangeRequest
-	(*rpcpb.TxnRequest)(nil),                      // 10: coordd.rpc.TxnRequest
-	(*rpcpb.CompactionRequest)(nil),               // 11: coordd.rpc.CompactionRequest
-	(*rpcpb.LeaseGrantRequest)(nil),               // 12: coordd.rpc.LeaseGrantRequest
-	(*rpcpb.LeaseRevokeRequest)(nil),              // 13: coordd.rpc.LeaseRevokeRequest
-	(*rpcpb.AlarmRequest)(nil),                    // 14: coordd.rpc.AlarmRequest
-	(*rpcpb.LeaseCheckpointRequest)(nil),          // 15: coordd.rpc.LeaseCheckpointRequest
-	(*rpcpb.AuthEnableRequest)(nil),               // 16: coordd.rpc.AuthEnableRequest
-	(*rpcpb.AuthDisableRequest)(nil),              // 17: coordd.rpc.AuthDisableRequest
-	(*rpcpb.AuthStatusRequest)(nil),               // 18: coordd.rpc.AuthStatusRequest
-	(*rpcpb.AuthUserAddRequest)(nil),              // 19: coordd.rpc.AuthUserAddRequest
-	(*rpcpb.AuthUserDeleteRequest)(nil),           // 20: coordd.rpc.AuthUserDeleteRequest
-	(*rpcpb.AuthUserGetRequest)(nil),              // 21: coordd.rpc.AuthUserGetRequest
-	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 22: coordd.rpc.AuthUserChangePasswordRequest
-	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 23: coordd.rpc.AuthUserGrantRoleRequest
-	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 24: coordd.rpc.AuthUserRevokeRoleRequest
-	(*rpcpb.AuthUserListRequest)(nil),             // 25: coordd.rpc.AuthUserListRequest
-	(*rpcpb.AuthRoleListRequest)(nil),             // 26: coordd.rpc.AuthRoleListRequest
-	(*rpcpb.AuthRoleAddRequest)(nil),              // 27: coordd.rpc.AuthRoleAddRequest
-	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 28: coordd.rpc.AuthRoleDeleteRequest
-	(*rpcpb.AuthRoleGetRequest)(nil),              // 29: coordd.rpc.AuthRoleGetRequest
-	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 30: coordd.rpc.AuthRoleGrantPermissionRequest
-	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 31: coordd.rpc.AuthRoleRevokePermissionRequest
-	(*memberpb.ClusterVersionSetRequest)(nil),     // 32: coordd.member.ClusterVersionSetRequest
-	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 33: coordd.member.ClusterMemberAttrSetRequest
-	(*memberpb.DowngradeInfoSetRequest)(nil),      // 34: coordd.member.DowngradeInfoSetRequest
-	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 35: coordd.rpc.DowngradeVersionTestRequest
+	(*IdempotencyKey)(nil),                        // 1: coordd.request.IdempotencyKey
+	(*InternalRaftRequest)(nil),                   // 2: coordd.request.InternalRaftRequest
+	(*EpochEndRequest)(nil),                       // 3: coordd.request.EpochEndRequest
+	(*WindowEndRequest)(nil),                      // 4: coordd.request.WindowEndRequest
+	(*DivergenceRequest)(nil),                     // 5: coordd.request.DivergenceRequest
+	(*DivergenceAnswer)(nil),                      // 6: coordd.request.DivergenceAnswer
+	(*EmptyResponse)(nil),                         // 7: coordd.request.EmptyResponse
+	(*InternalAuthenticateRequest)(nil),           // 8: coordd.request.InternalAuthenticateRequest
+	(*coorddpb.WriteID)(nil),                      // 9: coordd.native.WriteID
+	(*rpcpb.RangeRequest)(nil),                    // 10: coordd.rpc.RangeRequest
+	(*rpcpb.PutRequest)(nil),                      // 11: coordd.rpc.PutRequest
+	(*rpcpb.DeleteRangeRequest)(nil),              // 12: coordd.rpc.DeleteRangeRequest
+	(*rpcpb.TxnRequest)(nil),                      // 13: coordd.rpc.TxnRequest
+	(*rpcpb.CompactionRequest)(nil),               // 14: coordd.rpc.CompactionRequest
+	(*rpcpb.LeaseGrantRequest)(nil),               // 15: coordd.rpc.LeaseGrantRequest
+	(*rpcpb.LeaseRevokeRequest)(nil),              // 16: coordd.rpc.LeaseRevokeRequest
+	(*rpcpb.AlarmRequest)(nil),                    // 17: coordd.rpc.AlarmRequest
+	(*rpcpb.LeaseCheckpointRequest)(nil),          // 18: coordd.rpc.LeaseCheckpointRequest
+	(*rpcpb.AuthEnableRequest)(nil),               // 19: coordd.rpc.AuthEnableRequest
+	(*rpcpb.AuthDisableRequest)(nil),              // 20: coordd.rpc.AuthDisableRequest
+	(*rpcpb.AuthStatusRequest)(nil),               // 21: coordd.rpc.AuthStatusRequest
+	(*rpcpb.AuthUserAddRequest)(nil),              // 22: coordd.rpc.AuthUserAddRequest
+	(*rpcpb.AuthUserDeleteRequest)(nil),           // 23: coordd.rpc.AuthUserDeleteRequest
+	(*rpcpb.AuthUserGetRequest)(nil),              // 24: coordd.rpc.AuthUserGetRequest
+	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 25: coordd.rpc.AuthUserChangePasswordRequest
+	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 26: coordd.rpc.AuthUserGrantRoleRequest
+	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 27: coordd.rpc.AuthUserRevokeRoleRequest
+	(*rpcpb.AuthUserListRequest)(nil),             // 28: coordd.rpc.AuthUserListRequest
+	(*rpcpb.AuthRoleListRequest)(nil),             // 29: coordd.rpc.AuthRoleListRequest
+	(*rpcpb.AuthRoleAddRequest)(nil),              // 30: coordd.rpc.AuthRoleAddRequest
+	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 31: coordd.rpc.AuthRoleDeleteRequest
+	(*rpcpb.AuthRoleGetRequest)(nil),              // 32: coordd.rpc.AuthRoleGetRequest
+	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 33: coordd.rpc.AuthRoleGrantPermissionRequest
+	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 34: coordd.rpc.AuthRoleRevokePermissionRequest
+	(*memberpb.ClusterVersionSetRequest)(nil),     // 35: coordd.member.ClusterVersionSetRequest
+	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 36: coordd.member.ClusterMemberAttrSetRequest
+	(*memberpb.DowngradeInfoSetRequest)(nil),      // 37: coordd.member.DowngradeInfoSetRequest
+	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 38: coordd.rpc.DowngradeVersionTestRequest
 }
 var file_coordd_request_request_proto_depIdxs = []int32{
-	0,  // 0: coordd.request.InternalRaftRequest.header:type_name -> coordd.request.RequestHeader
-	7,  // 1: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
-	8,  // 2: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
-	9,  // 3: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
-	10, // 4: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
-	11, // 5: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
-	12, // 6: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
-	13, // 7: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
-	14, // 8: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
-	15, // 9: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
-	16, // 10: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
-	17, // 11: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
-	6,  // 12: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
-	18, // 13: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
-	19, // 14: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
-	20, // 15: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
-	21, // 16: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
-	22, // 17: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
-	23, // 18: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
-	24, // 19: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
-	25, // 20: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
-	26, // 21: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
-	27, // 22: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
-	28, // 23: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
-	29, // 24: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
-	30, // 25: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
-	31, // 26: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
-	32, // 27: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
-	33, // 28: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
-	34, // 29: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
-	35, // 30: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
-	2,  // 31: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
-	3,  // 32: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
-	4,  // 33: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	9,  // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
+	1,  // 1: coordd.request.RequestHeader.key:type_name -> coordd.request.IdempotencyKey
+	0,  // 2: coordd.request.InternalRaftRequest.header:type_name -> coordd.request.RequestHeader
+	10, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
+	11, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
+	12, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
+	13, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
+	14, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
+	15, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
+	16, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
+	17, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
+	18, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
+	19, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
+	20, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
+	8,  // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
+	21, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
+	22, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
+	23, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
+	24, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
+	25, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
+	26, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
+	27, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
+	28, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
+	29, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
+	30, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
+	31, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
+	32, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
+	33, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
+	34, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
+	35, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
+	36, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
+	37, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
+	38, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
+	4,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
+	5,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
+	3,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
+	6,  // 36: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_coordd_request_request_proto_init() }
@@ -886,7 +1038,7 @@ func file_coordd_request_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_request_request_proto_rawDesc), len(file_coordd_request_request_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -433,3 +433,150 @@ var Diagnostics_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "coordd/services/native.proto",
 }
+
+const (
+	Calls_Begin_FullMethodName = "/coordd.Calls/Begin"
+	Calls_Batch_FullMethodName = "/coordd.Calls/Batch"
+)
+
+// CallsClient is the client API for Calls service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Calls makes the calls of the service KV cheaper, and its writes safe to repeat.
+type CallsClient interface {
+	// Begin returns the values for the ids of writes. A plain call has its id in the metadata
+	// "coordd-write-bin".
+	Begin(ctx context.Context, in *coorddpb.BeginRequest, opts ...grpc.CallOption) (*coorddpb.BeginResponse, error)
+	// Batch carries many calls in each message. Permissions, limits, the audit log and metrics treat
+	// each of them as a call of its own.
+	Batch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[coorddpb.BatchRequest, coorddpb.BatchResponse], error)
+}
+
+type callsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewCallsClient(cc grpc.ClientConnInterface) CallsClient {
+	return &callsClient{cc}
+}
+
+func (c *callsClient) Begin(ctx context.Context, in *coorddpb.BeginRequest, opts ...grpc.CallOption) (*coorddpb.BeginResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.BeginResponse)
+	err := c.cc.Invoke(ctx, Calls_Begin_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *callsClient) Batch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[coorddpb.BatchRequest, coorddpb.BatchResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Calls_ServiceDesc.Streams[0], Calls_Batch_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[coorddpb.BatchRequest, coorddpb.BatchResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Calls_BatchClient = grpc.BidiStreamingClient[coorddpb.BatchRequest, coorddpb.BatchResponse]
+
+// CallsServer is the server API for Calls service.
+// All implementations must embed UnimplementedCallsServer
+// for forward compatibility.
+//
+// Calls makes the calls of the service KV cheaper, and its writes safe to repeat.
+type CallsServer interface {
+	// Begin returns the values for the ids of writes. A plain call has its id in the metadata
+	// "coordd-write-bin".
+	Begin(context.Context, *coorddpb.BeginRequest) (*coorddpb.BeginResponse, error)
+	// Batch carries many calls in each message. Permissions, limits, the audit log and metrics treat
+	// each of them as a call of its own.
+	Batch(grpc.BidiStreamingServer[coorddpb.BatchRequest, coorddpb.BatchResponse]) error
+	mustEmbedUnimplementedCallsServer()
+}
+
+// UnimplementedCallsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedCallsServer struct{}
+
+func (UnimplementedCallsServer) Begin(context.Context, *coorddpb.BeginRequest) (*coorddpb.BeginResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Begin not implemented")
+}
+func (UnimplementedCallsServer) Batch(grpc.BidiStreamingServer[coorddpb.BatchRequest, coorddpb.BatchResponse]) error {
+	return status.Error(codes.Unimplemented, "method Batch not implemented")
+}
+func (UnimplementedCallsServer) mustEmbedUnimplementedCallsServer() {}
+func (UnimplementedCallsServer) testEmbeddedByValue()               {}
+
+// UnsafeCallsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to CallsServer will
+// result in compilation errors.
+type UnsafeCallsServer interface {
+	mustEmbedUnimplementedCallsServer()
+}
+
+func RegisterCallsServer(s grpc.ServiceRegistrar, srv CallsServer) {
+	// If the following call panics, it indicates UnimplementedCallsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Calls_ServiceDesc, srv)
+}
+
+func _Calls_Begin_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.BeginRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CallsServer).Begin(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Calls_Begin_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CallsServer).Begin(ctx, req.(*coorddpb.BeginRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Calls_Batch_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(CallsServer).Batch(&grpc.GenericServerStream[coorddpb.BatchRequest, coorddpb.BatchResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Calls_BatchServer = grpc.BidiStreamingServer[coorddpb.BatchRequest, coorddpb.BatchResponse]
+
+// Calls_ServiceDesc is the grpc.ServiceDesc for Calls service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Calls_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.Calls",
+	HandlerType: (*CallsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Begin",
+			Handler:    _Calls_Begin_Handler,
+		},
+	},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Batch",
+			Handler:       _Calls_Batch_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+	},
+	Metadata: "coordd/services/native.proto",
+}

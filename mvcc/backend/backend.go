@@ -56,6 +56,7 @@ type Backend struct {
 	sealed *batch   // given to the committer and not yet known to be written
 	last   Revision // of the last row
 	window window
+	onSeal func() // see OnSeal; may be nil
 
 	jobs    chan *batch   // to the committer; has room for one, and is used only while the committer is idle
 	stopped chan struct{} // closed when the committer has ended

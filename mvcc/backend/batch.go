@@ -66,6 +66,10 @@ func (b *Backend) change(c change) {
 	b.active.bytes += len(c.key) + len(c.value) + rowOverhead
 }
 
+// OnSeal sets a function that the writer calls before each batch is given to the committer. It may change
+// [BucketOutcomes]. So a row that changes with almost every entry is written once for each commit.
+func (b *Backend) OnSeal(f func()) { b.onSeal = f }
+
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep
 // the slice. Sorted revisions are fastest.
 func (b *Backend) DeleteRows(rows []RowID) {
@@ -175,6 +179,9 @@ func (b *Backend) seal(pos Position) error {
 		return fmt.Errorf("data file %s: %w", b.path, errClosed)
 	}
 	verify.Assert(pos.Index >= b.Position().Index, "commit at entry %d after one at entry %d", pos.Index, b.Position().Index)
+	if b.onSeal != nil {
+		b.onSeal()
+	}
 	t := b.active
 	t.pos, t.window = pos, b.window.encode(pos.Index)
 	b.active = newBatch(min(len(t.rows), b.o.BatchOps))

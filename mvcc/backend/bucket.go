@@ -16,6 +16,7 @@ const (
 	BucketAuth
 	BucketAuthUsers
 	BucketAuthRoles
+	BucketOutcomes
 	bucketCount
 )
 
@@ -31,6 +32,7 @@ var bucketNames = [bucketCount]string{
 	BucketAuth:           "auth",
 	BucketAuthUsers:      "authUsers",
 	BucketAuthRoles:      "authRoles",
+	BucketOutcomes:       "coorddOutcomes",
 }
 
 // String returns the name of the bucket in the file.

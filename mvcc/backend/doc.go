@@ -89,6 +89,7 @@
 //	auth             authEnabled, authRevision                        1 byte, 8 bytes
 //	authUsers        name                                             marshalled authpb.User
 //	authRoles        name                                             marshalled authpb.Role
+//	coorddOutcomes   see package internal/outcome; empty below format level 3
 //
 // # Errors
 //

@@ -47,6 +47,9 @@ func (w *window) change(c *change) {
 	if c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev {
 		return // part of the removal of rows
 	}
+	if c.bucket == BucketOutcomes {
+		return // written when a member commits, see Backend.OnSeal
+	}
 	w.begin(c.bucket, c.deletion, len(c.key))
 	w.sum = crc32.Update(w.sum, castagnoli, w.head[:10])
 	w.sum = crc32.Update(w.sum, castagnoli, c.key)

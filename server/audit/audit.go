@@ -134,6 +134,8 @@ func (l *Log) wanted(method string, req any, err error) bool {
 		return l.failed()
 	}
 	switch kindOf(method, req) {
+	case carrier:
+		return false
 	case read:
 		return oneOf(&l.reads, l.o.Reads)
 	case write:
@@ -162,6 +164,7 @@ const (
 	other kind = iota
 	read
 	write
+	carrier // only serves other calls, which are logged themselves
 )
 
 // kinds has the methods that read or write keys, leases and locks. All others are rare, and always
@@ -195,6 +198,8 @@ var kinds = map[string]kind{
 	services.Elections_Observe_FullMethodName:     read,
 	services.Diagnostics_Describe_FullMethodName:  read,
 	services.Diagnostics_Activity_FullMethodName:  read,
+	services.Calls_Begin_FullMethodName:           carrier,
+	services.Calls_Batch_FullMethodName:           carrier,
 	healthpb.Health_Check_FullMethodName:          read,
 	healthpb.Health_List_FullMethodName:           read,
 	healthpb.Health_Watch_FullMethodName:          read,

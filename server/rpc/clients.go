@@ -24,10 +24,13 @@ const (
 )
 
 // urgent are the methods that keep or end leases. They have a limit of their own, and their bytes
-// do not count. So a client that has reached its limits does not lose its leases.
+// do not count. So a client that has reached its limits does not lose its leases. The service
+// Calls is among them, so that it takes nothing from the limits of the calls that it serves.
 var urgent = map[string]bool{
 	services.Lease_LeaseKeepAlive_FullMethodName: true,
 	services.Lease_LeaseRevoke_FullMethodName:    true,
+	services.Calls_Begin_FullMethodName:          true,
+	services.Calls_Batch_FullMethodName:          true,
 }
 
 // requestBurst is the time whose bytes a client may send at once, after a pause.

@@ -208,6 +208,10 @@ func (s *KVService) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutRes
 	if err := check.Put(r); err != nil {
 		return nil, err
 	}
+	ctx, err := identified(ctx)
+	if err != nil {
+		return nil, err
+	}
 	resp, err := s.keys.Put(ctx, r)
 	if err != nil {
 		return nil, err
@@ -221,6 +225,10 @@ func (s *KVService) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest
 	if err := check.DeleteRange(r); err != nil {
 		return nil, err
 	}
+	ctx, err := identified(ctx)
+	if err != nil {
+		return nil, err
+	}
 	resp, err := s.keys.DeleteRange(ctx, r)
 	if err != nil {
 		return nil, err
@@ -232,6 +240,10 @@ func (s *KVService) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest
 // Txn runs a transaction. It does not change the headers inside the response.
 func (s *KVService) Txn(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error) {
 	if err := check.Txn(r, s.maxTxnOps); err != nil {
+		return nil, err
+	}
+	ctx, err := identified(ctx)
+	if err != nil {
 		return nil, err
 	}
 	resp, err := s.keys.Txn(ctx, r)

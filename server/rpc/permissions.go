@@ -113,6 +113,9 @@ var permissions = map[string]permission{
 	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
 	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
 
+	services.Calls_Begin_FullMethodName: {need: needNothing},
+	services.Calls_Batch_FullMethodName: {need: needNothing}, // each of its calls has the row of its method
+
 	reflectionpb.ServerReflection_ServerReflectionInfo_FullMethodName: {need: needNothing},
 
 	healthpb.Health_Check_FullMethodName: {need: needNothing},

@@ -20,7 +20,8 @@ import (
 func classOf(name string) health.Call {
 	of := func(service grpc.ServiceDesc) bool { return strings.HasPrefix(name, "/"+service.ServiceName+"/") }
 	switch {
-	case name == services.Maintenance_Status_FullMethodName, name == services.Diagnostics_Describe_FullMethodName, strings.HasPrefix(name, "/grpc."): // health, reflection
+	case name == services.Maintenance_Status_FullMethodName, name == services.Diagnostics_Describe_FullMethodName, strings.HasPrefix(name, "/grpc."), // health, reflection
+		name == services.Calls_Begin_FullMethodName:
 		return health.Inquiry
 	case name == services.Auth_Authenticate_FullMethodName, of(services.Maintenance_ServiceDesc), of(services.Cluster_ServiceDesc),
 		name == services.Diagnostics_Activity_FullMethodName:

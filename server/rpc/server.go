@@ -124,6 +124,8 @@ type Services struct {
 	handlers    *handlers
 	health      *healthService
 	diagnostics *diagnosticsService
+	stopping    context.Context // ends with EndWaits
+	stop        context.CancelFunc
 
 	descriptors protodesc.Resolver
 }
@@ -195,6 +197,7 @@ func New(cfg Config) (*Services, error) {
 		health:      newHealthService(h.gate.health),
 		descriptors: descriptors,
 	}
+	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.addDiagnostics()
 	return s, nil
 }
@@ -206,7 +209,7 @@ func (s *Services) wrap(r grpc.ServiceRegistrar) grpc.ServiceRegistrar {
 }
 
 // Register registers all services at r, with their handlers wrapped.
-func (s *Services) Register(r grpc.ServiceRegistrar) { s.register(s.wrap(r)) }
+func (s *Services) Register(r grpc.ServiceRegistrar) { s.register(registrar{to: r, h: s.handlers}) }
 
 // RegisterTrusted is Register for callers that may do everything, such as the program that runs the
 // member. A caller with credentials still has only the rights of that user.
@@ -216,7 +219,7 @@ func (s *Services) RegisterTrusted(r grpc.ServiceRegistrar) {
 	s.register(registrar{to: r, h: &h})
 }
 
-func (s *Services) register(r grpc.ServiceRegistrar) {
+func (s *Services) register(r registrar) {
 	r.RegisterService(kvDesc(), s.KV)
 	services.RegisterAuthServer(r, s.Auth)
 	services.RegisterWatchServer(r, s.Watch)
@@ -228,6 +231,7 @@ func (s *Services) register(r grpc.ServiceRegistrar) {
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
+	services.RegisterCallsServer(r, s.newCalls(r.h))
 	healthpb.RegisterHealthServer(r, s.health)
 }
 
@@ -240,8 +244,12 @@ func (s *Services) SetServing(serving bool) {
 }
 
 // EndWaits ends all calls that wait for a lock or an election with an error, and all later ones. So
-// a server that stops need not wait for them. Held locks stay held. EndWaits does not block.
-func (s *Services) EndWaits() { s.locks.Stop() }
+// a server that stops need not wait for them. Held locks stay held. Streams of batches end when their
+// calls have. EndWaits does not block.
+func (s *Services) EndWaits() {
+	s.stop()
+	s.locks.Stop()
+}
 
 // Close ends the lock sessions, and waits for their goroutines. Call it after the member has
 // stopped.

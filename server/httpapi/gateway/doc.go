@@ -32,7 +32,7 @@
 // # Callers
 //
 // A token is sent in the header Authorization, with or without "Bearer". Headers with the prefix
-// Grpc-Metadata- become metadata of the call. So do traceparent and tracestate, for traces.
+// Grpc-Metadata- become metadata of the call. So do Idempotency-Key, and traceparent and tracestate for traces.
 //
 // The name in a client certificate is not used for /v3/, because a web page of another origin could
 // otherwise write keys with the certificate of its reader: a browser sends such a POST request without

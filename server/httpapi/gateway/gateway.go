@@ -91,12 +91,12 @@ func New(cfg Config) (*Gateway, error) {
 	return g, nil
 }
 
-// traceHeaders are the headers with which a client continues its trace (W3C Trace Context).
-var traceHeaders = []string{"Traceparent", "Tracestate"}
+// passedHeaders become metadata with the same names. With the first two, a client continues its trace (W3C Trace Context).
+var passedHeaders = []string{"Traceparent", "Tracestate", "Idempotency-Key"}
 
 // metadataKey returns the key of the metadata that contains the values of an HTTP header.
 func metadataKey(header string) (string, bool) {
-	if slices.Contains(traceHeaders, header) {
+	if slices.Contains(passedHeaders, header) {
 		return strings.ToLower(header), true
 	}
 	return strings.CutPrefix(header, runtime.MetadataHeaderPrefix)

@@ -66,8 +66,8 @@ func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, end := context.WithCancel(r.Context())
 	defer end()
-	for _, header := range append([]string{"Authorization"}, traceHeaders...) {
-		if value := r.Header.Get(header); value != "" {
+	for _, header := range append([]string{"Authorization"}, passedHeaders...) {
+		for _, value := range r.Header.Values(header) {
 			ctx = metadata.AppendToOutgoingContext(ctx, header, value)
 		}
 	}

@@ -1,0 +1,19 @@
+package errs
+
+// Errors of writes that have an id or an idempotency key.
+var (
+	// ErrOutcomeDropped means that the cluster cannot tell whether an earlier attempt of the write has run. This
+	// attempt has changed nothing.
+	ErrOutcomeDropped = newError(FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out")
+	// ErrAppliedResponseGone means that an earlier attempt of the write was applied, but that the pairs of its response
+	// cannot be read any more. The history was compacted, or the caller has lost a permission.
+	ErrAppliedResponseGone = newError(Unknown, "coordd: the request was applied before, but the pairs of its response cannot be read any more: read the keys with another request")
+	// ErrIdempotencyKeyInvalid means that an idempotency key is empty or too long, or that there are several.
+	ErrIdempotencyKeyInvalid = newError(InvalidArgument, "coordd: a write can have one idempotency key, of 1 to 255 bytes")
+	// ErrIdempotencyKeyReused means that the caller has used the idempotency key for another request.
+	ErrIdempotencyKeyReused = newError(InvalidArgument, "coordd: the idempotency key was used for another request: choose a new key for each write")
+	// ErrIdempotencyKeyUnsupported means that the cluster does not have the format level for idempotency keys.
+	ErrIdempotencyKeyUnsupported = newError(FailedPrecondition, "coordd: idempotency keys need format level 3: finish the upgrade of the cluster, or send the write without a key")
+	// ErrTooManyIdempotencyKeys means that there is no room for a new idempotency key. The write has not run.
+	ErrTooManyIdempotencyKeys = newError(ResourceExhausted, "coordd: too many idempotency keys in the last minutes: try again in a minute, or send the write without a key")
+)

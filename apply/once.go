@@ -1,0 +1,95 @@
+package apply
+
+import (
+	"encoding/binary"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+// An outcome is what all members know about the result of a write. Its first byte is its kind.
+const (
+	// applied is followed by varints: the revision before the write, and then, in the order of the response, whether
+	// each transaction has succeeded and how many keys each deletion has deleted.
+	applied = iota
+	// rejected is followed by the text of an error of package errs.
+	rejected
+)
+
+// recalling is the link of the chain that answers a write which has run before. It precedes the links that refuse
+// requests for the present state, since their errors would say that the write was not applied.
+type recalling struct {
+	next Applier
+	x    *executor
+}
+
+// Apply implements [Applier].
+func (a recalling) Apply(c *Call) Result {
+	var outcome []byte
+	var err error
+	switch h := c.Request.GetHeader(); {
+	case h.GetWrite() != nil && h.GetWrite().GetOrigin() != a.x.members.Origin():
+		err = errs.ErrOutcomeDropped // its outcome, if any, is in another cluster
+	case h.GetWrite() != nil:
+		outcome, err = a.x.outcomes.OfWrite(h.GetWrite(), h.GetUsername())
+	case h.GetKey() != nil:
+		outcome, err = a.x.outcomes.OfKey(h.GetKey(), h.GetUsername(), h.GetRoom())
+	}
+	switch {
+	case err != nil:
+		return failed(err)
+	case outcome == nil:
+		return a.next.Apply(c)
+	case !c.Wanted:
+		return Result{}
+	}
+	return a.x.recall(c, outcome)
+}
+
+// recording is the link of the chain that stores the outcomes of the executor. A write that an earlier link has refused
+// has none, so it can be sent again with a new token, or when there is space.
+type recording struct{ x *executor }
+
+// Apply implements [Applier].
+func (a recording) Apply(c *Call) Result {
+	x, h := a.x, c.Request.GetHeader()
+	if h.GetWrite() == nil && h.GetKey() == nil {
+		return x.Apply(c)
+	}
+	before := x.rev
+	res := x.Apply(c)
+	if res.made == nil { // otherwise an error only concerns the response, and differs among members
+		_, text := errs.Code(res.Err)
+		x.outcome = append(append(x.outcome[:0], rejected), text...)
+	} else {
+		x.outcome = appendFacts(binary.AppendUvarint(append(x.outcome[:0], applied), uint64(before)), res.made)
+	}
+	if h.GetWrite() != nil {
+		x.outcomes.SetWrite(h.GetWrite(), h.GetUsername(), c.Index, x.outcome, h.GetRoom())
+	} else {
+		x.outcomes.SetKey(h.GetKey(), h.GetUsername(), x.outcome)
+	}
+	return res
+}
+
+// appendFacts appends the numbers of an outcome for a response.
+func appendFacts(outcome []byte, response any) []byte {
+	switch r := response.(type) {
+	case *rpcpb.DeleteRangeResponse:
+		return binary.AppendUvarint(outcome, uint64(r.GetDeleted()))
+	case *rpcpb.TxnResponse:
+		var succeeded byte
+		if r.GetSucceeded() {
+			succeeded = 1
+		}
+		outcome = append(outcome, succeeded)
+		for _, op := range r.GetResponses() {
+			if d := op.GetResponseDeleteRange(); d != nil {
+				outcome = appendFacts(outcome, d)
+			} else if t := op.GetResponseTxn(); t != nil {
+				outcome = appendFacts(outcome, t)
+			}
+		}
+	}
+	return outcome
+}

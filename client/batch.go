@@ -1,0 +1,280 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/batch"
+)
+
+const (
+	// batchIdle is the time without calls after which a stream of batches ends. It begins when batchAfter small calls
+	// have come within that time.
+	batchIdle  = time.Second
+	batchAfter = 8
+	// batchBytes is the size from which a message takes no further call.
+	batchBytes = 256 << 10
+)
+
+// batcher sends the small calls of an endpoint in batches (package internal/batch), while there are many. Until its
+// stream is open, calls are plain ones. So only those have to deal with connections.
+type batcher struct {
+	stream atomic.Pointer[batchStream] // nil unless it takes calls
+
+	mu      sync.Mutex // guards the fields below
+	opening bool
+	calls   int       // since the time since
+	since   time.Time // may be in the future, if the endpoint has no batches
+}
+
+// batchStream returns the open stream of an endpoint, or nil. It opens one in the background if that is worthwhile.
+func (c *Client) batchStream(e *endpoint) *batchStream {
+	b := &e.batcher
+	if s := b.stream.Load(); s != nil {
+		return s
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch age := time.Since(b.since); {
+	case b.opening, age < 0, b.stream.Load() != nil:
+	case age > batchIdle:
+		b.calls, b.since = 1, time.Now()
+	case b.calls+1 < batchAfter:
+		b.calls++
+	default:
+		b.opening = c.start(func() { c.runBatches(e) })
+	}
+	return nil
+}
+
+// runBatches opens a stream of batches, and receives its answers until it ends.
+func (c *Client) runBatches(e *endpoint) {
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(c.ctx, apiVersionKey, apiVersion))
+	defer cancel()
+	stream, err := services.NewCallsClient(e.conn).Batch(ctx)
+	if err == nil {
+		patience := time.AfterFunc(c.opts.dialTimeout, cancel) // a proxy may hold back the messages of a stream
+		_, err = stream.Recv()
+		patience.Stop()
+	}
+	b := &e.batcher
+	s := &batchStream{of: b, stream: stream, wake: make(chan struct{}, 1), open: map[uint64]*batchCall{}}
+	b.mu.Lock()
+	b.opening, b.calls, b.since = false, 0, time.Now()
+	switch status.Code(err) {
+	case codes.OK:
+		b.stream.Store(s)
+	case codes.Unavailable:
+		b.since = b.since.Add(batchIdle)
+	default:
+		b.since = b.since.Add(offerAge)
+	}
+	b.mu.Unlock()
+	if err == nil {
+		c.start(func() { s.send(ctx) }) // if the client is closed, ctx has ended
+		s.end(s.receive())
+	}
+}
+
+// batchStream is a stream of batches. It has a goroutine that sends, and one that receives.
+type batchStream struct {
+	of     *batcher
+	stream services.Calls_BatchClient
+	wake   chan struct{} // holds a token if the sender has something to do
+
+	mu       sync.Mutex // guards the fields below, and batchCall.sent
+	last     uint64     // id of the last call
+	open     map[uint64]*batchCall
+	queue    []*batchCall
+	canceled []uint64
+	retired  bool // it takes no further calls
+}
+
+// batchCall is a call that has no answer yet.
+type batchCall struct {
+	coorddpb.BatchCall
+	token string
+	sent  bool
+	done  chan struct{} // closed when answer or err is set
+	// answer is that of the member. err is that of the stream. Both are nil if the call has not run.
+	answer *coorddpb.BatchAnswer
+	err    error
+}
+
+// errNotBatched means that a call has not run, and must be sent as a plain one.
+var errNotBatched = errors.New("client: the call is not part of a batch")
+
+// invoke sends a call and waits for its answer. sent is false if the call certainly has not run.
+func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent bool, err error) {
+	if deadline, ok := ctx.Deadline(); ok {
+		c.TimeoutUs = time.Until(deadline).Microseconds() + 1 // the member must not give up before the caller
+	}
+	c.done = make(chan struct{})
+	if ctx.Err() != nil || !s.enqueue(c) {
+		return false, errNotBatched
+	}
+	select {
+	case <-c.done:
+	case <-ctx.Done():
+		return s.cancel(c), status.FromContextError(ctx.Err()).Err()
+	}
+	switch code := codes.Code(c.answer.GetCode()); {
+	case c.err != nil:
+		return true, c.err
+	case c.answer == nil:
+		return false, errNotBatched
+	case code == codes.Unavailable:
+		s.retire() // the member may have asked for a new connection, which a load balancer leads elsewhere
+		fallthrough
+	case code != codes.OK:
+		return true, status.Error(code, c.answer.GetError())
+	}
+	if err := codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.answer.GetResponse())}, resp); err != nil {
+		return true, status.Errorf(codes.Internal, "client: the response cannot be decoded: %v", err)
+	}
+	return true, nil
+}
+
+func (s *batchStream) enqueue(c *batchCall) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.retired || len(s.open) >= batch.MaxOpen {
+		return false
+	}
+	s.last++
+	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
+	if len(s.queue) == 1 {
+		s.notify()
+	}
+	return true
+}
+
+// cancel gives up a call, and reports whether it was sent.
+func (s *batchStream) cancel(c *batchCall) (sent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !c.sent {
+		delete(s.open, c.Id)
+		s.queue = slices.DeleteFunc(s.queue, func(o *batchCall) bool { return o == c })
+	} else if s.open[c.Id] != nil {
+		s.canceled = append(s.canceled, c.Id)
+		s.notify()
+	}
+	return c.sent
+}
+
+func (s *batchStream) notify() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// retire lets the stream end when its calls are answered.
+func (s *batchStream) retire() {
+	s.of.stream.CompareAndSwap(s, nil)
+	s.mu.Lock()
+	s.retired = true
+	s.mu.Unlock()
+	s.notify()
+}
+
+// send sends the queued calls until the stream is retired, or ctx ends.
+func (s *batchStream) send(ctx context.Context) {
+	tick := time.NewTicker(batchIdle)
+	defer tick.Stop()
+	for busy := true; ; {
+		message, open, retired := s.take()
+		switch {
+		case message != nil:
+			if busy = true; s.stream.Send(message) != nil {
+				return // the receiver gets the error
+			}
+			continue
+		case retired && open == 0:
+			_ = s.stream.CloseSend() // returns nil
+			return
+		}
+		select {
+		case <-s.wake:
+			runtime.Gosched() // callers that were answered together get into one message
+		case <-tick.C:
+			if !busy && open == 0 {
+				s.retire()
+			}
+			busy = false
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// take returns the next message, or nil if there is nothing to send.
+func (s *batchStream) take() (m *coorddpb.BatchRequest, open int, retired bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.queue) > 0 || len(s.canceled) > 0 {
+		m = &coorddpb.BatchRequest{Canceled: s.canceled, Calls: make([]*coorddpb.BatchCall, 0, len(s.queue))}
+		size := 0
+		for _, c := range s.queue {
+			if len(m.Calls) > 0 && (c.token != m.Token || size >= batchBytes) {
+				break
+			}
+			m.Token, m.Calls, c.sent = c.token, append(m.Calls, &c.BatchCall), true
+			size += c.SizeVT()
+		}
+		s.queue, s.canceled = slices.Delete(s.queue, 0, len(m.Calls)), nil
+	}
+	return m, len(s.open), s.retired
+}
+
+// receive passes answers to their callers until the stream ends.
+func (s *batchStream) receive() error {
+	for {
+		m, err := s.stream.Recv()
+		if err != nil {
+			return err
+		}
+		s.mu.Lock()
+		for _, a := range m.GetAnswers() {
+			if c := s.open[a.GetId()]; c != nil && c.sent {
+				delete(s.open, a.GetId())
+				c.answer = a
+				close(c.done)
+			}
+		}
+		if s.retired {
+			s.notify()
+		}
+		s.mu.Unlock()
+	}
+}
+
+// end ends the calls of a stream that has ended with an error.
+func (s *batchStream) end(err error) {
+	s.retire()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.open {
+		if c.sent && !errors.Is(err, io.EOF) {
+			// Whatever the code of the stream, it says nothing about this call.
+			c.err = status.Error(codes.Unavailable, "the stream of batched calls has ended: "+describe(err))
+		}
+		close(c.done)
+	}
+	s.open, s.queue, s.canceled = nil, nil, nil
+}

@@ -1,0 +1,143 @@
+package client
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/batch"
+)
+
+// send sends a call once: in a batch if it can be part of one, and otherwise as a plain call.
+func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) attempt {
+	var id *coorddpb.WriteID
+	if k.write != nil {
+		id = k.write.id
+	}
+	if k.idempotent || id != nil { // so a stream that fails leaves no outcome unknown
+		if a := c.sendBatched(ctx, e, k, id, req, resp); a.err != errNotBatched {
+			return a
+		}
+	}
+	out, err := c.outgoing(ctx, k)
+	if err != nil {
+		return attempt{err: err}
+	}
+	a := attempt{sent: true}
+	if k.stream != nil {
+		a.err = k.stream(out, e.conn, req, resp)
+	} else {
+		a = sendPlain(out, e, k, id, req, resp)
+	}
+	if a.err != nil {
+		a.token = sentToken(out)
+	}
+	return a
+}
+
+// sendPlain sends a unary call. id is that of its write, or nil.
+func sendPlain(ctx context.Context, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) (a attempt) {
+	// gRPC sets the peer only when the request was written to a connection, and so do the connections with setsPeer.
+	var p peer.Peer
+	opts, s := []grpc.CallOption{grpc.Peer(&p)}, &stamp{id: id}
+	if id != nil && e.dialled != nil {
+		opts = append(opts, s)
+	} else if id != nil {
+		ctx = s.attach(ctx)
+	}
+	a.err = e.conn.Invoke(ctx, k.method, req, resp, opts...)
+	a.sent = !e.setsPeer || p.Addr != nil
+	if id != nil && a.sent {
+		if o := k.write.offer; !o.covers(p.LocalAddr) {
+			e.offer.CompareAndSwap(o, nil)
+		} else {
+			a.identified = s.uses.Load() == 1
+		}
+	}
+	return a
+}
+
+// sendBatched sends a call as part of a batch. Its error is errNotBatched if that is not possible now.
+func (c *Client) sendBatched(ctx context.Context, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
+	method, ok := batch.MethodOf(k.method)
+	if !ok || k.bare || k.stream != nil || e.dialled == nil || !c.opts.batches() || !small(req) {
+		return attempt{err: errNotBatched}
+	}
+	if _, own := metadata.FromOutgoingContext(ctx); own {
+		return attempt{err: errNotBatched}
+	}
+	s := c.batchStream(e)
+	if s == nil {
+		return attempt{err: errNotBatched}
+	}
+	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}}
+	var err error
+	if call.Request, err = req.(message).MarshalVT(); err == nil && c.tokens != nil {
+		call.token, err = c.tokens.get(ctx)
+	}
+	if err != nil {
+		return attempt{err: err}
+	}
+	a := attempt{token: call.token, identified: id != nil}
+	a.sent, a.err = s.invoke(ctx, call, resp)
+	return a
+}
+
+// batches reports whether calls may be sent in batches. Options of gRPC and limits of sizes apply to plain calls only.
+func (o *options) batches() bool {
+	return len(o.dialOptions) == 0 && o.maxSend >= 2*batchBytes && o.maxReceive == DefaultMaxReceiveBytes
+}
+
+// message is a request of the service KV.
+type message interface {
+	SizeVT() int
+	MarshalVT() ([]byte, error)
+}
+
+// A small call has a request of at most smallBytes, and at most smallPairs in its response. So it does not delay the
+// other calls of its stream.
+const (
+	smallBytes = 16 << 10
+	smallPairs = 4
+)
+
+func small(req any) bool {
+	m, ok := req.(message)
+	return ok && m.SizeVT() <= smallBytes && pairs(req) <= smallPairs
+}
+
+// pairs returns the largest number of pairs in the response to a request, or more than smallPairs if there is no limit.
+func pairs(req any) int {
+	returns := func(some bool, end []byte) int {
+		switch {
+		case !some:
+			return 0
+		case len(end) > 0:
+			return smallPairs + 1
+		}
+		return 1
+	}
+	switch r := req.(type) {
+	case *rpcpb.RangeRequest:
+		return returns(r != nil, r.GetRangeEnd())
+	case *rpcpb.PutRequest:
+		return returns(r.GetPrevKv(), nil)
+	case *rpcpb.DeleteRangeRequest:
+		return returns(r.GetPrevKv(), r.GetRangeEnd())
+	case *rpcpb.TxnRequest:
+		most := 0
+		for _, branch := range [][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+			n := 0
+			for _, op := range branch {
+				n += pairs(op.GetRequestRange()) + pairs(op.GetRequestPut()) + pairs(op.GetRequestDeleteRange()) + pairs(op.GetRequestTxn())
+			}
+			most = max(most, n)
+		}
+		return most
+	}
+	return 0
+}

@@ -1,0 +1,126 @@
+package outcome
+
+import (
+	"cmp"
+	"encoding/binary"
+	"strings"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+)
+
+// slotRoom is the default room for all slots, in bytes. It is enough for about 60,000 of them.
+const slotRoom = 8 << 20
+
+type slotID struct{ client, slot uint64 }
+
+func (id slotID) compare(o slotID) int {
+	return cmp.Or(cmp.Compare(id.client, o.client), cmp.Compare(id.slot, o.slot))
+}
+
+func (id slotID) row() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), slotRow), id.client), id.slot)
+}
+
+// slot is the last write of a slot.
+type slot struct {
+	id       slotID
+	sequence uint64
+	used     uint64 // index of the entry
+	user     string
+	outcome  []byte
+
+	prev, next *slot
+	changed    bool // it is in Table.changed
+}
+
+func (s *slot) size() int { return overhead + len(s.user) + len(s.outcome) }
+
+func (s *slot) encode() []byte {
+	v := make([]byte, 0, 18+len(s.user)+len(s.outcome))
+	return appendTail(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, s.sequence), s.used), s.user, s.outcome)
+}
+
+func decodeSlot(k, v []byte) (s *slot, ok bool) {
+	if len(k) != 17 || len(v) < 16 {
+		return nil, false
+	}
+	s = &slot{
+		id:       slotID{binary.BigEndian.Uint64(k[1:]), binary.BigEndian.Uint64(k[9:])},
+		sequence: binary.BigEndian.Uint64(v), used: binary.BigEndian.Uint64(v[8:]),
+	}
+	s.user, s.outcome, ok = decodeTail(v[16:])
+	return s, ok
+}
+
+// OfWrite returns the outcome of an earlier attempt of a write, or nil if the write is new. The outcome is valid until
+// the table changes. The error is errs.ErrOutcomeDropped if the table cannot tell.
+func (t *Table) OfWrite(w *coorddpb.WriteID, user string) ([]byte, error) {
+	switch s := t.slots[slotID{w.GetClient(), w.GetSlot()}]; {
+	case s == nil && w.GetSince() >= t.horizon, s != nil && w.GetSequence() > s.sequence:
+		return nil, nil
+	case s != nil && w.GetSequence() == s.sequence && user == s.user:
+		return s.outcome, nil
+	}
+	return nil, errs.ErrOutcomeDropped
+}
+
+// SetWrite stores the outcome of a new write, whose entry has the given index. It copies its arguments. room is the
+// number of bytes for all slots, or 0 for the default.
+func (t *Table) SetWrite(w *coorddpb.WriteID, user string, index uint64, outcome []byte, room uint64) {
+	id := slotID{w.GetClient(), w.GetSlot()}
+	s := t.slots[id]
+	if s == nil {
+		s = &slot{id: id}
+	} else {
+		t.unlink(s)
+	}
+	if s.user != user {
+		s.user = strings.Clone(user)
+	}
+	if cap(s.outcome) > len(outcome)+overhead/4 { // only its length counts as room
+		s.outcome = nil
+	}
+	s.sequence, s.used, s.outcome = w.GetSequence(), index, append(s.outcome[:0], outcome...)
+	t.addSlot(s)
+	t.touch(s)
+	t.dropSlots(cmp.Or(room, slotRoom))
+}
+
+// addSlot makes s the slot that was used last.
+func (t *Table) addSlot(s *slot) {
+	if s.next == nil {
+		t.slots[s.id] = s
+		t.slotCount.Add(1)
+	}
+	s.prev, s.next = t.byUse.prev, &t.byUse
+	s.prev.next, s.next.prev = s, s
+	t.slotBytes += s.size()
+}
+
+func (t *Table) unlink(s *slot) {
+	s.prev.next, s.next.prev = s.next, s.prev
+	t.slotBytes -= s.size()
+}
+
+// touch notes that the row of s is out of date.
+func (t *Table) touch(s *slot) {
+	if !s.changed {
+		s.changed, t.changed = true, append(t.changed, s)
+	}
+}
+
+// dropSlots drops the slots that were used least recently, until the others need at most room bytes.
+func (t *Table) dropSlots(room uint64) {
+	for uint64(t.slotBytes) > room {
+		s := t.byUse.next
+		t.unlink(s)
+		delete(t.slots, s.id)
+		t.slotCount.Add(-1)
+		t.touch(s)
+		t.horizon, t.moved = s.used, true
+	}
+}
+
+// Pending returns the number of rows that the next commit writes for slots.
+func (t *Table) Pending() int { return len(t.changed) }

@@ -1,0 +1,137 @@
+package outcome
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// The first bytes of the keys of rows.
+const (
+	headRow = 'h'
+	keyRow  = 'k'
+	slotRow = 's'
+)
+
+// overhead is the room that a slot or a key needs besides its user and its outcome, in bytes.
+const overhead = 128
+
+// Table has the outcomes of slots and of idempotency keys.
+type Table struct {
+	b       *backend.Backend
+	horizon uint64
+	moved   bool // the row with the horizon and the epoch is out of date
+
+	slots     map[slotID]*slot
+	byUse     slot // head of a ring; next was used least recently
+	slotBytes int
+	changed   []*slot // slots whose rows are out of date
+
+	keys      map[digest]*key
+	byAge     []*key // the oldest first
+	userBytes map[string]int
+	keyBytes  int
+
+	epoch               atomic.Uint64
+	slotCount, keyCount atomic.Int64
+}
+
+// Stats describe a table.
+type Stats struct {
+	Slots, Keys int64
+	Epoch       uint64
+}
+
+// Stats returns the current values. Any goroutine may call it.
+func (t *Table) Stats() Stats {
+	return Stats{Slots: t.slotCount.Load(), Keys: t.keyCount.Load(), Epoch: t.epoch.Load()}
+}
+
+// Open reads the table from b, and writes its changes with each commit of b.
+func Open(b *backend.Backend) (*Table, error) {
+	t := &Table{b: b, slots: map[slotID]*slot{}, keys: map[digest]*key{}, userBytes: map[string]int{}}
+	t.byUse.prev, t.byUse.next = &t.byUse, &t.byUse
+	var slots []*slot
+	err := b.ForEach(backend.BucketOutcomes, func(k, v []byte) error {
+		switch {
+		case len(k) == 1 && k[0] == headRow && len(v) == 16:
+			t.horizon = binary.BigEndian.Uint64(v)
+			t.epoch.Store(binary.BigEndian.Uint64(v[8:]))
+			return nil
+		case len(k) > 0 && k[0] == keyRow:
+			if one, ok := decodeKey(k, v); ok && t.keys[one.name] == nil {
+				t.addKey(one)
+				return nil
+			}
+		case len(k) > 0 && k[0] == slotRow:
+			if s, ok := decodeSlot(k, v); ok {
+				slots = append(slots, s)
+				return nil
+			}
+		}
+		return fmt.Errorf("row %.64x: %w", k, errDamaged)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("outcomes of writes: %w", err)
+	}
+	slices.SortFunc(slots, func(a, b *slot) int { return cmp.Compare(a.used, b.used) })
+	for _, s := range slots {
+		t.addSlot(s)
+	}
+	b.OnSeal(t.flush)
+	return t, nil
+}
+
+var errDamaged = errors.New("cannot be decoded, so the data file is damaged")
+
+// flush writes the rows that are out of date.
+func (t *Table) flush() {
+	slices.SortFunc(t.changed, func(a, b *slot) int { return a.id.compare(b.id) }) // fastest for bbolt
+	for _, s := range t.changed {
+		s.changed = false
+		if now := t.slots[s.id]; now == s {
+			t.b.Put(backend.BucketOutcomes, s.id.row(), s.encode())
+		} else if now == nil {
+			t.b.Delete(backend.BucketOutcomes, s.id.row())
+		}
+	}
+	clear(t.changed)
+	t.changed = t.changed[:0]
+	if t.moved {
+		t.moved = false
+		t.b.Put(backend.BucketOutcomes, []byte{headRow}, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, t.horizon), t.epoch.Load()))
+	}
+}
+
+// Restart prepares the table for a new cluster, whose log begins anew. Its origin differs, so no write can name
+// one of the slots. Without keepKeys, no row remains.
+func (t *Table) Restart(keepKeys bool) {
+	t.dropSlots(0)
+	t.horizon, t.moved = 0, keepKeys && len(t.keys) > 0
+	if !t.moved {
+		t.dropKeys(len(t.byAge))
+		t.epoch.Store(0)
+		t.b.Delete(backend.BucketOutcomes, []byte{headRow})
+	}
+}
+
+// appendTail appends the end of the value of a slot or a key.
+func appendTail(v []byte, user string, outcome []byte) []byte {
+	return append(protowire.AppendString(v, user), outcome...)
+}
+
+// decodeTail returns copies of what appendTail has appended.
+func decodeTail(v []byte) (user string, outcome []byte, ok bool) {
+	user, n := protowire.ConsumeString(v)
+	if n < 0 || n == len(v) {
+		return "", nil, false
+	}
+	return user, slices.Clone(v[n:]), true
+}

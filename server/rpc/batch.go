@@ -1,0 +1,286 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/batch"
+)
+
+const (
+	// maxIdleWorkers bounds the goroutines of all streams of batches that wait for a call. They are kept for the same
+	// reason as callWorkers.
+	maxIdleWorkers = 2 * batch.MaxOpen
+	// minStreams is the smallest limit of streams per connection at which a stream of batches may occupy one.
+	minStreams = 100
+)
+
+// callsService is the service Calls, which the v3 API does not have.
+type callsService struct {
+	services.UnimplementedCallsServer
+	node     Node
+	kv       *KVService
+	methods  map[coorddpb.BatchCall_Method]grpc.MethodHandler // wrapped like those of plain calls
+	batches  bool
+	stopping context.Context
+	idle     atomic.Int32 // number of workers that wait
+}
+
+// newCalls returns the service, whose batched calls pass through h.
+func (s *Services) newCalls(h *handlers) *callsService {
+	c := &callsService{
+		node: s.cfg.Node, kv: s.KV, methods: map[coorddpb.BatchCall_Method]grpc.MethodHandler{},
+		batches: s.cfg.MaxConcurrentStreams >= minStreams, stopping: s.stopping,
+	}
+	kv := h.wrap(kvDesc())
+	for _, m := range kv.Methods {
+		if method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName); ok {
+			c.methods[method] = m.Handler
+		}
+	}
+	return c
+}
+
+// Batch serves a stream of batches. If it returns nil, the calls without an answer have not run.
+func (s *callsService) Batch(stream services.Calls_BatchServer) error {
+	if !s.batches {
+		return status.Errorf(codes.Unimplemented, "coordd: batches need --max-concurrent-streams of at least %d: send plain calls", minStreams)
+	}
+	if err := stream.Send(new(coorddpb.BatchResponse)); err != nil {
+		return err
+	}
+	b := &batchStream{
+		callsService: s, stream: stream, work: make(chan *batchCall), wake: make(chan struct{}, 1),
+		room: make(chan struct{}, batch.MaxOpen), running: map[uint64]context.CancelFunc{},
+	}
+	defer context.AfterFunc(s.stopping, func() { b.close(nil) })()
+	go func() { b.close(b.receive()) }() // ends with the stream
+	err := b.send()
+	b.abandon()
+	return err
+}
+
+// batchStream is a stream of batches. One goroutine receives calls, a worker runs each of them, and one goroutine
+// sends what has been answered meanwhile.
+type batchStream struct {
+	*callsService
+	stream  services.Calls_BatchServer
+	work    chan *batchCall // to idle workers
+	wake    chan struct{}   // holds a token if the sender has something to do
+	room    chan struct{}   // holds a token for each call whose answer is not sent
+	workers sync.WaitGroup
+
+	mu      sync.Mutex // guards the fields below, and the start of calls
+	running map[uint64]context.CancelFunc
+	answers batch.Answers
+	closed  bool  // no further call starts
+	err     error // the reason, or nil if the running calls may finish
+}
+
+// batchCall is a call that has started.
+type batchCall struct {
+	*coorddpb.BatchCall
+	ctx context.Context
+}
+
+func (c *batchCall) decode(v any) error {
+	if err := codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.GetRequest())}, v); err != nil {
+		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as for a plain call
+	}
+	return nil
+}
+
+// receive starts calls until the client has sent all. The caller must call close.
+func (b *batchStream) receive() error {
+	callers := b.contexts("")
+	for {
+		r, err := b.stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		} else if len(r.GetToken()) > maxHeaderBytes {
+			return status.Error(codes.InvalidArgument, "coordd: the token of the batch is too long")
+		}
+		if r.GetToken() != callers.token {
+			callers = b.contexts(r.GetToken())
+		}
+		for _, c := range r.GetCalls() {
+			ctx := callers.plain
+			if c.GetRequireLeader() {
+				ctx = callers.withLeader
+			}
+			if err := b.start(ctx, c); err != nil {
+				return err
+			}
+		}
+		b.cancel(r.GetCanceled())
+	}
+}
+
+// callerContexts have the metadata that plain calls with a token would have.
+type callerContexts struct {
+	token             string
+	plain, withLeader context.Context
+}
+
+func (b *batchStream) contexts(token string) callerContexts {
+	stream := b.stream.Context()
+	with := func(pairs ...string) context.Context {
+		md := metadata.Pairs(pairs...)
+		for _, key := range []string{"content-type", metaVersion} {
+			md.Set(key, metadata.ValueFromIncomingContext(stream, key)...)
+		}
+		if token != "" {
+			md.Set("token", token)
+		}
+		return metadata.NewIncomingContext(context.WithoutCancel(stream), md) // abandon cancels the calls
+	}
+	return callerContexts{token, with(), with(metaLeader, "true")}
+}
+
+// start gives a call to a worker. It waits while the stream has too many calls.
+func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
+	select {
+	case b.room <- struct{}{}:
+	default:
+		select {
+		case b.room <- struct{}{}:
+		case <-b.stream.Context().Done():
+			return b.stream.Context().Err()
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return nil
+	} else if b.running[c.GetId()] != nil {
+		return status.Errorf(codes.InvalidArgument, "coordd: two open calls of the stream have the id %d", c.GetId())
+	}
+	if us := c.GetTimeoutUs(); us > 0 && us < math.MaxInt64/int64(time.Microsecond) {
+		ctx, b.running[c.GetId()] = context.WithTimeout(ctx, time.Duration(us)*time.Microsecond)
+	} else {
+		ctx, b.running[c.GetId()] = context.WithCancel(ctx)
+	}
+	call := &batchCall{c, withWrite(ctx, c.GetWrite())}
+	select {
+	case b.work <- call:
+	default:
+		b.workers.Go(func() { b.serve(call) })
+	}
+	return nil
+}
+
+func (b *batchStream) cancel(ids []uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, id := range ids {
+		if cancel := b.running[id]; cancel != nil {
+			cancel()
+		}
+	}
+}
+
+// serve is a worker, with its first call.
+func (b *batchStream) serve(c *batchCall) {
+	for c != nil {
+		b.run(c)
+		if c = nil; b.idle.Add(1) <= maxIdleWorkers {
+			c = <-b.work
+		}
+		b.idle.Add(-1)
+	}
+}
+
+// run runs a call, and adds its answer to those that wait for the sender.
+func (b *batchStream) run(c *batchCall) {
+	var reply any
+	var data mem.BufferSlice
+	var err error
+	if handler := b.methods[c.GetMethod()]; handler == nil {
+		err = status.Errorf(codes.Unimplemented, "coordd: a batch cannot contain method %d", c.GetMethod())
+	} else if reply, err = handler(b.kv, c.ctx, c.decode, nil); err == nil {
+		data, err = codec.New().Marshal(reply)
+	}
+	b.mu.Lock()
+	cancel := b.running[c.GetId()]
+	delete(b.running, c.GetId())
+	b.answers.Add(c.GetId(), data, err)
+	b.mu.Unlock()
+	cancel()
+	b.notify()
+}
+
+func (b *batchStream) notify() {
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+}
+
+// close lets no further call start. With an error, the stream ends at once.
+func (b *batchStream) close(err error) {
+	b.mu.Lock()
+	if b.closed = true; b.err == nil {
+		b.err = err
+	}
+	b.mu.Unlock()
+	b.notify()
+}
+
+// send sends answers until the stream is closed and has no calls, or has failed.
+func (b *batchStream) send() error {
+	for {
+		b.mu.Lock()
+		message, done, err := b.answers.Take(), b.closed && len(b.running) == 0, b.err
+		b.mu.Unlock()
+		switch {
+		case message != nil:
+			if err := b.stream.SendMsg(message); err != nil {
+				return err
+			}
+			for range message.Count {
+				<-b.room
+			}
+			continue
+		case done, err != nil:
+			return err
+		}
+		select {
+		case <-b.wake:
+			if len(b.room) > 1 {
+				runtime.Gosched() // calls that are answered together get into one message
+			}
+		case <-b.stream.Context().Done():
+			return b.stream.Context().Err()
+		}
+	}
+}
+
+// abandon cancels the calls that still run, and waits for the workers.
+func (b *batchStream) abandon() {
+	b.mu.Lock()
+	b.closed = true
+	close(b.work)
+	for _, cancel := range b.running {
+		cancel()
+	}
+	b.mu.Unlock()
+	b.workers.Wait()
+	b.answers.Discard()
+}
