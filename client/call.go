@@ -58,7 +58,7 @@ type attempt struct {
 	connects bool
 	// timedOut means that the time limit of this attempt passed, not the deadline of the call.
 	timedOut bool
-	// identified means that the request had its id, and that the server remembers its outcome.
+	// identified means that the request had its id. A server that has run it remembers its outcome.
 	identified bool
 	token      string
 }
@@ -88,7 +88,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			return nil
 		}
 		if ended(ctx) {
-			if a.sent && !k.waits && time.Since(begin) >= probeTimeout {
+			if (a.sent || k.write != nil) && !k.waits && time.Since(begin) >= probeTimeout {
 				c.pool.setAside(e, a.err, true) // otherwise a frozen member would get further writes
 			}
 			if last == nil && !a.sent {

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/url"
 	"strings"
-	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -100,8 +99,8 @@ func withPort(host string) (string, error) {
 	return net.JoinHostPort(bare, defaultPort), nil
 }
 
-// connect returns the gRPC connection of an endpoint. It does not dial. It counts later connections in dials.
-func (o *options) connect(name string, dials *atomic.Uint64) (*grpc.ClientConn, error) {
+// connect returns the gRPC connection of an endpoint. It does not dial.
+func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	a, err := parseEndpoint(name)
 	if err != nil {
 		return nil, err
@@ -119,7 +118,6 @@ func (o *options) connect(name string, dials *atomic.Uint64) (*grpc.ClientConn, 
 		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(a.authority),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			dials.Add(1)
 			return dial(ctx, a.network, a.dial)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -41,7 +40,7 @@ func (c *Client) endpointNamed(name string) (*endpoint, func(), error) {
 	if e, ok := c.pool.named(name); ok {
 		return e, func() { c.pool.release(e) }, nil
 	}
-	conn, err := c.opts.connect(name, new(atomic.Uint64))
+	conn, err := c.opts.connect(name)
 	if err != nil {
 		return nil, nil, err
 	}

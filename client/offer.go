@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net"
-	"reflect"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -16,7 +14,6 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 )
 
@@ -28,78 +25,41 @@ const (
 	levelAge = time.Second
 )
 
-// offer is the answer to Begin at an endpoint. It holds for one connection, since the next one may lead to another
-// server.
+// offer is the answer to Begin at an endpoint. It may be out of date: a write with an id uses a method that no server
+// has which would ignore the id, and a member refuses the id of another cluster.
 type offer struct {
-	origin, index uint64   // origin is 0 if writes cannot be repeated
-	local         net.Addr // of the connection
-	dials         uint64   // endpoint.dials at the time
+	origin, index uint64 // origin is 0 if writes cannot be repeated
 	until         time.Time
 	renewing      atomic.Bool
 }
 
-// covers reports whether the offer was made on the connection with this local address.
-func (o *offer) covers(local net.Addr) bool {
-	if local == nil || reflect.ValueOf(local).Comparable() {
-		return local == o.local
-	}
-	return reflect.DeepEqual(local, o.local)
-}
-
-// offerOf returns the offer of an endpoint, and asks for it if needed. Without insist, it returns an empty offer for
-// an error that a proxy without a route for Begin could have caused.
-func offerOf(ctx context.Context, e *endpoint, insist bool) (*offer, error) {
+// offerOf returns the offer of an endpoint, and asks for it if needed.
+func offerOf(ctx context.Context, e *endpoint) (*offer, error) {
 	if !e.setsPeer { // nothing is known about the connection
 		return new(offer), nil
 	}
-	if old := e.offer.Load(); old != nil && old.dials == e.dials.Load() && (old.origin != 0 || !insist) {
-		if time.Now().Before(old.until) || old.renewing.Swap(true) {
-			return old, nil
-		}
+	old := e.offer.Load()
+	if old != nil && (time.Now().Before(old.until) || old.renewing.Swap(true)) {
+		return old, nil
+	} else if old != nil {
 		defer old.renewing.Store(false)
 	}
 	var p peer.Peer
 	resp := new(coorddpb.BeginResponse)
 	out := metadata.AppendToOutgoingContext(ctx, apiVersionKey, apiVersion)
 	err := e.conn.Invoke(out, services.Calls_Begin_FullMethodName, new(coorddpb.BeginRequest), resp, grpc.Peer(&p))
+	o := &offer{origin: resp.GetOrigin(), index: resp.GetIndex(), until: time.Now().Add(offerAge)}
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
-		if insist || p.Addr == nil || ended(ctx) || strings.HasPrefix(describe(err), errs.NotReady) {
+		if p.Addr == nil || old != nil && old.origin != 0 || ended(ctx) || strings.HasPrefix(describe(err), errs.NotReady) {
 			return nil, err
 		}
-		return new(offer), nil
-	}
-	now := &offer{origin: resp.GetOrigin(), index: resp.GetIndex(), local: p.LocalAddr, dials: e.dials.Load(), until: time.Now().Add(offerAge)}
-	if err == nil && now.origin == 0 {
-		now.until = time.Now().Add(levelAge)
-	}
-	e.offer.Store(now)
-	return now, nil
-}
-
-// stamp is the option of a plain call that has an id. The id is added to the metadata below the interceptors of the
-// user, which may replace the metadata, or make several calls.
-type stamp struct {
-	grpc.EmptyCallOption
-	id   *coorddpb.WriteID
-	uses atomic.Int32
-}
-
-// attach returns the context with the id, the first time.
-func (s *stamp) attach(ctx context.Context) context.Context {
-	if s.uses.Add(1) > 1 {
-		return ctx
-	}
-	data, _ := s.id.MarshalVT() // cannot fail with numbers
-	return metadata.AppendToOutgoingContext(ctx, headers.Write, string(data))
-}
-
-// stamping is the last interceptor of each connection.
-func stamping(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	for _, o := range opts {
-		if s, ok := o.(*stamp); ok {
-			ctx = s.attach(ctx)
+		return o, nil // the write finds out whether the endpoint has failed, or a proxy only lacks this route
+	case codes.OK:
+		if o.origin == 0 {
+			o.until = time.Now().Add(levelAge)
 		}
 	}
-	return next(ctx, method, req, resp, cc, opts...)
+	e.offer.Store(o)
+	return o, nil
 }

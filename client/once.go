@@ -2,15 +2,21 @@ package client
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/headers"
+	"github.com/coordd/coordd/api/services"
 )
 
 // slots gives each write an id. The cluster remembers the last write of each slot, so a client uses only as many
@@ -26,8 +32,6 @@ type write struct {
 	slot, sequence uint64
 	// id is that of the last attempt, or nil if it had none. It does not change once doubt is set.
 	id *coorddpb.WriteID
-	// offer is that of the endpoint of the last attempt.
-	offer *offer
 	// doubt is the error of the first attempt that may have been applied, or nil.
 	doubt *CallError
 }
@@ -78,36 +82,58 @@ func (c *Client) invokeOnce(ctx context.Context, k call, req, resp any) error {
 	return unknown
 }
 
-// errForgetful is the error of an endpoint at which a write cannot be sent again.
-var errForgetful = errors.New("client: the endpoint does not remember the outcomes of writes")
-
 // prepare sets the id of a write for an attempt at an endpoint. The error is that of a call which was not sent.
-func (c *Client) prepare(ctx context.Context, e *endpoint, w *write) (err error) {
-	switch w.offer, err = offerOf(ctx, e, w.doubt != nil); {
-	case err != nil:
-		return err
-	case w.doubt != nil && w.offer.origin == 0:
-		return errForgetful
-	case w.doubt != nil:
-	case w.offer.origin == 0:
-		w.id = nil
-	default:
-		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: w.offer.origin, Since: w.offer.index}
+func (c *Client) prepare(ctx context.Context, e *endpoint, w *write) error {
+	if w.doubt != nil {
+		return nil
 	}
-	return nil
+	o, err := offerOf(ctx, e)
+	if w.id = nil; err == nil && o.origin != 0 {
+		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: o.origin, Since: o.index}
+	}
+	return err
+}
+
+// stamp is the option of a plain call that has an id. It takes effect below the interceptors of the user, which see a
+// call of the service KV. They may replace the metadata, or make several calls.
+type stamp struct {
+	grpc.EmptyCallOption
+	id   *coorddpb.WriteID
+	uses atomic.Int32
+}
+
+// apply returns the context and the method of the call with the id, the first time.
+func (s *stamp) apply(ctx context.Context, method string) (context.Context, string) {
+	name, ok := strings.CutPrefix(method, "/"+services.KV_ServiceDesc.ServiceName+"/")
+	if s.uses.Add(1) > 1 || !ok {
+		s.uses.Add(1)
+		return ctx, method
+	}
+	data, _ := s.id.MarshalVT() // cannot fail with numbers
+	return metadata.AppendToOutgoingContext(ctx, headers.Write, string(data)), "/" + services.Calls_ServiceDesc.ServiceName + "/" + name
+}
+
+// stamping is the last interceptor of each connection.
+func stamping(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	for _, o := range opts {
+		if s, ok := o.(*stamp); ok {
+			ctx, method = s.apply(ctx, method)
+		}
+	}
+	return next(ctx, method, req, resp, cc, opts...)
 }
 
 // decideOnce returns the decision v after an attempt of a write, changed for what its id allows.
 func (c *Client) decideOnce(k call, e *endpoint, a attempt, v decision) decision {
-	w := k.write
-	switch {
-	case w == nil:
-	case v.err == errForgetful:
-		v.elsewhere = true
+	switch w := k.write; {
+	case !a.identified:
+	case status.Code(a.err) == codes.Unimplemented: // another server has taken the place of the member
+		e.offer.Store(&offer{until: time.Now().Add(offerAge)})
+		v.retry, v.elsewhere = w.doubt == nil, true
 	case v.err == errs.ErrOutcomeDropped && w.doubt == nil: // no attempt has run, so the offer was out of date
 		e.offer.Store(nil)
 		v.retry = true
-	case v.maybeApplied && a.identified:
+	case v.maybeApplied:
 		if w.doubt == nil {
 			w.doubt = &CallError{Method: k.method, Endpoint: e.name, Err: v.err}
 		}

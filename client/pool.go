@@ -26,7 +26,6 @@ type endpoint struct {
 	ctx    context.Context
 	remove context.CancelFunc
 
-	dials   atomic.Uint64         // number of connections that dialled has had
 	offer   atomic.Pointer[offer] // nil if unknown
 	batcher batcher
 
@@ -83,16 +82,15 @@ func (p *pool) set(names []string) error {
 			next = append(next, p.eps[i])
 			continue
 		}
-		e := p.newEndpoint(name, nil)
-		conn, err := p.opts.connect(name, &e.dials)
+		conn, err := p.opts.connect(name)
 		if err != nil {
-			e.remove()
 			for _, e := range fresh {
 				e.dropLocked()
 			}
 			return err
 		}
-		e.conn, e.dialled, e.setsPeer = conn, conn, true
+		e := p.newEndpoint(name, conn)
+		e.dialled, e.setsPeer = conn, true
 		next, fresh = append(next, e), append(fresh, e)
 	}
 	for _, e := range p.eps {

@@ -31,7 +31,7 @@ func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) a
 	if k.stream != nil {
 		a.err = k.stream(out, e.conn, req, resp)
 	} else {
-		a = sendPlain(out, e, k, id, req, resp)
+		a = sendPlain(out, e, k.method, id, req, resp)
 	}
 	if a.err != nil {
 		a.token = sentToken(out)
@@ -40,25 +40,17 @@ func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) a
 }
 
 // sendPlain sends a unary call. id is that of its write, or nil.
-func sendPlain(ctx context.Context, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) (a attempt) {
+func sendPlain(ctx context.Context, e *endpoint, method string, id *coorddpb.WriteID, req, resp any) attempt {
 	// gRPC sets the peer only when the request was written to a connection, and so do the connections with setsPeer.
 	var p peer.Peer
 	opts, s := []grpc.CallOption{grpc.Peer(&p)}, &stamp{id: id}
 	if id != nil && e.dialled != nil {
 		opts = append(opts, s)
 	} else if id != nil {
-		ctx = s.attach(ctx)
+		ctx, method = s.apply(ctx, method)
 	}
-	a.err = e.conn.Invoke(ctx, k.method, req, resp, opts...)
-	a.sent = !e.setsPeer || p.Addr != nil
-	if id != nil && a.sent {
-		if o := k.write.offer; !o.covers(p.LocalAddr) {
-			e.offer.CompareAndSwap(o, nil)
-		} else {
-			a.identified = s.uses.Load() == 1
-		}
-	}
-	return a
+	err := e.conn.Invoke(ctx, method, req, resp, opts...)
+	return attempt{err: err, sent: !e.setsPeer || p.Addr != nil, identified: s.uses.Load() == 1}
 }
 
 // sendBatched sends a call as part of a batch. Its error is errNotBatched if that is not possible now.

@@ -107,6 +107,12 @@ var reference = []struct {
 	{errs.ErrOtherMode, "ErrOtherMode", errs.FailedPrecondition, errs.FailedPrecondition, "lock: the lease already holds this lock or waits for it in another mode (shared, exclusive, or another limit): release it first"},
 	{errs.ErrLockRequest, "ErrLockRequest", errs.InvalidArgument, errs.InvalidArgument, "lock: the request has fields that are invalid or exclude each other"},
 	{errs.ErrTimeoutWaitLeaseApplied, "ErrTimeoutWaitLeaseApplied", errs.Unknown, errs.Unknown, "waiting for node to catch up its applied index has timed out"},
+	{errs.ErrOutcomeDropped, "ErrOutcomeDropped", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out"},
+	{errs.ErrAppliedResponseGone, "ErrAppliedResponseGone", errs.Unknown, errs.Unknown, "coordd: the request was applied before, but the pairs of its response cannot be read any more: read the keys with another request"},
+	{errs.ErrIdempotencyKeyInvalid, "ErrIdempotencyKeyInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: a write can have one idempotency key, of 1 to 255 bytes"},
+	{errs.ErrIdempotencyKeyReused, "ErrIdempotencyKeyReused", errs.InvalidArgument, errs.InvalidArgument, "coordd: the idempotency key was used for another request: choose a new key for each write"},
+	{errs.ErrIdempotencyKeyUnsupported, "ErrIdempotencyKeyUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: idempotency keys need format level 3: finish the upgrade of the cluster, or send the write without a key"},
+	{errs.ErrTooManyIdempotencyKeys, "ErrTooManyIdempotencyKeys", errs.ResourceExhausted, errs.ResourceExhausted, "coordd: too many idempotency keys in the last minutes: try again in a minute, or send the write without a key"},
 }
 
 // TestReference checks the kind, wire code and text of all errors.

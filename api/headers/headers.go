@@ -13,7 +13,7 @@ const (
 	User = "coordd-user-bin"
 	// Password is the password of User. The member compares it with its own data, which may be old.
 	Password = "coordd-password-bin"
-	// Write, in a call of Put, DeleteRange or Txn, is an encoded coorddpb.WriteID.
+	// Write, in a write of the service Calls, is an encoded coorddpb.WriteID.
 	Write = "coordd-write-bin"
 	// IdempotencyKey, in a call of Put, DeleteRange or Txn, is a name that the caller has chosen for the write. For ten
 	// minutes, another call with the same name and request changes nothing, and gets the first result.

@@ -11,6 +11,7 @@ package services
 import (
 	context "context"
 	coorddpb "github.com/coordd/coordd/api/coorddpb"
+	rpcpb "github.com/coordd/coordd/api/rpcpb"
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -435,8 +436,11 @@ var Diagnostics_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	Calls_Begin_FullMethodName = "/coordd.Calls/Begin"
-	Calls_Batch_FullMethodName = "/coordd.Calls/Batch"
+	Calls_Begin_FullMethodName       = "/coordd.Calls/Begin"
+	Calls_Put_FullMethodName         = "/coordd.Calls/Put"
+	Calls_DeleteRange_FullMethodName = "/coordd.Calls/DeleteRange"
+	Calls_Txn_FullMethodName         = "/coordd.Calls/Txn"
+	Calls_Batch_FullMethodName       = "/coordd.Calls/Batch"
 )
 
 // CallsClient is the client API for Calls service.
@@ -445,9 +449,13 @@ const (
 //
 // Calls makes the calls of the service KV cheaper, and its writes safe to repeat.
 type CallsClient interface {
-	// Begin returns the values for the ids of writes. A plain call has its id in the metadata
-	// "coordd-write-bin".
+	// Begin returns the values for the ids of writes.
 	Begin(ctx context.Context, in *coorddpb.BeginRequest, opts ...grpc.CallOption) (*coorddpb.BeginResponse, error)
+	// Put, DeleteRange and Txn are those of the service KV for a write with an id, which is an encoded
+	// WriteID in the metadata "coordd-write-bin". A server that would ignore the id does not have them.
+	Put(ctx context.Context, in *rpcpb.PutRequest, opts ...grpc.CallOption) (*rpcpb.PutResponse, error)
+	DeleteRange(ctx context.Context, in *rpcpb.DeleteRangeRequest, opts ...grpc.CallOption) (*rpcpb.DeleteRangeResponse, error)
+	Txn(ctx context.Context, in *rpcpb.TxnRequest, opts ...grpc.CallOption) (*rpcpb.TxnResponse, error)
 	// Batch carries many calls in each message. Permissions, limits, the audit log and metrics treat
 	// each of them as a call of its own.
 	Batch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[coorddpb.BatchRequest, coorddpb.BatchResponse], error)
@@ -465,6 +473,36 @@ func (c *callsClient) Begin(ctx context.Context, in *coorddpb.BeginRequest, opts
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(coorddpb.BeginResponse)
 	err := c.cc.Invoke(ctx, Calls_Begin_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *callsClient) Put(ctx context.Context, in *rpcpb.PutRequest, opts ...grpc.CallOption) (*rpcpb.PutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(rpcpb.PutResponse)
+	err := c.cc.Invoke(ctx, Calls_Put_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *callsClient) DeleteRange(ctx context.Context, in *rpcpb.DeleteRangeRequest, opts ...grpc.CallOption) (*rpcpb.DeleteRangeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(rpcpb.DeleteRangeResponse)
+	err := c.cc.Invoke(ctx, Calls_DeleteRange_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *callsClient) Txn(ctx context.Context, in *rpcpb.TxnRequest, opts ...grpc.CallOption) (*rpcpb.TxnResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(rpcpb.TxnResponse)
+	err := c.cc.Invoke(ctx, Calls_Txn_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -490,9 +528,13 @@ type Calls_BatchClient = grpc.BidiStreamingClient[coorddpb.BatchRequest, coorddp
 //
 // Calls makes the calls of the service KV cheaper, and its writes safe to repeat.
 type CallsServer interface {
-	// Begin returns the values for the ids of writes. A plain call has its id in the metadata
-	// "coordd-write-bin".
+	// Begin returns the values for the ids of writes.
 	Begin(context.Context, *coorddpb.BeginRequest) (*coorddpb.BeginResponse, error)
+	// Put, DeleteRange and Txn are those of the service KV for a write with an id, which is an encoded
+	// WriteID in the metadata "coordd-write-bin". A server that would ignore the id does not have them.
+	Put(context.Context, *rpcpb.PutRequest) (*rpcpb.PutResponse, error)
+	DeleteRange(context.Context, *rpcpb.DeleteRangeRequest) (*rpcpb.DeleteRangeResponse, error)
+	Txn(context.Context, *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error)
 	// Batch carries many calls in each message. Permissions, limits, the audit log and metrics treat
 	// each of them as a call of its own.
 	Batch(grpc.BidiStreamingServer[coorddpb.BatchRequest, coorddpb.BatchResponse]) error
@@ -508,6 +550,15 @@ type UnimplementedCallsServer struct{}
 
 func (UnimplementedCallsServer) Begin(context.Context, *coorddpb.BeginRequest) (*coorddpb.BeginResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Begin not implemented")
+}
+func (UnimplementedCallsServer) Put(context.Context, *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Put not implemented")
+}
+func (UnimplementedCallsServer) DeleteRange(context.Context, *rpcpb.DeleteRangeRequest) (*rpcpb.DeleteRangeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteRange not implemented")
+}
+func (UnimplementedCallsServer) Txn(context.Context, *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Txn not implemented")
 }
 func (UnimplementedCallsServer) Batch(grpc.BidiStreamingServer[coorddpb.BatchRequest, coorddpb.BatchResponse]) error {
 	return status.Error(codes.Unimplemented, "method Batch not implemented")
@@ -551,6 +602,60 @@ func _Calls_Begin_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Calls_Put_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(rpcpb.PutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CallsServer).Put(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Calls_Put_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CallsServer).Put(ctx, req.(*rpcpb.PutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Calls_DeleteRange_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(rpcpb.DeleteRangeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CallsServer).DeleteRange(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Calls_DeleteRange_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CallsServer).DeleteRange(ctx, req.(*rpcpb.DeleteRangeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Calls_Txn_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(rpcpb.TxnRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CallsServer).Txn(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Calls_Txn_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CallsServer).Txn(ctx, req.(*rpcpb.TxnRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Calls_Batch_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(CallsServer).Batch(&grpc.GenericServerStream[coorddpb.BatchRequest, coorddpb.BatchResponse]{ServerStream: stream})
 }
@@ -568,6 +673,18 @@ var Calls_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Begin",
 			Handler:    _Calls_Begin_Handler,
+		},
+		{
+			MethodName: "Put",
+			Handler:    _Calls_Put_Handler,
+		},
+		{
+			MethodName: "DeleteRange",
+			Handler:    _Calls_DeleteRange_Handler,
+		},
+		{
+			MethodName: "Txn",
+			Handler:    _Calls_Txn_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

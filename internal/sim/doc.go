@@ -27,6 +27,8 @@
 //     keys to them. Watchers watch from any revision, on one member after another, some with
 //     several watches on a stream. The compactor compacts the history and compares the checksums of
 //     members. Their data files are defragmented meanwhile.
+//   - Some writes have an id or an idempotency key. They are sent to several members, and copies of them arrive late
+//     (client.repeat). In every third run, the table of outcomes has room for only a few.
 //   - Users log in with new and old passwords, and read, write and watch a few secrets, whether they
 //     may or not. An administrator changes their permissions and passwords (userAdmin). All other
 //     clients act as members, who may do everything.

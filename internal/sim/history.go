@@ -179,6 +179,11 @@ func (c *cluster) do(ctx context.Context, client, member int, n *server.Node, r 
 	default:
 		o.known = true
 	}
+	c.record(o)
+	return o
+}
+
+func (c *cluster) record(o *op) {
 	c.history.add(o)
 	c.count(func(s *Stats) {
 		s.Ops++
@@ -186,7 +191,6 @@ func (c *cluster) do(ctx context.Context, client, member int, n *server.Node, r 
 			s.Unknown++
 		}
 	})
-	return o
 }
 
 // run calls the method that fits the request.

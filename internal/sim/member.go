@@ -97,7 +97,7 @@ func (m *member) config(others string) server.Config {
 			return m.endpoint, nil
 		},
 		CommitBy: m.commitBy(m.lives), Verify: check, CompactCheck: 3 * time.Second, CorruptCheck: 7 * time.Second,
-		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4,
+		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4, OutcomeBytes: outcomeBytes(c.seed),
 		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
 	}
 	if c.shape.forms {

@@ -12,6 +12,8 @@ const (
 	changeOvertaken combination = iota
 	changeWhileWALHangs
 	changeWhileDataHang
+	writeRepeated
+	outcomeDropped
 	acknowledgedLost
 	stoodAside
 	splitAlarm
@@ -24,6 +26,8 @@ var combinationNames = [combinations]string{
 	changeOvertaken:     "snapshot while a change of members is queued",
 	changeWhileWALHangs: "change of members while a WAL hangs",
 	changeWhileDataHang: "change of members while a data file hangs",
+	writeRepeated:       "write that is answered twice",
+	outcomeDropped:      "write whose outcome was dropped",
 	acknowledgedLost:    "old copy lacks entries that it has acknowledged",
 	stoodAside:          "member stands aside",
 	splitAlarm:          "two clusters with the alarm",

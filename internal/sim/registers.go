@@ -17,11 +17,12 @@ const registerPrefix = "r/"
 
 // client reads and writes registers until the workload ends.
 type client struct {
-	c    *cluster
-	id   int
-	rng  *rand.Rand
-	puts int
-	last map[string]string // last known values, for conditions that may hold
+	c      *cluster
+	id     int
+	rng    *rand.Rand
+	puts   int
+	writes uint64            // that have an id
+	last   map[string]string // last known values, for conditions that may hold
 }
 
 func newClient(c *cluster, id int) *client {
@@ -35,12 +36,17 @@ func (k *client) run() {
 		if n == nil {
 			continue
 		}
+		r := k.request()
+		if id, ok := k.identity(n.BeginWrites()); ok && r.mayWrite() && k.rng.IntN(8) == 0 {
+			k.learn(k.repeat(r, id))
+			continue
+		}
 		stop, patience, owed := k.c.stop, time.Duration(500+k.rng.IntN(3500))*time.Millisecond, k.c.healthy.Load()
 		if owed { // wait as long as the member does, even after the workload has ended
 			stop, patience = context.Background(), recovery
 		}
 		ctx, cancel := within(stop, life, patience)
-		o := k.c.do(ctx, k.id, m, n, k.request())
+		o := k.c.do(ctx, k.id, m, n, r)
 		o.mustAnswer = owed
 		cancel()
 		k.learn(o)

@@ -53,6 +53,7 @@ var notShown = names(`
 	value password hashedPassword token
 	sort_order sort_target min_mod_revision max_mod_revision min_create_revision max_create_revision
 	result target progress_notify progress_request filters fragment checkpoints remaining_TTL ver duration_ms prefix_depth
+	calls canceled id method request timeout_us require_leader write client slot sequence origin since
 `)
 
 // requests calls f with a new message of each type of requests.
@@ -97,7 +98,7 @@ func fill(t *testing.T, m protoreflect.Message, depth int) {
 				return protoreflect.ValueOfEnum(1)
 			case protoreflect.Int64Kind:
 				return protoreflect.ValueOfInt64(7)
-			case protoreflect.Uint64Kind:
+			case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
 				return protoreflect.ValueOfUint64(7)
 			case protoreflect.Int32Kind:
 				return protoreflect.ValueOfInt32(7)

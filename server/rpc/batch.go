@@ -41,19 +41,31 @@ type callsService struct {
 	idle     atomic.Int32 // number of workers that wait
 }
 
-// newCalls returns the service, whose batched calls pass through h.
-func (s *Services) newCalls(h *handlers) *callsService {
+// registerCalls registers the service. The calls of the service KV that it carries have the handlers of plain ones, so
+// they count and appear as such.
+func (s *Services) registerCalls(r registrar) {
 	c := &callsService{
 		node: s.cfg.Node, kv: s.KV, methods: map[coorddpb.BatchCall_Method]grpc.MethodHandler{},
 		batches: s.cfg.MaxConcurrentStreams >= minStreams, stopping: s.stopping,
 	}
-	kv := h.wrap(kvDesc())
+	own := services.Calls_ServiceDesc
+	own.Methods = own.Methods[:1] // Begin
+	desc, kv := r.h.wrap(&own), r.h.wrap(kvDesc())
 	for _, m := range kv.Methods {
-		if method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName); ok {
-			c.methods[method] = m.Handler
+		method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName)
+		if !ok {
+			continue
+		}
+		if c.methods[method] = m.Handler; method != coorddpb.BatchCall_RANGE {
+			desc.Methods = append(desc.Methods, grpc.MethodDesc{
+				MethodName: m.MethodName,
+				Handler: func(_ any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+					return m.Handler(s.KV, ctx, dec, interceptor)
+				},
+			})
 		}
 	}
-	return c
+	r.to.RegisterService(desc, c)
 }
 
 // Batch serves a stream of batches. If it returns nil, the calls without an answer have not run.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
@@ -104,9 +105,11 @@ func TestTxnHeaders(t *testing.T) {
 }
 
 // TestErrors checks which errors clients get for errors of the node.
-func TestErrors(t *testing.T) {
+func TestErrors(t *testing.T) { plainAndBatched(t, testErrors) }
+
+func testErrors(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	s := serve(t, nil)
-	kv := services.NewKVClient(s.conn)
+	kv := services.NewKVClient(via(s.conn))
 	for _, c := range []struct {
 		err  error
 		code codes.Code
@@ -132,9 +135,11 @@ func TestErrors(t *testing.T) {
 }
 
 // TestChecks checks that malformed requests do not reach the node.
-func TestChecks(t *testing.T) {
+func TestChecks(t *testing.T) { plainAndBatched(t, testChecks) }
+
+func testChecks(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	s := serve(t, func(c *Config) { c.MaxTxnOps = 2 })
-	kv := services.NewKVClient(s.conn)
+	kv := services.NewKVClient(via(s.conn))
 	s.onRange = func(*rpcpb.RangeRequest) error { t.Error("the node was asked"); return nil }
 	op := &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: []byte("k")}}}
 	for want, call := range map[*errs.Error]func() error{

@@ -37,7 +37,9 @@ func newTestClients(t *testing.T, cfg Config) *clients {
 
 // A client with too many open calls can still renew and revoke its leases, and does not affect
 // others.
-func TestClientCalls(t *testing.T) {
+func TestClientCalls(t *testing.T) { plainAndBatched(t, testClientCalls) }
+
+func testClientCalls(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	reg := prometheus.NewRegistry()
 	s := serve(t, func(c *Config) { c.Registerer, c.MaxClientCalls = reg, 3 })
 	watch, lease := services.NewWatchClient(s.conn), services.NewLeaseClient(s.conn)
@@ -55,7 +57,7 @@ func TestClientCalls(t *testing.T) {
 		}
 	}
 	put := func() error {
-		_, err := services.NewKVClient(s.conn).Put(with(t), &rpcpb.PutRequest{Key: []byte("k")})
+		_, err := services.NewKVClient(via(s.conn)).Put(with(t), &rpcpb.PutRequest{Key: []byte("k")})
 		return err
 	}
 	if err := put(); status.Code(err) != codes.ResourceExhausted {

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/budget"
+	"google.golang.org/grpc"
 )
 
 // fillKeys puts n values of 100 kB.
@@ -33,10 +34,12 @@ func readOp(r *rpcpb.RangeRequest) *rpcpb.RequestOp {
 }
 
 // All calls that return many pairs refuse a response that exceeds the limit for one call.
-func TestTooLargeAnswers(t *testing.T) {
+func TestTooLargeAnswers(t *testing.T) { plainAndBatched(t, testTooLargeAnswers) }
+
+func testTooLargeAnswers(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	s := serve(t, func(c *Config) { c.MaxResponseBytes = 2 << 20 })
 	fillKeys(t, s.testMember, 12)
-	kv := services.NewKVClient(s.conn)
+	kv := services.NewKVClient(via(s.conn))
 	many := &rpcpb.TxnRequest{}
 	for range 10 {
 		many.Success = append(many.Success, readOp(allKeys()))

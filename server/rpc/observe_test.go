@@ -47,7 +47,9 @@ func series(t *testing.T, g prometheus.Gatherer) map[string]float64 {
 	return out
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetrics(t *testing.T) { plainAndBatched(t, testMetrics) }
+
+func testMetrics(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	reg := prometheus.NewRegistry()
 	s := serve(t, func(c *Config) { c.Registerer, c.ExtensiveMetrics = reg, true })
 	const get = "grpc_method=Range,grpc_service=etcdserverpb.KV,grpc_type=unary"
@@ -65,7 +67,7 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("before any call: %s is %v, there: %t", name, v, ok)
 		}
 	}
-	kv := services.NewKVClient(s.conn)
+	kv := services.NewKVClient(via(s.conn))
 	for _, rev := range []int64{0, 0, 99} {
 		_, _ = kv.Range(with(t, metaVersion, "3.7.1"), &rpcpb.RangeRequest{Key: []byte("k"), Revision: rev})
 	}

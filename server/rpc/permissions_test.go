@@ -274,6 +274,11 @@ func (m *guardedMember) operatorCases() []permissionCase {
 		streamCase(services.Maintenance_Snapshot_FullMethodName, "", onlyRoot, mt.Snapshot, &rpcpb.SnapshotRequest{}),
 		unaryCase(services.Maintenance_MoveLeader_FullMethodName, "", onlyRoot, mt.MoveLeader, &rpcpb.MoveLeaderRequest{TargetID: m.node.ID()}),
 		unaryCase(services.Maintenance_Downgrade_FullMethodName, "", onlyRoot, mt.Downgrade, &rpcpb.DowngradeRequest{}),
+		unaryCase(services.Calls_Begin_FullMethodName, "", everybody, services.NewCallsClient(m.conn).Begin, &coorddpb.BeginRequest{}),
+		{services.Calls_Batch_FullMethodName, "", everybody, func(ctx context.Context) error {
+			_, err := openBatch(ctx, m.conn)
+			return err
+		}},
 		unaryCase(healthpb.Health_Check_FullMethodName, "", everybody, h.Check, &healthpb.HealthCheckRequest{}),
 		unaryCase(healthpb.Health_List_FullMethodName, "", everybody, h.List, &healthpb.HealthListRequest{}),
 		streamCase(healthpb.Health_Watch_FullMethodName, "", everybody, h.Watch, &healthpb.HealthCheckRequest{}),
@@ -349,10 +354,20 @@ func refusal(err error) error {
 	return nil
 }
 
-// TestPermissions makes every call of every service with all kinds of callers, over gRPC and as JSON
+// TestPermissions makes every call of every service with all kinds of callers, over gRPC, in batches, and as JSON
 // over HTTP.
 func TestPermissions(t *testing.T) {
 	t.Run("gRPC", func(t *testing.T) { testPermissions(t, serveGuarded(t)) })
+	t.Run("batched", func(t *testing.T) {
+		m := serveGuarded(t)
+		m.conn = batchConn{m.conn}
+		testPermissions(t, m)
+	})
+	t.Run("with ids", func(t *testing.T) {
+		m := serveGuarded(t)
+		m.conn = idConn{m.conn}
+		testPermissions(t, m)
+	})
 	t.Run("JSON", func(t *testing.T) {
 		m := serveGuarded(t)
 		c := dialJSON(t, m.Services)
@@ -401,6 +416,9 @@ func testPermissions(t *testing.T, m *guardedMember, cases ...permissionCase) {
 	for service, info := range m.server.GetServiceInfo() {
 		for _, method := range info.Methods {
 			name := "/" + service + "/" + method.Name
+			if kv := "/" + services.KV_ServiceDesc.ServiceName + "/" + method.Name; service == services.Calls_ServiceDesc.ServiceName && tested[kv] {
+				name = kv // see idConn
+			}
 			if permissions[name].need == needRow {
 				t.Errorf("%s has no row in the table of permissions", name)
 			}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -111,10 +112,12 @@ func (l *lines) Write(b []byte) (int, error) {
 }
 
 // TestAuditedUsers checks that the audit log has the user of each call, also of those that were refused.
-func TestAuditedUsers(t *testing.T) {
+func TestAuditedUsers(t *testing.T) { plainAndBatched(t, testAuditedUsers) }
+
+func testAuditedUsers(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface) {
 	var out lines
 	m := serveGuarded(t, func(c *Config) { c.Audit = audit.New(audit.Options{Out: &out, Reads: 1, Writes: 1}) })
-	kv, w := services.NewKVClient(m.conn), services.NewWatchClient(m.conn)
+	kv, w := services.NewKVClient(via(m.conn)), services.NewWatchClient(m.conn)
 	for _, c := range []permissionCase{
 		unaryCase("", "", 0, kv.Put, &rpcpb.PutRequest{Key: []byte("mine/k")}),
 		unaryCase("", "", 0, kv.Put, &rpcpb.PutRequest{Key: []byte("k")}),

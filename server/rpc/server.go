@@ -231,7 +231,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
-	services.RegisterCallsServer(r, s.newCalls(r.h))
+	s.registerCalls(r)
 	healthpb.RegisterHealthServer(r, s.health)
 }
 

@@ -1,0 +1,23 @@
+package mutation
+
+// onceMutations returns bugs of writes that are sent again.
+func onceMutations() []Mutation {
+	const slots = "internal/outcome/slots.go"
+	return []Mutation{
+		{"once-run-a-write-again-after-a-lost-answer", slots,
+			"s != nil && w.GetSequence() > s.sequence:",
+			"s != nil && w.GetSequence() >= s.sequence:"},
+		{"once-run-a-late-first-attempt", slots,
+			"s != nil && w.GetSequence() > s.sequence:",
+			"s != nil && w.GetSequence() != s.sequence:"},
+		{"once-take-a-dropped-slot-for-a-new-one", slots,
+			"t.horizon, t.moved = s.used, true",
+			"t.moved = true"},
+		{"once-leave-slots-out-of-snapshots", "internal/outcome/table.go",
+			"		t.addSlot(s)\n",
+			"		_ = s\n"},
+		{"once-accept-a-key-below-the-level", "server/once.go",
+			"	case !supported:\n",
+			"	case !supported && id.Key == \"\":\n"},
+	}
+}

@@ -1,0 +1,251 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/mvcc/query"
+)
+
+// batchConn sends each call that a batch can contain in one.
+type batchConn struct{ grpc.ClientConnInterface }
+
+func (c batchConn) Invoke(ctx context.Context, name string, args, reply any, opts ...grpc.CallOption) error {
+	method, ok := batch.MethodOf(name)
+	if !ok {
+		return c.ClientConnInterface.Invoke(ctx, name, args, reply, opts...)
+	}
+	md, _ := metadata.FromOutgoingContext(ctx)
+	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(ctx, metadata.MD{metaVersion: md.Get(metaVersion)}))
+	defer cancel()
+	stream, err := openBatch(ctx, c.ClientConnInterface)
+	if err != nil {
+		return err
+	}
+	call := &coorddpb.BatchCall{Method: method, RequireLeader: slices.Contains(md.Get(metaLeader), "true")}
+	call.Request, _ = proto.Marshal(args.(proto.Message))
+	if err := stream.Send(&coorddpb.BatchRequest{Token: append(md.Get("token"), "")[0], Calls: []*coorddpb.BatchCall{call}}); err != nil {
+		return err
+	}
+	resp, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	if a := resp.Answers[0]; a.Code != 0 {
+		return status.Error(codes.Code(a.Code), a.Error)
+	}
+	return proto.Unmarshal(resp.Answers[0].Response, reply.(proto.Message))
+}
+
+// idConn sends writes to the methods for writes with ids.
+type idConn struct{ grpc.ClientConnInterface }
+
+func (c idConn) Invoke(ctx context.Context, name string, args, reply any, opts ...grpc.CallOption) error {
+	if method, ok := batch.MethodOf(name); ok && method != coorddpb.BatchCall_RANGE {
+		name = "/" + services.Calls_ServiceDesc.ServiceName + "/" + path.Base(name)
+	}
+	return c.ClientConnInterface.Invoke(ctx, name, args, reply, opts...)
+}
+
+func openBatch(ctx context.Context, conn grpc.ClientConnInterface) (services.Calls_BatchClient, error) {
+	stream, err := services.NewCallsClient(conn).Batch(ctx)
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	return stream, err
+}
+
+// plainAndBatched runs a test with plain calls of the service KV, and with those that the service Calls carries.
+func plainAndBatched(t *testing.T, test func(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientConnInterface)) {
+	t.Run("plain", func(t *testing.T) {
+		test(t, func(c grpc.ClientConnInterface) grpc.ClientConnInterface { return c })
+	})
+	t.Run("with ids", func(t *testing.T) {
+		test(t, func(c grpc.ClientConnInterface) grpc.ClientConnInterface { return idConn{c} })
+	})
+	t.Run("batched", func(t *testing.T) {
+		test(t, func(c grpc.ClientConnInterface) grpc.ClientConnInterface { return batchConn{c} })
+	})
+}
+
+// holdingMember lets reads of the key "slow" wait until free is closed.
+type holdingMember struct {
+	*testMember
+	free chan struct{}
+}
+
+func (n holdingMember) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func([]byte) error) (query.Result, error) {
+	if string(r.Key) == "slow" {
+		select {
+		case <-n.free:
+		case <-ctx.Done():
+			return query.Result{}, ctx.Err()
+		}
+	}
+	return n.testMember.Range(ctx, r, visit)
+}
+
+type batchTest struct {
+	*served
+	t      *testing.T
+	stream services.Calls_BatchClient
+	free   chan struct{}
+}
+
+func withBatch(t *testing.T, test func(b *batchTest)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &batchTest{t: t, free: make(chan struct{})}
+		b.served = serve(t, func(c *Config) { c.Node = holdingMember{c.Node.(*testMember), b.free} })
+		var err error
+		if b.stream, err = openBatch(with(t), b.conn); err != nil {
+			t.Fatal(err)
+		}
+		test(b)
+	})
+}
+
+func getCall(id uint64, key string) *coorddpb.BatchCall {
+	data, _ := (&rpcpb.RangeRequest{Key: []byte(key)}).MarshalVT()
+	return &coorddpb.BatchCall{Id: id, Request: data}
+}
+
+func (b *batchTest) send(r *coorddpb.BatchRequest) {
+	b.t.Helper()
+	if err := b.stream.Send(r); err != nil {
+		b.t.Fatal(err)
+	}
+	synctest.Wait()
+}
+
+// receive returns the next n answers by their ids.
+func (b *batchTest) receive(n int) map[uint64]*coorddpb.BatchAnswer {
+	b.t.Helper()
+	got := map[uint64]*coorddpb.BatchAnswer{}
+	for len(got) < n {
+		resp, err := b.stream.Recv()
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		for _, a := range resp.Answers {
+			got[a.Id] = a
+		}
+	}
+	return got
+}
+
+func (b *batchTest) want(want map[uint64]codes.Code) {
+	b.t.Helper()
+	for id, a := range b.receive(len(want)) {
+		if code, ok := want[id]; !ok || code != codes.Code(a.Code) {
+			b.t.Fatalf("got %v, want %v", a, want)
+		}
+	}
+}
+
+func TestBatchedCallsAreIndependent(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		timed := getCall(2, "slow")
+		timed.TimeoutUs = time.Second.Microseconds()
+		b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{
+			getCall(1, "slow"), timed, getCall(3, "slow"), getCall(4, "k"), getCall(5, ""), {Id: 6, Method: 99}, {Id: 7, Request: []byte{0xff}},
+		}})
+		b.want(map[uint64]codes.Code{4: codes.OK, 5: codes.InvalidArgument, 6: codes.Unimplemented, 7: codes.Internal})
+		b.send(&coorddpb.BatchRequest{Canceled: []uint64{3, 4, 99}})
+		b.want(map[uint64]codes.Code{3: codes.Canceled})
+		b.want(map[uint64]codes.Code{2: codes.DeadlineExceeded})
+		b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{getCall(1, "k")}})
+		if _, err := b.stream.Recv(); status.Code(err) != codes.InvalidArgument {
+			b.t.Errorf("an id that is in use: %v", err)
+		}
+	})
+}
+
+// A member that stops answers the calls that have started, and starts no others.
+func TestBatchEndsWithMember(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{getCall(1, "slow")}})
+		b.EndWaits()
+		synctest.Wait()
+		b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{getCall(2, "k")}})
+		close(b.free)
+		b.want(map[uint64]codes.Code{1: codes.OK})
+		if resp, err := b.stream.Recv(); !errors.Is(err, io.EOF) {
+			b.t.Errorf("got %v, %v", resp, err)
+		}
+	})
+}
+
+func TestBatchIsBounded(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		r := new(coorddpb.BatchRequest)
+		for id := range uint64(batch.MaxOpen + 10) {
+			r.Calls = append(r.Calls, getCall(id, "slow"))
+		}
+		streams := []services.Calls_BatchClient{b.stream}
+		for range maxIdleWorkers / batch.MaxOpen {
+			stream, _ := openBatch(with(b.t), b.conn)
+			streams = append(streams, stream)
+		}
+		for _, b.stream = range streams {
+			b.send(r)
+		}
+		open := 0
+		b.handlers.limits.mu.Lock()
+		for _, c := range b.handlers.limits.all {
+			open += c.open
+		}
+		b.handlers.limits.mu.Unlock()
+		if open != len(streams)*batch.MaxOpen {
+			b.t.Errorf("%d open calls on %d streams", open, len(streams))
+		}
+		close(b.free)
+		for _, b.stream = range streams {
+			b.receive(len(r.Calls))
+		}
+	})
+}
+
+// Large responses pass between small ones, and give their memory back.
+func TestLargeAnswersInBatch(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		values := map[string]string{"large": string(make([]byte, 300<<10)), "small": "v"}
+		keys, r := []string{"large", "small"}, new(coorddpb.BatchRequest)
+		for id := range uint64(20) {
+			b.mustPut(b.t, keys[id%2], values[keys[id%2]])
+			r.Calls = append(r.Calls, getCall(id, keys[id%2]))
+		}
+		b.send(r)
+		for id, a := range b.receive(len(r.Calls)) {
+			resp := new(rpcpb.RangeResponse)
+			if err := resp.UnmarshalVT(a.Response); err != nil || string(resp.Kvs[0].Value) != values[keys[id%2]] {
+				b.t.Errorf("call %d: %v", id, err)
+			}
+		}
+		if synctest.Wait(); b.KV.answers.Stats().Held != 0 {
+			b.t.Errorf("memory of responses: %+v", b.KV.answers.Stats())
+		}
+	})
+}
+
+func TestNoBatchesWithFewStreams(t *testing.T) {
+	s := serve(t, func(c *Config) { c.MaxConcurrentStreams = 1 })
+	if _, err := openBatch(with(t), s.conn); status.Code(err) != codes.Unimplemented {
+		t.Error(err)
+	}
+}
