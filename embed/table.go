@@ -39,17 +39,17 @@ func storageSettings(t *table, c *Config) {
 	t.add("backend-batch-interval", duration(&c.BatchInterval), "maximum time until changes, which are durable in the WAL, are written to the data file; 0 stands for 100ms")
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
-	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes")
+	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes, at most 128 MiB")
 	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream; 0 stands for 128 MiB, but 2 GiB for one single range at a time")
 	t.add("max-all-response-bytes", unsigned(&c.MaxAllResponseBytes), "maximum memory for all responses that are being made or sent, in bytes; large reads wait for it, and one client gets at most half of it")
-	t.add("max-client-calls", unsigned(&c.MaxClientCalls), "maximum number of open calls of one client, which is an address; further ones are refused, but not the renewal of leases")
+	t.add("max-client-calls", unsigned(&c.MaxClientCalls), "maximum number of open calls of one client, which is a user, or an address for calls without a user; further calls are refused, but renewals and revokes of leases are counted separately")
 	t.add("max-client-request-rate", unsigned(&c.MaxClientRequestRate), "maximum rate at which one client may send requests, in bytes per second, averaged over 16s; 0 stands for no limit")
 	t.add("memory-mlock", boolean(&c.MemoryLock), "whether to lock the pages of the data file in memory, so that they are never swapped out; needs Linux and the right to lock any amount of memory")
 }
 
 func clusterSettings(t *table, c *Config) {
 	t.add("initial-advertise-peer-urls", urls(&c.AdvertisePeerURLs), "URLs of this member for other members")
-	t.add("advertise-client-urls", urls(&c.AdvertiseClientURLs), "URLs of this member for clients; required with listen-client-urls")
+	t.add("advertise-client-urls", urls(&c.AdvertiseClientURLs), "URLs of this member for clients; required with listen-client-urls, except with join or a configuration file")
 	t.add("initial-cluster", text(&c.InitialCluster), "members of a new cluster, as name=url,name=url; a member with several URLs is repeated; empty stands for this member alone")
 	t.add("initial-cluster-state", choice(&c.ClusterState, "new", "existing"), "new to create a cluster, or existing to join one")
 	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs").emptyCounts = true
@@ -57,7 +57,7 @@ func clusterSettings(t *table, c *Config) {
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
-	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster")
+	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without new voters that are still catching up")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
 }
 
@@ -148,7 +148,7 @@ func auditSettings(t *table, c *Config) {
 }
 
 func monitorSettings(t *table, c *Config) {
-	t.add("enable-pprof", boolean(&c.Pprof), "whether to serve profiles under /debug/pprof/")
+	t.add("enable-pprof", boolean(&c.Pprof), "whether to serve profiles under /debug/pprof/; the log level debug also serves them")
 	t.add("metrics", text(&c.Metrics).suggest("basic", "extensive"), "basic, or extensive for additional latency histograms of each method")
 	t.add("enable-distributed-tracing", boolean(&c.Tracing), "whether to export traces of calls with OpenTelemetry, by OTLP over gRPC")
 	t.add("distributed-tracing-address", text(&c.TracingAddress), "host:port of the trace collector, to which the member connects without TLS")
