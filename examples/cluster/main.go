@@ -52,6 +52,7 @@ func run(ctx context.Context, name string) error {
 	cfg.Name, cfg.Dir = name, name+".etcd"
 	cfg.ListenPeerURLs = []string{members[name]}
 	cfg.InitialCluster = strings.Join(all, ",")
+	cfg.AutoCompactionRetention = "1h" // otherwise old revisions fill the quota
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return err

@@ -33,23 +33,3 @@ func TestProcesses(t *testing.T) {
 		}
 	}
 }
-
-// TestReadme checks that the example in the README is part of this program.
-func TestReadme(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	program, err := os.ReadFile("main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, found := strings.Cut(string(readme), "\n```go\n")
-	example, _, _ := strings.Cut(rest, "```")
-	if !found || !strings.Contains(words(string(program)), words(example)) {
-		t.Errorf("the README contains another program:\n%s", example)
-	}
-}
-
-// words returns a text with single spaces between its words.
-func words(text string) string { return strings.Join(strings.Fields(text), " ") }

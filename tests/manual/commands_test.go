@@ -1,0 +1,93 @@
+package manual
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// eachSection calls f in a parallel subtest for each section of a page that has commands.
+func eachSection(t *testing.T, page string, f func(*testing.T, section)) {
+	t.Parallel()
+	for _, s := range sections(t, page, "sh", "console", "yaml") {
+		t.Run(s.heading, func(t *testing.T) {
+			t.Parallel()
+			f(t, s)
+		})
+	}
+}
+
+func TestReadme(t *testing.T) {
+	eachSection(t, "README.md", func(t *testing.T, s section) {
+		if s.heading == "Run it on three machines" {
+			threeMachines(t, s)
+		} else {
+			oneMachine(t, s)
+		}
+	})
+}
+
+// oneMachine runs commands that install the program, start a local cluster and use it.
+func oneMachine(t *testing.T, s section) {
+	repository, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	port := testport.Reserve(t, 22) // the members are ten ports apart
+	x := newTerminal(t, fmt.Sprintf("127.0.0.1:%d", port),
+		"go install", fmt.Sprintf(`rm bin/coordd && GOBIN="$PWD/bin" go -C %q install`, repository),
+		"coordd cluster", fmt.Sprintf("coordd cluster --base-port %d", port),
+		"make test", fmt.Sprintf("grep -q ^test: %q/Makefile", repository), // it would run this test
+		"coordd status", "coordd status || test $? = 2", // a busy machine needs attention
+	)
+	x.follow(s.blocks...)
+}
+
+// threeMachines runs the same command for three members, which must form a cluster.
+func threeMachines(t *testing.T, s section) {
+	var peers []string
+	for i := range 3 {
+		peers = append(peers, fmt.Sprintf("10.0.0.%d:2380", i+1), testport.Address(t))
+	}
+	var x *terminal
+	for i := range 3 {
+		clients := testport.Address(t)
+		x = newTerminal(t, clients, slices.Concat(peers, []string{
+			"0.0.0.0:2380", peers[2*i+1], "0.0.0.0:2379", clients, "$(hostname)", fmt.Sprint("m", i+1), "/var/lib/coordd", "data",
+		})...)
+		for _, b := range s.blocks {
+			for _, member := range steps(b) {
+				member.stays = true
+				if err := x.run(member); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	x.awaitHealth()
+	three := step{command: "coordd member list", output: regexp.MustCompile(`^(\w+, started, m\d, .*, false\n){3}$`)}
+	cluster.Eventually(t, cluster.StartLimit, func() error { return x.run(three) })
+}
+
+// Each section of the page configures the same member in another way.
+func TestConfiguration(t *testing.T) {
+	eachSection(t, "docs/configuration.md", func(t *testing.T, s section) {
+		clients, peers := testport.Address(t), testport.Address(t)
+		x := newTerminal(t, clients, "127.0.0.1:2379", clients, "127.0.0.1:2380", peers)
+		x.follow(s.blocks...)
+		x.follow(block{"console", fmt.Sprintf("$ coordd member list\n…, started, m1, http://%s, http://%s, false\n$ ls m1.etcd\n…member…", peers, clients)})
+	})
+}
+
+func TestLocks(t *testing.T) {
+	eachSection(t, "docs/locks.md", func(t *testing.T, s section) {
+		address := strings.TrimPrefix(cluster.New(t, 1, "--unsafe-no-fsync").Members[0].ClientURL, "http://")
+		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)
+	})
+}

@@ -1,0 +1,16 @@
+// Package manual runs the commands and the code of the README and of pages in docs.
+//
+// # Commands
+//
+// A block of the language sh has commands that must succeed. A block of the language console has commands after
+// "$ ", each with its output, in which "…" stands for any text. A command with "^C" in its comment
+// or output keeps running until the end of the test. A block of the language yaml is written to the
+// file that its first line names.
+//
+// The addresses of a page are replaced by reserved ports of the loopback interface.
+//
+// # Code
+//
+// A block of Go or JavaScript must be part of a file that tests run: an example of a package, or a
+// program in the directory examples.
+package manual

@@ -1,0 +1,226 @@
+package manual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// TestEnableTLS follows docs/enable-tls.md on three processes while a client writes.
+func TestEnableTLS(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"initial-cluster", "join"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			enableTLS(t, flag)
+		})
+	}
+}
+
+func enableTLS(t *testing.T, flag string) {
+	page := sections(t, "docs/enable-tls.md", "", "sh")
+	if len(page) != 4 {
+		t.Fatalf("the page has %d steps, want 4", len(page))
+	}
+	c, ca := plainCluster(t, flag), testcert.New(t)
+	alice := ca.Issue(t.TempDir(), "alice")
+	terminals := map[*cluster.Member]*terminal{}
+	for _, m := range c.Members {
+		own := ca.Issue(t.TempDir(), m.Name, "127.0.0.1")
+		terminals[m] = newTerminal(t, m.ClientURL, "10.0.0.1:2379", address(m.ClientURL), "10.0.0.1:2380", address(m.PeerURL),
+			"m1.pem", own.CertFile, "m1-key.pem", own.KeyFile, "m1", m.Name,
+			"ca.pem", ca.File, "alice.pem", alice.CertFile, "alice-key.pem", alice.KeyFile)
+	}
+	w := &writer{t: t}
+	defer w.stop()
+	w.start(c.Native(t))
+	flags := map[*cluster.Member][]string{} // later flags replace earlier ones
+	follow := func(s section) {
+		for _, m := range c.Members {
+			if x, b := terminals[m], s.blocks[0]; b.language == "sh" {
+				x.follow(b)
+			} else {
+				flags[m] = append(flags[m], strings.Fields(x.adapt(b.text))...)
+				m.Stop()
+				w.awaitWrite()
+				m.Use(cluster.Program(t), flags[m]...)
+				m.Restart(t)
+			}
+			w.awaitWrite()
+		}
+	}
+	for _, s := range page[:3] {
+		follow(s)
+	}
+	secure, err := client.New(withTLS(c.Endpoints()), client.WithTLSFiles(transport.TLSOptions{TrustedCAFile: ca.File, CertFile: alice.CertFile, KeyFile: alice.KeyFile}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = secure.Close() })
+	w.start(secure)
+	for _, m := range c.Members {
+		if args := m.Args(); flag == "initial-cluster" {
+			flags[m] = append(flags[m], withTLS(args[slices.Index(args, "--"+flag):][:2])...)
+		}
+	}
+	follow(page[3])
+	w.stop()
+	w.check(secure)
+	checkOnlyTLS(t, c, secure)
+}
+
+// plainCluster starts three members without TLS, which find each other with the given flag.
+func plainCluster(t *testing.T, flag string) *cluster.Cluster {
+	if flag == "initial-cluster" {
+		return cluster.New(t, 3, "--unsafe-no-fsync")
+	}
+	ports := cluster.FreePorts(t, 3)
+	join := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2])
+	c := &cluster.Cluster{}
+	for i, peer := range strings.Split(join, ",") {
+		m := cluster.NewMember(t, fmt.Sprint("m", i+1), "--join", join, "--expect", "3", "--unsafe-no-fsync")
+		m.PeerURL = "http://" + peer
+		c.Members = append(c.Members, m)
+	}
+	c.Start(t)
+	return c
+}
+
+func address(url string) string { return strings.TrimPrefix(url, "http://") }
+
+// withTLS returns the texts with https in place of http.
+func withTLS(texts []string) []string {
+	var all []string
+	for _, text := range texts {
+		all = append(all, strings.ReplaceAll(text, "http://", "https://"))
+	}
+	return all
+}
+
+// checkOnlyTLS checks that the members advertise only https, and refuse plain connections on both ports.
+func checkOnlyTLS(t *testing.T, c *cluster.Cluster, secure *client.Client) {
+	cluster.Eventually(t, cluster.StartLimit, func() error {
+		r, err := secure.MemberList(t.Context())
+		if err != nil {
+			return err
+		}
+		if list := fmt.Sprint(r.Members); len(r.Members) != 3 || strings.Count(list, "https://") != 6 || strings.Contains(list, "http://") {
+			return fmt.Errorf("the members are %s", list)
+		}
+		return nil
+	})
+	for _, m := range c.Members {
+		for kind, url := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
+			cluster.Eventually(t, cluster.StartLimit, func() error {
+				if r := cluster.Run(t, patience, "endpoint", "status", "--endpoints", url, "--command-timeout", "100ms"); r.Code == 0 {
+					t.Fatalf("%s answers without TLS", url)
+				}
+				for line := range strings.Lines(m.Log()) {
+					if strings.Contains(line, "rejected connection on "+kind) && strings.Contains(line, "the client does not use TLS") {
+						return nil
+					}
+				}
+				return fmt.Errorf("%s has not logged a plain connection to %s", m.Name, url)
+			})
+		}
+	}
+}
+
+// writer puts one new key after another. Only the goroutine of the test calls its methods.
+type writer struct {
+	t       *testing.T
+	end     context.CancelFunc
+	running sync.WaitGroup
+
+	mu           sync.Mutex // guards the fields below
+	acknowledged []string
+	unknown      int // number of writes with an unknown outcome
+	longest      time.Duration
+}
+
+// start stops the writes through the previous client, and starts those through c.
+func (w *writer) start(c *client.Client) {
+	w.stop()
+	ctx, end := context.WithCancel(context.Background())
+	w.end = end
+	w.running.Go(func() {
+		for ctx.Err() == nil && w.put(c) {
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+}
+
+// put writes a key, and reports whether the test can continue.
+func (w *writer) put(c *client.Client) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), cluster.StartLimit)
+	defer cancel()
+	key, begin := fmt.Sprint("key/", w.count()), time.Now()
+	_, err := c.Put(ctx, key, "")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.longest = max(w.longest, time.Since(begin))
+	switch {
+	case err == nil:
+		w.acknowledged = append(w.acknowledged, key)
+	case errors.Is(err, client.ErrUnknownOutcome) && ctx.Err() == nil:
+		w.unknown++
+	default:
+		w.t.Errorf("put %s: %v", key, err)
+		return false
+	}
+	return true
+}
+
+func (w *writer) stop() {
+	if w.end != nil {
+		w.end()
+	}
+	w.running.Wait()
+}
+
+// count returns the number of acknowledged writes.
+func (w *writer) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.acknowledged)
+}
+
+// awaitWrite waits until a write that began after the call is acknowledged.
+func (w *writer) awaitWrite() {
+	w.t.Helper()
+	want := w.count() + 2
+	cluster.Eventually(w.t, cluster.StartLimit, func() error {
+		if w.count() < want {
+			return errors.New("the cluster accepts no writes")
+		}
+		return nil
+	})
+}
+
+// check checks that all acknowledged writes are in the cluster. The writer must be stopped.
+func (w *writer) check(c *client.Client) {
+	w.t.Logf("%d writes were acknowledged, %d had an unknown outcome, and the longest took %v", len(w.acknowledged), w.unknown, w.longest)
+	r, err := c.Get(w.t.Context(), "key/", client.WithPrefix())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	stored := map[string]bool{}
+	for _, kv := range r.Kvs {
+		stored[string(kv.Key)] = true
+	}
+	for _, key := range w.acknowledged {
+		if !stored[key] {
+			w.t.Errorf("%s is lost", key)
+		}
+	}
+}
