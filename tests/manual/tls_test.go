@@ -28,16 +28,17 @@ func TestEnableTLS(t *testing.T) {
 }
 
 func enableTLS(t *testing.T, flag string) {
-	page := sections(t, "docs/enable-tls.md", "", "sh")
+	page := sections(t, "docs/enable-tls.md", "", "sh", "console")
 	if len(page) != 4 {
-		t.Fatalf("the page has %d steps, want 4", len(page))
+		t.Fatalf("the page has %d steps with blocks, want 4", len(page))
 	}
 	c, ca := plainCluster(t, flag), testcert.New(t)
 	alice := ca.Issue(t.TempDir(), "alice")
 	terminals := map[*cluster.Member]*terminal{}
-	for _, m := range c.Members {
+	for i, m := range c.Members {
 		own := ca.Issue(t.TempDir(), m.Name, "127.0.0.1")
 		terminals[m] = newTerminal(t, m.ClientURL, "10.0.0.1:2379", address(m.ClientURL), "10.0.0.1:2380", address(m.PeerURL),
+			"10.0.0.2:2380", address(c.Members[(i+1)%3].PeerURL), "10.0.0.3:2380", address(c.Members[(i+2)%3].PeerURL),
 			"m1.pem", own.CertFile, "m1-key.pem", own.KeyFile, "m1", m.Name,
 			"ca.pem", ca.File, "alice.pem", alice.CertFile, "alice-key.pem", alice.KeyFile)
 	}
@@ -47,9 +48,9 @@ func enableTLS(t *testing.T, flag string) {
 	flags := map[*cluster.Member][]string{} // later flags replace earlier ones
 	follow := func(s section) {
 		for _, m := range c.Members {
-			if x, b := terminals[m], s.blocks[0]; b.language == "sh" {
-				x.follow(b)
-			} else {
+			if x, b := terminals[m], s.blocks[0]; b.language != "" {
+				x.follow(s.blocks...)
+			} else { // the flags for a restart
 				flags[m] = append(flags[m], strings.Fields(x.adapt(b.text))...)
 				m.Stop()
 				w.awaitWrite()
@@ -67,7 +68,7 @@ func enableTLS(t *testing.T, flag string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = secure.Close() })
-	w.start(secure)
+	w.start(secure) // the step without a block
 	for _, m := range c.Members {
 		if args := m.Args(); flag == "initial-cluster" {
 			flags[m] = append(flags[m], withTLS(args[slices.Index(args, "--"+flag):][:2])...)
