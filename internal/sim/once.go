@@ -10,7 +10,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	once "github.com/coordd/coordd/internal/outcome"
-	"github.com/coordd/coordd/member"
+	members "github.com/coordd/coordd/member"
 )
 
 // outcomeBytes returns the room for outcomes in a run. In every third one, it is that of a few writes.
@@ -60,7 +60,7 @@ func (k *client) repeat(r request, id once.ID) *op {
 		case errors.Is(try.err, errs.ErrOutcomeDropped):
 			k.c.reached(outcomeDropped)
 		case !try.known:
-		case n.FormatLevel() < member.FailoverLevel:
+		case n.FormatLevel() < members.FailoverLevel:
 			k.c.violate("a write with an id was accepted at format level %d: %v", n.FormatLevel(), try)
 		case o.known && (try.rev != o.rev || try.succeeded != o.succeeded || !reflect.DeepEqual(try.results, o.results)):
 			k.c.violate("a write has two results: %v, and %v", o, try)
@@ -90,6 +90,8 @@ func (k *client) sendLate(r request, id once.ID) {
 		}
 		ctx, cancel := within(k.c.stop, life, time.Second)
 		defer cancel()
-		_ = (&op{req: r}).run(once.NewContext(ctx, id), n) // see above
+		if errors.Is((&op{req: r}).run(once.NewContext(ctx, id), n), errs.ErrOutcomeDropped) {
+			k.c.reached(outcomeDropped)
+		}
 	})
 }

@@ -1,6 +1,6 @@
 // Package rpc serves the v3 API over gRPC: the services KV, Watch, Lease, Cluster, Maintenance,
-// Auth, Lock and Election, and gRPC's health and reflection services. It also serves Locks and Elections, which
-// have functions that the v3 API lacks.
+// Auth, Lock and Election, and gRPC's health and reflection services. It also serves Locks, Elections,
+// Diagnostics and Calls, which have functions that the v3 API lacks.
 //
 // # Who calls what
 //
@@ -86,7 +86,8 @@
 // # Goroutines
 //
 // gRPC runs each call in a goroutine. These calls have a second one, which ends with the call:
-// Watch and LeaseKeepAlive to receive requests, and Snapshot to read the data file. One goroutine
+// Watch and LeaseKeepAlive to receive requests, and Snapshot to read the data file. Batch has a receiver and
+// workers (batch.go). One goroutine
 // checks for a lost leader while there are streams with "hasleader". Stop of a server from
 // NewServer returns when the goroutines of all calls have ended.
 //

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"testing"
 	"time"
@@ -31,4 +32,19 @@ func (m *Member) Metrics(t testing.TB) map[string]*dto.MetricFamily {
 		t.Fatalf("metrics of %s: %v", m.Name, err)
 	}
 	return families
+}
+
+// AwaitLevel waits until all members have the highest format level that they accept.
+func (c *Cluster) AwaitLevel(t testing.TB) {
+	t.Helper()
+	for _, m := range c.Members {
+		Eventually(t, StartLimit, func() error {
+			all := m.Metrics(t)
+			level := func(name string) float64 { return all[name].GetMetric()[0].GetGauge().GetValue() }
+			if got, want := level("coordd_format_level"), level("coordd_format_level_max"); got < want {
+				return fmt.Errorf("%s has format level %v, and accepts %v", m.Name, got, want)
+			}
+			return nil
+		})
+	}
 }

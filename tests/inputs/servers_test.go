@@ -100,7 +100,7 @@ func (x trial) effects(t *testing.T) map[string]string {
 	seen["origin"], _ = x.get("/version", "", x.tls)
 	seen["host"], _ = x.get("/version", "a.test", x.tls)
 	seen["stranger"], _ = x.get("/version", "", &tls.Config{InsecureSkipVerify: true})
-	if x.settings["log-level"] != "debug" { // see docs/differences.md
+	if x.settings["log-level"] != "debug" { // see docs/configuration.md
 		seen["profiles"], _ = x.get("/debug/pprof/cmdline", "", x.tls)
 	}
 	_, metrics := x.get("/metrics", "", x.tls)

@@ -91,3 +91,12 @@ func TestLocks(t *testing.T) {
 		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)
 	})
 }
+
+func TestRetries(t *testing.T) {
+	eachSection(t, "docs/retries.md", func(t *testing.T, s section) {
+		c := cluster.New(t, 1, "--unsafe-no-fsync")
+		c.AwaitLevel(t)
+		address := strings.TrimPrefix(c.Members[0].ClientURL, "http://")
+		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)
+	})
+}

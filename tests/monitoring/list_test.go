@@ -151,6 +151,8 @@ coordd_disk_hangs gauge
 coordd_stands_aside gauge
 coordd_lock_waiting_calls gauge
 coordd_format_level gauge
+coordd_idempotency_keys gauge
+coordd_write_slots gauge
 coordd_format_level_max gauge
 coordd_peer_queue_bytes gauge To
 coordd_proposals_queued gauge

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 )
 
 // still lists the metrics that TestEveryMetricMoves cannot move, with the reasons.
@@ -114,6 +115,9 @@ func useKeys(t *testing.T, cl *cluster.Cluster, o observed) {
 	for _, path := range []string{"/health", "/livez", "/readyz"} {
 		must(http.Get(cl.Members[0].ClientURL + path))(t).Body.Close()
 	}
+	cl.AwaitLevel(t)
+	must(cl.Native(t).Put(ctx, "with an id", ""))(t)
+	must(c.Put(metadata.AppendToOutgoingContext(ctx, "idempotency-key", "a"), "with a key", ""))(t)
 	var locks sync.WaitGroup
 	t.Cleanup(locks.Wait) // runs when ctx has ended
 	for range 2 {         // the second call waits for the lock of the first
