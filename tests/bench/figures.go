@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+)
+
+// figures are the results of a trial, by name.
+type figures map[string]float64
+
+// Names of figures.
+const (
+	rate         = "operations/s"
+	p50          = "p50, ms"
+	p99          = "p99, ms"
+	slowest      = "slowest, ms"
+	serverCPU    = "CPU of members per operation, µs"
+	generatorCPU = "CPU of the load generator per operation, µs"
+	memory       = "memory per member, MB"
+	errorCount   = "errors" // in a workload without faults
+	duration     = "duration, ms"
+	pause        = "pause, ms"
+	ackedPuts    = "acknowledged puts"
+	leaderKills  = "kills of the leader"
+	failedPuts   = "failed puts"
+	unknownPuts  = "failed puts with an unknown outcome"
+	surplus      = "versions above the acknowledged puts"
+	deficit      = "versions below the acknowledged puts"
+)
+
+// summed are the figures that tables show as the sum of all rounds. A median would hide a rare error.
+var summed = []string{errorCount, ackedPuts, failedPuts, unknownPuts, surplus, deficit, leaderKills}
+
+// median returns the median of at least one value.
+func median(values []float64) float64 {
+	v := slices.Sorted(slices.Values(values))
+	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+}
+
+func sum(values []float64) (total float64) {
+	for _, v := range values {
+		total += v
+	}
+	return total
+}
+
+// number formats a value that is not negative with three significant digits, or all before the point.
+func number(v float64) string {
+	switch {
+	case v == math.Trunc(v) || v >= 99.95:
+		s := strconv.FormatFloat(v, 'f', 0, 64)
+		for i := len(s) - 3; i > 0; i -= 3 {
+			s = s[:i] + "," + s[i:]
+		}
+		return s
+	case v >= 9.995:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}

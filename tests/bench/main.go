@@ -1,0 +1,136 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+)
+
+func main() {
+	if len(os.Args) > 1 && os.Args[1] == floorCommand {
+		exit(serveFloor(os.Args[2:]))
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := execute(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	exit(err)
+}
+
+func exit(err error) {
+	if err != nil && !errors.Is(err, flag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+	os.Exit(0)
+}
+
+// options are the values of the flags.
+type options struct {
+	systems                   []string
+	workloads                 []workload
+	rounds, members, conns    int
+	keys, valueBytes, kills   int
+	time, warm                time.Duration
+	dir, profiles, page, json string
+	command                   string // repeats the run
+}
+
+const usage = `Usage, in the directory tests: go run ./bench [flags]
+
+A system is SERVER or SERVER:CLIENT. Ratios divide the first system by each other one.
+
+  SERVER     what it is                                      default CLIENT
+  coordd     this checkout                                   coordd
+  a commit   coordd, built from the git history              coordd
+  etcd       etcd 3.7, as installed by .ci/programs          etcd
+  zookeeper  ZooKeeper from Debian's libzookeeper-java       go-zookeeper, and no other
+  floor      a gRPC server that answers with constants       etcd
+  a path     a program with etcd's flags, such as ./server   etcd
+
+CLIENT is coordd (package client of this checkout) or etcd (etcd's Go client).
+
+Workloads:
+`
+
+func parse(args []string, log io.Writer) (*options, error) {
+	o := &options{command: strings.Join(append([]string{"cd tests && go run ./bench"}, args...), " ")}
+	f := flag.NewFlagSet("bench", flag.ContinueOnError)
+	f.SetOutput(log)
+	f.Usage = func() {
+		fmt.Fprint(log, usage)
+		for _, w := range workloads {
+			fmt.Fprintf(log, "  %-16s %s\n", w.name, w.about)
+		}
+		fmt.Fprint(log, "\nFlags:\n")
+		f.PrintDefaults()
+	}
+	systems := f.String("systems", "coordd,coordd:etcd,etcd,zookeeper", "systems, separated by commas")
+	names := f.String("workloads", "table", `workloads, separated by commas; "table" stands for those of the summary, "all" for all`)
+	f.IntVar(&o.rounds, "rounds", 5, "number of rounds")
+	f.DurationVar(&o.time, "time", 2*time.Second, "measured time of a trial that measures a rate")
+	f.DurationVar(&o.warm, "warm", 30*time.Second, "duration of the load that warms up ZooKeeper")
+	f.IntVar(&o.members, "members", 3, "number of members of a cluster")
+	f.IntVar(&o.conns, "conns", 0, "number of client instances that the workers share; 0 stands for that of the workload")
+	f.IntVar(&o.keys, "keys", 200_000, "number of keys in workloads with many keys")
+	f.IntVar(&o.valueBytes, "value", 256, "size of values, in bytes")
+	f.IntVar(&o.kills, "kills", 10, "number of kills in a trial of the workload kills")
+	f.StringVar(&o.dir, "dir", "", "directory for the members' data; by default the system's temporary directory")
+	f.StringVar(&o.profiles, "profiles", "", "directory for profiles of the members and the load generator")
+	f.StringVar(&o.page, "page", "", "Markdown file whose marked part gets the summary; the plot is written beside it")
+	f.StringVar(&o.json, "json", "", "file for the figures of all trials")
+	if err := f.Parse(args); err != nil {
+		return nil, err
+	}
+	switch {
+	case f.NArg() > 0:
+		return nil, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
+	case min(o.rounds, o.members, o.keys, o.kills) < 1 || o.time <= 0 || o.warm <= 0:
+		return nil, errors.New("-rounds, -members, -keys, -kills, -time and -warm must be positive")
+	case o.conns < 0:
+		return nil, errors.New("-conns must not be negative")
+	case o.valueBytes < 0 || o.valueBytes > batchBytes:
+		return nil, fmt.Errorf("-value must be between 0 and %d", batchBytes)
+	}
+	o.systems = strings.Split(*systems, ",")
+	var err error
+	if o.workloads, err = selectWorkloads(strings.Split(*names, ","), o.members); err != nil {
+		return nil, err
+	}
+	if o.page != "" { // fail before the run, not after it
+		_, _, err = splitPage(o.page)
+	}
+	return o, err
+}
+
+// execute runs the command. Tables go to out, and progress goes to log.
+func execute(ctx context.Context, args []string, out, log io.Writer) error {
+	o, err := parse(args, log)
+	if err != nil {
+		return err
+	}
+	if o.profiles != "" {
+		if err := os.MkdirAll(o.profiles, 0o755); err != nil {
+			return err
+		}
+	}
+	dir, err := os.MkdirTemp(o.dir, "coordd-bench-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	r := &run{options: o, scratch: dir, out: out, log: log, abort: abort, kept: map[*system]*cluster{}}
+	err = r.all(ctx)
+	if ctx.Err() != nil {
+		return context.Cause(ctx) // other errors follow from this one
+	}
+	return err
+}

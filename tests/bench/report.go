@@ -1,0 +1,172 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+// result is the figures of one trial.
+type result struct {
+	Workload, System string
+	Round            int
+	Figures          figures
+}
+
+// report is the results of a run.
+type report struct {
+	systems []*system
+	results []result
+}
+
+// row is a line of a table.
+type row struct {
+	workload, figure, title string
+	plotted                 bool
+}
+
+// summaryRows are the table of docs/performance.md. Their workloads are the default ones.
+var summaryRows = []row{
+	{"put-512", rate, "puts/s, 512 writers", true},
+	{"put-512", p99, "p99 of these puts, ms", false},
+	{"put-1", rate, "puts/s, 1 writer", true},
+	{"get-512", rate, "linearizable gets/s, 512 readers", true},
+	{"sget-64", rate, "serializable gets/s, 64 readers", true},
+	{"fanout", rate, "events/s, 1,000 watchers", false},
+	{"lock", rate, "hand-overs/s of one lock", true},
+	{"failover", pause, "pause after kill -9 of the leader, ms", true},
+	{"restart", duration, "restart with many keys, ms", false},
+	{"restart", memory, "memory per member with many keys, MB", false},
+	{"put-1", memory, "memory per member with few keys, MB", false},
+}
+
+// values returns a figure of a system, by round.
+func (r *report) values(line row, s *system) map[int]float64 {
+	all := map[int]float64{}
+	for _, res := range r.results {
+		if v, ok := res.Figures[line.figure]; ok && res.Workload == line.workload && res.System == s.name {
+			all[res.Round] = v
+		}
+	}
+	return all
+}
+
+// value returns the median or the sum of all rounds, and whether the system has the figure.
+func (r *report) value(line row, s *system) (float64, bool) {
+	values := slices.Collect(maps.Values(r.values(line, s)))
+	switch {
+	case len(values) == 0:
+		return 0, false
+	case slices.Contains(summed, line.figure):
+		return sum(values), true
+	}
+	return median(values), true
+}
+
+// cell returns the value of a system, with the median and the range of its ratios to the first one.
+func (r *report) cell(line row, s *system) string {
+	v, ok := r.value(line, s)
+	if !ok {
+		return ""
+	}
+	var ratios []float64
+	first := r.values(line, r.systems[0])
+	for round, own := range r.values(line, s) {
+		if f, ok := first[round]; ok && own != 0 {
+			ratios = append(ratios, f/own)
+		}
+	}
+	if s == r.systems[0] || len(ratios) == 0 || slices.Contains(summed, line.figure) {
+		return number(v)
+	}
+	if len(ratios) == 1 {
+		return fmt.Sprintf("%s (%.2f×)", number(v), ratios[0])
+	}
+	return fmt.Sprintf("%s (%.2f×, %.2f–%.2f)", number(v), median(ratios), slices.Min(ratios), slices.Max(ratios))
+}
+
+// table returns a Markdown table of the rows that have a value, or "" if none has.
+func (r *report) table(corner string, rows []row) string {
+	var body string
+	for _, line := range rows {
+		var cells []string
+		for _, s := range r.systems {
+			cells = append(cells, r.cell(line, s))
+		}
+		if strings.Join(cells, "") != "" {
+			body += fmt.Sprintf("| %s | %s |\n", line.title, strings.Join(cells, " | "))
+		}
+	}
+	if body == "" {
+		return ""
+	}
+	head := "| " + corner
+	for _, s := range r.systems {
+		head += " | " + s.title
+	}
+	return fmt.Sprintf("%s |\n|---%s|\n%s\n", head, strings.Repeat("|--:", len(r.systems)), body)
+}
+
+// details returns a table with all figures of a workload.
+func (r *report) details(w workload) string {
+	names := figures{}
+	for _, res := range r.results {
+		if res.Workload == w.name {
+			maps.Copy(names, res.Figures)
+		}
+	}
+	var rows []row
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		rows = append(rows, row{workload: w.name, figure: name, title: name})
+	}
+	return fmt.Sprintf("## %s: %s\n\n%s", w.name, w.about, cmp.Or(r.table(w.name, rows), "None of the systems can run it.\n\n"))
+}
+
+// summary returns the table of summaryRows, and a sentence for each workload with unexpected errors.
+func (r *report) summary() string {
+	text := r.table("figure", summaryRows)
+	for _, w := range workloads {
+		for _, s := range r.systems {
+			if n, _ := r.value(row{workload: w.name, figure: errorCount}, s); n > 0 {
+				text += fmt.Sprintf("In %s, %s operations of %s failed.\n\n", w.name, number(n), s.title)
+			}
+		}
+	}
+	return text
+}
+
+func (r *report) writeJSON(file string) error {
+	text, err := json.MarshalIndent(r.results, "", " ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, text, 0o644)
+}
+
+// method describes how the figures were measured.
+func (r *run) method(systems []*system, elapsed time.Duration) string {
+	var versions []string
+	for _, s := range systems {
+		if !slices.Contains(versions, s.version) {
+			versions = append(versions, s.version)
+		}
+	}
+	var kB float64
+	_, _ = fmt.Sscan(procValue("/proc/meminfo", "MemTotal"), &kB) // a visible 0 is better than a lost run
+	return fmt.Sprintf(`In parentheses: the first column divided by this one, as the median and the range of the rounds.
+
+- Programs: %s; %s.
+- Hardware: %d cores of %s, %.0f GB of memory, for all members and the load generator.
+- Settings: members %d, rounds %d, measured time %v, values of %s bytes. Many keys are %s.
+- Command: `+"`%s`"+`, which took %v.
+`, strings.Join(versions, ", "), runtime.Version(),
+		runtime.NumCPU(), cmp.Or(procValue("/proc/cpuinfo", "model name"), runtime.GOARCH), kB/(1<<20),
+		r.members, r.rounds, r.time, number(float64(r.valueBytes)), number(float64(r.keys)),
+		r.command, elapsed.Round(time.Second))
+}
