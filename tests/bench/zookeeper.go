@@ -93,13 +93,15 @@ func (t *trial) warmUp(ctx context.Context) error {
 	if t.cold == 0 {
 		return nil
 	}
+	fmt.Fprintf(t.log, "warming up %s for %v\n", t.system.name, t.cold)
 	o := *t.options
 	o.time, o.profiles = t.cold, ""
 	warm := &trial{run: &run{options: &o, log: t.log}, cluster: t.cluster, name: "warm-up", value: t.value}
 	defer warm.closeConns()
-	_, err := driveOver(ctx, warm, fewKeys, load[conn]{workers: 512, conns: 16, op: func(ctx context.Context, c conn, _, i int) error {
+	_, err := drive(ctx, warm, load[conn]{workers: 512, conns: 16, op: func(ctx context.Context, c conn, _, i int) error {
 		if i%4 == 3 {
-			return getExisting(ctx, c, true)
+			_, err := c.get(ctx, anyKey(), true)
+			return err
 		}
 		return c.put(ctx, anyKey(), t.value)
 	}})
