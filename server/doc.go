@@ -70,28 +70,7 @@
 //
 // # Goroutines
 //
-// Open starts these goroutines, and all have ended when Close returns:
-//
-//	runRaft         waits until the member may take part, then runs the drive loop of package raftnode
-//	tickLoop        advances Raft's time
-//	firstElection   starts an early election after the start if there is no leader
-//	keeper          decides whether this member belongs to the real cluster
-//	applier         applies entries, commits to the data file, removes compacted rows
-//	disks           finds disks that hang, and then asks whether other members serve
-//	followHealth    tells changes of the state to those that wait
-//	samples         keeps earlier counters for the reports of this member
-//	jobs            runs background jobs that wait for the disk
-//	readIndexer     runs the rounds of linearizable reads
-//	lessor          renews and expires leases
-//	membership      publishes this member's name and URLs and the first cluster version, then ends
-//	versions        raises or lowers the cluster version if this member is the leader
-//	space           clears this member's own alarm NOSPACE
-//	defragmenter    defragments the data file
-//	checker         compares the changes of the members, and in another goroutine their rows
-//	scrubber        reads the data file and compares it with its checksum
-//	repairer        replaces the data of this member if they are wrong
-//	retention       compacts the history if this member is the leader
-//	backup          saves snapshots of this member at intervals
+// docs/architecture.md lists the goroutines that Open starts. All have ended when Close returns.
 //
 // # Locks
 //
