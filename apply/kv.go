@@ -24,6 +24,10 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 		t.End()
 		return failed(err)
 	}
+	if !c.Wanted && !r.GetIgnoreValue() && !r.GetIgnoreLease() { // as on most members
+		t.Put(r.GetKey(), r.GetValue(), r.GetLease())
+		return Result{Events: x.finish(t), made: (*rpcpb.PutResponse)(nil)}
+	}
 	resp := putIn(t, r, c.Wanted)
 	return Result{Events: x.finish(t), Response: resp, made: resp}
 }

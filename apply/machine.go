@@ -11,7 +11,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/fieldnum"
-	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/outcome"
@@ -53,7 +52,9 @@ type Machine struct {
 
 	unknown bool // the entry after pos is unknown, see stopAt
 
-	request requestpb.InternalRaftRequest // of the entry being applied; reused, since it is large
+	request decoded // of the entry being applied
+	call    Call    // the same
+	batch   int     // number of events of the last Publish
 }
 
 // Open opens or creates the data file at path and returns its state. [Machine.Position] is then the
@@ -124,8 +125,8 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	if !m.isNext(e) {
 		return 0, Result{}
 	}
-	req := &m.request
-	if err := decodeRequest(req, e.GetData()); err != nil {
+	req := &m.request.InternalRaftRequest
+	if err := m.request.decode(e.GetData()); err != nil {
 		return 0, failed(m.stopAt(e, err))
 	}
 	m.advance(e)
@@ -133,7 +134,8 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 		return 0, Result{}
 	}
 	defer m.recoverDamage(&res)
-	c := Call{Index: e.GetIndex(), Term: e.GetTerm(), Request: req}
+	c := &m.call
+	*c = Call{Index: e.GetIndex(), Term: e.GetTerm(), Request: req}
 	if h := req.GetHeader(); caller != nil {
 		if c.Caller = caller(h.GetProposer(), h.GetID()); c.Caller != nil {
 			id, c.Wanted = h.GetID(), true
@@ -142,8 +144,12 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	if m.broken != nil && needsKeys(req) {
 		return id, failed(errs.ErrDiverged)
 	}
-	res = m.chain.Apply(&c)
+	res = m.chain.Apply(c)
+	c.Caller = nil
 	res.Request = req
+	if m.events == nil && len(res.Events) > 0 {
+		m.events = make([]mvcc.Event, 0, min(m.batch, 1024))
+	}
 	m.events = append(m.events, res.Events...)
 	switch {
 	case req.GetWindowEnd() != nil:
@@ -234,12 +240,12 @@ func (m *Machine) Publish() (rev int64, events []mvcc.Event) {
 		return m.KV.Revision(), nil
 	}
 	m.KV.Publish()
-	events, m.events = m.events, nil
+	events, m.events, m.batch = m.events, nil, len(m.events)
 	m.verify.Expensive(func() { m.verifyEvents(events) })
 	return m.KV.Revision(), events
 }
 
-// maxPendingOutcomes is the number of changed slots at which a commit is due.
+// maxPendingOutcomes is the number of changed rows of slots at which a commit is due.
 const maxPendingOutcomes = 10_000
 
 // CommitIfDue starts to write the applied changes and the position to the data file, if there are

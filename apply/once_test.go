@@ -211,7 +211,7 @@ func TestUnwrittenSlotsAreBounded(t *testing.T) {
 	req := withID(&requestpb.InternalRaftRequest{Txn: new(rpcpb.TxnRequest)}, 0, 1, 1)
 	for slot := range uint64(10_000) {
 		req = proto.CloneOf(req)
-		req.Header.Write.Slot = slot
+		req.Header.Write.Client = slot
 		r.do(req)
 		must(t, r.m.CommitIfDue())
 	}

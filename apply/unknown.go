@@ -8,7 +8,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 )
 
@@ -28,11 +30,22 @@ func (m *Machine) stopAt(e *raftpb.Entry, reason error) error {
 	return m.broken
 }
 
-// decodeRequest decodes the data of an entry into r, and returns an error if the entry is unknown.
+// decoded is a request, with memory for its most frequent parts.
+type decoded struct {
+	requestpb.InternalRaftRequest
+	header requestpb.RequestHeader
+	put    rpcpb.PutRequest
+}
+
+// decode decodes the data of an entry into d, and returns an error if the entry is unknown.
 // Only parts that members write decide that. A client's message may contain any bytes. If it cannot
-// be decoded, r is empty afterwards, so the executor refuses it.
-func decodeRequest(r *requestpb.InternalRaftRequest, data []byte) error {
-	r.Reset()
+// be decoded, the request is empty afterwards, so the executor refuses it.
+func (d *decoded) decode(data []byte) error {
+	*d = decoded{}
+	r := &d.InternalRaftRequest
+	if number, typ, _ := protowire.ConsumeTag(data); number == fieldnum.InternalRaftRequestPut && typ == protowire.BytesType {
+		r.Header, r.Put = &d.header, &d.put
+	}
 	if r.UnmarshalVTUnsafe(data) != nil {
 		r.Reset()
 		return knownFields(r.ProtoReflect(), data)

@@ -47,6 +47,8 @@ type call struct {
 	stream func(ctx context.Context, conn grpc.ClientConnInterface, req, resp any) error
 	// write is set for a write that may get an id, see invokeOnce.
 	write *write
+	// batchable is set by invoke.
+	batchable bool
 }
 
 // attempt is the result of sending a call once.
@@ -71,8 +73,9 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 	if ctx.Err() != nil {
 		return c.contextError(ctx, k, nil, attempt{}, nil)
 	}
+	k.batchable = c.batchable(ctx, k, req)
 	for failures, renewals := 0, 0; ; {
-		e, err := c.pool.connected(ctx, tried...)
+		e, err := c.endpointFor(ctx, k, failures, tried)
 		if err != nil {
 			return err
 		}

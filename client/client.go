@@ -21,6 +21,8 @@ type Client struct {
 	watch  map[bool]*watchMux // by whether the stream requires a leader
 	leases *leaseMux
 	slots  slots
+	route  route
+	dials  bool // it opens its connections itself
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
@@ -39,6 +41,7 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.dials = true
 	if err := c.pool.set(endpoints); err != nil {
 		c.stop()
 		return nil, err

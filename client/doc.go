@@ -55,7 +55,8 @@
 // # Batches
 //
 // While the client has many small reads and writes of keys, it sends them to each member in batches, which takes less
-// processor time on both sides. No call waits for a batch to fill, or for another call. Calls are plain ones with
+// processor time on both sides. No call waits for a batch to fill, or for another call. Such writes go to the
+// leader, and such reads go to the endpoints in turns of 256. Calls are plain ones with
 // [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for responses, with gRPC metadata in
 // their context, and at servers without batches.
 //

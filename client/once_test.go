@@ -368,3 +368,35 @@ func TestIdempotencyKey(t *testing.T) {
 		}
 	})
 }
+
+// A busy client sends its writes to the leader, whichever member that is, and spreads its reads.
+func TestRoutes(t *testing.T) {
+	withLossy(t, 3, func(l *lossy) {
+		ctx, c := deadline(l.t, time.Minute), l.client()
+		for range 2 {
+			var h *rpcpb.ResponseHeader
+			for i := range 60 {
+				resp, err := c.Put(ctx, "k", "v")
+				testnode.Must(l.t, err)
+				if h = resp.Header; i >= 50 && h.MemberId != h.LeaderId {
+					l.t.Fatalf("put %d: %v", i, h)
+				}
+				synctest.Wait()
+			}
+			at := slices.IndexFunc(l.nodes, func(n *embed.Node) bool { return n.ID() == h.LeaderId })
+			_, err := c.MoveLeader(ctx, testnode.Name(at), l.nodes[(at+1)%3].ID())
+			testnode.Must(l.t, err)
+		}
+		reads := map[uint64]int{}
+		for range 1600 {
+			resp, err := c.Get(ctx, "k", client.WithSerializable())
+			testnode.Must(l.t, err)
+			reads[resp.Header.MemberId]++
+		}
+		for _, n := range l.nodes {
+			if reads[n.ID()] < 256 {
+				l.t.Errorf("reads by member: %v", reads)
+			}
+		}
+	})
+}

@@ -198,6 +198,17 @@ func (p *pool) connected(ctx context.Context, avoid ...*endpoint) (*endpoint, er
 	return e, nil
 }
 
+// use reports whether an endpoint is in the pool, healthy and connected. Then the caller must call release.
+func (p *pool) use(e *endpoint) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if e.removed || e.rankLocked() != 0 {
+		return false
+	}
+	e.refs++
+	return true
+}
+
 // named returns the endpoint with a name, if the pool has it. The caller must call release.
 func (p *pool) named(name string) (*endpoint, bool) {
 	p.mu.Lock()

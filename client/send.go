@@ -18,7 +18,7 @@ func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) a
 	if k.write != nil {
 		id = k.write.id
 	}
-	if k.idempotent || id != nil { // so a stream that fails leaves no outcome unknown
+	if k.batchable && (k.idempotent || id != nil) { // so a stream that fails leaves no outcome unknown
 		if a := c.sendBatched(ctx, e, k, id, req, resp); a.err != errNotBatched {
 			return a
 		}
@@ -55,17 +55,11 @@ func sendPlain(ctx context.Context, e *endpoint, method string, id *coorddpb.Wri
 
 // sendBatched sends a call as part of a batch. Its error is errNotBatched if that is not possible now.
 func (c *Client) sendBatched(ctx context.Context, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
-	method, ok := batch.MethodOf(k.method)
-	if !ok || k.bare || k.stream != nil || e.dialled == nil || !c.opts.batches() || !small(req) {
-		return attempt{err: errNotBatched}
-	}
-	if _, own := metadata.FromOutgoingContext(ctx); own {
-		return attempt{err: errNotBatched}
-	}
 	s := c.batchStream(e)
 	if s == nil {
 		return attempt{err: errNotBatched}
 	}
+	method, _ := batch.MethodOf(k.method)
 	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}}
 	var err error
 	if call.Request, err = req.(message).MarshalVT(); err == nil && c.tokens != nil {
@@ -75,13 +69,23 @@ func (c *Client) sendBatched(ctx context.Context, e *endpoint, k call, id *coord
 		return attempt{err: err}
 	}
 	a := attempt{token: call.token, identified: id != nil}
-	a.sent, a.err = s.invoke(ctx, call, resp)
+	c.route.chosen(e, k)
+	if a.sent, a.err = s.invoke(ctx, call, resp); a.err == nil {
+		c.route.answered(e, k, resp)
+	}
 	return a
 }
 
-// batches reports whether calls may be sent in batches. Options of gRPC and limits of sizes apply to plain calls only.
-func (o *options) batches() bool {
-	return len(o.dialOptions) == 0 && o.maxSend >= 2*batchBytes && o.maxReceive == DefaultMaxReceiveBytes
+// batchable reports whether a call may be part of a batch. Options of gRPC, limits of sizes and metadata apply to plain
+// calls only.
+func (c *Client) batchable(ctx context.Context, k call, req any) bool {
+	o := &c.opts
+	if _, ok := batch.MethodOf(k.method); !ok || k.bare || k.stream != nil || !c.dials ||
+		len(o.dialOptions) > 0 || o.maxSend < 2*batchBytes || o.maxReceive != DefaultMaxReceiveBytes {
+		return false
+	}
+	_, own := metadata.FromOutgoingContext(ctx)
+	return !own && small(req)
 }
 
 // message is a request of the service KV.

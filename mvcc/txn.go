@@ -27,7 +27,9 @@ const eventRoom = 32
 // Begin starts a transaction. The previous transaction must have ended.
 func (s *Store) Begin() *Txn {
 	t := &s.txn
-	verify.Assert(!t.open, "transaction begun at revision %d has not ended", t.begin)
+	if t.open { // the argument of Assert allocates
+		verify.Assert(false, "transaction begun at revision %d has not ended", t.begin)
+	}
 	if len(s.events) == cap(s.events) {
 		s.events = make([]Event, 0, eventRoom)
 	}

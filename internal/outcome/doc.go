@@ -31,10 +31,12 @@
 //
 //	key                               value
 //	"h"                               horizon, epoch (8 bytes each)
-//	"k", epoch, digest of the name    digest of the request, user (text), outcome
-//	"s", client, slot                 sequence, index of the last use (8 bytes each), user (text), outcome
+//	"k", epoch, digest of the name    digest of the request, user, outcome (texts)
+//	"s", client, slot / 32            for each slot: slot % 32 (1 byte), sequence, index of the last use (8 bytes each),
+//	                                  user, outcome (texts)
 //
-// A slot changes with each of its writes. Its row is written only once for each commit of the data file.
+// A slot changes with each of its writes. So the slots of a client share rows, and a row is written only once for each
+// commit of the data file.
 //
 // # Goroutines and locks
 //

@@ -2,19 +2,22 @@ package outcome
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 )
 
 // A row that can be decoded is encoded to a row with the same meaning.
 func FuzzRow(f *testing.F) {
 	s := &slot{id: slotID{1, 2}, sequence: 3, used: 4, user: "u", outcome: []byte{0, 5}}
-	f.Add(s.id.row(), s.encode())
+	f.Add(s.id.row(), s.appendTo(nil))
 	f.Add((&key{epoch: 1}).row(), appendTail(make([]byte, len(digest{})), "u", []byte{0, 5}))
 	f.Add([]byte{slotRow}, []byte{})
 	f.Fuzz(func(t *testing.T, k, v []byte) {
-		if s, ok := decodeSlot(k, v); ok {
-			again, ok := decodeSlot(s.id.row(), s.encode())
-			if !ok || len(s.outcome) == 0 || !bytes.Equal(s.id.row()[1:], k[1:]) || !bytes.Equal(again.encode(), s.encode()) {
+		all, ok := decodeSlots(k, v)
+		for i := 0; ok && i < len(all); i++ {
+			s := all[i]
+			again, ok := decodeSlots(s.id.row(), s.appendTo(nil))
+			if !ok || !bytes.Equal(s.id.row()[1:], k[1:]) || !reflect.DeepEqual(again, all[i:i+1]) || i > 0 && s.id.compare(all[i-1].id) <= 0 {
 				t.Errorf("slot %+v", s)
 			}
 		}

@@ -62,8 +62,8 @@ func decodeKey(row, v []byte) (k *key, ok bool) {
 		return nil, false
 	}
 	k = &key{epoch: binary.BigEndian.Uint64(row[1:]), name: digestOf(row[9:]), request: digestOf(v)}
-	k.user, k.outcome, ok = decodeTail(v[len(digest{}):])
-	return k, ok
+	k.user, k.outcome, v, ok = decodeTail(v[len(digest{}):])
+	return k, ok && len(v) == 0
 }
 
 // OfKey returns the outcome of an earlier write with a key, or nil if the key is new. room is the number of bytes for

@@ -12,6 +12,9 @@ import (
 // slotRoom is the default room for all slots, in bytes. It is enough for about 60,000 of them.
 const slotRoom = 8 << 20
 
+// rowSlots is the number of consecutive slots in one row.
+const rowSlots = 32
+
 type slotID struct{ client, slot uint64 }
 
 func (id slotID) compare(o slotID) int {
@@ -19,7 +22,7 @@ func (id slotID) compare(o slotID) int {
 }
 
 func (id slotID) row() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), slotRow), id.client), id.slot)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), slotRow), id.client), id.slot/rowSlots)
 }
 
 // slot is the last write of a slot.
@@ -31,26 +34,29 @@ type slot struct {
 	outcome  []byte
 
 	prev, next *slot
-	changed    bool // it is in Table.changed
 }
 
 func (s *slot) size() int { return overhead + len(s.user) + len(s.outcome) }
 
-func (s *slot) encode() []byte {
-	v := make([]byte, 0, 18+len(s.user)+len(s.outcome))
+func (s *slot) appendTo(v []byte) []byte {
+	v = append(v, byte(s.id.slot%rowSlots))
 	return appendTail(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, s.sequence), s.used), s.user, s.outcome)
 }
 
-func decodeSlot(k, v []byte) (s *slot, ok bool) {
-	if len(k) != 17 || len(v) < 16 {
+func decodeSlots(k, v []byte) (all []*slot, ok bool) {
+	if len(k) != 17 {
 		return nil, false
 	}
-	s = &slot{
-		id:       slotID{binary.BigEndian.Uint64(k[1:]), binary.BigEndian.Uint64(k[9:])},
-		sequence: binary.BigEndian.Uint64(v), used: binary.BigEndian.Uint64(v[8:]),
+	client, first := binary.BigEndian.Uint64(k[1:]), binary.BigEndian.Uint64(k[9:])*rowSlots
+	for least := byte(0); len(v) > 17 && v[0] >= least && v[0] < rowSlots; {
+		s := &slot{id: slotID{client, first + uint64(v[0])}, sequence: binary.BigEndian.Uint64(v[1:]), used: binary.BigEndian.Uint64(v[9:])}
+		least = v[0] + 1
+		if s.user, s.outcome, v, ok = decodeTail(v[17:]); !ok {
+			return nil, false
+		}
+		all = append(all, s)
 	}
-	s.user, s.outcome, ok = decodeTail(v[16:])
-	return s, ok
+	return all, ok && len(v) == 0 && first/rowSlots == binary.BigEndian.Uint64(k[9:])
 }
 
 // OfWrite returns the outcome of an earlier attempt of a write, or nil if the write is new. The outcome is valid until
@@ -104,11 +110,7 @@ func (t *Table) unlink(s *slot) {
 }
 
 // touch notes that the row of s is out of date.
-func (t *Table) touch(s *slot) {
-	if !s.changed {
-		s.changed, t.changed = true, append(t.changed, s)
-	}
-}
+func (t *Table) touch(s *slot) { t.changed[slotID{s.id.client, s.id.slot - s.id.slot%rowSlots}] = true }
 
 // dropSlots drops the slots that were used least recently, until the others need at most room bytes.
 func (t *Table) dropSlots(room uint64) {

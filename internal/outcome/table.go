@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -32,7 +33,7 @@ type Table struct {
 	slots     map[slotID]*slot
 	byUse     slot // head of a ring; next was used least recently
 	slotBytes int
-	changed   []*slot // slots whose rows are out of date
+	changed   map[slotID]bool // the first slots of rows that are out of date
 
 	keys      map[digest]*key
 	byAge     []*key // the oldest first
@@ -56,7 +57,7 @@ func (t *Table) Stats() Stats {
 
 // Open reads the table from b, and writes its changes with each commit of b.
 func Open(b *backend.Backend) (*Table, error) {
-	t := &Table{b: b, slots: map[slotID]*slot{}, keys: map[digest]*key{}, userBytes: map[string]int{}}
+	t := &Table{b: b, slots: map[slotID]*slot{}, changed: map[slotID]bool{}, keys: map[digest]*key{}, userBytes: map[string]int{}}
 	t.byUse.prev, t.byUse.next = &t.byUse, &t.byUse
 	var slots []*slot
 	err := b.ForEach(backend.BucketOutcomes, func(k, v []byte) error {
@@ -71,8 +72,8 @@ func Open(b *backend.Backend) (*Table, error) {
 				return nil
 			}
 		case len(k) > 0 && k[0] == slotRow:
-			if s, ok := decodeSlot(k, v); ok {
-				slots = append(slots, s)
+			if some, ok := decodeSlots(k, v); ok {
+				slots = append(slots, some...)
 				return nil
 			}
 		}
@@ -93,17 +94,20 @@ var errDamaged = errors.New("cannot be decoded, so the data file is damaged")
 
 // flush writes the rows that are out of date.
 func (t *Table) flush() {
-	slices.SortFunc(t.changed, func(a, b *slot) int { return a.id.compare(b.id) }) // fastest for bbolt
-	for _, s := range t.changed {
-		s.changed = false
-		if now := t.slots[s.id]; now == s {
-			t.b.Put(backend.BucketOutcomes, s.id.row(), s.encode())
-		} else if now == nil {
-			t.b.Delete(backend.BucketOutcomes, s.id.row())
+	for _, first := range slices.SortedFunc(maps.Keys(t.changed), slotID.compare) {
+		var value []byte
+		for i := range uint64(rowSlots) {
+			if s := t.slots[slotID{first.client, first.slot + i}]; s != nil {
+				value = s.appendTo(value)
+			}
+		}
+		if value != nil {
+			t.b.Put(backend.BucketOutcomes, first.row(), value)
+		} else {
+			t.b.Delete(backend.BucketOutcomes, first.row())
 		}
 	}
 	clear(t.changed)
-	t.changed = t.changed[:0]
 	if t.moved {
 		t.moved = false
 		t.b.Put(backend.BucketOutcomes, []byte{headRow}, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, t.horizon), t.epoch.Load()))
@@ -122,16 +126,20 @@ func (t *Table) Restart(keepKeys bool) {
 	}
 }
 
-// appendTail appends the end of the value of a slot or a key.
+// appendTail appends the end of a slot or a key.
 func appendTail(v []byte, user string, outcome []byte) []byte {
-	return append(protowire.AppendString(v, user), outcome...)
+	return protowire.AppendBytes(protowire.AppendString(v, user), outcome)
 }
 
-// decodeTail returns copies of what appendTail has appended.
-func decodeTail(v []byte) (user string, outcome []byte, ok bool) {
+// decodeTail returns copies of what appendTail has appended, and the bytes after it.
+func decodeTail(v []byte) (user string, outcome, rest []byte, ok bool) {
 	user, n := protowire.ConsumeString(v)
-	if n < 0 || n == len(v) {
-		return "", nil, false
+	if n < 0 {
+		return "", nil, nil, false
 	}
-	return user, slices.Clone(v[n:]), true
+	outcome, m := protowire.ConsumeBytes(v[n:])
+	if len(outcome) == 0 {
+		return "", nil, nil, false
+	}
+	return user, slices.Clone(outcome), v[n+m:], true
 }

@@ -40,7 +40,9 @@ func (t *batch) ops() int { return len(t.rows) + len(t.changes) + len(t.removed)
 // AppendRow appends a row. Its revision must be after those of all earlier rows. The backend keeps the
 // slice, so the caller must not change it. Like all methods of this file, it is for the writer only.
 func (b *Backend) AppendRow(rev Revision, tombstone bool, row []byte) {
-	verify.Assert(rev.Compare(b.last) > 0, "row %v appended after row %v", rev, b.last)
+	if rev.Compare(b.last) <= 0 { // the arguments of Assert allocate
+		verify.Assert(false, "row %v appended after row %v", rev, b.last)
+	}
 	b.last = rev
 	b.window.appendRow(rev, tombstone, row)
 	b.active.rows = append(b.active.rows, tailRow{rev: rev, row: row, tombstone: tombstone})

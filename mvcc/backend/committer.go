@@ -110,9 +110,10 @@ func (b *Backend) write(t *batch) (err error) {
 func fill(tx *bbolt.Tx, t *batch, sum *contentSum) error {
 	rows := tx.Bucket([]byte(BucketKey.String()))
 	rows.FillPercent = rowFill
+	key := EncodeRowKey(RowID{}) // allocated once; bbolt copies keys
 	for i := range t.rows {
 		r := &t.rows[i]
-		key := EncodeRowKey(RowID{r.rev, r.tombstone})
+		key = EncodeRowKey(RowID{r.rev, r.tombstone})
 		if err := rows.Put(key.Bytes(), r.row); err != nil {
 			return err
 		}
