@@ -44,9 +44,10 @@ func (f *front) notReady() string {
 
 // admit delays a new gRPC connection while the member does not serve. It reports whether there is a member to answer.
 func (f *front) admit(done <-chan struct{}) bool {
+	begin := time.Now()
 	if f.awaitStart(done) && f.member.Load().Health().Absent() != "" {
 		select {
-		case <-time.After(headStart):
+		case <-time.After(headStart - time.Since(begin)):
 		case <-done:
 		case <-f.ending.Done():
 		}

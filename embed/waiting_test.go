@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -137,6 +138,26 @@ func TestBecomesReady(t *testing.T) {
 		wantNoError(t, <-written, "an early write")
 	}
 	wantNoError(t, <-checked, "/livez")
+}
+
+// A member delays a connection for at most patience, also if its start ends meanwhile without a member that serves.
+// coordd status depends on that.
+func TestAdmissionTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, memberConfig(t, NewNetwork(), t.TempDir(), 0))
+		time.Sleep(time.Second)
+		admit := func(want time.Duration) {
+			t.Helper()
+			begin := time.Now()
+			if !n.front.admit(nil) || time.Since(begin) != want {
+				t.Errorf("a connection has waited for %v, want %v", time.Since(begin), want)
+			}
+		}
+		admit(1500 * time.Millisecond)
+		time.AfterFunc(1400*time.Millisecond, n.front.endStart)
+		admit(1400 * time.Millisecond)
+		admit(headStart)
+	})
 }
 
 // A client that has another endpoint is not disturbed by a member that waits.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/doctor"
 )
 
@@ -22,10 +23,24 @@ func (s *settings) diagnosticError(err error) error {
 	return s.advise(err)
 }
 
+// describe returns the description by the endpoint of c. If target is not 0, the first call has that
+// deadline. A member that was slow to connect then waits less for the others. If the deadline passes
+// nevertheless, describe calls again without it.
+func describe(ctx context.Context, c *client.Client, target time.Duration) (*coorddpb.DescribeResponse, error) {
+	if target > 0 {
+		first, cancel := context.WithTimeout(ctx, target)
+		defer cancel()
+		if d, err := c.Describe(first, ""); err == nil || first.Err() == nil || ctx.Err() != nil {
+			return d, err
+		}
+	}
+	return c.Describe(ctx, "")
+}
+
 // describeAll asks all endpoints at once. It returns when all have answered, when enough accepts a
 // description, or when there is a description and the time patience has passed. The error is that of
-// the first endpoint if there is no description.
-func (s *settings) describeAll(ctx context.Context, patience time.Duration, enough func(*coorddpb.DescribeResponse) bool) ([]doctor.Answer, error) {
+// the first endpoint if there is no description. For target, see describe.
+func (s *settings) describeAll(ctx context.Context, target, patience time.Duration, enough func(*coorddpb.DescribeResponse) bool) ([]doctor.Answer, error) {
 	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
 	defer stop()
 	answers := make([]doctor.Answer, len(s.endpoints))
@@ -37,7 +52,7 @@ func (s *settings) describeAll(ctx context.Context, patience time.Duration, enou
 		}
 		defer c.Close() //nolint:errcheck // always returns nil
 		go func() {
-			d, err := c.Describe(asking, "")
+			d, err := describe(asking, c, target)
 			answers[i] = doctor.Answer{Endpoint: endpoint, Description: d, Err: s.diagnosticError(err)}
 			done <- i
 		}()

@@ -55,7 +55,7 @@ func newDoctor(s *settings) *cobra.Command {
 }
 
 func (s *settings) examineCluster(cmd *cobra.Command) error {
-	answers, err := s.describeAll(cmd.Context(), doctorPatience, func(*coorddpb.DescribeResponse) bool { return false })
+	answers, err := s.describeAll(cmd.Context(), 0, doctorPatience, func(*coorddpb.DescribeResponse) bool { return false })
 	if err != nil {
 		return err
 	}

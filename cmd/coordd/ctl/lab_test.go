@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/doctor"
 	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // lab is members in virtual time, with a network in memory. A member m has the addresses m:2379 and m:2380.
@@ -36,6 +37,8 @@ type lab struct {
 	nodes map[string]*embed.Node
 	cut   map[[2]string]bool // links from a member to a peer address that fail
 	conns map[[2]string][]net.Conn
+	pace  map[[2]string]time.Duration // time that a link needs for a kilobyte
+	admit map[string]time.Duration    // time for which a client address delays new connections
 }
 
 // inLab runs a test in a lab without members.
@@ -45,8 +48,12 @@ func inLab(t *testing.T, test func(l *lab)) {
 		l := &lab{
 			t: t, dir: t.TempDir(), network: embed.NewNetwork(), flags: func(*embed.Config) {}, env: map[string]string{"COORDD_ENDPOINTS": "m1:2379"},
 			nodes: map[string]*embed.Node{}, cut: map[[2]string]bool{}, conns: map[[2]string][]net.Conn{},
+			pace: map[[2]string]time.Duration{}, admit: map[string]time.Duration{},
 		}
 		defer func() {
+			l.mu.Lock()
+			clear(l.pace)
+			l.mu.Unlock()
 			for name := range l.nodes {
 				l.stop(name)
 			}
@@ -127,7 +134,34 @@ func (l *lab) dialPeer(ctx context.Context, from, address string) (net.Conn, err
 		return nil, errors.Join(errors.New("no route to host"), conn.Close())
 	}
 	l.conns[link] = append(l.conns[link], conn)
-	return conn, nil
+	return pacedConn{conn, l, link}, nil
+}
+
+// pacedConn is a connection to a peer address that writes at the pace of its link.
+type pacedConn struct {
+	net.Conn
+	l    *lab
+	link [2]string
+}
+
+func (c pacedConn) Write(p []byte) (int, error) {
+	const step = 50 * time.Millisecond // so that a new pace also applies to a write that waits
+	for waited := time.Duration(0); ; waited += step {
+		c.l.mu.Lock()
+		need := c.l.pace[c.link] * time.Duration(len(p)) / 1000
+		c.l.mu.Unlock()
+		if waited+step > need {
+			return c.Conn.Write(p)
+		}
+		time.Sleep(step)
+	}
+}
+
+// throttle sets the time that a member needs to send a kilobyte to another one.
+func (l *lab) throttle(from, to string, pace time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pace[[2]string{from, to + ":2380"}] = pace
 }
 
 // sever cuts or restores the links between two members.
@@ -144,10 +178,13 @@ func (l *lab) sever(a, b string, cut bool) {
 
 func (l *lab) dialClient(ctx context.Context, _, address string) (net.Conn, error) {
 	l.mu.Lock()
-	n := l.nodes[strings.TrimSuffix(address, ":2379")]
+	n, delay := l.nodes[strings.TrimSuffix(address, ":2379")], l.admit[address]
 	l.mu.Unlock()
 	if n == nil {
-		return nil, errors.New("connection refused")
+		return l.network.Dial(ctx, address) // refused, unless a proxy listens
+	}
+	if err := backoff.Sleep(ctx, delay); err != nil {
+		return nil, err
 	}
 	return n.Dialer()(ctx, address)
 }

@@ -20,6 +20,8 @@ const (
 	exitDegraded = 2
 	// statusPatience is the time for which status waits for an endpoint that sees a leader.
 	statusPatience = 1500 * time.Millisecond
+	// statusTarget is the time within which status wants a description, including the connection.
+	statusTarget = 1950 * time.Millisecond
 )
 
 func newStatus(s *settings) *cobra.Command {
@@ -32,7 +34,7 @@ func newStatus(s *settings) *cobra.Command {
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			answers, err := s.describeAll(cmd.Context(), statusPatience, func(d *coorddpb.DescribeResponse) bool {
+			answers, err := s.describeAll(cmd.Context(), statusTarget, statusPatience, func(d *coorddpb.DescribeResponse) bool {
 				return doctor.Summarize(d).Condition != doctor.Unavailable
 			})
 			if err != nil {

@@ -1,16 +1,23 @@
 package ctl
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
 	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/proxy"
 )
 
 // Status follows a cluster from healthy to unavailable, with a password, and always answers within two seconds.
@@ -48,6 +55,97 @@ func TestStatus(t *testing.T) {
 		status("", 1, "is unavailable: m1 sees no leader")
 		status("-w json", 1, `"condition":"unavailable"`, `"tolerated_failures":0`)
 		status("--endpoints m3:2379", 1, "connection refused")
+	})
+}
+
+// A member that has not become ready delays connections for up to 1.5 s, see TestAdmissionTime of package embed. Status
+// answers within two seconds also if another member is frozen then.
+func TestStatusAfterSlowConnection(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.lead("m2")
+		for _, c := range []struct{ delay, least, most time.Duration }{
+			{0, time.Second, time.Second},
+			{time.Second, 1500 * time.Millisecond, 2 * time.Second},
+			{1500 * time.Millisecond, 1800 * time.Millisecond, 2 * time.Second},
+			{1900 * time.Millisecond, 2 * time.Second, 3 * time.Second}, // too late, but no error
+		} {
+			l.admit["m1:2379"] = c.delay
+			l.throttle("m1", "m3", time.Hour)
+			begin := time.Now()
+			l.want("status", 2, "m2 leads", "m3 voter does not answer")
+			if took := time.Since(begin); took < c.least || took > c.most {
+				l.t.Errorf("took %v with a connection after %v", took, c.delay)
+			}
+			l.throttle("m1", "m3", 0)
+			l.settle()
+		}
+	})
+}
+
+// proxy starts a grpc-proxy for m1 to m3 at the address proxy:2379.
+func (l *lab) proxy(namespace string) (stop func()) {
+	p, err := proxy.New(proxy.Config{
+		Endpoints: []string{"m1:2379", "m2:2379", "m3:2379"}, Client: []client.Option{client.WithDialer(l.dialClient)}, Namespace: namespace,
+	})
+	testnode.Must(l.t, err)
+	ln, err := l.network.Listen("proxy:2379")
+	testnode.Must(l.t, err)
+	served := make(chan error, 1)
+	go func() { served <- p.Serve(ln) }()
+	return func() {
+		p.Close(l.t.Context())
+		testnode.Must(l.t, <-served)
+	}
+}
+
+// A proxy lists only itself as a member. Names work nevertheless, unless it has a namespace.
+func TestMemberNamesThroughProxy(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3", "db1")
+		l.lead("m1")
+		l.env["COORDD_ENDPOINTS"] = "proxy:2379"
+		func() {
+			defer l.proxy("app/")()
+			l.want("status", 1, "a proxy with a namespace")
+			l.want("top", 1, "a proxy with a namespace")
+			l.want("member remove m3", 128, "the name of a member")
+		}()
+		defer l.proxy("")()
+		if out := l.want("member list", 0); strings.Contains(out, "db1") {
+			l.t.Errorf("the proxy lists the members: %s", out)
+		}
+		l.want("member update m3 --peer-urls http://m3:2380", 0, fmt.Sprintf("%x", l.nodes["m3"].ID()))
+		l.want("member remove m4", 128, "the name of a member")
+		l.want("member remove db1", 0, fmt.Sprintf("%x", l.nodes["db1"].ID()))
+		l.settle()
+		l.want("status", 0, "3 of 3 work")
+	})
+}
+
+// A proxy sends each call to another member. Top counts each member once nevertheless.
+func TestTopThroughProxy(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		defer l.proxy("")()
+		var writers sync.WaitGroup
+		ctx, stop := context.WithCancel(l.t.Context())
+		defer writers.Wait()
+		defer stop()
+		for name, n := range l.nodes {
+			writers.Go(func() {
+				for pause := 250 * time.Millisecond; backoff.Sleep(ctx, pause) == nil; pause = 500 * time.Millisecond {
+					_, _ = n.Client().Get(ctx, name+"/key") // top counts errors, too
+				}
+			})
+		}
+		for range 3 {
+			var f top.Frame
+			testnode.Must(l.t, json.Unmarshal([]byte(l.want("top --endpoints proxy:2379 -w json", 0)), &f))
+			if want := []top.Rate{{Name: "m1/", PerSecond: 2}, {Name: "m2/", PerSecond: 2}, {Name: "m3/", PerSecond: 2}}; !slices.Equal(f.Prefixes, want) {
+				l.t.Errorf("the frame is %+v", f)
+			}
+		}
 	})
 }
 

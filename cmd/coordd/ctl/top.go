@@ -65,7 +65,7 @@ var errOtherMember = errors.New("another member answers")
 
 // measure returns a frame. It returns an error if no member has measured anything.
 func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
-	answers, err := m.describeAll(ctx, 0, func(*coorddpb.DescribeResponse) bool { return true })
+	answers, err := m.describeAll(ctx, 0, 0, func(*coorddpb.DescribeResponse) bool { return true })
 	if err != nil {
 		return top.Frame{}, err
 	}

@@ -28,9 +28,10 @@ import (
 const (
 	// connectedWait is the time that a connected member has for its report.
 	connectedWait = time.Second
-	// unconnectedWait is that time for other members. It is short, because the caller may have
-	// waited for a starting member already.
-	unconnectedWait = 300 * time.Millisecond
+	// shortWait is that time for other members, and the least time for a caller with a near deadline.
+	shortWait = 300 * time.Millisecond
+	// responseTime is the time before the deadline of the caller at which the wait ends.
+	responseTime = 200 * time.Millisecond
 )
 
 // Peers are the other members.
@@ -41,7 +42,7 @@ type Peers interface {
 }
 
 // Gather asks all members without a report for it, and sets the report or the reason why there is
-// none.
+// none. If ctx has a near deadline, Gather waits less, so that the response arrives before it.
 func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescription) {
 	var asking sync.WaitGroup
 	for _, m := range members {
@@ -55,7 +56,10 @@ func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescript
 func ask(ctx context.Context, peers Peers, m *coorddpb.MemberDescription) {
 	wait := connectedWait
 	if peers.ActiveSince(m.Member.ID).IsZero() {
-		wait = unconnectedWait
+		wait = shortWait
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, max(time.Until(deadline)-responseTime, shortWait)).Truncate(time.Millisecond)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
