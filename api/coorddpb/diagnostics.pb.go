@@ -354,7 +354,10 @@ type MemberReport struct {
 	// setup contains its settings.
 	Setup *Setup `protobuf:"bytes,19,opt,name=setup,proto3" json:"setup,omitempty"`
 	// auth_enabled is true if authentication is enabled in its data.
-	AuthEnabled   bool `protobuf:"varint,20,opt,name=auth_enabled,json=authEnabled,proto3" json:"auth_enabled,omitempty"`
+	AuthEnabled bool `protobuf:"varint,20,opt,name=auth_enabled,json=authEnabled,proto3" json:"auth_enabled,omitempty"`
+	// slow_clients has the number of watchers that are behind, by the user and the address of their
+	// client. It contains at most the eight clients with the most.
+	SlowClients   []*Tally `protobuf:"bytes,21,rep,name=slow_clients,json=slowClients,proto3" json:"slow_clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +530,13 @@ func (x *MemberReport) GetAuthEnabled() bool {
 		return x.AuthEnabled
 	}
 	return false
+}
+
+func (x *MemberReport) GetSlowClients() []*Tally {
+	if x != nil {
+		return x.SlowClients
+	}
+	return nil
 }
 
 // Link is the connection from one member to another.
@@ -1499,7 +1509,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xab\x05\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe4\x05\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1521,7 +1531,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\abackups\x18\x11 \x01(\v2\x16.coordd.native.BackupsR\abackups\x122\n" +
 	"\brefusals\x18\x12 \x03(\v2\x16.coordd.native.RefusalR\brefusals\x12*\n" +
 	"\x05setup\x18\x13 \x01(\v2\x14.coordd.native.SetupR\x05setup\x12!\n" +
-	"\fauth_enabled\x18\x14 \x01(\bR\vauthEnabled\"J\n" +
+	"\fauth_enabled\x18\x14 \x01(\bR\vauthEnabled\x127\n" +
+	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\"J\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
@@ -1651,19 +1662,20 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	8,  // 8: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
 	9,  // 9: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
 	10, // 10: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	11, // 11: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	16, // 12: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	14, // 13: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	15, // 14: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	15, // 15: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	15, // 16: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	15, // 17: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	15, // 18: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	15, // 11: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	11, // 12: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	16, // 13: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	14, // 14: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	15, // 15: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	15, // 16: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	15, // 17: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	15, // 18: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	15, // 19: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }

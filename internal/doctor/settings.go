@@ -165,7 +165,7 @@ func (e *exam) clients() {
 		// A new watcher is behind while it reads the history.
 		if earlier := m.before(patience); earlier != nil &&
 			!slices.ContainsFunc(m.within(millis(earlier.AgeMs)), func(s *coorddpb.Sample) bool { return s.SlowWatchers == 0 }) {
-			e.add("slow-watchers", Advice, fmt.Sprintf("On %s, %d of %d watchers are behind, and some have been for %s.", m.name, m.now().SlowWatchers, m.now().Watchers, Span(millis(earlier.AgeMs))),
+			e.add("slow-watchers", Advice, fmt.Sprintf("On %s, %d of %d watchers are behind, and some have been for %s.%s", m.name, m.now().SlowWatchers, m.now().Watchers, Span(millis(earlier.AgeMs)), m.slowClients()),
 				"Their clients read events more slowly than they happen. A compaction cancels a watcher that is behind it.",
 				Step{"Make these clients read their events at once, or watch fewer keys. To see the busiest watches:", top})
 		}
@@ -179,4 +179,17 @@ func (e *exam) clients() {
 				Step{"Correct the client, or raise the limit (docs/limits.md). To see what it does:", top})
 		}
 	}
+}
+
+// slowClients returns a further sentence with the clients whose watchers are behind, or "" if m names
+// none.
+func (m *member) slowClients() string {
+	var list []string
+	for _, t := range m.Report.GetSlowClients() {
+		list = append(list, fmt.Sprintf("%s (%d)", t.Name, t.Count))
+	}
+	if len(list) == 0 {
+		return ""
+	}
+	return " The clients with the most are: " + strings.Join(list, ", ") + "."
 }

@@ -59,7 +59,7 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	d.Restricted = true
 	for _, m := range d.Members {
 		if m.Report != nil {
-			m.Report.Setup = nil
+			m.Report.Setup, m.Report.SlowClients = nil, nil
 		}
 		for _, refusal := range m.Report.GetRefusals() {
 			refusal.Client = ""
@@ -85,6 +85,7 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 // addToReport adds what the services know to a report of the member.
 func (s *Services) addToReport(r *coorddpb.MemberReport) {
 	r.Refusals, r.Backups.SentUnixMs = s.handlers.limits.recentRefusals(), s.Maintenance.sent.Load()
+	r.SlowClients = s.handlers.limits.slowClients(s.cfg.Hub.Lagging())
 }
 
 // passwordChecker is an optional method of [Credentials].

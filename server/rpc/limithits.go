@@ -1,15 +1,20 @@
 package rpc
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/watch"
 )
 
 const (
 	maxRefusals = 8           // that a member remembers
 	refusalAge  = time.Minute // for which it reports them
+
+	maxSlowClients = 8 // that a report names
 )
 
 // limitHit is the last time at which a client has reached the limit of a flag.
@@ -38,4 +43,28 @@ func (c *clients) recentRefusals() (list []*coorddpb.Refusal) {
 		}
 	}
 	return list
+}
+
+// slowClients returns the clients with the most lagging watchers, for a report. A watch stream counts
+// for an address, and each watcher has its own user. So a name may have both.
+func (c *clients) slowClients(lagging map[watch.Laggard]int64) []*coorddpb.Tally {
+	if len(lagging) == 0 {
+		return nil
+	}
+	names := map[*watch.Limit]string{}
+	c.mu.Lock()
+	for name, who := range c.all {
+		names[&who.watchers] = name
+	}
+	c.mu.Unlock()
+	counts := map[string]int64{}
+	for who, n := range lagging {
+		name := cmp.Or(names[who.Client], "the process of the member")
+		if user := "user " + who.User; who.User != "" && user != name {
+			name = user + " at " + name
+		}
+		counts[name] += n
+	}
+	top := activity.Top(counts)
+	return top[:min(len(top), maxSlowClients)]
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coordd/coordd/watch"
 )
 
 // A member remembers the eight clients that it has refused last, each once and for a minute.
@@ -48,4 +50,25 @@ func TestRememberedRefusals(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		check("")
 	})
+}
+
+// A report names the eight clients with the most lagging watchers.
+func TestSlowClients(t *testing.T) {
+	c, lagging := newTestClients(t, Config{}), map[watch.Laggard]int64{{User: "app"}: 100}
+	for i := range 12 {
+		who, err := c.enter(from(t, fmt.Sprint("10.0.0.", i)), new(method), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lagging[watch.Laggard{Client: &who.watchers}] = int64(i)
+	}
+	list := c.slowClients(lagging)
+	if len(list) != 8 || string(list[0].Name) != "user app at the process of the member" {
+		t.Fatal(list)
+	}
+	for i, got := range list[1:] {
+		if want := 11 - i; string(got.Name) != fmt.Sprint("10.0.0.", want) || got.Count != int64(want) {
+			t.Errorf("item %d is %v", i, got)
+		}
+	}
 }
