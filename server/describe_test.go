@@ -1,7 +1,11 @@
 package server
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -9,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -20,14 +26,15 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/replica"
-	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/rpc"
 )
 
-// These tests produce the findings of coordd doctor that need a broken disk or member. Package ctl has the others.
+// These tests produce the findings of coordd doctor that need a broken disk or member, or TLS between members, and remove
+// them by their advice. Package ctl has the others.
 
 // quickly is how much faster than in a real cluster the samples age in these tests.
 const quickly = 50
@@ -40,22 +47,46 @@ func sampled(c *cluster) *cluster {
 	return c
 }
 
-// finds waits until the description by n has a finding, or lacks it. It calls meanwhile before each look.
-func (c *cluster) finds(n *Node, check string, want bool, meanwhile ...func()) {
+// examine returns the findings for a description of a sampled cluster.
+func examine(d *coorddpb.DescribeResponse) []doctor.Finding {
+	for _, m := range d.Members {
+		for _, s := range m.Report.GetSamples() {
+			s.AgeMs *= quickly
+		}
+	}
+	return doctor.Examine([]doctor.Answer{{Description: d}}, nil)
+}
+
+// finds waits until the description by n has a finding, and returns it, or until it lacks the finding. It calls meanwhile
+// before each look.
+func (c *cluster) finds(n *Node, check string, want bool, meanwhile ...func()) (finding doctor.Finding) {
 	c.t.Helper()
 	c.eventually(fmt.Sprint("the finding ", check, " is ", want), func() error {
 		for _, f := range meanwhile {
 			f()
 		}
-		d := n.Describe(c.t.Context())
-		for _, m := range d.Members {
-			for _, s := range m.Report.GetSamples() {
-				s.AgeMs *= quickly
-			}
-		}
-		found := doctor.Examine([]doctor.Answer{{Description: d}}, nil)
-		if slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Check == check }) != want {
+		found := examine(n.Describe(c.t.Context()))
+		i := slices.IndexFunc(found, func(f doctor.Finding) bool { return f.Check == check })
+		if (i >= 0) != want {
 			return fmt.Errorf("%+v", found)
+		}
+		if want {
+			finding = found[i]
+		}
+		return nil
+	})
+	return finding
+}
+
+// recovers waits until a sampled cluster is healthy and lacks a finding, although all members have enough samples for it.
+func (c *cluster) recovers(check string) {
+	c.t.Helper()
+	c.eventually("the end of the finding "+check, func() error {
+		d := c.nodes[0].Describe(c.t.Context())
+		found := examine(d)
+		young := slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return len(m.Report.GetSamples()) < 5 })
+		if s := doctor.Summarize(d); young || s.Condition != doctor.Healthy || slices.ContainsFunc(found, func(f doctor.Finding) bool { return f.Check == check }) {
+			return fmt.Errorf("%+v, %+v", s, found)
 		}
 		return nil
 	})
@@ -80,63 +111,206 @@ func TestDescribeHangingDisk(t *testing.T) {
 	}
 }
 
+// The WAL moves to a faster disk.
 func TestDescribeSlowDisk(t *testing.T) {
 	t.Parallel()
 	c, plan := newCluster(t, 1), &vfs.Plan{}
-	var delay atomic.Int64
-	plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { <-time.After(time.Duration(delay.Load())) }})
+	var slow atomic.Bool
+	dir := c.cfgs[0].DataDir
+	plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(_ vfs.Op, path string) {
+		if slow.Load() && strings.HasPrefix(path, dir) {
+			<-time.After(150 * time.Millisecond)
+		}
+	}})
 	c.cfgs[0].FS, c.cfgs[0].tuning.sample = vfs.WithFaults(vfs.OS(), plan), time.Hour
+	afterWrites := func(n *Node) []doctor.Finding {
+		first := n.sample()
+		for range 5 {
+			put(t, n, "k", "v")
+		}
+		d := n.Describe(t.Context())
+		first.AgeMs = 30_000
+		d.Members[0].Report.Samples = slices.Insert(d.Members[0].Report.Samples, 0, first)
+		return slices.DeleteFunc(doctor.Examine([]doctor.Answer{{Description: d}}, nil), func(f doctor.Finding) bool { return f.Check != "disk-slow" })
+	}
 	n := c.run().nodes[0]
-	first := n.sample()
-	delay.Store(int64(150 * time.Millisecond))
-	for range 5 {
-		put(t, n, "k", "v")
+	slow.Store(true)
+	old := c.cfgs[0].dir().WALDir()
+	if found := afterWrites(n); len(found) != 1 || !strings.Contains(fmt.Sprint(found), "move "+old+" with all its files") {
+		t.Fatalf("%+v", found)
 	}
-	d := n.Describe(t.Context())
-	first.AgeMs = 30_000
-	d.Members[0].Report.Samples = slices.Insert(d.Members[0].Report.Samples, 0, first)
-	if found := doctor.Examine([]doctor.Answer{{Description: d}}, nil); found[0].Check != "disk-slow" {
-		t.Errorf("%+v", found)
+	c.stop(0)
+	c.cfgs[0].WALDir = filepath.Join(t.TempDir(), "wal")
+	if err := os.Rename(old, c.cfgs[0].WALDir); err != nil {
+		t.Fatal(err)
 	}
+	n = c.run().nodes[0]
+	if get(t, n, "k", false) != "v" {
+		t.Error("the writes are lost")
+	}
+	c.eventually("fast writes", func() error { // the real disk may be busy
+		if found := afterWrites(n); len(found) > 0 {
+			return fmt.Errorf("%+v", found)
+		}
+		return nil
+	})
 }
 
+// A restart ends an apply loop that is stuck.
 func TestDescribeStuckApplyLoop(t *testing.T) {
 	t.Parallel()
 	c := sampled(newCluster(t, 3)).run()
-	n := c.nodes[0]
-	free := holdApplyLoop(t, n)
+	free := holdApplyLoop(t, c.nodes[0])
 	defer free()
-	c.finds(n, "apply-stuck", true, c.tryPut(c.nodes[1]))
-	free()
-	c.finds(n, "apply-stuck", false)
+	c.finds(c.nodes[0], "apply-stuck", true, c.tryPut(c.nodes[1]))
+	ending := c.nodes[0].Ending()
+	go func() { <-ending; free() }() // as the end of a process does
+	c.stop(0)
+	c.start(0)
+	c.recovers("apply-stuck")
 }
 
+// The members get a higher --max-snapshot-rate.
 func TestDescribeStuckTransfer(t *testing.T) {
 	t.Parallel()
 	c, away := behind(t)
 	n := sampled(c).start(away)
 	c.finds(n, "transfer-stuck", true) // after the first megabyte, the next one waits for 16 s
+	for i := range c.cfgs {
+		if i != away {
+			c.stop(i)
+			c.cfgs[i].SnapshotRate = 0
+			c.start(i)
+		}
+	}
+	c.recovers("transfer-stuck")
 }
 
-func TestDescribeWrongData(t *testing.T) {
+// A member has no clock of its own in a test, so its reports get the wrong time.
+func TestDescribeClocks(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	c.cfgs[2].tuning.repair = time.Hour
-	n := c.run().nodes[2]
-	n.data.Suspect(&replica.Damage{File: n.data.File(), Err: backend.ErrChanged})
-	c.finds(c.nodes[0], "member-repairs", true)
-	c.stopAll()
+	c := sampled(newCluster(t, 3)).run()
+	var skew atomic.Int64
+	c.nodes[1].AddToReports(func(r *coorddpb.MemberReport) { r.UnixMs += skew.Load() })
+	for ms, want := range map[int64]string{time.Hour.Milliseconds(): "60 minutes ahead of", -time.Hour.Milliseconds(): "60 minutes behind"} {
+		skew.Store(ms)
+		if f := c.finds(c.nodes[0], "clocks-differ", true); f.Seen != "The clock of m2 is "+want+" that of m1." {
+			t.Error(f.Seen)
+		}
+	}
+	skew.Store(0)
+	c.recovers("clocks-differ")
+}
 
-	c = newCluster(t, 1)
-	const often = 10 * time.Millisecond
-	c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
-	n = c.run().nodes[0]
-	put(t, n, "k", strings.Repeat("some value", 500))
-	if err := n.applier.Flush(t.Context()); err != nil {
+// dropsProposals is a transport that loses the proposals of its member. It loses its campaigns, too, since a leader
+// would not send its proposals.
+type dropsProposals struct{ Transport }
+
+func (d dropsProposals) Send(msgs []*raftpb.Message) {
+	d.Transport.Send(slices.DeleteFunc(slices.Clone(msgs), func(m *raftpb.Message) bool {
+		return m.GetType() == raftpb.MsgProp || m.GetType() == raftpb.MsgPreVote
+	}))
+}
+
+// A member follows the leader, but cannot store its client URLs in the cluster.
+func TestDescribeMemberNotReady(t *testing.T) {
+	t.Parallel()
+	c := sampled(newCluster(t, 3)).run()
+	c.stop(2)
+	put(t, c.nodes[0], "k", "v")
+	working := c.cfgs[2]
+	c.cfgs[2].ClientURLs = []string{"http://127.0.0.1:2"}
+	c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {
+		t, err := peer.New(p)
+		return dropsProposals{t}, err
+	}
+	c.start(2)
+	if f := c.finds(c.nodes[0], "member-not-ready", true); !strings.HasPrefix(f.Seen, "m3 has run for") {
+		t.Error(f.Seen)
+	}
+	c.stop(2)
+	c.cfgs[2] = working
+	c.start(2)
+	c.recovers("member-not-ready")
+}
+
+// A member with a certificate of another authority runs. The advice of both sides is to correct the files, which needs no
+// restart.
+func TestDescribeRefusedCertificate(t *testing.T) {
+	t.Parallel()
+	c, ca, dirs := sampled(newCluster(t, 3)), testcert.New(t), make([]string, 3)
+	for i := range c.cfgs {
+		cfg := &c.cfgs[i]
+		dirs[i] = t.TempDir()
+		pair := ca.Issue(dirs[i], "member", "127.0.0.1")
+		o := transport.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}
+		served, err1 := o.Server()
+		client, err2 := o.Client()
+		if err := errors.Join(err1, err2, cfg.PeerListeners[0].Close()); err != nil {
+			t.Fatal(err)
+		}
+		cfg.PeerListeners, cfg.PeerClientTLS, c.served = nil, client, served
+		cfg.PeerURLs = []string{strings.Replace(cfg.PeerURLs[0], "http:", "https:", 1)}
+		cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, "http:", "https:")
+		c.listen(i)
+	}
+	c.run().stop(2)
+	testcert.New(t).Issue(dirs[2], "member", "127.0.0.1")
+	c.start(2) // c.served is still its own
+	for from, check := range map[int]string{0: "member-unreachable", 2: "quorum-lost"} {
+		c.eventually("advice about certificates", func() error {
+			found := examine(c.nodes[from].Describe(t.Context()))
+			text := fmt.Sprint(found)
+			if len(found) == 0 || found[0].Check != check || !strings.HasPrefix(found[0].Next[0].Text, "Correct the peer certificates") ||
+				strings.Contains(text, "coordd recover") || strings.Contains(text, "member remove") {
+				return errors.New(text)
+			}
+			return nil
+		})
+	}
+	ca.Issue(dirs[2], "member", "127.0.0.1")
+	c.recovers("member-unreachable")
+}
+
+// The time at which a client has saved its snapshot moves back by three days.
+func TestDescribeOldSnapshot(t *testing.T) {
+	t.Parallel()
+	c := sampled(newCluster(t, 1)).run()
+	n := c.nodes[0]
+	maintenance := services.NewMaintenanceClient(connect(t, n))
+	save := func() {
+		stream, err := maintenance.Snapshot(t.Context(), new(rpcpb.SnapshotRequest))
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if !errors.Is(err, io.EOF) {
+			t.Fatal(err)
+		}
+	}
+	save()
+	c.recovers("no-backup")
+	first := n.report().Backups.SentUnixMs
+	n.AddToReports(func(r *coorddpb.MemberReport) {
+		if r.Backups.SentUnixMs == first {
+			r.Backups.SentUnixMs -= 72 * time.Hour.Milliseconds()
+		}
+	})
+	if f := c.finds(n, "no-backup", true); !strings.HasSuffix(f.Seen, "is 3 days old.") {
+		t.Error(f.Seen)
+	}
+	c.finds(n, "no-backup", false, save)
+}
+
+// connect returns a connection to the services of a member.
+func connect(t *testing.T, n *Node) grpc.ClientConnInterface {
+	s, err := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
+	if err != nil {
 		t.Fatal(err)
 	}
-	changeFile(t, n.data.File().Path(), "some value", "same value")
-	c.finds(n, "data-damaged", true)
+	conn := inproc.New(inproc.Options{})
+	s.Register(conn)
+	t.Cleanup(func() { conn.Close(); s.Close() })
+	return conn
 }
 
 // A member that does not know yet that authentication is on must not pass on what the others report.
@@ -144,14 +318,7 @@ func TestDescribeBeforeUsersArrive(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3).run()
 	n, other := c.nodes[0], c.nodes[1]
-	s, err := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	conn := inproc.New(inproc.Options{})
-	defer conn.Close()
-	s.Register(conn)
+	conn := connect(t, n)
 	defer holdApplyLoop(t, n)()
 	for _, r := range []*requestpb.InternalRaftRequest{
 		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "root", Options: &authpb.UserAddOptions{NoPassword: true}}},

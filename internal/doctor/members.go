@@ -17,7 +17,7 @@ func (e *exam) sides() {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
 				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
 				Step{Text: "Usually the other cluster is the real one. Check that it is healthy, stop " + m.name +
-					", move its data directory to a safe place, and add it to that cluster as a new member (docs/split.md)."},
+					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/split.md)."},
 				Step{"To keep the data of " + m.name + " instead, save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
 					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
 		}
@@ -26,7 +26,7 @@ func (e *exam) sides() {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
 			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "side-"+split[0].argument()+".db")},
-			Step{Text: "Choose one side, and stop all members of the other. Move their data directories to a safe place, and add them as new members (docs/split.md)."})
+			Step{Text: "Choose one side, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen side still lists (docs/split.md)."})
 	}
 }
 

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"time"
@@ -37,7 +39,11 @@ func (e *exam) disks() {
 		if syncs < minSyncs || mean < slowSync {
 			continue
 		}
-		next := []Step{{"Move other programs, such as backups and logs, off that disk, or put the WAL on a faster one with --wal-dir. To see who uses it:", "iostat -x 1 5"}}
+		next := []Step{
+			{"Move other programs, such as backups and logs, off that disk. To see how busy it is:", "iostat -x 1 5"},
+			{fmt.Sprintf("Or stop %s, move %s with all its files to a faster disk, and start %[1]s with the new path as --wal-dir. First see whether it may be restarted:", m.name, m.walDir()),
+				e.command("status")},
+		}
 		others := e.those(func(o *member) bool { return o != m && o.votes() && e.trouble(o) == "" })
 		if m == e.leader && len(others) > 0 {
 			next = append(next, Step{"Meanwhile, let another member lead:", e.at(m.Member.GetClientURLs(), "move-leader", others[0].argument())})
@@ -45,6 +51,11 @@ func (e *exam) disks() {
 		e.add("disk-slow", Urgent, fmt.Sprintf("On %s, the last %d fsyncs of the WAL took %s on average.", m.name, syncs, Span(mean)),
 			"Writes wait for the disks of a majority, and a slow disk of the leader causes elections. A suitable disk takes less than 10 ms.", next...)
 	}
+}
+
+// walDir returns the directory of the WAL of m. It begins with a placeholder if it is unknown.
+func (m *member) walDir() string {
+	return cmp.Or(m.Report.GetSetup().GetWalDir(), path.Join(m.dataDir(), "member", "wal"))
 }
 
 // compact returns steps that end with the removal of the history.
@@ -153,7 +164,9 @@ func (e *exam) integrity() {
 		case a.MemberId == 0:
 			e.add("data-differ", Broken, "The members have different data, and no majority agrees.", "The cluster refuses writes, and reads depend on the member.",
 				Step{Text: "Start the members that are down. Their answers can make a majority."},
-				Step{"Otherwise see which members differ, and choose the right ones as docs/integrity.md says:", e.command("endpoint", "hashkv", "--cluster")})
+				Step{"Otherwise see which members differ, and choose the right ones as docs/integrity.md says:", e.command("endpoint", "hashkv", "--cluster")},
+				Step{"Remove each wrong member while it runs, and keep its data directory:", e.command("member", "remove", "WRONG_MEMBER")},
+				Step{"Then allow writes again, and add new members (docs/members.md):", e.command("alarm", "disarm")})
 		}
 	}
 }
@@ -173,11 +186,12 @@ func (e *exam) backups() {
 		if b.SavedUnixMs != 0 {
 			seen = fmt.Sprintf("The newest backup of %s is %s old.", m.name, Span(m.since(b.SavedUnixMs)))
 		}
+		advice := "A member saves backups only after it has become ready, so follow the other findings. If it is ready, check whether the disk of its --backup-dir hangs."
 		if b.Error != "" {
 			seen += " The last attempt has failed: " + sentence(b.Error)
+			advice = "Correct that error: usually its --backup-dir lacks space or permissions. The member tries again within ten minutes."
 		}
-		e.add("backup-fails", Urgent, seen, "After the loss of the cluster, all later writes would be lost.",
-			Step{Text: "Check the space and the permissions of its --backup-dir. The member tries again within ten minutes."}, save)
+		e.add("backup-fails", Urgent, seen, "After the loss of the cluster, all later writes would be lost.", Step{Text: advice}, save)
 	}
 	if len(scheduled) > 0 && !slices.ContainsFunc(scheduled, func(m *member) bool { return !m.Report.Backups.OnDataDisk }) && e.complete() {
 		e.add("backup-on-data-disk", Advice, fmt.Sprintf("The backups of %s are in the same file system as the data.", names(scheduled)),

@@ -1,36 +1,41 @@
 package ctl
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/doctor"
 	"github.com/coordd/coordd/internal/testcert"
 	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // Each test produces findings on real members, and removes them by their advice. Package server has those that need
-// a broken disk.
+// a fault inside of a member, or TLS between members.
 
 const allEndpoints = "--endpoints m1:2379,m2:2379,m3:2379"
 
 func TestDoctorUnderLoad(t *testing.T) {
 	inLab(t, func(l *lab) {
-		l.flags = func(c *embed.Config) { c.AutoCompactionRetention = "1h" }
+		l.flags = compacting
 		l.found("m1", "m2", "m3")
-		l.want(strings.Replace(l.findings(allEndpoints, "no-backup")[0].Next[0].Command, "backup.db", filepath.Join(l.dir, "backup.db"), 1), 0)
+		l.follow(l.findings(allEndpoints, "no-backup")[0], "snapshot save")
 		for range 5 {
 			l.write(50, 1000, 100*time.Millisecond)
 			l.want("doctor", 0, "No findings.")
@@ -69,9 +74,95 @@ func TestDoctorLostMembers(t *testing.T) {
 		l.start("m2") // a lost machine boots
 		l.settle()
 		l.findings("--endpoints m2:2379", "stands-aside")
-		l.findings("--endpoints m1:2379,m2:2379", "different-clusters")
+		l.follow(l.findings("--endpoints m1:2379,m2:2379", "different-clusters")[0], "doctor --endpoints m1:2379")
 		l.stop("m2")
 		l.findings("--data-dir "+filepath.Join(l.dir, "m2"), "held-back")
+		l.rejoin("m2", "m1")
+		l.rejoin("m3", "m1", "m2")
+		l.findings(allEndpoints)
+
+		l.stop("m3") // for good
+		l.settle()
+		l.follow(l.findings("", "member-down")[0], "member remove")
+		l.rejoin("m3", "m1", "m2")
+		l.findings(allEndpoints)
+	})
+}
+
+// recoverFirst makes m1 a cluster of its own while m2 and m3 are down.
+func (l *lab) recoverFirst() {
+	l.found("m1", "m2", "m3")
+	l.write(1, 1, time.Second)
+	l.stop("m1", "m2", "m3")
+	l.want("recover --force --data-dir "+l.path("m1"), 0)
+	l.start("m1")
+	l.settle()
+}
+
+// The operator keeps the members that stand aside, and gives up the recovered cluster.
+func TestDoctorOverrule(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.recoverFirst()
+		l.start("m2")
+		l.start("m3")
+		l.settle()
+		l.stop("m2")
+		l.findings("--data-dir "+l.path("m2"), "held-back")
+		l.start("m2")
+		l.settle()
+		aside := l.findings("--endpoints m2:2379", "stands-aside", "stands-aside")[0]
+		l.want("snapshot save "+l.path("other.db"), 0)
+		l.stop("m1")
+		l.follow(aside, "overrule")
+		l.settle()
+		l.follow(l.findings("--endpoints m2:2379", "member-down")[0], "member remove")
+		l.rejoin("m1", "m2", "m3")
+		l.findings(allEndpoints)
+		l.stop("m2")
+		l.findings("--data-dir " + l.path("m2"))
+	})
+}
+
+// The old members boot behind a partition, and both clusters serve when they meet.
+func TestDoctorSplit(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.recoverFirst()
+		partition := func(cut bool) { l.sever("m1", "m2", cut); l.sever("m1", "m3", cut) }
+		partition(true)
+		l.start("m2")
+		l.start("m3")
+		for range 4 {
+			l.settle()
+			l.want("put k recovered", 0)
+			l.want("put k old --endpoints m2:2379", 0)
+		}
+		partition(false)
+		l.settle()
+		l.follow(l.findings("", "split")[0], "snapshot save")
+		l.follow(l.findings("--endpoints m2:2379", "split", "member-down")[0], "snapshot save")
+		l.stop("m2", "m3")
+		l.settle()
+		l.findings("")
+		l.rejoin("m2", "m1")
+		l.rejoin("m3", "m1", "m2")
+		l.findings(allEndpoints)
+		l.want("get k --endpoints m3:2379", 0, "recovered")
+	})
+}
+
+// The link from the leader to a member carries less than the clients write.
+func TestDoctorMemberBehind(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = compacting
+		l.found("m1", "m2", "m3")
+		l.lead("m1")
+		l.throttle("m1", "m3", 10*time.Millisecond)
+		l.write(300, 40_000, 100*time.Millisecond)
+		behind := l.findings("--endpoints m2:2379", "member-behind")[0]
+		l.throttle("m1", "m3", 0)
+		l.settle()
+		l.follow(behind, "status")
+		l.findings(allEndpoints)
 	})
 }
 
@@ -137,6 +228,8 @@ func TestDoctorAddresses(t *testing.T) {
 		l.start("m1", "m1")
 		l.settle()
 		l.findings("", "force-new-cluster")
+		l.restartAlone(func(*embed.Config) {})
+		l.findings("")
 	})
 }
 
@@ -176,15 +269,45 @@ func TestDoctorSpace(t *testing.T) {
 		l.want(strings.SplitN(out[i:], "\n", 2)[0], 0)
 		l.settle()
 		l.findings("")
-
-		l.stop("m1")
-		l.flags = func(c *embed.Config) { c.QuotaBytes = 1 << 60 }
-		l.start("m1", "m1")
-		l.settle()
-		if runtime.GOOS == "linux" { // elsewhere the size of a disk is unknown
-			l.findings("", "disk-below-quota")
-		}
 	})
+}
+
+// Both kinds of advice work against a history that grows, and against data near the quota.
+func TestDoctorHistory(t *testing.T) {
+	for _, compact := range []bool{false, true} {
+		t.Run(fmt.Sprint("compact ", compact), func(t *testing.T) {
+			inLab(t, func(l *lab) {
+				l.flags = func(c *embed.Config) { c.QuotaBytes = 4 << 20 }
+				l.found("m1")
+				l.write(33, 100<<10, time.Second)
+				found := l.findings("", "quota-near", "history-grows")
+				if compact {
+					l.follow(found[1], "snapshot save")
+					l.follow(found[1], "coordd compaction")
+				} else {
+					l.restartAlone(func(c *embed.Config) {
+						c.QuotaBytes, c.AutoCompactionRetention = l.advisedQuota(found[0]), l.advised(found[1], `--auto-compaction-retention (\w+)`)
+					})
+				}
+				l.write(15, 100<<10, time.Second)
+				l.findings("")
+			})
+		})
+	}
+}
+
+// restartAlone starts the only member again, with other flags.
+func (l *lab) restartAlone(flags func(*embed.Config)) {
+	l.stop("m1")
+	l.flags = flags
+	l.found("m1")
+}
+
+// advisedQuota returns the quota in the advice of a finding.
+func (l *lab) advisedQuota(f doctor.Finding) int64 {
+	quota, err := strconv.ParseInt(l.advised(f, `--quota-backend-bytes (\d+)`), 10, 64)
+	testnode.Must(l.t, err)
+	return quota
 }
 
 func TestDoctorAlarm(t *testing.T) {
@@ -209,6 +332,121 @@ func TestDoctorBackups(t *testing.T) {
 		l.settle()
 		l.findings("", "backup-on-data-disk")
 		l.want("status", 0, "s ago")
+
+		testnode.Must(l.t, os.Rename(blocked, l.path("away")))
+		testnode.Must(l.t, os.WriteFile(blocked, nil, 0o600))
+		l.wait(3 * time.Minute)
+		l.want("doctor", 1, "The newest backup of m1 is 3 minutes old. The last attempt has failed", "not a directory")
+		testnode.Must(l.t, errors.Join(os.Remove(blocked), os.Rename(l.path("away"), blocked)))
+		l.settle()
+		l.findings("", "backup-on-data-disk")
+	})
+}
+
+// A member that does not become ready makes no attempt to save a backup.
+func TestDoctorOverdueBackup(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) {
+			c.Heartbeat, c.ElectionTimeout = 500*time.Millisecond, 2500*time.Millisecond // fewer ticks
+			if c.Name == "m2" {
+				c.Backup.Dir, c.Backup.Interval = l.path("backups"), time.Minute
+			}
+		}
+		l.found("m1", "m2")
+		l.wait(time.Minute)
+		l.stop("m2")
+		l.cutLink("m2", "m1", true)
+		l.start("m2", "m1", "m2")
+		l.wait(11 * time.Minute)
+		l.findings("", "no-leader", "member-unreachable")
+		l.wait(2 * time.Minute)
+		l.advised(l.findings("", "no-leader", "member-unreachable", "backup-fails")[2], "(only after it has become ready)")
+		l.cutLink("m2", "m1", false)
+		l.wait(time.Minute)
+		l.findings("", "even-voters", "backup-on-data-disk")
+	})
+}
+
+// Only root sees whose watchers are behind.
+func TestDoctorNamesSlowWatchers(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = compacting
+		l.found("m1")
+		for _, line := range []string{
+			"user add root:secret", "user add slow:secret", "user add quick:secret", "role add app", "role grant-permission app read app/ --prefix",
+			"user grant-role slow app", "user grant-role quick app", "auth enable",
+		} {
+			l.want(line, 0)
+		}
+		watch := func(user string) services.Watch_WatchClient {
+			conn, err := grpc.NewClient("passthrough:///m1", grpc.WithContextDialer(l.nodes["m1"].Dialer()), grpc.WithTransportCredentials(insecure.NewCredentials()))
+			testnode.Must(l.t, err)
+			l.t.Cleanup(func() { _ = conn.Close() })
+			login, err := services.NewAuthClient(conn).Authenticate(l.t.Context(), &rpcpb.AuthenticateRequest{Name: user, Password: "secret"})
+			testnode.Must(l.t, err)
+			w, err := services.NewWatchClient(conn).Watch(metadata.AppendToOutgoingContext(l.t.Context(), "token", login.Token), grpc.MaxCallRecvMsgSize(1<<30))
+			testnode.Must(l.t, err)
+			testnode.Must(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("app/config/key")}}}))
+			return w
+		}
+		read := func(w services.Watch_WatchClient) {
+			for err := error(nil); err == nil; {
+				_, err = w.Recv()
+			}
+		}
+		slow := []services.Watch_WatchClient{watch("slow"), watch("slow")}
+		go read(watch("quick"))
+		l.wait(time.Second)
+		l.write(80, 100<<10, 0)
+		l.settle()
+		if seen := l.findings("--user root:secret", "slow-watchers")[0].Seen; !strings.HasSuffix(seen, "The clients with the most are: user slow at bufconn (2).") {
+			l.t.Error(seen)
+		}
+		if seen := l.findings("--user quick:secret", "slow-watchers")[0].Seen; !strings.Contains(seen, "2 of 3 watchers") || strings.Contains(seen, "slow") {
+			l.t.Error(seen)
+		}
+		for _, w := range slow {
+			go read(w)
+		}
+		l.wait(time.Second)
+		l.findings("--user root:secret")
+	})
+}
+
+// A running member reads replaced certificates and authorities.
+func TestDoctorCertificates(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	inLab(t, func(l *lab) {
+		old, next, dir, trusted := testcert.New(l.t), testcert.New(l.t), l.t.TempDir(), l.path("ca.pem")
+		old.Trust(trusted)
+		pair := old.Issue(dir, "member", "m1")
+		l.flags = func(c *embed.Config) {
+			c.PeerTLS = embed.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: trusted}
+		}
+		l.found("m1")
+		found := l.findings("", "certificate-expires", "certificate-expires")
+		l.advised(found[0], "(Replace the file and its key)")
+		l.advised(found[1], "(Add a new authority)")
+		next.Extend(year)
+		old.Trust(trusted, next)
+		next.Validity = year
+		next.Issue(dir, "member", "m1")
+		l.settle()
+		if f := l.findings("", "certificate-expires")[0]; f.Severity != doctor.Advice {
+			l.t.Error(f)
+		}
+		next.Trust(trusted)
+		l.settle()
+		l.findings("")
+
+		_, err := transport.SelfSigned(l.path("m1/fixtures/peer"), []string{"localhost", "127.0.0.1", "::1", "m1"}, year, time.Now().Add(20*24*time.Hour-year))
+		testnode.Must(l.t, err)
+		auto := func(c *embed.Config) { c.PeerTLS.Auto = true }
+		l.restartAlone(auto)
+		generated := l.advised(l.findings("", "certificate-expires")[0], `after moving (\S+) away`)
+		testnode.Must(l.t, os.Rename(generated, l.path("away")))
+		l.restartAlone(auto)
+		l.findings("")
 	})
 }
 
@@ -289,18 +527,14 @@ func TestDoctorDataDir(t *testing.T) {
 		l.want("doctor "+flags, 0, fmt.Sprintf("Member: m1 (%x)", id), "revision 4;", "are whole", "No findings")
 		l.want("doctor --data-dir "+l.dir, 1, "cannot find a member")
 		l.findings("--data-dir "+d.Root, "wal-missing")
-		damage := func(path string) {
-			data, err := os.ReadFile(path)
-			testnode.Must(l.t, err)
-			testnode.Must(l.t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("vvvvvvvv"), []byte("vvvvwvvv")), 0o600))
-		}
+		l.findings(flags)
 		segments, _ := filepath.Glob(filepath.Join(d.WAL, "*.wal"))
-		damage(segments[0])
+		l.damage(segments[0])
 		rescue := l.findings(flags, "wal-damaged")[0]
 		delete(l.env, "COORDD_USER")
 		l.want(strings.Replace(rescue.Next[1].Command, " rescued", " "+filepath.Join(l.dir, "rescued"), 1), 0)
 		l.findings("--data-dir " + filepath.Join(l.dir, "rescued"))
-		damage(d.Data())
+		l.damage(d.Data())
 		l.findings(flags, "data-damaged", "wal-damaged")
 	})
 }

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -166,13 +168,18 @@ func (l *lab) throttle(from, to string, pace time.Duration) {
 
 // sever cuts or restores the links between two members.
 func (l *lab) sever(a, b string, cut bool) {
+	l.cutLink(a, b, cut)
+	l.cutLink(b, a, cut)
+}
+
+// cutLink cuts or restores the link from one member to another.
+func (l *lab) cutLink(from, to string, cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, link := range [][2]string{{a, b + ":2380"}, {b, a + ":2380"}} {
-		l.cut[link] = cut
-		for _, conn := range l.conns[link] {
-			_ = conn.Close()
-		}
+	link := [2]string{from, to + ":2380"}
+	l.cut[link] = cut
+	for _, conn := range l.conns[link] {
+		_ = conn.Close()
 	}
 }
 
@@ -232,14 +239,43 @@ func (l *lab) findings(flags string, checks ...string) []doctor.Finding {
 	return found
 }
 
-// follow runs the command in the advice of a finding that contains a text.
-func (l *lab) follow(f doctor.Finding, text string) {
+// follow runs the command in the advice of a finding that contains a text. Snapshots go to the directory of the lab.
+// fill has pairs of a placeholder and its value.
+func (l *lab) follow(f doctor.Finding, text string, fill ...string) string {
 	l.t.Helper()
 	i := slices.IndexFunc(f.Next, func(s doctor.Step) bool { return strings.Contains(s.Command, text) })
 	if i < 0 {
 		l.t.Fatalf("no command with %q in %+v", text, f)
 	}
-	l.want(f.Next[i].Command, 0)
+	command := strings.NewReplacer(fill...).Replace(f.Next[i].Command)
+	return l.want(snapshotFile.ReplaceAllStringFunc(command, l.path), 0)
+}
+
+var snapshotFile = regexp.MustCompile(`[\w-]+\.db\b`)
+
+// advised returns the first group of a pattern in the advice of a finding.
+func (l *lab) advised(f doctor.Finding, pattern string) string {
+	l.t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(fmt.Sprint(f.Next))
+	if match == nil {
+		l.t.Fatalf("no advice with %q in %+v", pattern, f)
+	}
+	return match[1]
+}
+
+// path returns the path of a file of the lab, such as the data directory of a member.
+func (l *lab) path(name string) string { return filepath.Join(l.dir, name) }
+
+// rejoin moves the data directory of a stopped member away, and adds it to the cluster of others as a new member.
+func (l *lab) rejoin(name string, others ...string) {
+	l.t.Helper()
+	testnode.Must(l.t, os.Rename(l.path(name), filepath.Join(l.t.TempDir(), name)))
+	l.want(fmt.Sprintf("member add %s --peer-urls http://%[1]s:2380 --endpoints %s:2379", name, others[0]), 0)
+	flags := l.flags
+	l.flags = func(c *embed.Config) { flags(c); c.ClusterState = "existing" }
+	l.start(name, append(others, name)...)
+	l.flags = flags
+	l.settle()
 }
 
 // write puts a value of a size n times, with a pause after each.
