@@ -50,6 +50,9 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
 	}
 	d := n.Describe(ctx)
+	if err := ctx.Err(); err != nil { // the other members have not had their time
+		return nil, err
+	}
 	switch users := s.node.Users(); {
 	case !users.Enabled && d.AuthEnabled:
 		return nil, status.Error(codes.Unavailable, "coordd: this member has not received the users of its cluster yet: ask another member")
