@@ -50,6 +50,9 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 		return s.UnimplementedDiagnosticsServer.Describe(ctx, r)
 	}
 	d := n.Describe(ctx)
+	if err := ctx.Err(); err != nil { // the other members have not had their time
+		return nil, err
+	}
 	switch users := s.node.Users(); {
 	case !users.Enabled && d.AuthEnabled:
 		return nil, status.Error(codes.Unavailable, "coordd: this member has not received the users of its cluster yet: ask another member")
@@ -59,7 +62,7 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	d.Restricted = true
 	for _, m := range d.Members {
 		if m.Report != nil {
-			m.Report.Setup = nil
+			m.Report.Setup, m.Report.SlowClients = nil, nil
 		}
 		for _, refusal := range m.Report.GetRefusals() {
 			refusal.Client = ""
@@ -85,6 +88,7 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 // addToReport adds what the services know to a report of the member.
 func (s *Services) addToReport(r *coorddpb.MemberReport) {
 	r.Refusals, r.Backups.SentUnixMs = s.handlers.limits.recentRefusals(), s.Maintenance.sent.Load()
+	r.SlowClients = s.handlers.limits.slowClients(s.cfg.Hub.Lagging())
 }
 
 // passwordChecker is an optional method of [Credentials].

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +24,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/doctor"
 	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // lab is members in virtual time, with a network in memory. A member m has the addresses m:2379 and m:2380.
@@ -36,6 +39,8 @@ type lab struct {
 	nodes map[string]*embed.Node
 	cut   map[[2]string]bool // links from a member to a peer address that fail
 	conns map[[2]string][]net.Conn
+	pace  map[[2]string]time.Duration // time that a link needs for a kilobyte
+	admit map[string]time.Duration    // time for which a client address delays new connections
 }
 
 // inLab runs a test in a lab without members.
@@ -45,8 +50,12 @@ func inLab(t *testing.T, test func(l *lab)) {
 		l := &lab{
 			t: t, dir: t.TempDir(), network: embed.NewNetwork(), flags: func(*embed.Config) {}, env: map[string]string{"COORDD_ENDPOINTS": "m1:2379"},
 			nodes: map[string]*embed.Node{}, cut: map[[2]string]bool{}, conns: map[[2]string][]net.Conn{},
+			pace: map[[2]string]time.Duration{}, admit: map[string]time.Duration{},
 		}
 		defer func() {
+			l.mu.Lock()
+			clear(l.pace)
+			l.mu.Unlock()
 			for name := range l.nodes {
 				l.stop(name)
 			}
@@ -127,27 +136,62 @@ func (l *lab) dialPeer(ctx context.Context, from, address string) (net.Conn, err
 		return nil, errors.Join(errors.New("no route to host"), conn.Close())
 	}
 	l.conns[link] = append(l.conns[link], conn)
-	return conn, nil
+	return pacedConn{conn, l, link}, nil
+}
+
+// pacedConn is a connection to a peer address that writes at the pace of its link.
+type pacedConn struct {
+	net.Conn
+	l    *lab
+	link [2]string
+}
+
+func (c pacedConn) Write(p []byte) (int, error) {
+	const step = 50 * time.Millisecond // so that a new pace also applies to a write that waits
+	for waited := time.Duration(0); ; waited += step {
+		c.l.mu.Lock()
+		need := c.l.pace[c.link] * time.Duration(len(p)) / 1000
+		c.l.mu.Unlock()
+		if waited+step > need {
+			return c.Conn.Write(p)
+		}
+		time.Sleep(step)
+	}
+}
+
+// throttle sets the time that a member needs to send a kilobyte to another one.
+func (l *lab) throttle(from, to string, pace time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.pace[[2]string{from, to + ":2380"}] = pace
 }
 
 // sever cuts or restores the links between two members.
 func (l *lab) sever(a, b string, cut bool) {
+	l.cutLink(a, b, cut)
+	l.cutLink(b, a, cut)
+}
+
+// cutLink cuts or restores the link from one member to another.
+func (l *lab) cutLink(from, to string, cut bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, link := range [][2]string{{a, b + ":2380"}, {b, a + ":2380"}} {
-		l.cut[link] = cut
-		for _, conn := range l.conns[link] {
-			_ = conn.Close()
-		}
+	link := [2]string{from, to + ":2380"}
+	l.cut[link] = cut
+	for _, conn := range l.conns[link] {
+		_ = conn.Close()
 	}
 }
 
 func (l *lab) dialClient(ctx context.Context, _, address string) (net.Conn, error) {
 	l.mu.Lock()
-	n := l.nodes[strings.TrimSuffix(address, ":2379")]
+	n, delay := l.nodes[strings.TrimSuffix(address, ":2379")], l.admit[address]
 	l.mu.Unlock()
 	if n == nil {
-		return nil, errors.New("connection refused")
+		return l.network.Dial(ctx, address) // refused, unless a proxy listens
+	}
+	if err := backoff.Sleep(ctx, delay); err != nil {
+		return nil, err
 	}
 	return n.Dialer()(ctx, address)
 }
@@ -195,14 +239,43 @@ func (l *lab) findings(flags string, checks ...string) []doctor.Finding {
 	return found
 }
 
-// follow runs the command in the advice of a finding that contains a text.
-func (l *lab) follow(f doctor.Finding, text string) {
+// follow runs the command in the advice of a finding that contains a text. Snapshots go to the directory of the lab.
+// fill has pairs of a placeholder and its value.
+func (l *lab) follow(f doctor.Finding, text string, fill ...string) string {
 	l.t.Helper()
 	i := slices.IndexFunc(f.Next, func(s doctor.Step) bool { return strings.Contains(s.Command, text) })
 	if i < 0 {
 		l.t.Fatalf("no command with %q in %+v", text, f)
 	}
-	l.want(f.Next[i].Command, 0)
+	command := strings.NewReplacer(fill...).Replace(f.Next[i].Command)
+	return l.want(snapshotFile.ReplaceAllStringFunc(command, l.path), 0)
+}
+
+var snapshotFile = regexp.MustCompile(`[\w-]+\.db\b`)
+
+// advised returns the first group of a pattern in the advice of a finding.
+func (l *lab) advised(f doctor.Finding, pattern string) string {
+	l.t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(fmt.Sprint(f.Next))
+	if match == nil {
+		l.t.Fatalf("no advice with %q in %+v", pattern, f)
+	}
+	return match[1]
+}
+
+// path returns the path of a file of the lab, such as the data directory of a member.
+func (l *lab) path(name string) string { return filepath.Join(l.dir, name) }
+
+// rejoin moves the data directory of a stopped member away, and adds it to the cluster of others as a new member.
+func (l *lab) rejoin(name string, others ...string) {
+	l.t.Helper()
+	testnode.Must(l.t, os.Rename(l.path(name), filepath.Join(l.t.TempDir(), name)))
+	l.want(fmt.Sprintf("member add %s --peer-urls http://%[1]s:2380 --endpoints %s:2379", name, others[0]), 0)
+	flags := l.flags
+	l.flags = func(c *embed.Config) { flags(c); c.ClusterState = "existing" }
+	l.start(name, append(others, name)...)
+	l.flags = flags
+	l.settle()
 }
 
 // write puts a value of a size n times, with a pause after each.
