@@ -28,7 +28,7 @@ const maxInherited = 1 << 61
 // a gap. Then no client of the other cluster may use it, if the other cluster has written anything
 // after this data.
 //
-// Keys, leases, users and roles remain. Alarms about a lack of space or different data end, since their
+// Keys, leases, users, roles and idempotency keys remain. Alarms about a lack of space or different data end, since their
 // members are not part of the new cluster.
 func (m *Machine) Found(index, term uint64, members []member.Member, successor bool) error {
 	if rev := m.KV.Revision(); rev > maxInherited {
@@ -36,8 +36,8 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 	}
 	level := m.Members.Level()
 	m.Members.Replace(members, successor)
-	if successor {
-		m.Members.SetLevel(level) // it selects the Clock
+	if successor || level >= member.FailoverLevel {
+		m.Members.SetLevel(level) // it selects the Clock, and idempotency keys need it
 	}
 	m.Outcomes.Restart(m.Members.Level() >= member.FailoverLevel)
 	m.Auth.MergePermissions()

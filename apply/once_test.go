@@ -86,7 +86,7 @@ func TestRepeatedWritesAgainstModel(t *testing.T) {
 				case len(got.Events) > 0:
 					t.Fatalf("%v has run again", w.req)
 				case got.Err == errs.ErrCorrupt && m.alarmed(w.req) == errs.ErrCorrupt:
-				case got.Err == errs.ErrAppliedResponseGone && w.res.Err == nil && mayBeGone:
+				case got.Err == errs.ErrResponseGone && w.res.Err == nil && mayBeGone:
 				case got.Err != w.res.Err || !sameMessage(got.Response, w.res.Response):
 					t.Fatalf("%v:\n got %v, %v\nwant %v, %v", w.req, got.Response, got.Err, w.res.Response, w.res.Err)
 				}
@@ -190,16 +190,21 @@ func TestIdempotencyKeys(t *testing.T) {
 
 // A cluster from restored data knows the keys, but no slots. Older releases get no rows.
 func TestOutcomesInNewCluster(t *testing.T) {
-	for successor, want := range map[bool]outcome.Stats{true: {Keys: 1}, false: {}} {
+	for _, c := range []struct {
+		successor bool
+		clock     apply.Clock
+		want      outcome.Stats
+	}{{true, "", outcome.Stats{Keys: 1}}, {false, "", outcome.Stats{Keys: 1}}, {true, apply.LongClock, outcome.Stats{}}} {
 		r := remembering(t)
 		r.do(withID(put("k", "v", 0), 1, 1, 1))
 		r.do(withKey(put("k", "v", 0), "a", ""))
 		must(t, r.m.Commit(true))
-		must(t, r.m.Found(3, 1, []member.Member{{ID: 1, PeerURLs: []string{"http://a:2380"}}}, successor))
+		must(t, r.m.SetClock(c.clock))
+		must(t, r.m.Found(3, 1, []member.Member{{ID: 1, PeerURLs: []string{"http://a:2380"}}}, c.successor))
 		r.close()
 		r.open()
-		if got := r.m.Outcomes.Stats(); got != want {
-			t.Errorf("successor %v: %+v", successor, got)
+		if got := r.m.Outcomes.Stats(); got != c.want {
+			t.Errorf("%+v: %+v", c, got)
 		}
 	}
 }

@@ -41,10 +41,12 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	switch {
 	case r.foreign || len(r.facts) > 0:
 		return failed(errs.ErrOutcomeDropped)
+	case outOfMemory(r.err) && len(r.changed) == 0:
+		return failed(errs.ErrResponseTooLarge)
 	case outOfMemory(r.err):
 		return failed(errs.ErrAppliedResponseTooLarge)
 	case r.err != nil:
-		return failed(errs.ErrAppliedResponseGone)
+		return failed(errs.ErrResponseGone)
 	}
 	return Result{Response: resp}
 }

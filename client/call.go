@@ -79,12 +79,8 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 		if err != nil {
 			return err
 		}
-		var bound time.Duration
-		if n := c.pool.size(); (k.idempotent || k.write != nil) && !k.waits && n > 1 {
-			bound = c.opts.retry.perTry(failures, n)
-		}
 		begin := time.Now()
-		a := c.try(ctx, e, k, req, resp, bound)
+		a := c.try(ctx, e, k, req, resp, c.bound(k, failures))
 		c.pool.release(e)
 		if a.err == nil {
 			c.outage.answered()
@@ -135,6 +131,15 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			return c.contextError(ctx, k, nil, attempt{}, last)
 		}
 	}
+}
+
+// bound returns the time limit of the attempt after a number of failures, or 0 if it has none.
+func (c *Client) bound(k call, failures int) time.Duration {
+	n, limit := c.pool.size(), c.opts.retry.MaxAttempts
+	if repeatable := k.idempotent || k.write != nil && (limit == 0 || failures+1 < limit); !repeatable || k.waits || n < 2 {
+		return 0
+	}
+	return c.opts.retry.perTry(failures, n)
 }
 
 // try sends a call once. If bound is not 0, it is the time limit.
@@ -235,6 +240,7 @@ func (c *Client) decide(k call, a attempt) decision {
 	}
 	if _, ok := status.FromError(a.err); !ok {
 		// The call was not sent, for example because the client could not get a token.
+		v.retry = a.timedOut
 		return v
 	}
 	if tooLarge(a) {
@@ -301,7 +307,7 @@ func (c *Client) decideServerError(k call, v decision) decision {
 		v.setAside, v.elsewhere, v.maybeApplied = true, k.idempotent, !k.idempotent
 	case errs.Unknown:
 		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge ||
-			v.err == errs.ErrAppliedResponseGone)
+			v.err == errs.ErrResponseGone)
 	}
 	return v
 }

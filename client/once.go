@@ -98,26 +98,32 @@ func (c *Client) prepare(ctx context.Context, e *endpoint, w *write) error {
 // call of the service KV. They may replace the metadata, or make several calls.
 type stamp struct {
 	grpc.EmptyCallOption
-	id   *coorddpb.WriteID
-	uses atomic.Int32
+	id     *coorddpb.WriteID
+	repeat bool // an earlier attempt may have run
+	uses   atomic.Int32
 }
 
-// apply returns the context and the method of the call with the id, the first time.
-func (s *stamp) apply(ctx context.Context, method string) (context.Context, string) {
+// apply returns the context and the method of the call with the id. Only the first call that an interceptor makes gets it.
+func (s *stamp) apply(ctx context.Context, method string) (context.Context, string, error) {
 	name, ok := strings.CutPrefix(method, "/"+services.KV_ServiceDesc.ServiceName+"/")
-	if s.uses.Add(1) > 1 || !ok {
-		s.uses.Add(1)
-		return ctx, method
+	switch {
+	case ok && s.uses.CompareAndSwap(0, 1):
+		data, _ := s.id.MarshalVT() // cannot fail with numbers
+		return metadata.AppendToOutgoingContext(ctx, headers.Write, string(data)), "/" + services.Calls_ServiceDesc.ServiceName + "/" + name, nil
+	case s.repeat:
+		return nil, "", status.Error(codes.Unavailable, "an interceptor may not send this write again without its id")
 	}
-	data, _ := s.id.MarshalVT() // cannot fail with numbers
-	return metadata.AppendToOutgoingContext(ctx, headers.Write, string(data)), "/" + services.Calls_ServiceDesc.ServiceName + "/" + name
+	s.uses.Add(2)
+	return ctx, method, nil
 }
 
 // stamping is the last interceptor of each connection.
-func stamping(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func stamping(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
 	for _, o := range opts {
 		if s, ok := o.(*stamp); ok {
-			ctx, method = s.apply(ctx, method)
+			if ctx, method, err = s.apply(ctx, method); err != nil {
+				return err
+			}
 		}
 	}
 	return next(ctx, method, req, resp, cc, opts...)
@@ -127,7 +133,7 @@ func stamping(ctx context.Context, method string, req, resp any, cc *grpc.Client
 func (c *Client) decideOnce(k call, e *endpoint, a attempt, v decision) decision {
 	switch w := k.write; {
 	case !a.identified:
-	case status.Code(a.err) == codes.Unimplemented: // another server has taken the place of the member
+	case status.Code(a.err) == codes.Unimplemented: // another server has taken the place of the member, or the id has not reached it
 		e.offer.Store(&offer{until: time.Now().Add(offerAge)})
 		v.retry, v.elsewhere = w.doubt == nil, true
 	case v.err == errs.ErrOutcomeDropped && w.doubt == nil: // no attempt has run, so the offer was out of date

@@ -29,6 +29,7 @@ import (
 	"github.com/coordd/coordd/internal/batch"
 	"github.com/coordd/coordd/internal/testnode"
 	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // lossy is a real cluster whose connections to clients can lose answers.
@@ -397,6 +398,56 @@ func TestRoutes(t *testing.T) {
 			if reads[n.ID()] < 256 {
 				l.t.Errorf("reads by member: %v", reads)
 			}
+		}
+	})
+}
+
+// Interceptors that were safe without ids are safe with them.
+func TestInterceptorsOfRepeatedWrites(t *testing.T) {
+	var calls atomic.Int64
+	for name, intercept := range map[string]func(ctx context.Context, send func(context.Context) error) error{
+		"repeats a refusal": func(ctx context.Context, send func(context.Context) error) error {
+			if calls.Add(1) == 3 { // the first attempt after the lost answer
+				_ = send(ctx) // and treats the answer as a refusal
+			}
+			return send(ctx)
+		},
+		"adds keys": func(ctx context.Context, send func(context.Context) error) error {
+			return send(metadata.AppendToOutgoingContext(ctx, headers.IdempotencyKey, fmt.Sprint(calls.Add(1))))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLossy(t, 1, func(l *lossy) {
+				calls.Store(0)
+				c := l.client(client.WithGRPC(grpc.WithChainUnaryInterceptor(
+					func(ctx context.Context, method string, req, resp any, cc *grpc.ClientConn, next grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+						send := func(ctx context.Context) error { return next(ctx, method, req, resp, cc, opts...) }
+						if method != services.KV_Put_FullMethodName {
+							return send(ctx)
+						}
+						return intercept(ctx, send)
+					})))
+				l.put(c, "k")
+				l.loseOne(func() {})
+				if _, err := c.Put(deadline(l.t, time.Minute), "k", "v"); err != nil && !errors.Is(err, client.ErrUnknownOutcome) || l.version("k") != 2 {
+					l.t.Errorf("version %d: %v", l.version("k"), err)
+				}
+			})
+		})
+	}
+}
+
+// The time limit of an attempt ends neither a write that cannot be repeated, nor one that waits for its login.
+func TestSlowWritesComeThrough(t *testing.T) {
+	withLossy(t, 3, func(l *lossy) {
+		l.enableAuth()
+		policy := client.DefaultRetryPolicy()
+		policy.MaxAttempts = 1
+		for _, retry := range []client.RetryPolicy{policy, client.DefaultRetryPolicy()} {
+			c := l.client(client.WithRetry(retry), client.WithCredentialsFrom(func(ctx context.Context) (string, string, error) {
+				return "root", "secret", backoff.Sleep(ctx, 3*time.Second)
+			}))
+			l.put(c, "k")
 		}
 	})
 }

@@ -31,7 +31,7 @@ func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) a
 	if k.stream != nil {
 		a.err = k.stream(out, e.conn, req, resp)
 	} else {
-		a = sendPlain(out, e, k.method, id, req, resp)
+		a = sendPlain(out, e, k.method, &stamp{id: id, repeat: id != nil && k.write.doubt != nil}, req, resp)
 	}
 	if a.err != nil {
 		a.token = sentToken(out)
@@ -39,15 +39,15 @@ func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) a
 	return a
 }
 
-// sendPlain sends a unary call. id is that of its write, or nil.
-func sendPlain(ctx context.Context, e *endpoint, method string, id *coorddpb.WriteID, req, resp any) attempt {
+// sendPlain sends a unary call. The stamp has no id unless the call is a write with one.
+func sendPlain(ctx context.Context, e *endpoint, method string, s *stamp, req, resp any) attempt {
 	// gRPC sets the peer only when the request was written to a connection, and so do the connections with setsPeer.
 	var p peer.Peer
-	opts, s := []grpc.CallOption{grpc.Peer(&p)}, &stamp{id: id}
-	if id != nil && e.dialled != nil {
+	opts := []grpc.CallOption{grpc.Peer(&p)}
+	if s.id != nil && e.dialled != nil {
 		opts = append(opts, s)
-	} else if id != nil {
-		ctx, method = s.apply(ctx, method)
+	} else if s.id != nil {
+		ctx, method, _ = s.apply(ctx, method) // cannot fail the first time
 	}
 	err := e.conn.Invoke(ctx, method, req, resp, opts...)
 	return attempt{err: err, sent: !e.setsPeer || p.Addr != nil, identified: s.uses.Load() == 1}

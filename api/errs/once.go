@@ -5,9 +5,9 @@ var (
 	// ErrOutcomeDropped means that the cluster cannot tell whether an earlier attempt of the write has run. This
 	// attempt has changed nothing.
 	ErrOutcomeDropped = newError(FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out")
-	// ErrAppliedResponseGone means that an earlier attempt of the write was applied, but that the pairs of its response
-	// cannot be read any more. The history was compacted, or the caller has lost a permission.
-	ErrAppliedResponseGone = newError(Unknown, "coordd: the request was applied before, but the pairs of its response cannot be read any more: read the keys with another request")
+	// ErrResponseGone means that an earlier attempt of the write has run, but that the pairs of its response cannot be read
+	// any more. The history was compacted, or the caller has lost a permission. A transaction may have run either branch.
+	ErrResponseGone = newError(Unknown, "coordd: the request has run before, but the pairs of its response cannot be read any more: read the keys to find out what it has changed")
 	// ErrIdempotencyKeyInvalid means that an idempotency key is empty or too long, or that there are several.
 	ErrIdempotencyKeyInvalid = newError(InvalidArgument, "coordd: a write can have one idempotency key, of 1 to 255 bytes")
 	// ErrIdempotencyKeyReused means that the caller has used the idempotency key for another request.

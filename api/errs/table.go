@@ -90,7 +90,7 @@ var table = []*Error{
 	ErrLockRequest,
 	ErrTimeoutWaitLeaseApplied,
 	ErrOutcomeDropped,
-	ErrAppliedResponseGone,
+	ErrResponseGone,
 	ErrIdempotencyKeyInvalid,
 	ErrIdempotencyKeyReused,
 	ErrIdempotencyKeyUnsupported,

@@ -88,7 +88,7 @@ func (b *Backend) Hash(ctx context.Context) (uint32, error) {
 // Checksum is like Hash, but leaves out nothing.
 func (b *Backend) Checksum(ctx context.Context) (uint32, error) { return b.hash(ctx) }
 
-// hash computes the checksum without some keys of the bucket meta.
+// hash computes the checksum without some keys of the bucket meta, and then also without BucketOutcomes.
 func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	db, tx, err := b.beginRead()
 	if err != nil {
@@ -97,6 +97,9 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	defer db.end(tx)
 	sum := crc32.New(castagnoli)
 	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
+		if len(without) > 0 && string(name) == BucketOutcomes.String() {
+			return nil // members of earlier releases lack it
+		}
 		sum.Write(name)
 		meta := string(name) == BucketMeta.String()
 		n := 0

@@ -81,12 +81,15 @@ func (a *access) cors(h http.Header, r *http.Request) {
 		return
 	}
 	h.Set("Access-Control-Allow-Methods", corsMethods)
+	allowed := corsHeaders
 	if strings.HasPrefix(r.URL.Path, "/v1/") {
-		h.Set("Access-Control-Allow-Headers", corsHeaders+keysHeaders)
+		allowed += keysHeaders
 		h.Set("Access-Control-Expose-Headers", "ETag")
-		return
 	}
-	h.Set("Access-Control-Allow-Headers", corsHeaders)
+	if strings.Contains(strings.ToLower(r.Header.Get("Access-Control-Request-Headers")), "idempotency-key") {
+		allowed += ", idempotency-key" // only on request, so that other responses are those of etcd
+	}
+	h.Set("Access-Control-Allow-Headers", allowed)
 }
 
 // hostName returns a host without its port and without the brackets of an IPv6 address.

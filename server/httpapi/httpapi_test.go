@@ -241,6 +241,13 @@ func TestHostWhitelist(t *testing.T) {
 	}
 }
 
+func TestCORSAllowsIdempotencyKey(t *testing.T) {
+	resp := ask(server(t, &condition{}, nil).Handler(), "OPTIONS", "/v3/kv/put", "Origin", "https://x.example", "Access-Control-Request-Headers", "idempotency-key")
+	if got := resp.Header.Get("Access-Control-Allow-Headers"); !strings.HasSuffix(got, ", idempotency-key") {
+		t.Errorf("allowed: %q", got)
+	}
+}
+
 func TestCORS(t *testing.T) {
 	all := server(t, &condition{}, nil).Handler()
 	some := server(t, &condition{}, func(c *Config) { c.CORS = []string{"https://a.example"} }).Handler()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/batch"
 )
@@ -57,12 +58,7 @@ func (s *Services) registerCalls(r registrar) {
 			continue
 		}
 		if c.methods[method] = m.Handler; method != coorddpb.BatchCall_RANGE {
-			desc.Methods = append(desc.Methods, grpc.MethodDesc{
-				MethodName: m.MethodName,
-				Handler: func(_ any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
-					return m.Handler(s.KV, ctx, dec, interceptor)
-				},
-			})
+			desc.Methods = append(desc.Methods, grpc.MethodDesc{MethodName: m.MethodName, Handler: withID(s.KV, m.Handler)})
 		}
 	}
 	r.to.RegisterService(desc, c)
@@ -72,6 +68,11 @@ func (s *Services) registerCalls(r registrar) {
 func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 	if !s.batches {
 		return status.Errorf(codes.Unimplemented, "coordd: batches need --max-concurrent-streams of at least %d: send plain calls", minStreams)
+	}
+	for _, key := range []string{"token", "authorization", "grpcgateway-accept", headers.IdempotencyKey} {
+		if len(metadata.ValueFromIncomingContext(stream.Context(), key)) > 0 { // a proxy may add them to each call
+			return status.Errorf(codes.Unimplemented, "coordd: the metadata %q do not apply to the calls of a batch: send plain calls", key)
+		}
 	}
 	if err := stream.Send(new(coorddpb.BatchResponse)); err != nil {
 		return err

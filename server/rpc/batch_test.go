@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"path"
 	"slices"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/batch"
@@ -59,6 +61,12 @@ type idConn struct{ grpc.ClientConnInterface }
 func (c idConn) Invoke(ctx context.Context, name string, args, reply any, opts ...grpc.CallOption) error {
 	if method, ok := batch.MethodOf(name); ok && method != coorddpb.BatchCall_RANGE {
 		name = "/" + services.Calls_ServiceDesc.ServiceName + "/" + path.Base(name)
+		id := &coorddpb.WriteID{Client: rand.Uint64()}
+		if offer, err := services.NewCallsClient(c.ClientConnInterface).Begin(ctx, new(coorddpb.BeginRequest)); err == nil {
+			id.Origin, id.Since = offer.Origin, offer.Index
+		}
+		data, _ := id.MarshalVT()
+		ctx = metadata.AppendToOutgoingContext(ctx, headers.Write, string(data))
 	}
 	return c.ClientConnInterface.Invoke(ctx, name, args, reply, opts...)
 }
@@ -247,5 +255,18 @@ func TestNoBatchesWithFewStreams(t *testing.T) {
 	s := serve(t, func(c *Config) { c.MaxConcurrentStreams = 1 })
 	if _, err := openBatch(with(t), s.conn); status.Code(err) != codes.Unimplemented {
 		t.Error(err)
+	}
+}
+
+// If a proxy changes the metadata, the service Calls runs nothing in another way than the client expects.
+func TestCallsWithChangedMetadata(t *testing.T) {
+	s := serve(t, nil)
+	for _, md := range [][]string{nil, {headers.Write, "\xff"}, {headers.Write, "", headers.IdempotencyKey, "a"}} {
+		if _, err := services.NewCallsClient(s.conn).Put(with(t, md...), &rpcpb.PutRequest{Key: []byte("k")}); status.Code(err) != codes.Unimplemented {
+			t.Errorf("%q: %v", md, err)
+		}
+	}
+	if _, err := openBatch(with(t, "authorization", "a"), s.conn); status.Code(err) != codes.Unimplemented {
+		t.Errorf("stream with credentials: %v", err)
 	}
 }

@@ -120,7 +120,7 @@ func testMetrics(t *testing.T, via func(grpc.ClientConnInterface) grpc.ClientCon
 }
 
 // eventually waits until a condition holds that another goroutine is about to make true.
-func eventually(t *testing.T, holds func() bool, complain func()) {
+func eventually(t testing.TB, holds func() bool, complain func()) {
 	t.Helper()
 	deadline := time.After(testPatience)
 	tick := time.NewTicker(time.Millisecond)

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -16,27 +17,33 @@ import (
 // maxKeyBytes is the maximum length of an idempotency key.
 const maxKeyBytes = 255
 
-// identified returns the context for a write of the service KV, with the id that the metadata of its call have. Other
-// services ignore these metadata, since one of their calls can cause several writes.
+// identified returns the context for a write of the service KV, with the idempotency key of its call. Other services
+// ignore the key, since one of their calls can cause several writes.
 func identified(ctx context.Context) (context.Context, error) {
-	if _, ok := outcome.FromContext(ctx); ok { // a call of a batch
+	if _, ok := outcome.FromContext(ctx); ok { // a call of the service Calls
 		return ctx, nil
 	}
-	if keys := metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey); len(keys) > 0 {
-		if len(keys) > 1 || keys[0] == "" || len(keys[0]) > maxKeyBytes {
-			return nil, errs.ErrIdempotencyKeyInvalid
+	keys := metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)
+	switch {
+	case len(keys) == 0:
+		return ctx, nil
+	case len(keys) > 1 || keys[0] == "" || len(keys[0]) > maxKeyBytes:
+		return nil, errs.ErrIdempotencyKeyInvalid
+	}
+	return outcome.NewContext(ctx, outcome.ID{Key: keys[0]}), nil
+}
+
+// withID returns the handler for a write of the service Calls. It never runs a write without its id, and never ignores
+// a key. If a proxy has dropped the one or added the other, the client gets the code with which it falls back to KV.
+func withID(kv *KVService, plain grpc.MethodHandler) grpc.MethodHandler {
+	return func(_ any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		ids, w := metadata.ValueFromIncomingContext(ctx, headers.Write), new(coorddpb.WriteID)
+		if len(ids) != 1 || w.UnmarshalVT([]byte(ids[0])) != nil || len(metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)) > 0 {
+			return nil, status.Errorf(codes.Unimplemented,
+				"coordd: this method needs one encoded WriteID in the metadata %s, and no idempotency key: use the service KV", headers.Write)
 		}
-		return outcome.NewContext(ctx, outcome.ID{Key: keys[0]}), nil
+		return plain(kv, withWrite(ctx, w), dec, interceptor)
 	}
-	ids := metadata.ValueFromIncomingContext(ctx, headers.Write)
-	if len(ids) == 0 {
-		return ctx, nil
-	}
-	w := new(coorddpb.WriteID)
-	if len(ids) > 1 || w.UnmarshalVT([]byte(ids[0])) != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "coordd: the metadata %s must be one encoded WriteID", headers.Write)
-	}
-	return withWrite(ctx, w), nil
 }
 
 // withWrite returns the context for a write with an id, which may be nil. Unknown fields do not get into the log.

@@ -71,6 +71,7 @@ func serveGuarded(t testing.TB, change ...func(*Config)) *guardedMember {
 	case <-time.After(testPatience):
 		t.Fatal("the member is not ready")
 	}
+	eventually(t, func() bool { return node.BeginWrites().Origin != 0 }, func() {})
 	m := &guardedMember{Services: s, t: t, node: node, server: s.NewServer()}
 	m.conn = dialServer(t, m.server)
 	for _, name := range []string{auth.Root, "mine", "other"} {
