@@ -9,10 +9,14 @@
 //
 // # Reading the newest events
 //
-// A watch only runs forward, and has no end. [Keys.List] therefore looks for the start of the newest
-// events in growing windows, and keeps only their positions. [Listing.Each] then watches from that
-// start. A [Follower] ends a watch at a revision: by an event at or after it, or by a progress
-// notification, which it requests.
+// A watch only runs forward, and has no end. A [Follower] ends a watch at a revision: by an event at or
+// after it, or by a progress notification, which it requests. A [Walk] goes back in windows of
+// revisions, with one watch for each. Its windows grow while they have few events. It gives up a crowded
+// window and takes its newer part, so the number of events that it reads hardly depends on the history.
+// The server still reads all rows from the start of a window to the next event after it.
+//
+// [Keys.List] walks to the start of the newest events, and keeps only their positions. [Listing.Each]
+// then watches from that start.
 //
 // # Invariants
 //

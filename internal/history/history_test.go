@@ -101,7 +101,8 @@ func TestAgainstModel(t *testing.T) {
 		if step%3 != 0 {
 			continue
 		}
-		k := []Keys{{c, key, false, 0}, {c, prefix, true, 0}, {c, "", true, 0}, {c, "never", false, 0}}[r.IntN(4)]
+		k := []Keys{{Key: key}, {Key: prefix, Prefix: true}, {Prefix: true}, {Key: "never"}}[r.IntN(4)]
+		k.Client = c
 		q, to := Query{Limit: r.IntN(4) * r.IntN(8)}, m.rev
 		if r.IntN(3) == 0 {
 			to -= r.Int64N(m.rev - max(m.compacted, 1) + 1)
@@ -170,7 +171,7 @@ func TestSmallResponses(t *testing.T) {
 		testnode.Must(t, err)
 	}
 	i := 0
-	for kv, err := range (Keys{n.Client(), "k", true, time.Minute}).At(ctx, keys+1) {
+	for kv, err := range (Keys{Client: n.Client(), Key: "k", Prefix: true, Timeout: time.Minute}).At(ctx, keys+1) {
 		if err != nil || string(kv.Key) != fmt.Sprintf("k%02d", i) {
 			t.Fatalf("key %d: got %q, %v", i, kv.GetKey(), err)
 		}

@@ -16,19 +16,20 @@ import (
 // parallel is the number of single keys that are read at a time.
 const parallel = 16
 
-// Keys is a key, or all keys with a prefix, in a cluster.
+// Keys is a key, all keys with a prefix, or a range of keys in a cluster.
 type Keys struct {
 	Client  *client.Client
 	Key     string
 	Prefix  bool
+	End     string        // if set, the field range_end of the API, and Prefix is ignored
 	Timeout time.Duration // for each response of the cluster
 }
 
 // Range returns the keys as the fields key and range_end of the API.
 func (k Keys) Range() (key, end string) {
 	switch {
-	case !k.Prefix:
-		return k.Key, ""
+	case k.End != "", !k.Prefix:
+		return k.Key, k.End
 	case k.Key == "":
 		return "\x00", "\x00"
 	}

@@ -13,13 +13,6 @@ import (
 	"github.com/coordd/coordd/client"
 )
 
-// The first window of the search for the newest events has firstWindow revisions. Each further one is
-// windowGrowth times as large.
-const (
-	firstWindow  = 1000
-	windowGrowth = 8
-)
-
 // Query selects versions.
 type Query struct {
 	To       int64 // last revision; 0 for the current one
@@ -67,7 +60,7 @@ func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
 	l.start.rev = max(l.Compacted, 1)
 	events := 0
 	if q.Limit > 0 {
-		if events, err = l.findStart(ctx, q.Limit); err != nil {
+		if events, err = l.findStart(ctx, q.Limit, current); err != nil {
 			return nil, err
 		}
 	}
@@ -84,34 +77,32 @@ func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
 }
 
 // findStart moves the start to the first of the newest limit events, and returns their number.
-func (l *Listing) findStart(ctx context.Context, limit int) (int, error) {
+func (l *Listing) findStart(ctx context.Context, limit int, current int64) (events int, err error) {
 	oldest := l.start.rev
-	for window := int64(firstWindow); ; window *= windowGrowth {
-		from := max(oldest, l.Revision-window)
-		var newest []position
+	l.start = position{rev: l.Revision + 1}
+	for w := (Walk{Last: l.Revision}); w.Last >= oldest && !l.More; {
+		var newest []position // in this window
 		var at position
-		f := l.keys.Follow(ctx, from)
-		err := f.Until(ctx, l.Revision, func(e *kvpb.Event) error {
+		more := false
+		whole, err := w.Step(ctx, []Keys{l.keys}, oldest, max(current, l.Revision), func(e *kvpb.Event) {
 			if at.index++; at.rev != e.Kv.ModRevision {
 				at = position{rev: e.Kv.ModRevision}
 			}
-			if newest = append(newest, at); len(newest) > limit {
-				newest, l.More = newest[1:], true
+			if newest = append(newest, at); events+len(newest) > limit {
+				newest, more = newest[1:], true
 			}
-			return nil
 		})
-		f.Close()
 		if err != nil {
 			return 0, err
 		}
-		if l.More || from == oldest {
-			l.start = position{rev: l.Revision + 1}
-			if len(newest) > 0 {
-				l.start = newest[0]
-			}
-			return len(newest), nil
+		if !whole {
+			continue
+		}
+		if events, l.More = events+len(newest), more; len(newest) > 0 {
+			l.start = newest[0]
 		}
 	}
+	return events, nil
 }
 
 // findSurvivors finds the newest n survivors, or all if n is negative.
