@@ -45,6 +45,9 @@ type writer struct {
 // Apply writes the changes, in the order of their keys. It may be called once. After an error, some
 // changes have taken effect, possibly more than Reverted.
 func (p *Plan) Apply(ctx context.Context, o Observer) (err error) {
+	if p.request.DryRun {
+		return errors.New("cannot apply the plan of a dry run")
+	}
 	// The user may have looked at the preview for a long time.
 	if _, p.known, err = p.keys.Count(ctx, 0); err != nil {
 		return err

@@ -5,7 +5,8 @@
 // The old state is the keys at a revision of the cluster or of a [Snapshot]. [Prepare] compares it with
 // the current keys, and returns a [Plan] with one change for each key whose value or lease differs.
 // The base is the revision that the user has seen in a preview. A conflict is a key that differs from
-// the old state, and was put or deleted after the base.
+// the old state, and was put or deleted after the base. An undo is a revert of only the keys that one
+// revision has changed, with that revision as its base.
 //
 // # Invariants
 //
@@ -26,5 +27,5 @@
 //
 // A plan contains the old values, so a compaction after Prepare does not take them away. A large plan
 // is in a temporary file. The ids of the leases, and the names of the keys that have changed after the
-// base, stay in memory.
+// base, stay in memory. So do the names of the keys of an undo.
 package revert

@@ -7,6 +7,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 
 	"github.com/coordd/coordd/api/errs"
@@ -51,6 +52,14 @@ type Request struct {
 	Revision int64
 	// Base is the revision of an earlier preview, or 0 for the current one.
 	Base int64
+	// Undo limits the revert to the keys that the revision after Revision has changed. That revision is
+	// the base, so all later changes stay. Base and Snapshot must not be set.
+	Undo bool
+	// DryRun makes a plan that keeps no values, and cannot be applied.
+	DryRun bool
+	// Reserve is called with the bytes of each name and lease that the plan keeps in memory. An error ends
+	// Prepare or Apply. It may be nil.
+	Reserve func(bytes int) error
 }
 
 // Observer is told what Prepare and Apply do. Both functions must be set.
@@ -74,6 +83,8 @@ type Plan struct {
 	Reverted int64
 
 	keys    history.Keys
+	request Request
+	undone  []string // with Request.Undo, the keys of the base, sorted
 	changes spool
 	leases  map[int64]bool // whether each lease exists
 	watch   *history.Follower
@@ -105,6 +116,9 @@ func Prepare(ctx context.Context, r Request, o Observer) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.Undo {
+		r.Base = r.Revision + 1
+	}
 	newest := r.Base
 	if r.Snapshot == nil {
 		newest = max(newest, r.Revision)
@@ -118,14 +132,20 @@ func Prepare(ctx context.Context, r Request, o Observer) (*Plan, error) {
 	}
 	p := &Plan{
 		Revision: old.revision, Base: cmp.Or(r.Base, current), Counts: map[Action]int64{},
-		keys: r.Keys, leases: map[int64]bool{}, changed: map[string]bool{}, known: current,
+		keys: r.Keys, request: r, leases: map[int64]bool{}, changed: map[string]bool{}, known: current,
 	}
-	p.watch = r.Keys.Follow(ctx, p.Base+1)
-	if err = previewError(p.watch.Started(ctx)); err == nil {
+	now := state{current, count, r.Keys.At(ctx, current)}
+	if r.Undo {
+		old, now, err = p.startUndo(ctx)
+	} else {
+		p.watch = r.Keys.Follow(ctx, p.Base+1)
+		err = previewError(p.watch.Started(ctx))
+	}
+	if err == nil {
 		err = p.sync(ctx, nil)
 	}
 	if err == nil {
-		err = p.compare(ctx, old.keys, old.count+count, o)
+		err = p.compare(ctx, old, now, o)
 	}
 	if err != nil {
 		p.Close()
@@ -148,16 +168,21 @@ func (r Request) oldState(ctx context.Context) (state, error) {
 	if r.Revision <= 0 {
 		return state{}, errors.New("the revision of the old state is missing")
 	}
+	if r.Undo { // startUndo finds the keys
+		return state{revision: r.Revision}, nil
+	}
 	count, _, err := r.Keys.Count(ctx, r.Revision)
 	return state{r.Revision, count, r.Keys.At(ctx, r.Revision)}, err
 }
 
-// compare merges the old keys with the current ones, and adds their differences. total is the number of
-// keys in both.
-func (p *Plan) compare(ctx context.Context, old iter.Seq2[*kvpb.KeyValue, error], total int64, o Observer) error {
-	next, stop := iter.Pull2(p.keys.At(ctx, p.known))
+// compare merges the old keys with the current ones, and adds their differences.
+func (p *Plan) compare(ctx context.Context, old, present state, o Observer) error {
+	next, stop := iter.Pull2(present.keys)
 	defer stop()
-	encoder, done := gob.NewEncoder(&p.changes), int64(0)
+	encoder, done, total := gob.NewEncoder(&p.changes), int64(0), old.count+present.count
+	if p.request.DryRun {
+		encoder = gob.NewEncoder(io.Discard)
+	}
 	now, nowErr, _ := next()
 	// take handles one key. If current is set, it is now, and take reads the next key.
 	take := func(was, current *kvpb.KeyValue) error {
@@ -177,7 +202,7 @@ func (p *Plan) compare(ctx context.Context, old iter.Seq2[*kvpb.KeyValue, error]
 		o.Progress(done, total)
 		return nil
 	}
-	for was, err := range old {
+	for was, err := range old.keys {
 		for err == nil && now != nil && bytes.Compare(now.Key, was.Key) < 0 {
 			err = take(nil, now)
 		}
@@ -261,16 +286,29 @@ func (p *Plan) alive(ctx context.Context, lease int64) (bool, error) {
 		return false, err
 	}
 	p.leases[lease] = err == nil && resp.TTL >= 0
-	return p.leases[lease], nil
+	return p.leases[lease], p.reserve(nil)
 }
 
 // sync collects the changed keys up to the newest known revision. It ignores keys before from.
 func (p *Plan) sync(ctx context.Context, from []byte) error {
 	err := p.watch.Until(ctx, p.known, func(e *kvpb.Event) error {
-		if bytes.Compare(e.Kv.Key, from) >= 0 {
-			p.changed[string(e.Kv.Key)] = true
+		key := e.Kv.Key
+		if bytes.Compare(key, from) < 0 || p.changed[string(key)] || !p.includes(key) {
+			return nil
 		}
-		return nil
+		p.changed[string(key)] = true
+		return p.reserve(key)
 	})
 	return previewError(err)
+}
+
+// entryBytes is about the memory of an entry in a map, without the bytes of its name.
+const entryBytes = 48
+
+// reserve reserves the memory for an entry with a name.
+func (p *Plan) reserve(name []byte) error {
+	if p.request.Reserve == nil {
+		return nil
+	}
+	return p.request.Reserve(entryBytes + len(name))
 }

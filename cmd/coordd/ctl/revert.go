@@ -100,7 +100,7 @@ func (r *reverting) check() error {
 // run shows the preview, asks, and writes.
 func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error {
 	r.request.Keys = history.Keys{Client: c, Key: r.request.Keys.Key, Prefix: r.request.Keys.Prefix, Timeout: r.s.commandTimeout}
-	r.report.p, r.report.DryRun = p, r.dryRun
+	r.report.p, r.report.DryRun, r.request.DryRun = p, r.dryRun, r.dryRun
 	if r.request.Snapshot != nil {
 		var err error
 		if r.report.OtherCluster, err = r.request.Snapshot.Foreign(ctx, r.request.Keys); err != nil {
