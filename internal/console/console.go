@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -16,9 +17,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 
@@ -30,9 +31,9 @@ const (
 	userHeader = "Coordd-Console"
 
 	maxChangeBytes = 2 << 20   // of a request for the gateway, which reads twice as much JSON
-	maxQueryBytes  = 256 << 10 // of a request for another route, which is read without a budget
+	maxQueryBytes  = 256 << 10 // of a request for another route
 	maxKeyBytes    = 64 << 10  // of a key that fits into such a request, together with a cursor
-	// pageBytes is the size of the keys in a page, in base64, after which it ends. Pages are written without a budget.
+	// pageBytes is the size of the keys in a page, in base64, after which it ends.
 	pageBytes = 1 << 20
 
 	// callTimeout limits all calls for one request together.
@@ -76,6 +77,14 @@ var routes = map[string]func(*visit, context.Context, *query) (any, error){
 	"leases": (*visit).leases, "locks": (*visit).locks, "queues": (*visit).queues,
 }
 
+// streams contains the routes that write lines of JSON. They return an error only before the first line.
+var streams = map[string]func(*visit, context.Context, *query, http.ResponseWriter) error{
+	"changes": (*visit).changes, "preview": (*visit).preview, "undo": (*visit).undo,
+}
+
+// errReadOnly is the error of a change in a read-only console.
+var errReadOnly = status.Error(codes.PermissionDenied, "this console is read-only")
+
 // query is the body of a request. Each route uses some of its fields.
 type query struct {
 	Key      []byte   `json:"key"`
@@ -84,6 +93,12 @@ type query struct {
 	Names    [][]byte `json:"names"`
 	Cursor   []byte   `json:"cursor"` // field Next of the previous page
 	Password string   `json:"password"`
+	Since    int64    `json:"since,string"` // field Current of an earlier page of the history
+
+	Revision int64  `json:"revision,string"` // to undo
+	Later    bool   `json:"later"`           // whether all later revisions are undone, too
+	Base     int64  `json:"base,string"`     // field Base of the preview
+	Rights   uint64 `json:"rights,string"`   // field Rights of the preview
 }
 
 // page is a part of a list.
@@ -93,7 +108,14 @@ type page[T any] struct {
 	Total   int64  `json:"total,omitempty"`   // number of keys or leases in the whole list, if known
 	Partial bool   `json:"partial,omitempty"` // whether the user may read only a part of the keys
 	Cut     bool   `json:"cut,omitempty"`     // whether items are missing to which no cursor leads
+	// Early contains items that a search has found by a shortcut. Later pages can repeat them.
+	Early []T `json:"early,omitempty"`
+	// Done is the part of a search that is done, from 0 to 1, if there is a cursor and the part is known.
+	Done float64 `json:"done,omitempty"`
 }
+
+// fraction returns part/all, between 0 and 1.
+func fraction(part, all int64) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
 
 // weight is the number of bytes that some keys take in a page.
 type weight int
@@ -117,6 +139,8 @@ type Config struct {
 	ReadOnly bool
 	// User is the user whose credentials Conn adds to all calls, if it is known. It is only for [Local].
 	User string
+	// Flags are the flags for TLS and the user in the commands of findings. They are only for [Local].
+	Flags []string
 
 	local bool
 }
@@ -128,11 +152,12 @@ type handler struct {
 	gateway *gateway.Gateway // needs no Close, because it gets no WebSocket connections
 	broken  error            // why files or gateway is missing
 	cache   rightsCache
+	memory  *budget.Budget
 }
 
 // New returns the handler for all paths that begin with /console/.
 func New(cfg Config) http.Handler {
-	h := &handler{cfg: cfg}
+	h := &handler{cfg: cfg, memory: newMemory(maxMemory)}
 	var errFiles, errGateway error
 	h.files, errFiles = loadFiles()
 	h.gateway, errGateway = gateway.New(gateway.Config{Conn: withCertificates{cfg.Conn, cfg.local}, MaxRequestBytes: maxChangeBytes})
@@ -172,41 +197,61 @@ func crossSite(r *http.Request) bool {
 func (h *handler) serveRoute(w http.ResponseWriter, r *http.Request, name string) {
 	if changes, ok := forwarded[name]; ok {
 		if changes && h.cfg.ReadOnly {
-			gateway.Refuse(w, status.Error(codes.PermissionDenied, "this console is read-only"))
+			gateway.Refuse(w, errReadOnly)
 			return
 		}
 		h.forward(w, r, name)
 		return
 	}
-	route := routes[name]
-	if route == nil && name != "changes" {
+	if routes[name] == nil && streams[name] == nil {
 		gateway.Refuse(w, status.Error(codes.NotFound, "the console has no such route: load the page again"))
 		return
 	}
+	v := h.newVisit(r)
+	defer v.meter.close()
+	if err := v.serve(w, r, name); err != nil {
+		gateway.Refuse(w, statusOf(err))
+	}
+}
+
+// serve serves one of routes or streams.
+func (v *visit) serve(w http.ResponseWriter, r *http.Request, name string) error {
 	q := new(query)
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxQueryBytes)).Decode(q); err != nil {
-		gateway.Refuse(w, status.Errorf(codes.InvalidArgument, "cannot read the request: %v", err))
-		return
+	err := json.NewDecoder(meteredBody{http.MaxBytesReader(w, r.Body, maxQueryBytes), v.meter}).Decode(q)
+	if err != nil && !errors.Is(err, errBusy) {
+		return status.Errorf(codes.InvalidArgument, "cannot read the request: %v", err)
+	}
+	if err := cmp.Or(err, v.meter.take(visitBytes)); err != nil {
+		return err
 	}
 	ctx := r.Context()
 	if token := r.Header.Get("Authorization"); token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", token)
 	}
-	var err error
-	if v := h.newVisit(r); route == nil {
-		err = v.changes(ctx, q, w)
-	} else {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
-		defer cancel()
-		var result any
-		if result, err = route(v, ctx, q); err == nil {
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(result) // fails only if the client has disconnected
-		}
+	if stream := streams[name]; stream != nil {
+		return stream(v, ctx, q, w)
 	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	result, err := routes[name](v, ctx, q)
 	if err != nil {
-		gateway.Refuse(w, grpcerr.ToStatus(err))
+		return err
 	}
+	response, err := json.Marshal(result)
+	if err = cmp.Or(err, v.meter.keep(response)); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(append(response, '\n')) // fails only if the client has disconnected
+	return nil
+}
+
+// writeLine writes a line of a stream, and reports whether the client may still read.
+func writeLine(w http.ResponseWriter, line any) bool {
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	w.Header().Set("X-Accel-Buffering", "no") // nginx would wait for more lines
+	limitWrites(w, beat)
+	return json.NewEncoder(w).Encode(line) == nil && http.NewResponseController(w).Flush() == nil
 }
 
 // forward passes a request to the gateway. Of its headers, only the token remains.
@@ -241,21 +286,28 @@ func (c withCertificates) Invoke(ctx context.Context, method string, req, resp a
 
 // visit is one request of the page.
 type visit struct {
-	cfg    Config
-	user   string // claimed name of the user, or ""
-	token  bool   // whether the request has a token
-	id     identity
-	cache  *rightsCache
-	begin  time.Time
-	giveUp time.Time // see giveUpTime
-	kv     services.KVClient
-	lease  services.LeaseClient
-	auth   services.AuthClient
+	cfg         Config
+	meter       *meter
+	conn        grpc.ClientConnInterface // takes memory from meter
+	user        string                   // claimed name of the user, or ""
+	token       bool                     // whether the request has a token
+	tls         bool                     // whether the request has come over TLS
+	certificate bool                     // whether it has a client certificate
+	id          identity
+	cache       *rightsCache
+	begin       time.Time
+	giveUp      time.Time // see giveUpTime
+	kv          services.KVClient
+	lease       services.LeaseClient
+	auth        services.AuthClient
 }
 
+// newVisit returns the visit of a request. The caller must close its meter.
 func (h *handler) newVisit(r *http.Request) *visit {
-	conn := h.cfg.Conn
+	m := newMeter(r.Context(), h.memory)
+	conn := meteredConn{h.cfg.Conn, m}
 	v := &visit{
+		meter: m, conn: conn, tls: r.TLS != nil, certificate: web.HasCertificate(r),
 		cfg: h.cfg, token: r.Header.Get("Authorization") != "", begin: time.Now(), giveUp: time.Now().Add(giveUpTime),
 		kv: services.NewKVClient(conn), lease: services.NewLeaseClient(conn), auth: services.NewAuthClient(conn),
 	}
@@ -263,7 +315,7 @@ func (h *handler) newVisit(r *http.Request) *visit {
 	switch {
 	case h.cfg.local:
 		v.user = h.cfg.User
-	case v.user == "" && web.HasCertificate(r):
+	case v.user == "" && v.certificate:
 		v.user = r.TLS.PeerCertificates[0].Subject.CommonName
 	}
 	v.id, v.cache = identify(r, v.user), &h.cache

@@ -230,7 +230,7 @@ func TestLoginRequired(t *testing.T) {
 	s.enableAuth()
 	s.header.Set(userHeader, "root")
 	body := map[string]any{"key": []byte("a"), "names": [][]byte{{'a'}}, "name": "root", "role": "root", "user": "root", "ID": "1"}
-	for _, route := range slices.Concat(slices.Collect(maps.Keys(routes)), slices.Collect(maps.Keys(forwarded)), []string{"changes"}) {
+	for _, route := range slices.Concat(slices.Collect(maps.Keys(routes)), slices.Collect(maps.Keys(forwarded)), slices.Collect(maps.Keys(streams))) {
 		if code, text := s.call(route, body); code == http.StatusOK || route != "v3/auth/authenticate" && !strings.Contains(text, "user name is empty") {
 			t.Errorf("%s: %d %s", route, code, text)
 		}
@@ -553,23 +553,28 @@ func (c *stallingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, met
 	return c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
 }
 
-// A window that takes too long ends the page with a cursor, or the list if it is the first one.
+// A window that takes too long ends the page with a cursor and early items, or the list if it is the first one.
 func TestSlowHistory(t *testing.T) {
 	s := newSite(t, nil)
+	s.put("a/old")
+	const firstWindow = 64 // of package history
 	for range 2 * firstWindow {
 		s.put("b")
 	}
 	s.put("a/key")
 	history := func(pass int, patience time.Duration) historyPage {
-		h := &handler{cfg: Config{Conn: &stallingConn{s.node.Conn(), pass}}}
+		h := New(Config{Conn: &stallingConn{s.node.Conn(), pass}}).(*handler)
 		v := h.newVisit(httptest.NewRequest(http.MethodPost, "/", nil))
+		defer v.meter.close()
 		v.giveUp = v.begin.Add(patience)
 		p, err := v.history(testnode.Context(t), &query{Key: []byte("a/"), Prefix: true})
 		testnode.Must(t, err)
 		return p.(historyPage)
 	}
-	if p := history(1, time.Hour); len(p.Items) != 1 || p.Cut || string(p.Next) != fmt.Sprint(p.Items[0].Revision-firstWindow) {
+	if p := history(1, time.Hour); len(p.Items) != 1 || p.Cut || p.Next == nil || p.Searched != p.Items[0].Revision-firstWindow {
 		t.Errorf("slow second window: %+v", p)
+	} else if len(p.Early) != 1 || string(p.Early[0].Changes[0].Key) != "a/old" || p.Done < 0.4 || p.Done > 0.6 {
+		t.Errorf("early items %v, done %v", p.Early, p.Done)
 	}
 	if p := history(0, 0); len(p.Items) != 0 || !p.Cut || p.Next != nil {
 		t.Errorf("slow first window: %+v", p)

@@ -16,11 +16,13 @@
 //
 //	session   the user, with roles and permissions (session.go)
 //	overview  the state of the members, and the findings of the doctor (overview.go)
-//	activity  the calls at one member (overview.go)
+//	activity  the calls at one member, and the busiest names (activity.go)
 //	list      the keys and folders in a folder (keys.go)
 //	search    the keys whose names contain a text (keys.go)
 //	history   the last revisions of a key or a prefix (history.go)
-//	changes   a stream that reports when keys change (history.go)
+//	changes   a stream that reports when keys change (changes.go)
+//	preview   a stream with what an undo would change (undo.go)
+//	undo      a stream that makes these changes (undo.go)
 //	leases    leases with their keys (leases.go)
 //	locks     the names of locks and elections (locks.go)
 //	queues    their holders and waiters (locks.go)
@@ -28,6 +30,17 @@
 // A route that may have to read much works for a short time, and returns a cursor with which the page
 // continues. A page also ends after about 1 MiB, and a client has a limited time to read it.
 // Bytes are base64. Revisions and ids are strings, because they can exceed 53 bits.
+//
+// The routes history, preview and undo call packages history and revert, with a client that lives for
+// one request (client.go). The console keeps no preview: undo prepares the plan again, with the base
+// of the preview. So it works behind a load balancer, and the same request continues after an interruption.
+//
+// # Memory
+//
+// These routes share one budget (memory.go). A request takes from it for itself, its body, the messages
+// that it receives, and its response until the client has read it. If there is not enough, the request
+// fails. The size of a message is known only when it has arrived, so a request can briefly have one more
+// for each call in flight. The gateway has a budget of its own.
 //
 // # Permissions
 //
@@ -45,5 +58,5 @@
 //
 // # Goroutines
 //
-// The handlers keep only those rights between requests. Their goroutines end with the request.
+// The handlers keep only the rights between requests. Their goroutines end with the request.
 package console

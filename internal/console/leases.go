@@ -98,7 +98,7 @@ type lease struct {
 // addKey counts a key, and keeps it if it is one of the first.
 func (l *lease) addKey(key []byte) {
 	if l.Count++; len(l.Keys) < keysPerLease && !l.size.full() {
-		l.Keys = append(l.Keys, key)
+		l.Keys = append(l.Keys, bytes.Clone(key))
 		l.size.add(key)
 	}
 }

@@ -50,7 +50,7 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 		case len(p.Items) == maxLockNames || size.full():
 			p.Cut = true
 		default:
-			p.Items = append(p.Items, name)
+			p.Items = append(p.Items, bytes.Clone(name))
 			size.add(name)
 		}
 	}
@@ -128,7 +128,7 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 
 // queue returns the queue with a name.
 func (v *visit) queue(ctx context.Context, name []byte) (queue, error) {
-	resp, err := services.NewLocksClient(v.cfg.Conn).List(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: ownersPerLock})
+	resp, err := services.NewLocksClient(v.conn).List(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: ownersPerLock})
 	if err != nil {
 		return queue{}, err
 	}

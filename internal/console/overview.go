@@ -2,7 +2,9 @@ package console
 
 import (
 	"context"
+	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/grpc/metadata"
 
@@ -34,7 +36,7 @@ func (v *visit) overview(ctx context.Context, q *query) (any, error) {
 	if q.Password != "" {
 		ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs(headers.User, v.user, headers.Password, q.Password))
 	}
-	d, err := services.NewDiagnosticsClient(v.cfg.Conn).Describe(ctx, &coorddpb.DescribeRequest{})
+	d, err := services.NewDiagnosticsClient(v.conn).Describe(ctx, &coorddpb.DescribeRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -44,11 +46,34 @@ func (v *visit) overview(ctx context.Context, q *query) (any, error) {
 		id, urls := m.GetMember().GetID(), m.GetMember().GetClientURLs()
 		o.Points[strconv.FormatUint(id, 16)] = points(m.Report)
 		if id == d.GetHeader().GetMemberId() && len(urls) > 0 {
-			answer.Endpoint = urls[0]
+			answer.Endpoint = urls[max(slices.IndexFunc(urls, func(u string) bool { return usesTLS(u) == v.tls }), 0)]
 		}
 	}
-	o.Revision, o.Findings = o.Summary.Revision, doctor.Examine([]doctor.Answer{answer}, nil)
+	o.Revision, o.Findings = o.Summary.Revision, doctor.Examine([]doctor.Answer{answer}, v.commandFlags(answer.Endpoint, q.Password != ""))
 	return o, nil
+}
+
+// usesTLS reports whether a client URL has TLS.
+func usesTLS(url string) bool {
+	return strings.HasPrefix(url, "https:") || strings.HasPrefix(url, "unixs:")
+}
+
+// commandFlags returns the flags for TLS and the user with which the visitor can run commands at an endpoint.
+// A member does not know the files of a visitor, so their names are placeholders.
+func (v *visit) commandFlags(endpoint string, password bool) (flags []string) {
+	if v.cfg.local {
+		return v.cfg.Flags
+	}
+	if usesTLS(endpoint) {
+		flags = append(flags, "--cacert", "CA_FILE")
+		if v.certificate {
+			flags = append(flags, "--cert", "CERT_FILE", "--key", "KEY_FILE")
+		}
+	}
+	if (v.token || password) && v.user != "" && !strings.Contains(v.user, ":") { // a colon would begin the password
+		flags = append(flags, "--user", v.user)
+	}
+	return flags
 }
 
 // maxStepMs is the longest time between two samples for which there is a point.
@@ -74,44 +99,4 @@ func points(r *coorddpb.MemberReport) []point {
 		all = append(all, p)
 	}
 	return all
-}
-
-// activityMs is the time for which the route activity counts.
-const activityMs = 2000
-
-// activity describes the reads and writes of keys at one member.
-type activity struct {
-	Member string `json:"member"` // id in hex
-	Reads  calls  `json:"reads"`
-	Writes calls  `json:"writes"` // including all transactions
-}
-
-// calls describes the calls of some methods.
-type calls struct {
-	Rate  float64  `json:"rate"`  // per second
-	P99Ms *float64 `json:"p99Ms"` // of the slowest method; nil if there was no call
-}
-
-// activity counts the calls at the member that answers. It needs the role root.
-func (v *visit) activity(ctx context.Context, _ *query) (any, error) {
-	resp, err := services.NewDiagnosticsClient(v.cfg.Conn).Activity(ctx, &coorddpb.ActivityRequest{DurationMs: activityMs})
-	if err != nil {
-		return nil, err
-	}
-	a := activity{Member: strconv.FormatUint(resp.GetHeader().GetMemberId(), 16)}
-	for _, m := range resp.Methods {
-		c := &a.Writes
-		switch m.Method {
-		case services.KV_Range_FullMethodName:
-			c = &a.Reads
-		case services.KV_Put_FullMethodName, services.KV_DeleteRange_FullMethodName, services.KV_Txn_FullMethodName:
-		default:
-			continue
-		}
-		c.Rate += float64(m.Calls) * 1000 / float64(max(resp.DurationMs, 1))
-		if ms := float64(m.P99Us) / 1000; c.P99Ms == nil || ms > *c.P99Ms {
-			c.P99Ms = &ms
-		}
-	}
-	return a, nil
 }

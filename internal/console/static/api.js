@@ -133,19 +133,26 @@ export function logOut() {
   sessionStorage.removeItem("coordd-user");
 }
 
+/** Calls a route that writes lines of JSON, and iterates over them. @param {string} route @param {object} body @param {AbortSignal} signal */
+export async function* lines(route, body, signal) {
+  const reader = (await send(route, body, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ""; reader;) {
+    const { value, done } = await reader.read().catch(() => {
+      throw new APIError(`the connection to ${location.host} has broken`, 14);
+    });
+    if (done) return;
+    const whole = (rest + value).split("\n");
+    rest = whole.pop() ?? "";
+    for (const line of whole) yield JSON.parse(line);
+  }
+}
+
 /**
  * Calls changed at the start of a stream, and after changes of a key or a prefix, until the stream ends.
  * @param {Bytes} key @param {boolean} prefix @param {AbortSignal} signal @param {() => void} changed
  */
 export async function follow(key, prefix, signal, changed) {
-  const reader = (await send("changes", { key: btoa(key), prefix }, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ""; reader;) {
-    const { value, done } = await reader.read();
-    if (done) return;
-    const lines = (rest + value).split("\n");
-    rest = lines.pop() ?? "";
-    if (lines.includes("true")) changed();
-  }
+  for await (const line of lines("changes", { key: btoa(key), prefix }, signal)) if (line) changed();
 }
 
 /** @param {any} kv @returns {Version | null} */
@@ -170,16 +177,14 @@ export class Conflict extends Error {
 export class LeaseEnded extends Error {}
 
 /**
- * Replaces the version seen of each key by next, in one transaction, or throws a Conflict with the current
- * version of the first key. null stands for a missing key.
- * @param {{key: Bytes, seen: Version | null, next: {value: Bytes, lease: string} | null}[]} changes
+ * Replaces the version seen of a key by next, or throws a Conflict with the current version. null stands for a missing key.
+ * @param {{key: Bytes, seen: Version | null, next: {value: Bytes, lease: string} | null}} change
  */
-export async function write(...changes) {
+export async function write({ key, seen, next }) {
   const response = await call("v3/kv/txn", {
-    compare: changes.map(({ key, seen }) => ({ key: btoa(key), target: "MOD", mod_revision: seen?.revision ?? "0" })),
-    success: changes.map(({ key, next }) =>
-      next ? { request_put: { key: btoa(key), value: btoa(next.value), lease: next.lease || "0" } } : { request_delete_range: { key: btoa(key) } }),
-    failure: [{ request_range: { key: btoa(changes[0].key) } }],
+    compare: [{ key: btoa(key), target: "MOD", mod_revision: seen?.revision ?? "0" }],
+    success: [next ? { request_put: { key: btoa(key), value: btoa(next.value), lease: next.lease || "0" } } : { request_delete_range: { key: btoa(key) } }],
+    failure: [{ request_range: { key: btoa(key) } }],
   }).catch((error) => {
     if (/lease not found/.test(error.message)) throw new LeaseEnded("The lease of this version has ended. Nothing was written. Without the lease, the key stays until it is deleted.");
     throw error.unavailable ? new APIError(`${error.message}. The change may still take place`, error.code) : error;

@@ -2,6 +2,7 @@
 
 import { render } from "./lib/preact.js";
 import { useLayoutEffect, useState } from "./lib/hooks.js";
+import { Activity } from "./activity.js";
 import { APIError, call, events, logIn, logOut, loginName } from "./api.js";
 import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
@@ -17,6 +18,7 @@ const pages = [
   { path: "locks", title: "Locks and elections", icon: "lock", component: Locks },
   { path: "leases", title: "Leases", icon: "lease", component: Leases },
   { path: "users", title: "Users and roles", icon: "user", component: Users },
+  { path: "activity", title: "Activity", icon: "activity", component: Activity },
 ];
 
 /** Returns the page and the parameters in the fragment of the address. */

@@ -3,12 +3,11 @@
 import { useMemo, useState } from "./lib/hooks.js";
 import { Conflict, LeaseEnded, mayWrite, read, write } from "./api.js";
 import { difference } from "./diff.js";
-import {
-  count, escaped, fromHex, hexLines, indented, isText, jsonToken, label, shellWord, size, toArray, toBytes, toText, unescaped, valueText,
-} from "./text.js";
-import { Command, Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, useList, useLoad } from "./ui.js";
+import { useHistory } from "./history.js";
+import { escaped, fromHex, hexLines, indented, isText, jsonToken, label, size, toArray, toBytes, toText, unescaped, valueText } from "./text.js";
+import { Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, useLoad } from "./ui.js";
 
-/** @import { Revision, Session, Version } from "./api.js" */
+/** @import { Session, Version } from "./api.js" */
 /** @import { Bytes } from "./text.js" */
 
 /** Shows what a change did to a key. @param {{version: number}} props */
@@ -41,9 +40,9 @@ export function KeyView({ name, session, again, wrote, tab, revision }) {
     ${form}`;
 }
 
-/** @param {{options: string[], chosen: string, choose: (option: string) => void}} props */
-const Choice = ({ options, chosen, choose }) => html`
-  <span class="choice" role="group" aria-label="Format">
+/** @param {{label?: string, options: string[], chosen: string, choose: (option: string) => void}} props */
+export const Choice = ({ label = "Format", options, chosen, choose }) => html`
+  <span class="choice" role="group" aria-label=${label}>
     ${options.map((option) => html`<button type="button" aria-pressed=${option === chosen} onClick=${() => choose(option)}>${option}</button>`)}
   </span>`;
 
@@ -101,7 +100,7 @@ function colored(text) {
 }
 
 /** @param {{before?: Version | null, after?: Version | null}} props */
-function Difference({ before, after }) {
+export function Difference({ before, after }) {
   const lines = useMemo(() => difference(before?.value ?? "", after?.value ?? ""), [before?.revision, after?.revision]);
   const kinds = { " ": "", "-": "removed", "+": "added", "…": "gap" };
   return html`
@@ -113,7 +112,7 @@ function Difference({ before, after }) {
 
 /** @param {{name: Bytes, now: Version | null, chosen?: string, revert: false | ((to: Version) => void)}} props */
 function History({ name, now, chosen, revert }) {
-  const list = useList("history", { key: btoa(name) }, (/** @type {Revision} */ r) => r.revision, { step: 25, again: now?.revision });
+  const list = useHistory(name, false, now?.revision);
   const items = list.data?.items ?? [];
   const revision = chosen && /^[1-9]\d*$/.test(chosen) ? chosen : items[0]?.revision;
   const versions = useLoad(revision ?? "", async (signal) => {
@@ -195,43 +194,6 @@ function Replace({ name, seen, next, wrote, close }) {
     <//>`;
 }
 
-/**
- * Undoes what one revision has done in a folder. If the page does not know all keys of the revision, it
- * only shows the command for the whole folder.
- * @param {{prefix: Bytes, of: Revision, partial?: boolean, local?: boolean, close: () => void}} props
- */
-export function Undo({ prefix, of, partial, local, close }) {
-  const before = String(BigInt(of.revision) - 1n), total = of.puts + of.deletes, known = total === of.changes.length;
-  const plan = useLoad("", (signal) => Promise.all((known ? of.changes : []).map(async (change) => {
-    const key = atob(change.key);
-    return { key, seen: await read(key, of.revision, signal), next: await read(key, before, signal) };
-  })));
-  const possible = known && Boolean(plan.data);
-  const endpoint = local ? "ENDPOINTS" : shellWord(location.origin); // the address of "coordd console" is no member
-  const submit = () => write(...(plan.data ?? [])).catch((error) => {
-    if (error instanceof LeaseEnded) throw new Error("The lease of an old version has ended. Nothing was written. The history of its key can restore it without the lease.");
-    throw error instanceof Conflict ? new Error("A key has changed again after this revision. Nothing was written.") : error;
-  });
-  return html`
-    <${Dialog} title=${`Undo revision ${of.revision}`} kind="wide" action=${possible ? "Undo" : ""} submit=${submit} close=${close}>
-      ${possible && prefix && html`<${Notice}>
-        This undoes the revision only in the folder <span class="name">${label(prefix)}</span>. If it has also changed other keys, they stay as they are.<//>`}
-      ${possible && partial && html`<${Notice}>Keys that you may not read stay as they are, even if this revision has changed them.<//>`}
-      <${Progress} of=${plan} />
-      ${plan.data?.map(({ key, seen, next }) => html`
-        <p class="change"><${Kind} version=${next ? (seen ? 2 : 1) : 0} /><span class="name">${label(key)}</span></p>
-        <${Difference} before=${seen} after=${next} />`)}
-      ${!possible && (!known || plan.error) && html`
-        <div>
-          ${!known && html`<p>This revision has changed ${count(total, "key")}, which is too much for this form.</p>`}
-          <p>The command below does more than undo this revision: it rolls back ${prefix ? "the whole folder" : "the whole store"} to
-            ${" "}revision ${before}, <b>including all later changes</b>, and deletes the keys that were created since.</p>
-          <${Command}>coordd revert --endpoints ${endpoint} --dry-run --prefix --rev ${before} ${prefix[0] === "-" && "-- "}${shellWord(prefix)}<//>
-          <p class="muted">With --dry-run, it only shows the changes. ${local && "Replace ENDPOINTS by those of coordd console. "}Add the flags for your credentials.</p>
-        </div>`}
-    <//>`;
-}
-
 /** Reports whether a text area keeps a value as it is. It would change carriage returns. @param {Bytes} value */
 const editable = (value) => isText(value) && !value.includes("\r");
 
@@ -257,19 +219,20 @@ export function Editor({ name, folder = "", seen, wrote, close }) {
       setProblem(/** @type {Error} */ (error).message);
     }
   }
-  /** @param {Record<string, string>} fields */
-  async function submit(fields) {
+  /** @param {Record<string, string>} fields @param {() => void} release */
+  async function submit(fields, release) {
     const key = name ?? unescaped(fields.key);
     await save(key, (base) => ({ value: value(), lease: (base ?? seen)?.lease ?? "" })).catch((error) => {
       throw error instanceof Conflict && !seen && error.current ? new Error("This key already exists. Nothing was written.") : error;
     });
+    release();
     location.hash = href("keys", { key });
   }
   const wasJSON = useMemo(() => indented(seen?.value ?? "") !== null, []);
   return html`
     <${Dialog} title=${seen ? "Edit this key" : "New key"} kind="wide" danger=${Boolean(conflict)}
       action=${leaseless ? "Save without the lease" : !conflict ? "Save" : seen ? "Overwrite that change" : "Overwrite that key"}
-      guarded=${draft.text !== first.text} submit=${submit} close=${close}>
+      guard=${draft.text !== first.text && "Your changes of the value are not saved."} submit=${submit} close=${close}>
       ${name ? html`<p class="name">${label(name)}</p>` : html`
         <label>Key <input name="key" class="name" required autofocus autocomplete="off" spellcheck=${false} defaultValue=${escaped(folder)} /></label>`}
       <div class="toolbar">

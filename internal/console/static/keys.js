@@ -2,9 +2,11 @@
 
 import { useLayoutEffect, useRef, useState } from "./lib/hooks.js";
 import { APIError, follow, mayWrite } from "./api.js";
-import { Editor, KeyView, Kind, TooOld, Undo } from "./key.js";
+import { useHistory } from "./history.js";
+import { Editor, KeyView, Kind, TooOld } from "./key.js";
 import { count, label, number, size, unescaped } from "./text.js";
 import { Empty, Icon, More, Notice, Progress, Search, href, html, useList, useSettled, whenVisible } from "./ui.js";
+import { Undo } from "./undo.js";
 
 /** @import { Revision, Session } from "./api.js" */
 /** @import { Bytes } from "./text.js" */
@@ -83,7 +85,7 @@ export function Keys({ session, params }) {
         </header>
         ${isKey
           ? html`<${KeyView} key=${name} name=${name} session=${session} again=${tick + writes} wrote=${wrote} tab=${params.tab} revision=${params.revision} />`
-          : html`<${FolderView} key=${name} prefix=${name} session=${session} again=${tick + writes} />`}
+          : html`<${FolderView} key=${name} prefix=${name} session=${session} again=${tick + writes} wrote=${wrote} />`}
       </section>
     </div>
     ${adding && html`<${Editor} folder=${folder} seen=${null} wrote=${wrote} close=${() => setAdding(false)} />`}`;
@@ -167,24 +169,25 @@ function Results({ text, tree }) {
   const { items = [], searching, more, total = 0 } = list.data ?? {};
   return html`
     <${Progress} of=${list} />
+    ${searching && html`<${More} list=${list} />`}
     ${list.data && !searching && html`<p class="hint">${more ? "First " : ""}${number(items.length)} of ${count(total, "key")}</p>`}
     <ul role="tree" aria-label="Results">
       ${items.map((entry) => html`<${Row} key=${entry.key} entry=${entry} parent="" tree=${tree} />`)}
     </ul>
-    <${More} list=${list} />`;
+    ${!searching && html`<${More} list=${list} />`}`;
 }
 
-/** Shows the last changes below a prefix. @param {{prefix: Bytes, session?: Session, again: number}} props */
-function FolderView({ prefix, session, again }) {
+/** Shows the last changes below a prefix. @param {{prefix: Bytes, session?: Session, again: number, wrote: () => void}} props */
+function FolderView({ prefix, session, again, wrote }) {
   const [paused, setPaused] = useState(/** @type {Revision[] | null} */ (null));
-  const [undoing, setUndoing] = useState(/** @type {Revision | null} */ (null));
+  const [undoing, setUndoing] = useState("");
   const shown = useRef(again);
   if (!paused) shown.current = again;
-  const history = useList("history", { key: btoa(prefix), prefix: true }, (/** @type {Revision} */ r) => r.revision, { step: 25, again: shown.current });
+  const history = useHistory(prefix, true, shown.current);
   if (history.error instanceof APIError && history.error.message === "permission denied") {
     return html`<${Empty} icon="lock" title="No access">Your roles do not permit reading keys here.<//>`;
   }
-  const items = paused ?? history.data?.items ?? [];
+  const items = paused ?? history.data?.items ?? [], early = paused ? [] : history.data?.early ?? [];
   return html`
     ${history.data?.partial && html`<${Notice}>This page shows only the keys that your roles permit you to read.<//>`}
     <div class="toolbar">
@@ -194,29 +197,35 @@ function FolderView({ prefix, session, again }) {
     </div>
     <${Progress} of=${history} />
     ${history.data && !history.data.searching && !history.data.cut && items.length === 0 && html`<${Empty} icon="folder" title="No changes">Changes appear here as they happen.<//>`}
-    ${items.length > 0 && html`
-      <table class="changes">
-        <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
-        <tbody>${items.map((r) => html`
-          <tr key=${r.revision}>
-            <td class="digits">${r.revision}</td>
-            <td>
-              ${r.changes.map((c) => html`
-                <div class="change">
-                  <${Kind} version=${c.version} />
-                  <a class="name" href=${href("keys", { key: atob(c.key), tab: "history", revision: r.revision })}>${label(atob(c.key))}</a>
-                  <span class="muted">${c.version > 0 && size(c.size)}</span>
-                </div>`)}
-              ${r.puts + r.deletes > r.changes.length && html`<div class="muted">In all: ${number(r.puts)} written, ${number(r.deletes)} deleted</div>`}
-            </td>
-            <td class="actions">${r.changes.every((c) => mayWrite(session, atob(c.key))) && html`
-              <button class="link" onClick=${() => setUndoing(r)}>Undo…</button>`}
-            </td>
-          </tr>`)}
-        </tbody>
-      </table>`}
+    <${Revisions} items=${items} session=${session} undo=${setUndoing} />
     ${!paused && html`<${More} list=${history} />`}
     ${history.data?.cut && html`<${TooOld} />`}
-    ${undoing && html`<${Undo} prefix=${prefix} of=${undoing} partial=${history.data?.partial} local=${session?.local} close=${() => setUndoing(null)} />`}
+    ${early.length > 0 && html`
+      <p class="hint">The last changes of some existing keys follow. The search has not reached them, so other changes may be missing.</p>
+      <${Revisions} items=${early} early session=${session} undo=${setUndoing} />`}
+    ${undoing && html`<${Undo} prefix=${prefix} revision=${undoing} wrote=${wrote} close=${() => setUndoing("")} />`}
     ${history.data?.compacted && html`<p class="hint">Revisions before ${history.data.compacted} are compacted.</p>`}`;
 }
+
+/** Early revisions lack sizes, and may lack changes. @param {{items: Revision[], early?: boolean, session?: Session, undo: (revision: string) => void}} props */
+const Revisions = ({ items, early, session, undo }) => items.length > 0 && html`
+  <table class="changes ${early ? "early" : ""}">
+    <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
+    <tbody>${items.map((r) => html`
+      <tr key=${r.revision}>
+        <td class="digits">${r.revision}</td>
+        <td>
+          ${r.changes.map((c) => html`
+            <div class="change">
+              <${Kind} version=${c.version} />
+              <a class="name" href=${href("keys", { key: atob(c.key), tab: "history", revision: r.revision })}>${label(atob(c.key))}</a>
+              <span class="muted">${c.version > 0 && !early && size(c.size)}</span>
+            </div>`)}
+          ${!early && r.puts + r.deletes > r.changes.length && html`<div class="muted">In all: ${number(r.puts)} written, ${number(r.deletes)} deleted</div>`}
+        </td>
+        <td class="actions">${r.changes.some((c) => mayWrite(session, atob(c.key))) && html`
+          <button class="link" onClick=${() => undo(r.revision)}>Undo…</button>`}
+        </td>
+      </tr>`)}
+    </tbody>
+  </table>`;

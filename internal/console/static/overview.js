@@ -123,6 +123,8 @@ function Findings({ findings, title }) {
             ${f.next?.map((step) => html`<p>${step.text}</p>${step.command && html`<${Command}>${step.command}<//>`}`)}
           </div>
         </article>`)}
+      ${findings.some((f) => f.next?.some((step) => step.command?.includes("--cacert CA_FILE"))) && html`
+        <p class="hint">In these commands, replace the names that end with _FILE by those of your files for TLS.</p>`}
     </section>`;
 }
 

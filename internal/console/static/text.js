@@ -115,13 +115,6 @@ export function prefixEnd(prefix) {
   return n === 0 ? "" : prefix.slice(0, n - 1) + String.fromCharCode(prefix.charCodeAt(n - 1) + 1);
 }
 
-/** Returns a key as one word for a shell. @param {Bytes} key */
-export function shellWord(key) {
-  if (/^[\w/.:@%+=,-]+$/.test(key)) return key;
-  const text = escaped(key);
-  return /['\\]/.test(text) ? `$'${text.replaceAll("'", "\\'")}'` : `'${text}'`;
-}
-
 const numbers = new Intl.NumberFormat("en-US");
 
 /** @param {number} n */

@@ -33,13 +33,14 @@ export function whenVisible(run, signal) {
  * Loads data, and keeps them while it loads them again. It does so after an error, after a login, when
  * options.again changes, and after a pause of options.every milliseconds. With options.gentle, a slow load is
  * followed by a pause of several times its duration, which only reload cuts short. A new id drops the data.
+ * With options.once, only a login repeats a load that has failed.
  * @template T
  * @param {string} id
- * @param {(signal: AbortSignal, show: (part: T) => void) => Promise<T>} load may show parts of the first result
- * @param {{every?: number, gentle?: boolean, again?: unknown}} [options]
+ * @param {(signal: AbortSignal, show: (part: T, always?: boolean) => void) => Promise<T>} load may show parts of the first result, or with always of any
+ * @param {{every?: number, gentle?: boolean, once?: boolean, again?: unknown}} [options]
  * @returns {{data?: T, error?: Error, reload: () => void}}
  */
-export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
+export function useLoad(id, load, { every = 0, gentle = false, once = false, again } = {}) {
   const [state, setState] = useState(/** @type {{id?: string, data?: T, error?: Error}} */ ({}));
   const latest = useRef({ load, again, run() {}, soon() {} }).current;
   latest.load = load;
@@ -59,12 +60,12 @@ export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
       const begin = performance.now();
       let pause = every;
       try {
-        const data = await latest.load(signal, (part) => complete || signal.aborted || setState({ id, data: part }));
+        const data = await latest.load(signal, (part, always) => (complete && !always) || signal.aborted || setState({ id, data: part }));
         complete = true;
         if (!signal.aborted) setState({ id, data });
       } catch (thrown) {
         const error = /** @type {Error & {denied?: boolean, needsLogin?: boolean}} */ (thrown);
-        pause = error.needsLogin ? 0 : error.denied ? 30_000 : 2000;
+        pause = error.needsLogin || once ? 0 : error.denied ? 30_000 : 2000;
         if (!signal.aborted) setState((old) => ({ id, data: old.id === id && !error.denied ? old.data : undefined, error }));
       }
       running = false;
@@ -86,7 +87,7 @@ export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
 
 /**
  * @template T
- * @typedef {{items: T[], more: boolean, searching: boolean, total: number, partial: boolean, cut: boolean, compacted?: string, at: number}} List
+ * @typedef {{items: T[], more: boolean, searching: boolean, done?: number, total: number, partial: boolean, cut: boolean, at: number}} List
  */
 
 /**
@@ -98,23 +99,26 @@ export function useLoad(id, load, { every = 0, gentle = false, again } = {}) {
  */
 export function useList(route, query, identify, { step, every, again }) {
   const id = route + JSON.stringify(query);
-  const wish = useMemo(() => ({ items: step }), [id]);
-  const result = useLoad(id, async (signal, /** @type {(part: List<T>) => void} */ show) => {
+  const wish = useMemo(() => ({ items: step, shown: 0 }), [id]);
+  const result = useLoad(id, async (signal, /** @type {(part: List<T>, always: boolean) => void} */ show) => {
     /** @type {Map<string, T>} */
     const found = new Map(), want = wish.items;
     for (let cursor, cut = false; ;) {
-      /** @type {{items?: T[], next?: string, total?: number, partial?: boolean, cut?: boolean, compacted?: string}} */
+      /** @type {{items?: T[], early?: T[], next?: string, done?: number, total?: number, partial?: boolean, cut?: boolean}} */
       const page = await call(route, { ...query, cursor }, signal);
-      for (const item of page.items ?? []) found.set(identify(item), item);
+      for (const item of [...(page.early ?? []), ...(page.items ?? [])]) found.set(identify(item), item);
       cursor = page.next;
       cut ||= Boolean(page.cut);
       const searching = Boolean(cursor) && found.size < want;
       const list = {
         items: [...found.values()].slice(0, want), more: !searching && (Boolean(cursor) || found.size > want), searching,
-        total: page.total ?? 0, partial: page.partial ?? false, cut, compacted: page.compacted, at: Date.now(),
+        total: page.total ?? 0, partial: page.partial ?? false, cut, done: page.done, at: Date.now(),
       };
-      if (!searching) return list;
-      show(list);
+      if (!searching) {
+        wish.shown = want;
+        return list;
+      }
+      show(list, want > wish.shown && found.size >= wish.shown); // the list does not shrink while it loads again
     }
   }, { every, gentle: true, again });
   function showMore() {
@@ -150,6 +154,7 @@ const icons = {
   close: "M7 7l10 10M17 7 7 17",
   plus: "M12 5v14M5 12h14",
   theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4 7 7 0 0 0 20 14.5z",
+  activity: "M5 20v-7M12 20V4M19 20V9",
   exit: "M10 4H5v16h5M15 8l4 4-4 4M9 12h10",
 };
 
@@ -177,9 +182,13 @@ export const Progress = ({ of }) =>
 /** @param {{icon: keyof typeof icons, title: string, children?: ComponentChildren}} props */
 export const Empty = ({ icon, title, children }) => html`<div class="empty"><${Icon} name=${icon} /><h3>${title}</h3><p>${children}</p></div>`;
 
+/** Shows that something takes a while, and the part that is done if that is known. @param {{text: string, done?: number}} props */
+export const Working = ({ text, done }) => html`
+  <p class="loading time-left" role="status">${text}${done !== undefined && html`<${Bar} part=${done} />${Math.floor(100 * done)} %`}</p>`;
+
 /** Ends a list. @param {{list: {data?: List<unknown>, showMore: () => void}}} props */
 export const More = ({ list }) =>
-  list.data?.searching ? html`<p class="loading" role="status">Searching…</p>`
+  list.data?.searching ? html`<${Working} text="Searching…" done=${list.data.done} />`
     : list.data?.more && html`<div class="more"><button onClick=${list.showMore}>Show more</button></div>`;
 
 /** @param {{value: string, onInput: (text: string) => void, label: string}} props */
@@ -210,25 +219,46 @@ export const TimeLeft = ({ left, granted }) => left < 0 ? html`<span class="mute
 export const Command = ({ children }) => html`<pre class="command">${children}</pre>`;
 
 /**
- * Shows a modal form. It closes when submit has succeeded, and otherwise shows the error. Without close,
- * the user cannot leave it. With guarded, the key Escape does not close it, and the
- * browser asks before it leaves the page.
- * @param {{title: string, action: string, danger?: boolean, kind?: string, guarded?: boolean, children: ComponentChildren,
- *   submit: (fields: Record<string, string>) => Promise<unknown>, close?: () => void}} props
+ * Keeps the user on the page while on is set. The browser asks before it unloads the page. A move within the page,
+ * as by the button Back, cannot be prevented. So useGuard returns to the address at once, and sets asked.
+ * release ends the guard, and leave also makes that move.
+ * @param {boolean} on
  */
-export function Dialog({ title, action, danger, kind = "", guarded, submit, close, children }) {
+function useGuard(on) {
+  const [asked, setAsked] = useState(false);
+  const stop = useMemo(() => new AbortController(), [on]);
+  useLayoutEffect(() => {
+    const address = location.href, signal = stop.signal;
+    if (!on) return setAsked(false);
+    addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
+    addEventListener("popstate", () => { // precedes hashchange, whose listeners then see the old address
+      if (location.href === address) return;
+      history.pushState(null, "", address);
+      setAsked(true);
+    }, { signal });
+    return () => stop.abort();
+  }, [stop]);
+  const release = () => stop.abort();
+  return { asked, release, stay: () => setAsked(false), leave: () => (release(), history.back()) };
+}
+
+/**
+ * Shows a modal form. It closes when submit has succeeded, unless that returns "stay". Otherwise it shows the error. Without
+ * close, the user cannot leave it. guard says what is lost if the user leaves. With it, the key Escape does not close the
+ * form, and a question precedes each move to another address. submit can end that with release.
+ * @param {{title: string, action: string, cancel?: string, danger?: boolean, kind?: string, guard?: string | false, children: ComponentChildren,
+ *   submit: (fields: Record<string, string>, release: () => void) => Promise<unknown>, close?: () => void}} props
+ * @returns {ComponentChildren}
+ */
+export function Dialog({ title, action, cancel = "Cancel", danger, kind = "", guard, submit, close, children }) {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [state, setState] = useState(/** @type {{busy?: boolean, error?: Error}} */ ({}));
+  const { asked, release, stay, leave } = useGuard(Boolean(guard));
   useLayoutEffect(() => {
     const element = dialog.current;
     element?.showModal();
     return () => element?.close(); // returns the focus
   }, []);
-  useLayoutEffect(() => {
-    const stop = new AbortController();
-    if (guarded) addEventListener("beforeunload", (event) => event.preventDefault(), { signal: stop.signal });
-    return () => stop.abort();
-  }, [guarded]);
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
   async function onSubmit(event) {
     event.preventDefault();
@@ -236,15 +266,15 @@ export function Dialog({ title, action, danger, kind = "", guarded, submit, clos
     const fields = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(event.currentTarget)));
     setState({ busy: true });
     try {
-      await submit(fields);
-      close?.();
+      if (await submit(fields, release) === "stay") setState({});
+      else close?.();
     } catch (error) {
       setState({ error: /** @type {Error} */ (error) });
     }
   }
   /** @param {KeyboardEvent & {currentTarget: HTMLFormElement}} event */
   const onKeyDown = (event) => event.key === "Enter" && !event.repeat && (event.ctrlKey || event.metaKey) && event.currentTarget.requestSubmit();
-  const onClose = () => dialog.current?.isConnected && (close && !guarded ? close() : dialog.current.showModal());
+  const onClose = () => dialog.current?.isConnected && (close && !guard ? close() : dialog.current.showModal());
   return html`
     <dialog ref=${dialog} class=${kind} aria-label=${title} onClose=${onClose}>
       <form onSubmit=${onSubmit} onKeyDown=${onKeyDown}>
@@ -252,9 +282,11 @@ export function Dialog({ title, action, danger, kind = "", guarded, submit, clos
         ${children}
         <${Failure} error=${state.error} />
         <footer>
-          ${close && html`<button type="button" onClick=${close}>Cancel</button>`}
+          ${close && html`<button type="button" onClick=${close}>${cancel}</button>`}
           ${action && html`<button class=${danger ? "danger" : "primary"} aria-busy=${Boolean(state.busy)}>${action}</button>`}
         </footer>
       </form>
-    </dialog>`;
+    </dialog>
+    ${asked && html`
+      <${Dialog} title="Leave this page?" action="Leave" cancel="Stay" danger close=${stay} submit=${async () => (leave(), close?.())}><p>${guard}</p><//>`}`;
 }
