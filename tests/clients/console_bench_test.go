@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -22,23 +23,65 @@ func BenchmarkConsole(b *testing.B) {
 	if follower == c.Leader(b) {
 		follower = c.Members[1]
 	}
-	console := follower.ClientURL + "/console/"
-	window := newTab(b, browser, console)
-	for _, p := range []struct{ name, page, search, selector, text string }{
+	measure(b, browser, follower, []view{
 		{"overview", "overview", "", "[aria-label=Members]", "Works"},
 		{"keys", "keys", "", ".row", "sessions/"},
 		{"changes", "keys", "", ".changes", "Created"},
 		{"1000 folders", "keys?prefix=apps/", "", ".row", "0099/"},
 		{"500000 keys in a folder", "keys?prefix=flat/", "", ".row", "0000198"},
-		{"changes in that folder", "keys?prefix=flat/", "", ".changes", "Created"},
+		{"changes in that folder, first rows", "keys?prefix=flat/", "", ".changes", "Created"},
+		{"changes in that folder, whole page", "keys?prefix=flat/", "", ".detail .more", "Show more"},
 		{"value", "keys?key=flat/0500000", "", ".value", "vvv"},
 		{"history", "keys?key=flat/0500000&tab=history", "", ".difference", "vvv"},
 		{"search, first results", "keys", "99", "[aria-label=Results]", "99"},
-		{"search, all keys", "keys", "sessions/9999", ".hint", "1 of "},
+		{"search, beginning of the last key", "keys", "sessions/9999", "[aria-label=Results]", "sessions/9999"},
+		{"search, progress", "keys", "ions/9999", ".rows :is([role=status] .bar, .hint)", ""},
+		{"search, all keys", "keys", "ions/9999", ".hint", "1 of "},
 		{"locks", "locks", "", ".queue", "Holder"},
 		{"leases", "leases", "", "td", "sessions/"},
 		{"users", "users", "", "main", "No roles"},
-	} {
+	})
+}
+
+// BenchmarkConsoleHistory is like BenchmarkConsole, with one member and 2,000,000 revisions. They change the
+// folder busy/, and the folder quiet/ has changed only before them.
+func BenchmarkConsoleHistory(b *testing.B) {
+	browser := startChromium(b)
+	c := cluster.New(b, 1, "--unsafe-no-fsync")
+	s := newStore(b, c)
+	for i := range 100 {
+		s.put(fmt.Sprint("quiet/", i), "old")
+	}
+	s.must(s.Delete(s.ctx(), "quiet/0"))
+	const writers = 500
+	var g errgroup.Group
+	for i := range writers {
+		g.Go(func() (err error) {
+			for n := 0; n < 2_000_000/writers && err == nil; n++ {
+				_, err = s.Put(b.Context(), fmt.Sprint("busy/", i), "new")
+			}
+			return err
+		})
+	}
+	s.must(nil, g.Wait())
+	measure(b, browser, c.Members[0], []view{
+		{"busy folder", "keys?prefix=busy/", "", ".detail .more", "Show more"},
+		{"busy key", "keys?key=busy/1&tab=history", "", ".versions", "Changed"},
+		{"quiet key", "keys?key=quiet/1&tab=history", "", ".difference", "old"},
+		{"quiet folder, first rows", "keys?prefix=quiet/", "", ".changes", "Created"},
+		{"quiet folder, whole page", "keys?prefix=quiet/", "", ".detail .more", "Show more"},
+		{"deleted key", "keys?key=quiet/0&tab=history", "", ".versions", "Deleted"},
+	})
+}
+
+// view is a page with a text for its search. It has appeared when an element of the selector contains text.
+type view struct{ name, page, search, selector, text string }
+
+// measure runs a benchmark for each view, at the console of a member.
+func measure(b *testing.B, browser context.Context, m *cluster.Member, views []view) {
+	console := m.ClientURL + "/console/"
+	window := newTab(b, browser, console)
+	for _, p := range views {
 		b.Run(p.name, func(b *testing.B) {
 			tab := &tab{t: b, ctx: window.ctx}
 			var total, slowest time.Duration

@@ -1,0 +1,58 @@
+package clients
+
+import (
+	"fmt"
+
+	"github.com/chromedp/chromedp/kb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+func consoleLocks(s *store, b *tab) {
+	b.open("locks")
+	b.see("main", "Nobody holds a lock")
+	holder, token := s.enqueue("jobs/nightly-report", "")
+	waiter, _ := s.enqueue("jobs/nightly-report", "")
+	s.enqueue("jobs/nightly-report", "")
+	s.enqueue("scheduler", "node-a.example:8443")
+	s.enqueue("scheduler", "node-b.example:8443")
+	b.see(".queue tr", fmt.Sprint("Holder", hexID(holder), token), "Waiter 1"+hexID(waiter), "Waiter 2", "of 30 min", "node-a.example", "Candidate 1")
+	b.see(".queue header", "2 waiting", "Election")
+	b.screenshot("locks")
+	s.enqueue(markup, markup)
+	b.see(".queue h2", markup)
+	b.see(".queue td", markup)
+	b.until(`!document.querySelector("main img, marquee")`)
+	b.fill("[type=search]", "jobs/")
+	b.count(".queue", 1)
+
+	b.click(".queue a", hexID(holder))
+	b.see("main td", "jobs/nightly-report/")
+	b.screenshot("lease")
+	b.click("button", "Revoke")
+	b.submit("Revoke")
+	b.see("main", "This lease does not exist")
+	b.open("locks")
+	b.see(".queue tr", "Holder"+hexID(waiter))
+}
+
+func consoleLeases(s *store, b *tab) {
+	id := s.lease(3600)
+	for i := range 5 {
+		s.put(fmt.Sprint("services/db/10.0.1.", i), "up", clientv3.WithLease(id))
+	}
+	b.open("leases")
+	b.see("tr", "services/db/10.0.1.0", "and 2 more", "of 1 h")
+	b.screenshot("leases")
+	var last clientv3.LeaseID
+	for range 55 {
+		last = s.lease(1800)
+	}
+	b.count("tbody tr", 50)
+	b.click("button", "Show more")
+	b.see("tr", hexID(last), hexID(id))
+	b.fill("[type=search]", hexID(id))
+	b.press(kb.Enter)
+	b.see("h2", hexID(id))
+	b.click("td a", "services/db/10.0.1.4")
+	b.see(".value", "up")
+}
