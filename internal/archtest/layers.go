@@ -102,6 +102,7 @@ var alsoAllowed = []edge{
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{from: []string{"internal/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
 	{from: []string{"internal/revert"}, to: []string{"client", "internal/history"}, exact: true, why: "a revert reads the history, and writes with transactions"},
+	{from: []string{"internal/console"}, to: []string{"client", "internal/history", "internal/revert"}, exact: true, why: "the console lists and undoes changes as the commands do"},
 }
 
 // never are imports that are forbidden regardless of the layers. The table names those that are
