@@ -1,10 +1,13 @@
 # Common tasks. .ci/run runs all checks that a change must pass.
 #
 #   make build       build the program bin/coordd
-#   make test        run all tests, including those of the modules tests/ and tests/clients/. Real processes are
-#                    under faults for ten seconds; .ci/run does that for longer.
-#   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
+#   make test        run the tests that need only Go, except the long ones of the next four targets
+#   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
+#                    A test is skipped if its program is not installed.
+#   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
+#   make faults      test real processes under faults, for a minute
 #   make releases    test against earlier releases, which are built from the git history
+#   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
 #   make race        test the core packages with the race detector
 #   make fuzz        run each fuzz target for FUZZTIME
 #   make sim         simulate clusters under faults, in virtual time. SEED is the first seed, or 0 for the
@@ -21,24 +24,51 @@ SEED        ?= 1
 N           ?= 20
 FOR         ?= 0
 ONLY        ?= .
+ETCD        ?=
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-# The modules with tests of the program, all other modules, and the packages for the race detector. Those
-# that do not exist are omitted.
-tests   := $(patsubst %/go.mod,%,$(wildcard tests/go.mod tests/clients/go.mod))
-modules := $(tests) $(patsubst %/go.mod,%,$(wildcard tools/go.mod))
-core    := $(addprefix ./,$(addsuffix /...,$(wildcard pkg wal snap mvcc lease watch raftnode peer apply server)))
+# The modules beside the root module, and the packages for the race detector.
+modules := tests tests/clients tools
+core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply)
 
-.PHONY: build test check releases race fuzz sim mutations gen
+# The packages of the module tests/ that have a target of their own. make test runs all others.
+interop := inputs interchange monitoring recovery takeover
+apart   := $(interop) conformance releases robustness
+
+# Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
+jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
+at_once := -p $(jobs) -parallel $(jobs)
+
+# go test for tests of the program. Their results are not cached, because go test does not see that the
+# program has changed. make check runs go vet.
+test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test -vet=off -count 1 -timeout 20m
+
+# $(call beside,A,B) runs the commands A and B at the same time, and fails if one of them fails. B ignores
+# SIGINT, like all commands in the background, so tests of that signal must be in A.
+beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
+
+.PHONY: build test interop conformance faults releases check race fuzz sim mutations gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
 
-# make check runs go vet. Other people's clients mostly wait, so the tests with them run beside the others.
+# The packages that take longest come first, so that they do not run alone at the end.
 test: build
-	$(GO) test -vet=off ./...
-	for m in $(tests); do (cd $$m && COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test -vet=off -short ./...) & done; \
-	failed=0; for job in $$(jobs -p); do wait $$job || failed=1; done; exit $$failed
+	$(call beside,\
+		$(GO) test -vet=off $(at_once) ./server ./embed ./...,\
+		cd tests && $(test_program) -short -parallel $(jobs) ./integration $$($(GO) list ./... | grep -v $(apart:%=-e '/tests/%\b')))
+
+interop: build
+	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%))
+
+conformance: build
+	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...
+
+faults: build
+	cd tests && $(test_program) ./linearizability ./robustness
+
+releases: build
+	cd tests && $(test_program) -v ./releases
 
 check:
 	@bad=$$(gofmt -l .) && test -z "$$bad" || { echo "not formatted; run gofmt -w on: $$bad"; exit 1; }
@@ -47,11 +77,8 @@ check:
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
 	$(GO) test ./internal/archtest
 
-releases: build
-	cd tests && COORDD_BINARY=$(CURDIR)/bin/coordd $(GO) test -vet=off -count 1 -timeout 20m -v ./releases
-
 race:
-	$(GO) test -race $(core)
+	$(GO) test -vet=off -race $(core)
 
 # go test fuzzes one target of one package at a time.
 fuzz:

@@ -1,0 +1,84 @@
+package target
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// etcdVariable is the environment variable with the release of etcd to test, such as 3.7.
+const etcdVariable = "COORDD_TEST_ETCD"
+
+// Main is the TestMain of the packages that use this one. It builds coordd if necessary.
+func Main(m *testing.M) { os.Exit(cluster.RunTests(m)) }
+
+// IsEtcd reports whether the server under test is etcd.
+func IsEtcd() bool { return os.Getenv(etcdVariable) != "" }
+
+// SkipEtcd skips a test if the server is etcd. The reason describes how etcd differs.
+func SkipEtcd(t testing.TB, reason string) {
+	t.Helper()
+	if IsEtcd() {
+		t.Skip("etcd differs: " + reason)
+	}
+}
+
+// server returns the path of the server under test.
+func server(t testing.TB) string {
+	t.Helper()
+	if IsEtcd() {
+		return testprog.Etcd(t, os.Getenv(etcdVariable), "etcd")
+	}
+	return cluster.Program(t)
+}
+
+// Etcdutl returns the path of the etcdutl that belongs to the server. For coordd, that is a link
+// to coordd with this name.
+func Etcdutl(t testing.TB) string {
+	t.Helper()
+	if IsEtcd() {
+		return testprog.Etcd(t, os.Getenv(etcdVariable), "etcdutl")
+	}
+	link := filepath.Join(t.TempDir(), "etcdutl")
+	Must(t, os.Symlink(server(t), link))
+	return link
+}
+
+// environment returns the environment of the test without variables that set flags, followed by
+// more.
+func environment(more []string) []string {
+	return append(slices.DeleteFunc(os.Environ(), func(e string) bool {
+		return strings.HasPrefix(e, "ETCD") || strings.HasPrefix(e, "COORDD_") && !strings.HasPrefix(e, "COORDD_VERIFY=")
+	}), more...)
+}
+
+// Exec runs the server with additional environment variables until it ends, and returns its exit
+// code and its output. After limit it kills the server, and the code is -1.
+func Exec(t testing.TB, limit time.Duration, env []string, args ...string) (int, string) {
+	t.Helper()
+	return ExecProgram(t, limit, server(t), env, args...)
+}
+
+// ExecProgram is like Exec for another program.
+func ExecProgram(t testing.TB, limit time.Duration, program string, env []string, args ...string) (int, string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	var out bytes.Buffer
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = t.TempDir(), environment(env), &out, &out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	Must(t, cmd.Start())
+	_ = cmd.Wait() // the result is in cmd.ProcessState
+	return cmd.ProcessState.ExitCode(), out.String()
+}
