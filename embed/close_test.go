@@ -132,6 +132,7 @@ func say(t *testing.T, url, text string) {
 // Close must return although clients are connected that do not respond any more. Some have open
 // streams with unread messages, and others have sent only a part of their first message.
 func TestCloseWithSilentClients(t *testing.T) {
+	t.Parallel()
 	cfg := NewTestConfig(t.TempDir())
 	cfg.ListenClientURLs, cfg.ListenPeerURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:0"}
 	n := ready(t, start(t, cfg))

@@ -16,6 +16,7 @@ import (
 
 // Three nodes with the same settings found a cluster, also if members need certificates.
 func TestJoinWithTLS(t *testing.T) {
+	t.Parallel()
 	ca := testcert.New(t)
 	dir := t.TempDir()
 	pair := ca.Issue(t.TempDir(), "member", "127.0.0.1", "127.0.42.1", "127.0.42.2", "127.0.42.3")

@@ -11,6 +11,7 @@ import (
 
 // All members report a new leader, and the channels are closed at the end.
 func TestLeaderChanges(t *testing.T) {
+	t.Parallel()
 	nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
 	ctx, cancel := context.WithCancel(testnode.Context(t))
 	var all []<-chan uint64

@@ -159,6 +159,7 @@ func memberConfig(t *testing.T, network *Network, dir string, i int) *Config {
 }
 
 func TestThreeNodesInOneProcess(t *testing.T) {
+	t.Parallel()
 	nodes := group(t)
 	ctx := testContext(t)
 	for i, n := range nodes {
@@ -190,6 +191,7 @@ func TestThreeNodesInOneProcess(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
+	t.Parallel()
 	network, dir := NewNetwork(), t.TempDir()
 	for i := range 3 {
 		cfg := memberConfig(t, network, dir, 0)

@@ -18,6 +18,7 @@ import (
 
 // The first call on a fresh directory succeeds, whether or not the program has waited for the node.
 func TestFirstCallOnFreshDirectory(t *testing.T) {
+	t.Parallel()
 	for range 200 {
 		dir := t.TempDir()
 		n, err := Start(testContext(t), NewTestConfig(dir))

@@ -29,6 +29,7 @@ import (
 
 // While the disk of a member is full, clients and health checks get the reason. The wait ends with its context.
 func TestAwaitSpace(t *testing.T) {
+	t.Parallel()
 	address := testport.Address(t)
 	cfg := NewConfig()
 	cfg.Dir, cfg.ListenClientURLs, cfg.AdvertiseClientURLs = t.TempDir(), []string{"http://" + address}, []string{"http://" + address}
@@ -152,6 +153,7 @@ func TestClosedPeerListener(t *testing.T) {
 
 // A program can start a member again with its own registry and listeners.
 func TestStartAgain(t *testing.T) {
+	t.Parallel()
 	network, dir := NewNetwork(), t.TempDir()
 	registry := prometheus.NewRegistry()
 	for range 3 {

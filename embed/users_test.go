@@ -14,6 +14,7 @@ import (
 // The client of a node may do everything, also when authentication is enabled while it is in use. Clients
 // from the network need credentials then.
 func TestClientWithAuthentication(t *testing.T) {
+	t.Parallel()
 	cfg := NewTestConfig(filepath.Join(t.TempDir(), "data"))
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	n := ready(t, start(t, cfg))

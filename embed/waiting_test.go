@@ -42,6 +42,7 @@ func eventually(t *testing.T, url, text string) (code int, body string) {
 
 // A member without a majority answers health checks, and tells clients what it waits for.
 func TestWaitingMember(t *testing.T) {
+	t.Parallel()
 	network := NewNetwork()
 	cfg := memberConfig(t, network, t.TempDir(), 0)
 	cfg.ListenClientURLs, cfg.ListenMetricsURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:0"}
@@ -141,6 +142,7 @@ func TestBecomesReady(t *testing.T) {
 
 // A client that has another endpoint is not disturbed by a member that waits.
 func TestClientOfWaitingMember(t *testing.T) {
+	t.Parallel()
 	cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	waiting := start(t, cfg)
@@ -161,6 +163,7 @@ func TestClientOfWaitingMember(t *testing.T) {
 // A member that looks for a cluster answers before Start returns. It refuses clients without a certificate, as
 // later.
 func TestWaitingForCluster(t *testing.T) {
+	t.Parallel()
 	ca := testcert.New(t)
 	files := ca.Issue(t.TempDir(), "member", "127.0.0.1")
 	address := testport.Address(t)

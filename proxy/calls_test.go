@@ -421,6 +421,7 @@ func TestOrderOfRenewals(t *testing.T) {
 
 // Without a leader, the streams of clients that require one end, and others stay.
 func TestRequiredLeader(t *testing.T) {
+	t.Parallel()
 	nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
 	ctx := testnode.Context(t)
 	conn, err := grpc.NewClient(serve(t, nodes, nil), grpc.WithTransportCredentials(insecure.NewCredentials()))

@@ -73,6 +73,7 @@ func TestReadAfterEvent(t *testing.T) {
 
 // A client that does not complete its handshake is disconnected. Otherwise it would delay the end of the proxy.
 func TestIncompleteHandshake(t *testing.T) {
+	t.Parallel()
 	conn, err := net.Dial("tcp", serve(t, []*embed.Node{testnode.Start(t)}, nil))
 	must(t, err)
 	defer conn.Close() //nolint:errcheck // nobody reads what was sent

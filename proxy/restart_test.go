@@ -51,6 +51,7 @@ func (r *replaceable) replace(n *embed.Node) {
 // If members start again without data, and so with lower revisions, new watches get all events, old ones end, and no
 // answer is from the cache of before.
 func TestMembersWithoutData(t *testing.T) {
+	t.Parallel()
 	for _, first := range []string{"watch", "read", "health"} { // what notices it
 		t.Run(first, func(t *testing.T) {
 			old, fresh, ctx := testnode.Start(t), testnode.Start(t), testnode.Context(t)

@@ -18,6 +18,7 @@ import (
 
 // If the members or the proxy stop, streams end with errors after which etcd's client resumes them.
 func TestStreamsCanResume(t *testing.T) {
+	t.Parallel()
 	n, ctx := testnode.Start(t), testnode.Context(t)
 	p, address, served := begin(t, []*embed.Node{n}, nil)
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))

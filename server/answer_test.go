@@ -16,6 +16,7 @@ import (
 // A write whose response is too large is refused before it is proposed. If the response becomes too
 // large after that, the error says that the write was applied.
 func TestWriteWithLargeAnswer(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	for i := range 8 {

@@ -28,6 +28,7 @@ func openErr(t *testing.T, cfg Config) string {
 // If the disk fails at any point of the first start, the next start creates the member as if
 // nothing had happened.
 func TestFoundingCutShort(t *testing.T) {
+	t.Parallel()
 	for after := range 40 {
 		c := newCluster(t, 1)
 		plan := new(vfs.Plan)
@@ -58,6 +59,7 @@ func TestFoundingCutShort(t *testing.T) {
 // The first start makes the data directory durable, with all directories above it. So a power cut,
 // which removes all names that were not synced, does not remove the WAL.
 func TestFoundingSurvivesPowerCut(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	disk := vfs.NewMem()
 	c.cfgs[0].FS = disk
@@ -71,6 +73,7 @@ func TestFoundingSurvivesPowerCut(t *testing.T) {
 // A member stops when its disk fails, with an error that names the file. Acknowledged writes are
 // still there after a restart.
 func TestDiskFailsWhileRunning(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	plan := new(vfs.Plan)
 	c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
@@ -98,6 +101,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 }
 
 func TestDataDirectoryInUse(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	cfg := c.cfgs[0]
 	cfg.PeerListeners = nil
@@ -107,6 +111,7 @@ func TestDataDirectoryInUse(t *testing.T) {
 }
 
 func TestWrongConfiguration(t *testing.T) {
+	t.Parallel()
 	base := newCluster(t, 1).cfgs[0]
 	base.PeerListeners = nil
 	for want, change := range map[string]func(*Config){
@@ -130,6 +135,7 @@ func TestWrongConfiguration(t *testing.T) {
 // A data file without its WAL is refused, and so is a WAL without its data file. Both would
 // silently lose acknowledged writes.
 func TestHalfADataDirectory(t *testing.T) {
+	t.Parallel()
 	for _, gone := range []string{"wal", "snap/db"} {
 		c := newCluster(t, 1).run()
 		put(t, c.nodes[0], "k", "v")
@@ -145,6 +151,7 @@ func TestHalfADataDirectory(t *testing.T) {
 
 // A data file that lacks entries which the WAL has released is refused. Otherwise the member would lose them.
 func TestOldDataFile(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.cfgs[0].SnapshotCount, c.cfgs[0].CatchUpEntries, c.cfgs[0].SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
 	c.run()

@@ -10,6 +10,7 @@ import (
 
 // One commit removes a bounded number of compacted rows, even if the disk is slower than the apply loop.
 func TestCommitsOfCompactionAreSmall(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	const batch, rows = 10, 500
 	blocked := make(chan chan struct{}, 1) // contains a channel that the next commit waits for

@@ -26,6 +26,7 @@ func (c *leavingContext) Err() error {
 // Every loop over rows ends soon after its caller has left, even if the rows are not part of the
 // response.
 func TestReadsEndWithTheirCaller(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	const keys = 3000

@@ -12,6 +12,7 @@ import (
 
 // The copy of a defragmentation never replaces the data file that a snapshot has brought.
 func TestSnapshotDuringDefragmentation(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	var begun atomic.Pointer[chan struct{}] // the next commit closes it, and waits for end
 	end := make(chan struct{})

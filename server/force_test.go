@@ -42,6 +42,7 @@ func (c *cluster) stopAll() {
 // A member without the others becomes a cluster of its own, which can grow again. As long as the setting
 // remains, it has no further effect. It can be used again after a start without it.
 func TestForceNewCluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	rev := put(t, c.nodes[0], "k", "v")
 	i := c.follower()
@@ -82,6 +83,7 @@ func TestForceNewCluster(t *testing.T) {
 
 // A learner becomes a voter, and the member gets the address in its configuration.
 func TestForceLearner(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	put(t, c.nodes[0], "k", "v")
 	i := c.newcomer()
@@ -102,6 +104,7 @@ func TestForceLearner(t *testing.T) {
 // The member keeps entries that it did not know to be committed, since the cluster may have acknowledged
 // them. They may also change the members.
 func TestForceKeepsWholeLog(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "v")
 	c.stopAll()
@@ -134,6 +137,7 @@ func TestForceKeepsWholeLog(t *testing.T) {
 // If the disk fails at any point, the next start with the setting completes the change. A start without
 // it finds the old cluster or the new one, and nothing in between.
 func TestForceCutShort(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2).run()
 	put(t, c.nodes[0], "k", "v")
 	origin := c.nodes[0].origin.get()
@@ -175,6 +179,7 @@ func TestForceCutShort(t *testing.T) {
 }
 
 func TestForceRefused(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	refused := func(i int, want string) {
 		t.Helper()

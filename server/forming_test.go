@@ -56,6 +56,7 @@ func (c *cluster) form(members ...int) {
 // Members that know only addresses found a cluster. A member that has lost its files takes its old
 // place again, whether it is the leader or not. So do members one after another, until all are replaced.
 func TestFormAndReplace(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 3)
 	c.form(0, 1, 2)
 	put(t, c.nodes[0], "k", "v")
@@ -83,6 +84,7 @@ func TestFormAndReplace(t *testing.T) {
 // Members find each other by a DNS name. At first it does not exist, and then it has only some of the
 // addresses.
 func TestFormByDNS(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 3)
 	_, port, err := net.SplitHostPort(c.cfgs[0].PeerListeners[0].Addr().String())
 	if err != nil {
@@ -117,6 +119,7 @@ func TestFormByDNS(t *testing.T) {
 // No member without data can take the place of a healthy one, of one that is only down, or of one whose
 // address belongs to somebody else.
 func TestAdmission(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 3)
 	c.form(0, 1, 2)
 	put(t, c.nodes[0], "k", "v")
@@ -180,6 +183,7 @@ func TestAdmission(t *testing.T) {
 
 // A member that was added without a vote gets none when it finds its cluster, nor when it has lost its files.
 func TestLearnerIsReplacedByLearner(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 1)
 	c.form(0)
 	i := c.newcomer()
@@ -204,6 +208,7 @@ func lists(members []*rpcpb.Member, url string) bool {
 
 // A member that waits for others ends when its context does.
 func TestFormingEnds(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 3)
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := make(chan struct{}, 1)

@@ -61,6 +61,7 @@ func (c *cluster) waiting(i int) {
 // A member that has lost its files stops with an error at each start. It does not matter whether a
 // leader or only another member knows it. The cluster continues with the others.
 func TestWipedMemberTakesNoPart(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "v")
 	c.stop(2)
@@ -78,6 +79,7 @@ func TestWipedMemberTakesNoPart(t *testing.T) {
 
 // If all others in its configuration were replaced, such a member learns from those that call it what has happened.
 func TestWipedMemberWithOldConfiguration(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2).run()
 	c.join()
 	i := c.join()
@@ -95,6 +97,7 @@ func TestWipedMemberWithOldConfiguration(t *testing.T) {
 // A new cluster starts with a majority of its members. A late member takes part when a leader
 // confirms that it is new. Without a leader, it waits.
 func TestLateFounder(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.start(0)
 	c.waiting(0)
@@ -115,6 +118,7 @@ func TestLateFounder(t *testing.T) {
 
 // A founding member that stops before it has stored anything can start again.
 func TestFounderStartedAgain(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.start(0)
 	c.waiting(0)
@@ -130,6 +134,7 @@ func TestFounderStartedAgain(t *testing.T) {
 // TestFoundingBesideAnotherCluster starts one member alone. Two new members that list it as the third must not
 // found a second cluster, and the first member logs that they have tried.
 func TestFoundingBesideAnotherCluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	logged, logs := observer.New(zap.WarnLevel)
 	c.cfgs[0].InitialCluster = "m1=" + c.cfgs[0].PeerURLs[0]
@@ -198,6 +203,7 @@ func (c *cluster) secure() {
 // returns, it must stand aside, and must not disturb the new cluster. If its configuration lists the others, it must
 // not even become ready. Otherwise, it does so because the others call it. They need certificates for that.
 func TestReturnBesideAnotherCluster(t *testing.T) {
+	t.Parallel()
 	for name, x := range map[string]struct {
 		listed bool
 		first  string // peer URL of the first start, if it is another one
@@ -261,6 +267,7 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 // A caller without a certificate can say that it belongs to a cluster which counts this member among its own.
 // That must not stop a member that is alone in its cluster.
 func TestClaimWithoutCertificate(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	logged, logs := observer.New(zap.WarnLevel)
 	c.cfgs[0].Logger = zap.New(logged)
@@ -285,6 +292,7 @@ func TestClaimWithoutCertificate(t *testing.T) {
 
 // A cluster continues, and its members can restart, while members of another cluster call them.
 func TestStrangersDoNotStopCluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "v")
 	// The strangers list a member of the cluster, which is down while they create their own.
@@ -314,6 +322,7 @@ func TestStrangersDoNotStopCluster(t *testing.T) {
 
 // A member ignores its own answer if the URLs of its peers lead to itself.
 func TestFounderThatFindsItself(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	own := strings.TrimPrefix(c.cfgs[0].PeerURLs[0], "http://")
 	c.cfgs[0].PeerDialer = func(ctx context.Context, _ string) (net.Conn, error) {
@@ -338,6 +347,7 @@ func (d deaf) Step(msgs []*raftpb.Message) {
 
 // A member is published only when its own log has entries, even if it knows the leader before that.
 func TestPublishedMeansStored(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	var hears atomic.Bool
 	c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {

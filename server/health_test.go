@@ -97,6 +97,7 @@ func wantAlarm(t *testing.T, n *Node, typ rpcpb.AlarmType) {
 
 // A member may stand aside before and after it was ready. Then no path leads to its data.
 func TestAnswersAside(t *testing.T) {
+	t.Parallel()
 	const reason = "another cluster serves"
 	c := newCluster(t, 1)
 	var aside atomic.Value
@@ -139,6 +140,7 @@ func TestAnswersAside(t *testing.T) {
 
 // The alarm SPLIT is local, and the member continues to serve.
 func TestAnswersSplit(t *testing.T) {
+	t.Parallel()
 	c, reg := newCluster(t, 1), prometheus.NewRegistry()
 	c.cfgs[0].Registerer = reg
 	c.cfgs[0].tuning.standing = func() (string, string) { return "", "two clusters" }
@@ -158,6 +160,7 @@ func TestAnswersSplit(t *testing.T) {
 
 // A single member finds damage at its next scrub. It serves what it has, and is not healthy.
 func TestAnswersDamagedAlone(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	const often = 10 * time.Millisecond
 	c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
@@ -173,6 +176,7 @@ func TestAnswersDamagedAlone(t *testing.T) {
 
 // Members answer during a repair, without a leader, and after a start without a quorum.
 func TestAnswersWithoutService(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	c.cfgs[2].tuning.repair = time.Hour
 	n := c.run().nodes[2]
@@ -187,6 +191,7 @@ func TestAnswersWithoutService(t *testing.T) {
 
 // A new voter is ready when it has its vote. A learner answers health checks.
 func TestAnswersOfNewMember(t *testing.T) {
+	t.Parallel()
 	for _, learner := range []bool{false, true} {
 		c := newCluster(t, 2)
 		c.cfgs[0].InitialCluster, c.cfgs[1].NewCluster = "m1="+c.cfgs[0].PeerURLs[0], false
@@ -230,6 +235,7 @@ func writeUntil(t *testing.T, n *Node, done <-chan struct{}) {
 
 // A leader whose disk hangs names the disk, and leaves its office and its clients to the others until the disk works.
 func TestHangingDisk(t *testing.T) {
+	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
 			c, disks := stuckCluster(t)
@@ -270,6 +276,7 @@ func TestHangingDisk(t *testing.T) {
 
 // If no member is better off, each reports its disk and keeps its clients.
 func TestAllDisksHang(t *testing.T) {
+	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
 			c, disks := stuckCluster(t)

@@ -31,6 +31,7 @@ func grant(t *testing.T, n *Node, ttl int64) int64 {
 
 // A lease can be renewed and queried through every member. Its keys are deleted when it ends.
 func TestLeaseThroughEveryMember(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	id := grant(t, c.nodes[0], 3)
 	if _, err := c.nodes[1].Put(t.Context(), &rpcpb.PutRequest{Key: []byte("k"), Lease: id}); err != nil {
@@ -75,6 +76,7 @@ func TestLeaseThroughEveryMember(t *testing.T) {
 
 // The remaining TTL of a lease survives planned changes of the leader.
 func TestLeaseAgeOutlivesMoves(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	id := grant(t, c.nodes[0], 600)
 	for range 3 {
@@ -94,6 +96,7 @@ func TestLeaseAgeOutlivesMoves(t *testing.T) {
 
 // A new leader finds a successor even before any other member has answered it.
 func TestSuccessorOfAFreshLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	for range 10 {
 		leader := c.leader()
@@ -115,6 +118,7 @@ func TestSuccessorOfAFreshLeader(t *testing.T) {
 // A leader that has not applied the end of a lease yet does not report the lease as alive. It waits
 // until it has applied the end, even while its leadership is known to be confirmed.
 func TestLeaseAnswersWaitForWhatIsCommitted(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	leader := c.leader()
 	other := c.nodes[0]
@@ -154,6 +158,7 @@ func TestLeaseAnswersWaitForWhatIsCommitted(t *testing.T) {
 
 // Renewals through any member do not wait for entries that are being applied.
 func TestRenewalPassesSlowApply(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].Tick = 500 * time.Millisecond // so that nobody else is elected, who could not begin
@@ -200,6 +205,7 @@ func TestRenewalPassesSlowApply(t *testing.T) {
 // The alarm NOSPACE refuses only requests that add data. The member clears it when there is enough
 // space.
 func TestNoSpaceClearsItself(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.cfgs[0].QuotaBytes = 1 << 20
 	c.run()
@@ -237,6 +243,7 @@ func TestNoSpaceClearsItself(t *testing.T) {
 // A leader that has lost the others soon stops to acknowledge renewals, although it believes to
 // lead for much longer. The next leader does not know of these renewals.
 func TestLeaderAloneStopsRenewing(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].Tick = 100 * time.Millisecond // so that the leader steps down long after its last confirmation has become invalid
@@ -294,6 +301,7 @@ func (h hanging) LeaseKeepAlive(ctx context.Context, to uint64, r *peerpb.LeaseK
 // If a leader does not answer a renewal, the renewal continues with the next leader as soon as
 // there is one. It does not wait for the timeout, since the lease would expire before.
 func TestRenewalLeavesAHeldLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	held, entered := new(atomic.Uint64), make(chan struct{}, 1)
 	for i := range c.cfgs {

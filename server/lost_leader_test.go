@@ -15,6 +15,7 @@ import (
 // After the loss of a leader, the next one continues with the remaining TTLs of the last
 // checkpoint. A lease that was renewed after its checkpoint gets its whole TTL.
 func TestLeasesOutliveLostLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	var clock atomic.Int64 // of all members; it stands still unless the test moves it, so a slow machine changes nothing
 	for i := range c.cfgs {
@@ -83,6 +84,7 @@ func awaitOtherLeader(t *testing.T, n *Node, lost uint64) {
 // Writes through the other members that are running when the leader is lost succeed, and are
 // applied exactly once.
 func TestWritesOutliveLostLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	old := c.leader()
 	var writers sync.WaitGroup

@@ -96,6 +96,7 @@ func (c *cluster) ended(i int) {
 // A cluster grows from one member to three, replaces a member that has stopped, and shrinks to one
 // again. All members can restart after each change.
 func TestMembersChange(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	put(t, c.nodes[0], "k", "1")
 	for range 2 {
@@ -149,6 +150,7 @@ func TestMembersChange(t *testing.T) {
 // A new member that cannot be reached does not stop the cluster, and can be removed again. A second
 // one is refused.
 func TestUnreachableMemberCostsNoQuorum(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	m, list, err := n.MemberAdd(t.Context(), []string{"http://127.0.0.1:1"}, false)
@@ -173,6 +175,7 @@ func TestUnreachableMemberCostsNoQuorum(t *testing.T) {
 
 // A learner stays a learner until it is promoted, by a request to any member.
 func TestLearner(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	i := c.newcomer()
 	m, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[i].PeerURLs, true)
@@ -209,6 +212,7 @@ func TestLearner(t *testing.T) {
 
 // Changes that are requested at the same time, at different members, all take place.
 func TestConcurrentChanges(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].MaxLearners = 100
@@ -235,6 +239,7 @@ func TestConcurrentChanges(t *testing.T) {
 
 // With strict checks, a member that is needed for a quorum cannot be removed.
 func TestStrictChanges(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	c.stop(2)
 	add := func(n *Node) error {
@@ -257,6 +262,7 @@ func TestStrictChanges(t *testing.T) {
 
 // A member joins only if it was added before and has not lost its files.
 func TestJoinRefused(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	i := c.newcomer()
 	c.cfgs[i].Tick = 5 * time.Millisecond
@@ -276,6 +282,7 @@ func TestJoinRefused(t *testing.T) {
 
 // A removed member of which nobody has told that it was removed stops, too. So does a learner.
 func TestRemovedWhileRunning(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	i := c.newcomer()
 	m, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[i].PeerURLs, true)
@@ -308,6 +315,7 @@ func TestRemovedWhileRunning(t *testing.T) {
 // A new member ignores a snapshot from before its addition. So none is sent until the data file has the
 // addition. Otherwise the leader would send the whole file again and again.
 func TestNoSnapshotWithoutNewMember(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.cfgs[0].BatchInterval = time.Hour
 	c.run()
@@ -337,6 +345,7 @@ func TestNoSnapshotWithoutNewMember(t *testing.T) {
 
 // A learner can be promoted only while it follows the log closely.
 func TestFollows(t *testing.T) {
+	t.Parallel()
 	const commit = 10 * readyLag
 	for _, x := range []struct {
 		p    tracker.Progress
@@ -358,6 +367,7 @@ func TestFollows(t *testing.T) {
 // A learner that has fallen behind gets no vote before it has caught up again, although it is connected.
 // Otherwise, a cluster of two voters that loses one of them could not commit anything until then.
 func TestPromoteWaitsForEntries(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.cfgs[0].UnsafeNoFsync = true
 	c.run()

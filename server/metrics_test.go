@@ -91,6 +91,7 @@ func TestPairBytes(t *testing.T) {
 
 // A compaction is counted once, with its rows, when it is done.
 func TestCompactionMetrics(t *testing.T) {
+	t.Parallel()
 	n, reg := measured(t)
 	for range 10 {
 		put(t, n, "k", "v")
@@ -120,6 +121,7 @@ func TestCompactionMetrics(t *testing.T) {
 // TestCountedWork checks the metrics of transactions with several operations, active alarms, hashes
 // and snapshots.
 func TestCountedWork(t *testing.T) {
+	t.Parallel()
 	n, reg := measured(t)
 	op := func(key string) *rpcpb.RequestOp {
 		return &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: []byte(key)}}}
@@ -168,6 +170,7 @@ func TestCountedWork(t *testing.T) {
 
 // TestQueueMetrics checks the metrics of proposals that Raft cannot accept, because there is no leader.
 func TestQueueMetrics(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	c := newCluster(t, 3)
 	c.cfgs[0].Registerer = reg

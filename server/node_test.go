@@ -215,6 +215,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 }
 
 func TestSingleNodeKeepsWhatItAcknowledged(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	for i := range 50 {
 		put(t, c.nodes[0], fmt.Sprint("k", i), fmt.Sprint(i))
@@ -233,6 +234,7 @@ func TestSingleNodeKeepsWhatItAcknowledged(t *testing.T) {
 }
 
 func TestThreeNodesAgree(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	for i := range 30 {
 		put(t, c.nodes[i%3], fmt.Sprint("k", i), fmt.Sprint(i))

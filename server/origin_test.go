@@ -24,6 +24,7 @@ import (
 // first one that returns late must not take part in the second one, although its log is longer and its
 // term is higher. Both sides say so.
 func TestFoundedTwice(t *testing.T) {
+	t.Parallel()
 	t.Run("empty", func(t *testing.T) {
 		testFoundedTwice(t, newCluster(t, 3), func(int) {})
 	})
@@ -124,6 +125,7 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 
 // After a crash, a member knows its origin before it has applied the entry with it.
 func TestOriginInTheWAL(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	c.cfgs[0].SegmentBytes = 1 << 20
 	n := c.run().nodes[0]
@@ -149,6 +151,7 @@ func TestOriginInTheWAL(t *testing.T) {
 
 // A member that was ready knows its origin after a crash, also if that was the first thing that happened.
 func TestOriginOfNewCluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].BatchInterval, c.cfgs[i].SegmentBytes = time.Hour, 1<<20
@@ -173,6 +176,7 @@ func TestOriginOfNewCluster(t *testing.T) {
 // A member that has still to apply the entry with its origin votes for nobody. The frame with the vote would
 // have the origin 0, which every cluster accepts.
 func TestNoVoteBeforeOrigin(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	s := opened(t, c.cfgs[0])
 	p := replica.NewState(s.machine, s.meta.MemberID)

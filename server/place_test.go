@@ -27,6 +27,7 @@ import (
 func plainAndSecure(t *testing.T, test func(t *testing.T, c *cluster)) {
 	for _, name := range []string{"plain", "secure"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			c := newCluster(t, 3)
 			for i := range c.cfgs {
 				c.cfgs[i].SegmentBytes, c.cfgs[i].Tick = 64<<10, 20*time.Millisecond
@@ -142,6 +143,7 @@ func (c *cluster) foundAlone() (grow func()) {
 }
 
 func TestWipedFounderStandsAside(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.foundAlone()()
 		c.stop(0)
@@ -158,6 +160,7 @@ func TestWipedFounderStandsAside(t *testing.T) {
 }
 
 func TestOldCopyOfFounderCatchesUp(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		all := c.cfgs[0].InitialCluster
 		grow := c.foundAlone()
@@ -175,6 +178,7 @@ func TestOldCopyOfFounderCatchesUp(t *testing.T) {
 // An old copy of the founder has elected itself while the others were down. If no client has written to it, it yields.
 // Otherwise the others do, because they have just started.
 func TestOldCopyOfFounderStartsFirst(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		grow := c.foundAlone()
 		back := c.copyDisk(0)
@@ -203,6 +207,7 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 
 // The leader still counts entries as stored that an old copy of a follower lacks.
 func TestOldCopyOfFollowerCatchesUp(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	back := c.copyDisk(2)
 	c.eventually("move the leader", func() error { return c.leader().MoveLeader(t.Context(), c.nodes[0].ID()) })
@@ -215,6 +220,7 @@ func TestOldCopyOfFollowerCatchesUp(t *testing.T) {
 // An old copy and a member that lags elect a leader without acknowledged writes. The member that has them keeps them,
 // although the leader would send it a snapshot.
 func TestOnlyCopyOfWritesIsKept(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		for i := range c.cfgs {
 			c.cfgs[i].SnapshotCount, c.cfgs[i].CatchUpEntries, c.cfgs[i].BatchOps = 5, 1, 1
@@ -285,8 +291,10 @@ func (c *cluster) restore(i int, file, members string) error {
 
 // The lost members boot again. They stand aside, also later while the successor is down, until one is overruled.
 func TestOldMembersYieldToSuccessor(t *testing.T) {
+	t.Parallel()
 	for name, succeed := range successors() {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			plainAndSecure(t, func(t *testing.T, c *cluster) {
 				before := c.run().write(0, "old")
 				if err := succeed(c, c.stopAll); err != nil {
@@ -319,6 +327,7 @@ func TestOldMembersYieldToSuccessor(t *testing.T) {
 
 // An operator restores one member after another. The first yields to the old cluster only as long as that has a quorum.
 func TestRestoreMemberByMember(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	c.write(0, "old")
 	file := c.backup()
@@ -339,6 +348,7 @@ func TestRestoreMemberByMember(t *testing.T) {
 
 // If both sides serve, both raise the alarm until one is stopped. A restored copy elsewhere is no rival.
 func TestAlarmWhileBothServe(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	c.write(0, "old")
 	elsewhere := newCluster(t, 1)
@@ -370,6 +380,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 }
 
 func TestForgottenWALDirectory(t *testing.T) {
+	t.Parallel()
 	c := newForming(t, 3)
 	c.cfgs[2].WALDir = t.TempDir()
 	c.form(0, 1, 2)
@@ -389,6 +400,7 @@ func TestForgottenWALDirectory(t *testing.T) {
 
 // All members return at new addresses, and then at those of each other.
 func TestChangedAddresses(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "k")
 		var urls []string
@@ -417,6 +429,7 @@ func TestChangedAddresses(t *testing.T) {
 
 // A copy of a running member at another address does not take its place.
 func TestCopyBesideOriginal(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	c.stop(2)
 	i := c.newcomer()
@@ -436,6 +449,7 @@ func TestCopyBesideOriginal(t *testing.T) {
 
 // Two operators recover the same cluster on two of its machines.
 func TestSecondSuccessorStandsAside(t *testing.T) {
+	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
 		c.run().write(0, "old")
 		c.stopAll()
@@ -455,6 +469,7 @@ func TestSecondSuccessorStandsAside(t *testing.T) {
 
 // An operator has stored the address of a NAT, which works only for the other members. The member keeps it.
 func TestAddressBehindNAT(t *testing.T) {
+	t.Parallel()
 	const outside = "localhost:1"
 	c := newCluster(t, 3)
 	inside := c.cfgs[2].PeerListeners[0].Addr().String()

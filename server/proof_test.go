@@ -12,6 +12,7 @@ import (
 // The leader sends its data to a diverged member only after a majority has agreed with its changes and with all of its
 // rows. A window that agrees proves nothing about earlier rows.
 func TestRepairNeedsComparedRows(t *testing.T) {
+	t.Parallel()
 	n := newCluster(t, 1).run().nodes[0]
 	put(t, n, "k", "1")
 	s := n.dataSource()

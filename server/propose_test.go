@@ -22,6 +22,7 @@ import (
 
 // Two members that use the same request ids get their own results.
 func TestMembersWithEqualRequestIDs(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	token, first, second := tokenOfCollision(t, c.cfgs)
 	for i := range c.cfgs {
@@ -84,6 +85,7 @@ func (l laggingLog) Status() raftnode.Status          { return raftnode.Status{C
 // When too many entries wait to be applied, requests are refused. Revokes with priority are refused
 // only later.
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	m, _ := newMetrics(prometheus.NewRegistry())
 	revoke := &requestpb.InternalRaftRequest{LeaseRevoke: &rpcpb.LeaseRevokeRequest{ID: 1}}
 	put := &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}

@@ -28,6 +28,7 @@ func (l *proposals) Status() raftnode.Status            { return raftnode.Status
 // A request without a result is proposed again only if its old proposal can never be applied. If a
 // snapshot may contain its effect, the outcome is unknown.
 func TestReconsider(t *testing.T) {
+	t.Parallel()
 	unknown := errors.New("unknown")
 	type step struct {
 		bound    uint64 // the term that the proposal is bound to

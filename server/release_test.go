@@ -17,6 +17,7 @@ import (
 
 // Entries that change nothing do not keep the WAL, whether they are many or large.
 func TestIdleEntriesReleaseWAL(t *testing.T) {
+	t.Parallel()
 	value := make([]byte, 4<<10)
 	txn := func(value []byte) *requestpb.InternalRaftRequest {
 		return &requestpb.InternalRaftRequest{Txn: &rpcpb.TxnRequest{
@@ -73,6 +74,7 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 
 // The apply loop does not wait for the disk while background jobs do.
 func TestApplyLoopNeverWaitsForDisk(t *testing.T) {
+	t.Parallel()
 	disk := &stuckDisk{}
 	plan := &vfs.Plan{}
 	plan.Add(vfs.Fault{Op: vfs.OpRemove, Path: "*.wal", Hook: func(vfs.Op, string) { disk.pass("delete a WAL segment") }})

@@ -61,6 +61,7 @@ func (c *cluster) sameRows() error {
 // A member whose data differ is named, also if it is the leader. It gets the right data, and keeps them
 // after a restart.
 func TestDivergedMemberIsRepaired(t *testing.T) {
+	t.Parallel()
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprint("leader ", leads), func(t *testing.T) {
 			t.Parallel()
@@ -98,6 +99,7 @@ func TestDivergedMemberIsRepaired(t *testing.T) {
 
 // Rows that have changed on the disk are found after a compaction.
 func TestRowChangedOnDisk(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].CompactCheck = 100 * time.Millisecond
@@ -138,6 +140,7 @@ func TestRowChangedOnDisk(t *testing.T) {
 
 // A write needs a row that one member cannot read. This member gets the data of another one, also if it is the leader.
 func TestUnreadableRowIsRepaired(t *testing.T) {
+	t.Parallel()
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprint("leader ", leads), func(t *testing.T) {
 			t.Parallel()
@@ -182,6 +185,7 @@ func TestUnreadableRowIsRepaired(t *testing.T) {
 
 // A member without others ends if it cannot read a row that a write needs. The error names the next step.
 func TestUnreadableRowWithoutOthers(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
@@ -204,6 +208,7 @@ func TestUnreadableRowWithoutOthers(t *testing.T) {
 // A member cannot read a row that a write needs, and cannot be repaired because another one is down. It still helps the
 // leader to write, until it has kept too many entries.
 func TestUnreadableRowWithoutRepair(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].tuning.maxStoppedBytes = 1 << 20
@@ -248,6 +253,7 @@ func TestUnreadableRowWithoutRepair(t *testing.T) {
 // The leader has wrong data, in which a lease is missing. The client of another member must not learn that its lease has
 // ended. It waits for the next leader.
 func TestLeaseMissingInWrongData(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	leader := c.leader()
 	n := c.nodes[c.follower()]
@@ -280,6 +286,7 @@ func TestLeaseMissingInWrongData(t *testing.T) {
 // The data of a member are wrong, although it has received them from another one at the index of the alarm, and nothing
 // was written since. They must be replaced again.
 func TestCopyIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "v")
 	n := c.nodes[c.follower()]
@@ -331,6 +338,7 @@ func changeFile(t *testing.T, path, before, after string) {
 
 // While the data of a member are known to be wrong, it serves nobody. The others continue.
 func TestDivergedMemberServesNobody(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "1")
 	leader := c.leader()
@@ -397,6 +405,7 @@ func TestDivergedMemberServesNobody(t *testing.T) {
 
 // If no majority agrees, nobody can know which data are right. The cluster refuses writes then.
 func TestDifferentDataWithoutMajority(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2).run()
 	put(t, c.nodes[0], "k", "1")
 	c.eventually("a window with agreement", func() error {
@@ -421,6 +430,7 @@ func TestDifferentDataWithoutMajority(t *testing.T) {
 
 // With the initial check, a member finds at its start that its rows have changed on the disk.
 func TestInitialCheck(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "some value")
 	victim := 0
@@ -450,6 +460,7 @@ func TestInitialCheck(t *testing.T) {
 // A member that has copied its data since others differ does not say which of them are right, also after a
 // restart. When a client has cleared the alarm, it takes part in comparisons again.
 func TestCopiedMemberDoesNotDecide(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2).run()
 	put(t, c.nodes[0], "k", "1")
 	change := func(r *requestpb.InternalRaftRequest) {

@@ -156,6 +156,7 @@ func (c *rightsTest) kept(key string, round int64) {
 // TestRevokedRights checks that a user gets nothing, at any member, that was written after its right was
 // revoked, and that nothing is written that it sends after that.
 func TestRevokedRights(t *testing.T) {
+	t.Parallel()
 	c := &rightsTest{cluster: newCluster(t, 3).run(), calls: make(chan struct{}), done: make(chan struct{})}
 	for _, r := range []*requestpb.InternalRaftRequest{
 		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},

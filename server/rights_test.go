@@ -13,6 +13,7 @@ import (
 
 // If a right is revoked while a member reads, the rows can be newer than the change. So the read fails.
 func TestRevokedWhileReading(t *testing.T) {
+	t.Parallel()
 	n := newCluster(t, 1).run().nodes[0]
 	change := func(r *requestpb.InternalRaftRequest) {
 		t.Helper()

@@ -16,6 +16,7 @@ import (
 // The data file of the leader has changed on the disk, and nobody has noticed. A member that needs a snapshot must
 // get the right data, and the leader, too.
 func TestDamagedLeaderSpreadsNothing(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].SnapshotCount, c.cfgs[i].CatchUpEntries, c.cfgs[i].NoCompactCheck = 20, raftnode.NoCatchUp, true
@@ -73,6 +74,7 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 
 // A member without others reports that its data have changed on the disk, and goes on.
 func TestDamageWithoutMajority(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
@@ -94,6 +96,7 @@ func TestDamageWithoutMajority(t *testing.T) {
 
 // A member that runs for long finds damage without the help of others, and is repaired.
 func TestScrubFindsDamage(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	n := c.nodes[0]
 	put(t, n, "k", "some value")
@@ -116,6 +119,7 @@ func TestScrubFindsDamage(t *testing.T) {
 // All members have the same wrong data, for example because they come from a damaged snapshot. The members do not
 // replace them for ever.
 func TestSameDamageEverywhere(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "some value")
 	for i, n := range c.nodes {
@@ -144,6 +148,7 @@ func TestSameDamageEverywhere(t *testing.T) {
 // A member that has found damage in its data serves them no longer, even if no leader can raise the alarm. This is so
 // for reads and watches, and while the others are down. When they are back, the member is repaired.
 func TestKnownDamageIsNotServed(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	put(t, c.nodes[0], "k", "some value")
 	victim := c.follower()

@@ -25,6 +25,7 @@ import (
 // A member that needs entries which the others no longer have gets the leader's data file. It
 // continues from there, also after a restart.
 func TestMemberCatchesUpBySnapshot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].SnapshotCount, c.cfgs[i].CatchUpEntries = 20, raftnode.NoCatchUp
@@ -75,6 +76,7 @@ func TestMemberCatchesUpBySnapshot(t *testing.T) {
 
 // Watchers of a running member miss no events when a snapshot is installed.
 func TestWatchGoesOnOverSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	first := put(t, n, "k", "1")
@@ -110,6 +112,7 @@ func TestWatchGoesOnOverSnapshot(t *testing.T) {
 // A slow read of the data file, such as a slow client that receives a snapshot, does not delay the
 // installation of a leader's snapshot. The read continues on the old file.
 func TestReaderOfOldFileHoldsNothingUp(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "1")
@@ -161,6 +164,7 @@ func copyOf(n *Node) (*raftpb.SnapshotMetadata, *bytes.Buffer, error) {
 // A received snapshot that will not be installed is deleted: at the start, when Raft has refused
 // it, and when its MsgSnap never came.
 func TestUnusedSnapshotsAreDeleted(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	receive := func(index uint64) {
@@ -216,6 +220,7 @@ func TestUnusedSnapshotsAreDeleted(t *testing.T) {
 // A member that stopped after it received a snapshot installs the snapshot at the next start,
 // unless the disk has damaged it.
 func TestStartInstallsReceivedSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	cfg := c.nodes[0].cfg
 	put(t, c.nodes[0], "k", "v")
@@ -282,6 +287,7 @@ func wantSame(t *testing.T, a, b *Node) {
 // A snapshot that Raft does not need is not stored, so it cannot replace one that is about to be
 // installed.
 func TestUnneededSnapshotIsNotStored(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	put(t, n, "k", "1")

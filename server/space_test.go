@@ -11,6 +11,7 @@ import (
 // The leader clears the alarm NOSPACE of a member that is down. Otherwise, the cluster would refuse writes
 // until that member is back.
 func TestAlarmOfMemberThatIsDown(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3).run()
 	leader := c.leader()
 	for i, n := range c.nodes {

@@ -117,6 +117,7 @@ func (c *cluster) hasten() {
 // A member receives a snapshot after the first one was cut short by the end of the receiver, by a change of
 // leader, or by the end of the leader. Meanwhile, clients and operators see that it is behind.
 func TestSnapshotCutShort(t *testing.T) {
+	t.Parallel()
 	for name, cut := range map[string]func(c *cluster, away int){
 		"receiver restarts": func(c *cluster, away int) {
 			c.stop(away)
@@ -201,6 +202,7 @@ func (d fullDisk) Free(string) (int64, error) { return d.free, nil }
 // A member refuses a snapshot for which its disk has no space, before it receives the data. It leaves space
 // for the WAL.
 func TestNoSpaceForSnapshot(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 1).run()
 	n := c.nodes[0]
 	const size = 1 << 30

@@ -25,6 +25,7 @@ func userOf(t *testing.T, n *Node, token string) (string, error) {
 // A token is valid on every member, and stays valid when the leader changes. A member that was
 // restarted refuses it, and the client gets a new one there.
 func TestTokensInACluster(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].AuthToken, c.cfgs[i].BcryptCost = "simple", 4

@@ -19,6 +19,7 @@ import (
 // A cluster is upgraded member by member, and then downgraded. At any time, members that do not fit are
 // refused, and say why.
 func TestRollingUpgradeAndDowngrade(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.cfgs {
 		c.cfgs[i].VersionInterval = 20 * time.Millisecond
@@ -98,6 +99,7 @@ func TestRollingUpgradeAndDowngrade(t *testing.T) {
 // A member that is too old for a new version of the cluster stops, before it applies entries that it
 // may not understand. It works again with a newer release.
 func TestVersionRaisedTooEarly(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 2).run()
 	c.stop(0)
 	c.cfgs[0].Version = "3.8.0"

@@ -36,6 +36,7 @@ func (m *member) withLeases(l Leases) {
 
 // A call with a lock delay that fails after its guard has started leaves neither key nor guard.
 func TestFailedCallTakesItsGuardAlong(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	m.withLeases(&answering{m.node.Leases(), func(r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
 		return &rpcpb.LeaseTimeToLiveResponse{ID: r.ID, TTL: -1}, nil
@@ -71,6 +72,7 @@ func (d *deaf) Txn(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResponse
 // A waiter whose lease has ended fails at once, even on a member that cannot write, because its key
 // was deleted with the lease.
 func TestLeaseEndedWithoutALeader(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	d := &deaf{Store: m.node}
 	m.with(d)
@@ -107,6 +109,7 @@ func TestLeaseEndedWithoutALeader(t *testing.T) {
 // A call in another mode than that of the lease's existing key is refused. Otherwise one of two
 // holders of a shared lock could believe that it holds the lock alone.
 func TestAgainInAnotherMode(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	a, b := m.lease(600), m.lease(600)
 	shared := func(id int64) *lockpb.LockRequest {
@@ -131,6 +134,7 @@ func TestAgainInAnotherMode(t *testing.T) {
 // A holder that locks again writes nothing at the member that granted the lock. At other members it
 // writes its key once.
 func TestHolderAsksAgain(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	id := ms[0].lease(600)
 	first := ms[0].mustLock(ask1("l", id))
@@ -145,6 +149,7 @@ func TestHolderAsksAgain(t *testing.T) {
 
 // The remaining TTL is rounded down to seconds, so a lock with a remaining TTL of 0 is still held.
 func TestHoldThroughTheLastSecond(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	var asked atomic.Int32
 	m.withLeases(&answering{m.node.Leases(), func(r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
@@ -164,6 +169,7 @@ func TestHoldThroughTheLastSecond(t *testing.T) {
 
 // A caller that is gone before the response does not keep the lock.
 func TestGoneBeforeTheAnswer(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	ctx, leave := context.WithCancel(bg(t))
 	m.withLeases(&answering{m.node.Leases(), func(r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
@@ -179,6 +185,7 @@ func TestGoneBeforeTheAnswer(t *testing.T) {
 // A call that fails does not delete the key if another call uses the same lease, whichever of them
 // created the key.
 func TestGivingUpLeavesOthersTheKey(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	id := m.lease(600)
 	key := keyOf([]byte("l"), id)
@@ -232,6 +239,7 @@ func stand1(m *member, id int64) (<-chan outcome, context.CancelFunc) {
 // The same with calls at two members. The call that created the key leaves it to the other, and
 // calls that fail later do not release the lock of the holder.
 func TestGivingUpLeavesOtherMembersTheKey(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	id := ms[0].lease(600)
 	holder := ms[2].mustLock(ask1("l", ms[2].lease(600)))
@@ -271,6 +279,7 @@ func TestGivingUpLeavesOtherMembersTheKey(t *testing.T) {
 
 // A waiter that gives up and whose lease has no other call deletes its key.
 func TestGivingUpTakesTheKeyAlong(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	m.mustLock(ask1("l", m.lease(600)))
 	ctx, leave := context.WithCancel(bg(t))
@@ -287,6 +296,7 @@ func TestGivingUpTakesTheKeyAlong(t *testing.T) {
 
 // A member that stops in order does not revoke the leases of guards.
 func TestStopLeavesGuards(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	r := ask1("l", m.lease(600))
 	r.LockDelayMs = 60_000
@@ -302,6 +312,7 @@ func TestStopLeavesGuards(t *testing.T) {
 
 // What is known of a lease does not count any more after the machine was suspended.
 func TestTTLAfterSuspend(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	asked := 0
 	m.withLeases(&answering{m.node.Leases(), func(r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {

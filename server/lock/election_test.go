@@ -54,6 +54,7 @@ func (m *member) observe(name string) <-chan LeaderChange {
 // The queue of a longer name does not affect the queue of a name, although its keys are below the
 // same prefix.
 func TestNamesBelowAName(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	news := m.observe("svc")
 	if n := await(t, news); n.Leader != nil {
@@ -87,6 +88,7 @@ func TestNamesBelowAName(t *testing.T) {
 
 // Any other key in a queue counts as an owner key, because etcd's clients count it too.
 func TestForeignKeyCounts(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	if _, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: []byte("l/their-own"), Lease: m.lease(600)}); err != nil {
 		t.Fatal(err)
@@ -99,6 +101,7 @@ func TestForeignKeyCounts(t *testing.T) {
 }
 
 func TestElection(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	m := ms[0]
 	if _, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("e")}); !errors.Is(err, errs.ErrElectionNoLeader) {
@@ -160,6 +163,7 @@ func TestElection(t *testing.T) {
 
 // An observer gets each change of the leader in order, and the last report is the current leader.
 func TestObserveFastChanges(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	news := m.observe("e")
 	await(t, news)
@@ -210,6 +214,7 @@ func (g *gated) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func([]b
 // Changes between the first read and the first report of an observer are reported in order, and
 // only leaders are reported.
 func TestObserveDelayed(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	g := &gated{Store: m.node, read: make(chan struct{}), open: make(chan struct{})}
 	m.Service = New(Options{Store: g, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
@@ -242,6 +247,7 @@ func TestObserveDelayed(t *testing.T) {
 
 // Without a lease, a candidate and a leader lose their key when their connection ends.
 func TestCampaignOfConnection(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	type ended struct {
 		r   *electionpb.CampaignResponse

@@ -62,6 +62,7 @@ func untilElected(t *testing.T, news <-chan LeaderChange, value string, allowed 
 // Nothing is lost, the order is kept, and a member that was cut off catches up when it is connected
 // again.
 func TestLeaderLost(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"ended", "cut off"} {
 		t.Run(how, func(t *testing.T) {
 			leader, rest := leading(t, cluster(t, 3))
@@ -126,6 +127,7 @@ func TestLeaderLost(t *testing.T) {
 // Waiters and observers at a member that has to install a snapshot learn what has happened in the
 // meantime, although the snapshot has no history.
 func TestSnapshotDuringWait(t *testing.T) {
+	t.Parallel()
 	leader, rest := leading(t, clusterWith(t, 3, func(c *server.Config) {
 		c.SnapshotCount, c.CatchUpEntries = 20, raftnode.NoCatchUp
 	}))

@@ -51,6 +51,7 @@ const (
 )
 
 func TestHold(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	m := ms[0]
 	first := m.hold(&coorddpb.HoldRequest{Name: []byte("l"), Ttl: 5})
@@ -85,6 +86,7 @@ func TestHold(t *testing.T) {
 // A stream for an existing lock reports its loss and the reason, and does not release the lock when
 // it ends.
 func TestHoldFollowsKey(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	id := m.lease(600)
 	r := m.mustLock(ask1("l", id))
@@ -114,6 +116,7 @@ func TestHoldFollowsKey(t *testing.T) {
 
 // A holder's stream reports the remaining TTL, and that the lease has expired.
 func TestHoldTellsExpiry(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	begin := time.Now()
 	s := m.hold(&coorddpb.HoldRequest{Name: []byte("l"), Lease: m.lease(5)})
@@ -130,6 +133,7 @@ func TestHoldTellsExpiry(t *testing.T) {
 
 // A member that is cut off from the others reports the loss of a lock before others can acquire it.
 func TestHoldOnMemberWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	s := ms[0].hold(&coorddpb.HoldRequest{Name: []byte("l"), Ttl: 3})
 	s.want(t, held, none)
@@ -155,6 +159,7 @@ func TestHoldOnMemberWithoutQuorum(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	m := ms[0]
 	shared := &lockpb.LockRequest{Name: []byte("l"), Lease: m.lease(600), Shared: true, LockDelayMs: 60_000}
@@ -188,6 +193,7 @@ func TestList(t *testing.T) {
 
 // A waiter with a Hold stream gets the number of keys ahead, and each change near the front.
 func TestHoldCountsThoseAhead(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	const n = 12
 	queue := []*lockpb.LockResponse{ms[0].mustLock(ask1("l", ms[0].lease(600)))}

@@ -16,6 +16,7 @@ func ask1(name string, lease int64) *lockpb.LockRequest {
 }
 
 func TestLockReply(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	id := m.lease(600)
 	r := m.mustLock(ask1("a/b", id))
@@ -40,6 +41,7 @@ func TestLockReply(t *testing.T) {
 // Waiters on all members get the lock in the order of their calls, one for each release. A
 // hand-over costs two log entries at most.
 func TestFIFOOverMembers(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	held := ms[0].mustLock(ask1("l", ms[0].lease(600)))
 	var waits []<-chan outcome
@@ -73,6 +75,7 @@ func TestFIFOOverMembers(t *testing.T) {
 }
 
 func TestWaiterLosesItsLease(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	m.mustLock(ask1("l", m.lease(600)))
 	id := m.lease(600)
@@ -91,6 +94,7 @@ func TestWaiterLosesItsLease(t *testing.T) {
 }
 
 func TestCanceledWaiterLeavesNoKey(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	held := m.mustLock(ask1("l", m.lease(600)))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -114,6 +118,7 @@ func TestCanceledWaiterLeavesNoKey(t *testing.T) {
 
 // Two calls with one lease share a key. A call that fails does not delete it.
 func TestCanceledTwin(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	held := m.mustLock(ask1("l", m.lease(600)))
 	id := m.lease(600)
@@ -138,6 +143,7 @@ func TestCanceledTwin(t *testing.T) {
 // A session for lease 0 is renewed while the connection exists, and ends with the connection or
 // with Unlock.
 func TestSessionOfConnection(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	conn, hangUp := context.WithCancel(context.Background())
 	defer hangUp()
@@ -172,6 +178,7 @@ func TestSessionOfConnection(t *testing.T) {
 
 // A session also ends after an Unlock at another member.
 func TestSessionUnlockedElsewhere(t *testing.T) {
+	t.Parallel()
 	ms := cluster(t, 3)
 	r := ms[0].mustLock(&lockpb.LockRequest{Name: []byte("l"), Ttl: 1})
 	ms[1].mustUnlock(r)
@@ -183,6 +190,7 @@ func TestSessionUnlockedElsewhere(t *testing.T) {
 
 // A late or repeated Unlock does not release a later lock, and Unlock deletes only owner keys.
 func TestUnlockOnlyWhatIsMeant(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	id := m.lease(600)
 	old := m.mustLock(ask1("l", id))
@@ -219,6 +227,7 @@ func TestUnlockOnlyWhatIsMeant(t *testing.T) {
 // A request with a condition acquires a lock only while the condition is true, whether the owner key
 // exists or not.
 func TestCondition(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	id := m.lease(600)
 	lock := func(rev int64) (*lockpb.LockResponse, error) {
@@ -248,6 +257,7 @@ func TestCondition(t *testing.T) {
 }
 
 func TestTry(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	try := func(lease int64) *lockpb.LockResponse {
 		t.Helper()
@@ -279,6 +289,7 @@ func TestTry(t *testing.T) {
 }
 
 func TestSharedAndExclusive(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	reader := func() *lockpb.LockRequest {
 		return &lockpb.LockRequest{Name: []byte("l"), Lease: m.lease(600), Shared: true}
@@ -304,6 +315,7 @@ func TestSharedAndExclusive(t *testing.T) {
 }
 
 func TestSemaphore(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	sem := func(limit int64) *lockpb.LockRequest {
 		return &lockpb.LockRequest{Name: []byte("l"), Lease: m.lease(600), Limit: limit}
@@ -336,6 +348,7 @@ func TestSemaphore(t *testing.T) {
 
 // After the loss of a lock, others have to wait for the lock delay. After an Unlock they do not.
 func TestLockDelay(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	careful := func(id int64, delay time.Duration) *lockpb.LockRequest {
 		return &lockpb.LockRequest{Name: []byte("l"), Lease: id, LockDelayMs: delay.Milliseconds()}
@@ -368,6 +381,7 @@ func TestLockDelay(t *testing.T) {
 
 // The next waiter gets the lock although the cluster has lost its leader in the meantime.
 func TestWaitSurvivesLeader(t *testing.T) {
+	t.Parallel()
 	leader, rest := leading(t, cluster(t, 3))
 	held := rest[0].mustLock(ask1("l", rest[0].lease(600)))
 	c := rest[1].later(bg(t), ask1("l", rest[1].lease(600)))
@@ -390,6 +404,7 @@ func TestWaitSurvivesLeader(t *testing.T) {
 }
 
 func TestStopFailsWaiters(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	m.mustLock(ask1("l", m.lease(600)))
 	c := m.later(bg(t), ask1("l", m.lease(600)))
@@ -408,6 +423,7 @@ func TestStopFailsWaiters(t *testing.T) {
 
 // The copy of a queue continues after a compaction of events that its watcher had not received.
 func TestReread(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	held := m.mustLock(ask1("l", m.lease(600)))
 	first := m.later(bg(t), ask1("l", m.lease(600)))
@@ -439,6 +455,7 @@ func TestReread(t *testing.T) {
 
 // Without waiters, the service keeps nothing in memory.
 func TestNothingStays(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	r := m.mustLock(ask1("l", m.lease(600)))
 	ctx, cancel := context.WithCancel(context.Background())

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/testport"
+	levels "github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
 )
 
@@ -78,6 +79,8 @@ func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 		case <-time.After(patience):
 			t.Fatal("a member is not ready")
 		}
+		// These are the last entries of the start. They must not disturb tests that count entries.
+		until(t, "the level and the version", func() bool { return m.node.FormatLevel() == levels.MaxLevel && m.node.ClusterVersion() != "" })
 	}
 	return members
 }

@@ -45,6 +45,7 @@ func (m *member) as(user string) context.Context {
 // TestForgedGuard checks that a user cannot make others revoke a lease. Who releases a lock ends the guard
 // that the value of the owner key names, and other users can write that value.
 func TestForgedGuard(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	victim := m.lease(600)
 	m.enableAuth()
@@ -71,6 +72,7 @@ func TestForgedGuard(t *testing.T) {
 // TestRevokedSession checks that a session ends when its user may not write the key any more, although its
 // connection is alive. A session from before authentication was enabled stays.
 func TestRevokedSession(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	early := m.mustLock(&lockpb.LockRequest{Name: []byte("early"), Ttl: 2})
 	m.enableAuth()

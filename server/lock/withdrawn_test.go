@@ -26,6 +26,7 @@ func (s *refusing) Txn(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResp
 
 // A member whose disk hangs sends its waiters away, and deletes their keys later. Holders keep their lock delay.
 func TestWithdrawnMember(t *testing.T) {
+	t.Parallel()
 	m := one(t)
 	store := &refusing{Store: m.node}
 	m.Service = New(Options{Store: store, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
