@@ -32,7 +32,7 @@ modules := tests tests/clients tools
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply)
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
-interop := inputs interchange monitoring recovery takeover
+interop := commands inputs interchange monitoring recovery takeover
 apart   := $(interop) conformance releases robustness
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
@@ -43,8 +43,8 @@ at_once := -p $(jobs) -parallel $(jobs)
 # program has changed. make check runs go vet.
 test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test -vet=off -count 1 -timeout 20m
 
-# $(call beside,A,B) runs the commands A and B at the same time, and fails if one of them fails. B ignores
-# SIGINT, like all commands in the background, so tests of that signal must be in A.
+# $(call beside,A,B) runs the commands A and B at the same time, and fails if one of them fails. B may ignore
+# SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
 .PHONY: build test interop conformance faults releases check race fuzz sim mutations gen
