@@ -350,7 +350,11 @@ func TestAuthorizationHeader(t *testing.T) {
 		json.Unmarshal([]byte(r.Body), &e)
 		return r.Code, e.Message
 	}
-	for _, h := range [][2]string{{"Authorization", token}, {"Authorization", "Bearer " + token}, {"Grpc-Metadata-Token", token}} {
+	headers := [][2]string{{"Authorization", token}, {"Authorization", "Bearer " + token}}
+	if !target.IsEtcd() { // etcd 3.7 ignores this header
+		headers = append(headers, [2]string{"Grpc-Metadata-Token", token})
+	}
+	for _, h := range headers {
 		if code, msg := post(`{"key":"aw=="}`, h[0], h[1]); code != 200 {
 			t.Errorf("%s: %d %s", h, code, msg)
 		}
