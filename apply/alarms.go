@@ -84,9 +84,10 @@ func (a *Alarms) Active(t rpcpb.AlarmType) bool {
 
 // Find returns the active alarm of a type for a member.
 func (a *Alarms) Find(member uint64, t rpcpb.AlarmType) (x Alarm, found bool) {
-	i, found := slices.BinarySearchFunc(a.List(), Alarm{Member: member, Type: t}, compareAlarms)
+	active := a.List() // once, because the apply loop may replace the list
+	i, found := slices.BinarySearchFunc(active, Alarm{Member: member, Type: t}, compareAlarms)
 	if found {
-		x = a.List()[i]
+		x = active[i]
 	}
 	return x, found
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -356,4 +357,24 @@ func TestOutcomeDoesNotWaitForPublish(t *testing.T) {
 			t.Errorf("published %t: compacting twice: %v", publish, err)
 		}
 	}
+}
+
+// Other goroutines look for alarms while the apply loop clears them.
+func TestFindAlarmWhileItIsCleared(t *testing.T) {
+	r := newReplica(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	var finder sync.WaitGroup
+	finder.Go(func() {
+		for ctx.Err() == nil {
+			if a, found := r.m.Alarms.Find(1, rpcpb.AlarmType_NOSPACE); found && a.Member != 1 {
+				t.Errorf("found %v", a)
+			}
+		}
+	})
+	for range 5000 {
+		r.do(alarmReq(rpcpb.AlarmRequest_ACTIVATE, 1, rpcpb.AlarmType_NOSPACE))
+		r.do(alarmReq(rpcpb.AlarmRequest_DEACTIVATE, 1, rpcpb.AlarmType_NOSPACE))
+	}
+	cancel()
+	finder.Wait()
 }
