@@ -14,6 +14,8 @@
 #                    current time. N is the number of seeds. After the time FOR, no new seed starts.
 #   make mutations   check that the simulation or a test finds deliberate bugs. This takes five minutes or
 #                    more. ONLY is a pattern for the names of the bugs.
+#   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
+#                    docs/performance.md. This takes about 12 minutes. BENCH has other flags, such as -help.
 #   make gen         generate the code in api/ again (tools/)
 
 SHELL       := bash
@@ -25,6 +27,7 @@ N           ?= 20
 FOR         ?= 0
 ONLY        ?= .
 ETCD        ?=
+BENCH       ?= -page ../docs/performance.md
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The modules beside the root module, and the packages for the race detector.
@@ -47,7 +50,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build test interop conformance faults releases check race fuzz sim mutations gen
+.PHONY: build test interop conformance faults releases check race fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -98,6 +101,9 @@ sim:
 mutations:
 	$(GO) test -tags mutate ./internal/sim/mutation -run '^TestCaught$$' -v -count 1 -timeout 0 -args \
 		-mutate.only '$(ONLY)' $(MUTATEFLAGS)
+
+bench:
+	cd tests && $(GO) run ./bench $(BENCH)
 
 gen:
 	cd tools && $(GO) run ./pbgen
