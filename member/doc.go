@@ -49,8 +49,9 @@
 // # Format levels
 //
 // The [Level] of a cluster never falls. A release must apply nothing after the entry that raises the
-// level above its own, and must not open the data that result. A release of level 1 has no such
-// check, and skips unknown entries and rows. So the level is written where that release fails:
+// level above its own, and must not open the data that result. One entry may raise the level by
+// several steps. A release of level 1 has no such check, and skips unknown entries and rows. So the
+// level is written where that release fails:
 //
 //   - The entry of a [Raise] sets the cluster version to a text that is no version. The old release
 //     stops there, whether the entry comes from the leader or from its own WAL after a crash. It

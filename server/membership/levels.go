@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"go.uber.org/zap"
@@ -17,7 +18,7 @@ import (
 // RunLevels raises the format level while this member is the leader, and logs the level. It returns
 // nil when ctx ends, or when the cluster has the level Accepted.
 //
-// All members, learners included, must accept the next level. So one member that has an older
+// All members, learners included, must accept the new level. So one member that has an older
 // release, holds the level, or does not answer keeps the level where it is. A member may get an older
 // release after its answer. It then stops at the entry that raises the level, see package member.
 func (v *Versions) RunLevels(ctx context.Context) error {
@@ -50,15 +51,17 @@ func (v *Versions) RunLevels(ctx context.Context) error {
 	return nil
 }
 
-// raise raises the level by one if this member is the leader. The error is the reason why it cannot.
+// raise raises the level to the highest one that all members accept, if this member is the leader.
+// The error is the reason why it cannot.
 func (v *Versions) raise(ctx context.Context) error {
 	if !v.IsLeader() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.Timeout)
 	defer cancel()
-	changes, next := v.State().Changes(), min(v.State().Level()+1, v.Accepted)
-	if err := v.allAccept(ctx, next); err != nil {
+	changes := v.State().Changes()
+	next, err := v.common(ctx, v.State().Level())
+	if err != nil {
 		return err
 	}
 	if err := v.Log.LinearizableWait(ctx); err != nil { // a new leader may not have applied all changes
@@ -68,14 +71,15 @@ func (v *Versions) raise(ctx context.Context) error {
 		return member.ErrOutdated
 	}
 	r := member.Raise{Level: next, Origin: NewOrigin(), Version: v.State().Version()}
-	_, err := v.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{Ver: r.String()}})
+	_, err = v.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{Ver: r.String()}})
 	return err
 }
 
-// allAccept asks the other members, and returns an error that names each one that does not accept a level.
-func (v *Versions) allAccept(ctx context.Context, level member.Level) error {
+// common asks the other members, and returns the highest level that all members accept. The error
+// names each member that accepts none above the current one.
+func (v *Versions) common(ctx context.Context, current member.Level) (member.Level, error) {
 	members := v.State().Members()
-	reasons := make([]error, len(members))
+	reasons, levels := make([]error, len(members)), slices.Repeat([]member.Level{v.Accepted}, len(members)+1)
 	var asking sync.WaitGroup
 	for i, m := range members {
 		if uint64(m.ID) == v.ID {
@@ -85,11 +89,13 @@ func (v *Versions) allAccept(ctx context.Context, level member.Level) error {
 			switch info, err := v.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{}); {
 			case err != nil || info.MemberId != uint64(m.ID):
 				reasons[i] = fmt.Errorf("member %q (%v) does not answer", m.Name, m.ID)
-			case member.Level(info.Level) < level:
+			case member.Level(info.Level) <= current:
 				reasons[i] = fmt.Errorf("member %q (%v) has an older release, or holds the level with --max-format-level", m.Name, m.ID)
+			default:
+				levels[i] = member.Level(info.Level)
 			}
 		})
 	}
 	asking.Wait()
-	return errors.Join(reasons...)
+	return slices.Min(levels), errors.Join(reasons...)
 }

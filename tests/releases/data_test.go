@@ -106,7 +106,7 @@ func TestOldDataOpenWhole(t *testing.T) {
 				m.Use(cluster.Program(t))
 			}
 			c.Start(t)
-			awaitLevel(t, nil, "2", c.Members...)
+			awaitLevel(t, nil, "3", c.Members...)
 			for _, m := range c.Members {
 				wantSame(t, contents(t, connect(t, nil, user, m.ClientURL), true), want)
 			}

@@ -27,7 +27,7 @@ func TestPreviousReleaseAfterTheRaise(t *testing.T) {
 		t.Helper()
 		m.Use(current)
 		m.Restart(t)
-		awaitLevel(t, nil, "2", c.Members...)
+		awaitLevel(t, nil, "3", c.Members...)
 		must(c.Etcd(t, 2).Put(t.Context(), "k", "v"))(t)
 		wantSame(t, contents(t, c.Etcd(t, 2), false), contents(t, c.Etcd(t, 0), false))
 		c.SameHash(t, limit)
@@ -52,7 +52,7 @@ func TestPreviousReleaseAfterTheRaise(t *testing.T) {
 	m.Dir = before
 	m.Use(old)
 	check(t, m.Start())
-	awaitLog(t, m, "is refused: the cluster has format level 2")
+	awaitLog(t, m, "is refused: the cluster has format level 3")
 	if m.WaitReady(0) == nil {
 		t.Error("the refused member serves")
 	}
@@ -64,12 +64,12 @@ func TestPreviousReleaseCannotJoin(t *testing.T) {
 	join := "--join=" + strings.TrimPrefix(founder.PeerURL, "http://")
 	founder.Use(cluster.Program(t), join, "--expect=1")
 	founder.Restart(t)
-	awaitLevel(t, nil, "2", founder)
+	awaitLevel(t, nil, "3", founder)
 	c := connect(t, nil, "", founder.ClientURL)
 
 	m.Use(old, join)
 	check(t, m.Start())
-	awaitLog(t, m, "the cluster has format level 2")
+	awaitLog(t, m, "the cluster has format level 3")
 	m.Kill()
 	if members := must(c.MemberList(t.Context()))(t).Members; len(members) != 1 {
 		t.Fatalf("members %v", members)
@@ -81,19 +81,19 @@ func TestPreviousReleaseCannotJoin(t *testing.T) {
 	wantTooOld(t, m, args...)
 	m.Use(cluster.Program(t), args...)
 	m.Restart(t)
-	awaitLevel(t, nil, "2", m)
+	awaitLevel(t, nil, "3", m)
 }
 
 func TestSnapshotIsTheWayBack(t *testing.T) {
 	old := previous.program(t)
 	c := cluster.New(t, 1)
-	awaitLevel(t, nil, "2", c.Members...)
+	awaitLevel(t, nil, "3", c.Members...)
 	fill(t, c.Etcd(t))
 	want, snapshot := contents(t, c.Etcd(t), false), filepath.Join(t.TempDir(), "snapshot")
 	run(t, cluster.Program(t), "snapshot", "save", snapshot, "--endpoints", c.Members[0].ClientURL)
 	c.Kill()
 	r := cluster.RunCommand(t, limit, old, "snapshot", "restore", snapshot, "--data-dir", filepath.Join(t.TempDir(), "data"))
-	if r.Code == 0 || !strings.Contains(r.Stderr, "format level 2") {
+	if r.Code == 0 || !strings.Contains(r.Stderr, "format level 3") {
 		t.Errorf("restore by the previous release: %+v", r)
 	}
 	m := restored(t, snapshot, "--revision-clock", "long")

@@ -71,7 +71,7 @@ func wantTooOld(t *testing.T, m *cluster.Member, args ...string) {
 	m.Use(previous.program(t), args...)
 	check(t, m.Start())
 	code := must(m.Wait(limit))(t)
-	if code == 0 || !strings.Contains(m.Log(), "format level 2 needs a newer release of coordd") {
+	if code == 0 || !strings.Contains(m.Log(), "format level 3 needs a newer release of coordd") {
 		t.Fatalf("the previous release ended with code %d:\n%s", code, m.Log())
 	}
 	check(t, m.Crashed())

@@ -59,7 +59,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	}
 	replace("1", current, hold)
 	replace("1", old)
-	replace("2", current)
+	replace("3", current)
 	w.awaitProgress(t)
 	last := w.verify(t, app())
 
