@@ -33,7 +33,8 @@ const (
 	ioBuffer           = 256 << 10
 	// streamBuffer is the size of the buffer at each end of a stream.
 	streamBuffer = 64 << 10
-	// redialRate is the number of tries to connect per second, after redialBurst tries at once.
+	// redialRate is the number of tries to connect per second. redialBurst broken streams in a row are
+	// opened again at once.
 	redialRate, redialBurst = 10, 2
 	// dialTimeout limits one try to connect.
 	dialTimeout = 3 * time.Second
@@ -145,6 +146,10 @@ type Config struct {
 	// Called is called with the peer URLs of each member that asks for a stream. accepted reports whether it gets
 	// one, and verified is as for Claimed. Called must return quickly.
 	Called func(urls []string, accepted, verified bool)
+	// Gone is called while the process of a member seems to have ended: its streams to this member are
+	// closed, and its address refuses connections. A firewall can have the same effect. Raft has got all
+	// messages of those streams. The call is repeated at each try to connect, and must return quickly.
+	Gone func(id uint64)
 
 	Dialing
 	QueueBytes int // limit for the messages that wait for one member; 0 means 64 MiB

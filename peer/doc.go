@@ -72,14 +72,20 @@
 //
 // # Connections
 //
-// The sender connects as soon as its member is known, and again whenever the stream breaks, at most
-// redialRate times a second. So it reaches a restarted member within a fraction of an election
-// timeout. If the member has several URLs, the sender tries them in turn. URLs with scheme https
+// The sender connects as soon as its member is known, and again whenever the stream breaks. After a
+// few hasty tries, it tries redialRate times a second, and at once when a restarted member calls.
+// If the member has several URLs, the sender tries them in turn. URLs with scheme https
 // use Config.ClientTLS. Listeners bring their own TLS. Package transport tells streams from gRPC by
 // their first bytes or, with TLS, by the negotiated protocol.
 //
 // A stream's header also carries the peer URLs of the caller. A member that was down does not know
 // new members, and new addresses of others, but it must be able to answer them (Transport.meet).
+//
+// # A member that is gone
+//
+// When a process ends, its machine closes its streams and refuses new connections, in any order.
+// Config.Gone is called when both have happened (gone.go). One sign alone is no evidence: a link that
+// flaps only breaks streams, and a member whose stream is open still runs. Timeouts never count.
 //
 // # Goroutines and locks
 //

@@ -77,6 +77,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 		return // a sender must wait for the response
 	}
 	t.meet(from, req.Header.Values)
+	defer t.receiving(from)()
 	in := &inbound{Conn: conn}
 	if err = t.accept(in); err == nil {
 		err = t.receive(in, from)

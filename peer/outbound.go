@@ -118,7 +118,7 @@ func responseError(err error) error {
 
 // stream opens a stream to one of the URLs and sends messages until it breaks. lost is the number
 // of messages that were taken from the queue and certainly not delivered.
-func (r *remote) stream(try int) (lost int, err error) {
+func (r *remote) stream(try int) (opened bool, lost int, err error) {
 	ctx, endStream := context.WithCancelCause(r.ctx)
 	defer endStream(nil)
 	r.mu.Lock()
@@ -132,8 +132,9 @@ func (r *remote) stream(try int) (lost int, err error) {
 		err = fmt.Errorf("%s: %w", url, err)
 	}()
 	s, err := r.t.open(ctx, url, r.id)
+	r.dialed(url, err)
 	if err != nil {
-		return 0, err
+		return false, 0, err
 	}
 	r.t.wg.Go(func() {
 		s.ended <- r.readAnswers(s)
@@ -147,7 +148,7 @@ func (r *remote) stream(try int) (lost int, err error) {
 	if h := r.t.cfg.Hooks.Disconnected; h != nil && r.ctx.Err() == nil {
 		h(r.id)
 	}
-	return lost, err
+	return true, lost, err
 }
 
 // sendLoop sends frames until the stream breaks.

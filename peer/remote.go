@@ -21,6 +21,8 @@ type remote struct {
 	queue  *queue
 	ctx    context.Context // canceled by stop
 	cancel context.CancelFunc
+	// returned holds a token if the member has opened a stream after it had refused connections.
+	returned chan struct{}
 
 	mu        sync.Mutex              // guards the fields below
 	urls      []string                // as SetMembers has given them; empty for a stranger
@@ -33,11 +35,12 @@ type remote struct {
 	bulkURL   string                  // its URL
 	snapshot  bool                    // a snapshot is being sent
 	stopped   bool
+	presence  presence
 }
 
 // newRemote returns a remote that queues messages but sends none before start.
 func newRemote(t *Transport, id uint64, urls, told []string) *remote {
-	r := &remote{t: t, id: id, urls: urls, told: told, queue: newQueue(t.cfg.QueueBytes)}
+	r := &remote{t: t, id: id, urls: urls, told: told, queue: newQueue(t.cfg.QueueBytes), returned: make(chan struct{}, 1)}
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
 	r.queue.setOpen(true)
 	return r
@@ -73,12 +76,13 @@ func (r *remote) setURLs(urls []string) {
 // run keeps a stream open and sends the queued messages, until stop.
 func (r *remote) run() {
 	limiter := rate.NewLimiter(redialRate, redialBurst)
-	for try := 0; limiter.Wait(r.ctx) == nil; {
+	hasty := hastyTries // number of hasty tries since the last stream
+	for try, pause := 0, time.Duration(0); r.wait(pause); {
 		begin := time.Now()
 		// Messages queued during a try are kept until it has failed, so the first votes in a new
 		// cluster are not lost.
 		r.queue.setOpen(true)
-		lost, err := r.stream(try)
+		opened, lost, err := r.stream(try)
 		lost += r.queue.setOpen(false)
 		if time.Since(begin) < time.Minute { // otherwise the URL was right and the connection broke
 			try++
@@ -92,7 +96,27 @@ func (r *remote) run() {
 		r.t.logOnce(r.id, outward, "cannot reach another member", err)
 		r.t.sendFailed(r.id, lost)
 		r.t.cfg.Raft.ReportUnreachable(r.id)
+		switch {
+		case opened:
+			hasty, pause = 0, limiter.Reserve().Delay()
+		case hasty < hastyTries && !r.refuses():
+			hasty, pause = hasty+1, hastyPause<<hasty
+		default:
+			hasty, pause = hastyTries, time.Second/redialRate
+		}
 	}
+}
+
+// wait waits for the next try to connect. It returns false after stop.
+func (r *remote) wait(pause time.Duration) bool {
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-r.returned:
+	case <-r.ctx.Done():
+	}
+	return r.ctx.Err() == nil
 }
 
 // callAt makes calls use the URL at which a stream was opened. Another member may answer at the others.

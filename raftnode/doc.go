@@ -122,6 +122,26 @@
 // A proposal that is not urgent can be marked as such ([Proposal.Later]). It does not wake the
 // drive loop. The leader appends it together with the next urgent proposal, or at the next tick.
 //
+// A leader can keep some proposals from the log for a while, and append others meanwhile
+// (Config.Defer). They are bound to its term.
+//
+// # A leader that is gone
+//
+// A follower refuses to vote for an election timeout after a message of its leader. [Node.ReportGone]
+// ends that wait: the follower forgets the leader, and a vacancy begins. The caller then lets the voters
+// take turns with [Node.CampaignIfVacant]. A pre-vote needs a majority without a leader, so a wrong
+// report at a minority changes no term. The vacancy ends with a message of a leader, with a new term, or
+// after half an election timeout. The timer of the ordinary election runs on meanwhile.
+//
+// Turns overlap if the disk or the network is slow. Two candidates could then grant each other's
+// pre-votes, and split the real vote. So during a vacancy a member supports only the best candidate
+// that it knows, including itself: the one with the newest log, and then the lowest id. It drops the
+// requests of others, and the pre-votes for itself when it knows a better one. So two remaining voters
+// never split their votes. More voters seldom do, and then wait for the election timeout.
+//
+// A firewall can make a living leader look gone. So a new leader may commit entries a few
+// milliseconds after a majority has confirmed the old one. Nothing in this package depends on that time.
+//
 // # Reads
 //
 // A linearizable read must see all writes that were acknowledged before it began. So it asks the

@@ -37,10 +37,13 @@ type loopState struct {
 	handedTerm  uint64 // term of that entry
 	// silent contains the members from which the leader had not heard lately at the last call of compact.
 	// raft forgets regularly whom it has heard from. So only a member that is silent twice is down.
-	silent  map[uint64]bool
-	lastAck lastAck
-	behind  behind
-	answers []*raftpb.Message // answers to reads of other members
+	silent      map[uint64]bool
+	lastAck     lastAck
+	behind      behind
+	vacancy     vacancy
+	deferred    deferred
+	transferred uint64            // the last term in which this member has campaigned at the request of a leader
+	answers     []*raftpb.Message // answers to reads of other members
 }
 
 // setConf updates the fields that depend on the configuration. restored is the index of the last snapshot.
@@ -91,6 +94,8 @@ func (n *Node) turn() error {
 	}
 	if w.tick {
 		n.loop.blocked = false
+		n.loop.vacancy.ticks = max(0, n.loop.vacancy.ticks-1)
+		n.requeueDeferred()
 		n.tick()
 	}
 	n.sendAnswers()
@@ -125,7 +130,7 @@ func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 		if m.GetType() == raftpb.MsgApp && len(m.GetEntries()) > 0 && n.lagging() {
 			continue // the leader sends them again
 		}
-		if m = n.screen(m); m == nil {
+		if m = n.screen(m); m == nil || n.outranked(m) {
 			continue
 		}
 		// The only other error is about a response of a member that was removed, which does not

@@ -42,6 +42,7 @@ type Node struct {
 type role struct {
 	leader, term uint64
 	state        raft.StateType
+	transferred  bool
 }
 
 // Status is the status of a member.
@@ -52,6 +53,8 @@ type Status struct {
 	State   raft.StateType
 	Commit  uint64 // highest index known to be committed
 	Applied uint64 // highest index that the apply loop has applied
+	// Transferred reports whether this member leads at the request of the previous leader.
+	Transferred bool
 }
 
 // New returns a member with the stored state in cfg. It does nothing until Run is called.
@@ -279,7 +282,7 @@ func (n *Node) Compact(index uint64) error {
 // Status returns the status of the member. It does not wait.
 func (n *Node) Status() Status {
 	r := n.role.Load()
-	return Status{ID: n.cfg.ID, Leader: r.leader, Term: r.term, State: r.state,
+	return Status{ID: n.cfg.ID, Leader: r.leader, Term: r.term, State: r.state, Transferred: r.transferred,
 		Commit: n.commit.Load(), Applied: n.applied.Load()}
 }
 

@@ -72,6 +72,9 @@ func (n *Node) propose(forwarded []*Proposal, tick bool) {
 	}
 	props, more := n.inbox.take(n.loop.props, n.cfg.MaxBatchBytes)
 	props = slices.DeleteFunc(props, func(p *Proposal) bool { return p.outdated(now.GetTerm()) })
+	if leads {
+		props = n.withoutDeferred(props, now.GetTerm())
+	}
 	n.loop.props = props
 	if more {
 		n.inbox.signal()
@@ -137,7 +140,7 @@ func allLater(props []*Proposal) bool {
 
 // mayPropose reports whether raft may take more proposals now.
 func (n *Node) mayPropose() bool {
-	return !n.loop.blocked && n.commit.Load() <= n.applied.Load()+n.cfg.MaxUnapplied
+	return !n.loop.blocked && n.loop.deferred.bytes < n.cfg.MaxBatchBytes && n.commit.Load() <= n.applied.Load()+n.cfg.MaxUnapplied
 }
 
 // entriesOf returns the entries for proposals. It allocates them together. raft copies them when it

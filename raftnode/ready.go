@@ -40,7 +40,10 @@ func (n *Node) serve(rd raft.Ready) error {
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
 			early = append(early, m)
 		case raftpb.MsgPreVote, raftpb.MsgVote:
-			if !n.held() {
+			if len(m.GetContext()) > 0 { // raft's mark of a transfer
+				n.loop.transferred = m.GetTerm()
+			}
+			if !n.held() && !n.outranked(m) {
 				late = append(late, m)
 			}
 		default:
@@ -101,6 +104,7 @@ func (n *Node) updateRole(rd raft.Ready) {
 		now.term = rd.GetTerm()
 		n.commit.Store(rd.GetCommit())
 	}
+	now.transferred = now.state == raft.StateLeader && now.term == n.loop.transferred
 	if now == old {
 		return
 	}

@@ -76,6 +76,7 @@ type Node struct {
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
 	reads      *readIndexer
 	leadership *leadership
+	failover   failover
 
 	group  *errgroup.Group
 	ending chan struct{} // closed when the node begins to stop
@@ -169,6 +170,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + 512<<10,
 		MayWatch: n.mayWatch, Logger: n.lg,
 	})
+	n.failover = newFailover(reg)
 	if n.transport, err = n.cfg.NewTransport(n.peerConfig()); err != nil {
 		return err
 	}
@@ -189,7 +191,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.log, Start: n.store.start,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
-		OnAppend: n.appended, OnCommit: n.keeper.Commit, Floor: n.keeper.Floor, Logger: n.lg.Named("raft"),
+		OnAppend: n.appended, OnCommit: n.keeper.Commit, Floor: n.keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 	})
 	if err != nil {
 		return err
@@ -241,6 +243,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels, n.reporting.samples.Run,
+		n.quickElections,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
@@ -387,6 +390,7 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
 	n.announceLeader(leader)
 	n.metrics.leaderChanges.Inc()
+	n.leases.NoteLeader()
 	if !isSelf {
 		n.leases.Demote()
 	}

@@ -56,6 +56,7 @@ func (n *Node) peerConfig() peer.Config {
 		Origin:  n.origin.get,
 		Called:  func(urls []string, accepted, verified bool) { n.keeper.Called(urls, accepted, verified) },
 		Level:   n.FormatLevel,
+		Gone:    n.reportGone,
 		Dialing: n.dialing(),
 		Hooks:   n.metrics.network.hooks(n.id),
 		Logger:  n.lg.Named("peer"),

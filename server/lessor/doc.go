@@ -11,9 +11,10 @@
 //
 //   - A lease that an entry of the log revokes is not renewed, even if that entry is not applied yet.
 //     The leader notes such leases when it appends the entry (revocations).
-//   - A majority must have confirmed the leader not long ago (leadership). The next leader does not
-//     know the renewal, and extends every lease by the time for which a confirmation is valid. During
-//     a transfer of leadership, the majority is asked each time.
+//   - A majority must have confirmed the leader not long ago (leadership). The next leader may be
+//     elected at any time after that, and does not know the renewal. So it extends every lease, and
+//     keeps revokes from its log until the confirmation has lapsed ([Lessor.Deferred]). During a
+//     transfer of leadership, the majority is asked each time, and revokes do not wait.
 //
 // Two kinds of renewals take longer. If the log has less time left for the lease than the client is
 // about to be told, a checkpoint must be applied first. And whoever asks for an expired lease is
@@ -24,6 +25,9 @@
 // member asks for them again in a second call, which waits (forward.go). For an expired lease the
 // member waits for the revoke itself. It asks the leader again from time to time, since the lease may
 // live on.
+//
+// A question for the remaining TTL always needs a new confirmation, because the next leader grants and
+// renews leases at once.
 //
 // # Expiry
 //

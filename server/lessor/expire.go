@@ -48,7 +48,7 @@ func (l *Lessor) Applied(index, term uint64) {
 		return
 	}
 	l.term = term
-	l.expirer.Promote(term, l.o.Member.Leases(), l.leading.valid)
+	l.expirer.Promote(term, l.o.Member.Leases(), l.leading.lapse)
 	// Demote may have been called before Promote, and this member may even lead again in a later term.
 	if now := l.o.Member.Status(); now.Leader != now.ID || now.Term != term {
 		l.expirer.Demote()

@@ -147,6 +147,8 @@ func (l *Lessor) ask(ctx context.Context, f func(ctx context.Context, leader uin
 		retry := time.NewTimer(askAgain)
 		select {
 		case <-retry.C:
+		case <-changed:
+			retry.Stop()
 		case <-ctx.Done():
 			retry.Stop()
 			if l.o.Member.Status().Leader == 0 {

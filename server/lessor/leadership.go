@@ -5,7 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/apply"
 )
 
 // leadership knows whether this member leads. What Raft says about this member proves nothing: it may
@@ -13,10 +16,15 @@ import (
 type leadership struct {
 	member Member
 	clock  func() time.Duration
-	// valid is how long a confirmation is trusted. A new leader extends every lease by it, because the
-	// leader before may have acknowledged renewals for so long after the election.
+	// valid is how long a confirmation is trusted. So a leader may acknowledge renewals for this long
+	// after the election of the next one.
 	valid time.Duration
-	last  atomic.Pointer[confirmation] // nil before the first
+	// lapse is the time after an election at which no earlier leader trusts its confirmation any more.
+	// It is well above valid, because the clocks and election timeouts of members may differ.
+	lapse time.Duration
+	// overlap is the time, by clock, up to which an earlier leader may renew leases.
+	overlap atomic.Int64
+	last    atomic.Pointer[confirmation] // nil before the first
 	// doubtful is the time, by clock, up to which no earlier confirmation is trusted.
 	doubtful atomic.Int64
 }
@@ -32,9 +40,37 @@ type confirmation struct {
 // election timeouts. Raft gives up the attempt after one.
 const doubtFor = 2
 
-// ExpectSuccessor must be called before each attempt to transfer leadership. Usually, there is no other
-// leader for an election timeout after a majority has confirmed this one. But a transfer does not wait
-// for that, so for a while this member asks the majority each time.
+// maxValid bounds leadership.valid. So a leader with a long election timeout trusts a confirmation no
+// longer than a successor with a short one expects.
+const maxValid = 100 * time.Millisecond
+
+// NoteLeader must be called after each change of the leader or term, before this member appends
+// entries in that term. A leader that has transferred the leadership trusts no confirmation, so only
+// the overlap with its own predecessor remains.
+func (l *Lessor) NoteLeader() {
+	if st := l.o.Member.Status(); st.Leader != 0 && !st.Transferred {
+		l.leading.overlap.Store(int64(l.leading.clock() + l.leading.lapse))
+	}
+}
+
+// Deferred implements [raftnode.Config.Defer]. Revokes wait while an earlier leader may renew leases.
+func (l *Lessor) Deferred() func(*raftpb.Entry) bool {
+	overlap := l.leading.overlap.Load()
+	if overlap == 0 {
+		return nil
+	}
+	if l.leading.clock() > time.Duration(overlap) {
+		l.leading.overlap.CompareAndSwap(overlap, 0) // later calls need not read the clock
+		return nil
+	}
+	return func(e *raftpb.Entry) bool {
+		_, revokes := apply.Revokes(e)
+		return revokes
+	}
+}
+
+// ExpectSuccessor must be called before each attempt to transfer leadership. The successor does not
+// defer revokes, so for a while this member asks the majority each time.
 func (l *Lessor) ExpectSuccessor() {
 	l.leading.doubtful.Store(int64(l.leading.clock() + doubtFor*l.o.ElectionTimeout))
 }
@@ -50,6 +86,15 @@ func (l *leadership) confirm(ctx context.Context) error {
 	doubtful := time.Duration(l.doubtful.Load())
 	if c := l.last.Load(); c != nil && begin >= doubtful && c.term == st.Term && begin-c.begin <= l.valid {
 		return nil
+	}
+	return l.ask(ctx)
+}
+
+// ask is like confirm, but the majority confirms this member after the call.
+func (l *leadership) ask(ctx context.Context) error {
+	st, begin := l.member.Status(), l.clock()
+	if st.Leader != st.ID {
+		return errs.ErrNotPrimaryLessor
 	}
 	if _, err := l.member.ReadIndex(ctx); err != nil {
 		return err

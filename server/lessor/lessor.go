@@ -87,7 +87,7 @@ func New(o Options) (*Lessor, error) {
 	if o.NoCheckpoints {
 		l.expirer.WithoutCheckpoints()
 	}
-	l.leading = leadership{member: o.Member, clock: o.Clock, valid: o.ElectionTimeout / 4}
+	l.leading = leadership{member: o.Member, clock: o.Clock, valid: min(o.ElectionTimeout/10, maxValid), lapse: o.ElectionTimeout / 4}
 	return l, l.metrics.register(o.Registerer)
 }
 
@@ -195,9 +195,10 @@ func (l *Lessor) AnswerTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveR
 const maxApplyWait = time.Second
 
 // upToDate returns nil if this member leads and has applied everything that is committed now. A lease
-// that the caller has seen granted or revoked at another member may not be applied here yet.
+// that the caller has seen granted or revoked at another member may not be applied here yet. An earlier
+// confirmation is not enough: a successor may have granted or renewed the lease since then.
 func (l *Lessor) upToDate(ctx context.Context) error {
-	if err := l.leading.confirm(ctx); err != nil {
+	if err := l.leading.ask(ctx); err != nil {
 		return err
 	}
 	return l.waitApplied(ctx, l.o.Member.Status().Commit, maxApplyWait, errs.ErrTimeoutWaitAppliedIndex)

@@ -134,7 +134,7 @@ func leaseMutations() []Mutation {
 			"term != 0 && term < c.Term {",
 			"term != 0 && term > c.Term {"},
 		{"new-leader-shortens-leases", "server/lessor/expire.go",
-			"	l.expirer.Promote(term, l.o.Member.Leases(), l.leading.valid)\n",
+			"	l.expirer.Promote(term, l.o.Member.Leases(), l.leading.lapse)\n",
 			"	l.expirer.Promote(term, l.o.Member.Leases(), -l.o.ElectionTimeout)\n"},
 		{"trust-leadership-for-ever", "server/lessor/leadership.go",
 			"c.term == st.Term && begin-c.begin <= l.valid {",
