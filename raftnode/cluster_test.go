@@ -73,10 +73,11 @@ type cluster struct {
 	catchUp      uint64
 	sent         map[raftpb.MessageType]int
 	observe      func(m *raftpb.Message)
-	slowDisk     func(vfs.Op, string) // if set, called at each flush of restarted members
-	snapshotTime time.Duration        // that sending a file takes
-	maxApplying  uint64               // Config.MaxApplyingBytes of restarted members
-	saveEach     uint64               // a machine becomes durable every so many entries
+	slowDisk     func(vfs.Op, string)     // if set, called at each flush of restarted members
+	snapshotTime time.Duration            // that sending a file takes
+	maxApplying  uint64                   // Config.MaxApplyingBytes of restarted members
+	saveEach     uint64                   // a machine becomes durable every so many entries
+	waits        func(*raftpb.Entry) bool // the result of Config.Defer
 }
 
 func newCluster(t *testing.T, voters ...uint64) *cluster {
@@ -127,6 +128,10 @@ func (m *member) run(start Start) {
 		CatchUpEntries: c.catchUp, Log: m.log, Start: start,
 		MaxSizePerMsg: 4 << 10, MaxInflight: 16, MaxApplyingBytes: c.maxApplying,
 		Send: func(msgs []*raftpb.Message) { c.send(m.id, msgs) },
+		Defer: func() (waits func(*raftpb.Entry) bool) {
+			c.set(func() { waits = c.waits })
+			return waits
+		},
 		Snapshot: func() (*raftpb.Snapshot, error) {
 			m.mu.Lock()
 			defer m.mu.Unlock()

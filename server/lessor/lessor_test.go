@@ -28,18 +28,19 @@ const electionTimeout = time.Second
 
 // cluster is a leader and members that follow, which share one table of leases. Its log is a mutex.
 type cluster struct {
-	mu      sync.Mutex
-	members []*member // the first leads
-	table   *lease.Table
-	index   uint64
-	term    uint64
-	cut     bool           // no majority confirms the leader
-	refuse  int            // number of checkpoints to refuse as those of an earlier leader
-	lost    int            // number of revokes to lose
-	asked   func()         // if set, is called before Status returns
-	revoke  chan struct{}  // revokes are applied when it is closed
-	running sync.WaitGroup // the members
-	clock   func() time.Duration
+	mu          sync.Mutex
+	members     []*member // the first leads
+	table       *lease.Table
+	index       uint64
+	term        uint64
+	cut         bool           // no majority confirms the leader
+	transferred bool           // the leader has its term by a transfer
+	refuse      int            // number of checkpoints to refuse as those of an earlier leader
+	lost        int            // number of revokes to lose
+	asked       func()         // if set, is called before Status returns
+	revoke      chan struct{}  // revokes are applied when it is closed
+	running     sync.WaitGroup // the members
+	clock       func() time.Duration
 }
 
 // member implements Member and Peers.
@@ -95,7 +96,7 @@ func (m *member) Status() raftnode.Status {
 	if m.c.asked != nil {
 		m.c.asked()
 	}
-	return raftnode.Status{ID: m.id, Leader: 1, Term: m.c.term, Commit: m.c.index}
+	return raftnode.Status{ID: m.id, Leader: 1, Term: m.c.term, Commit: m.c.index, Transferred: m.c.transferred}
 }
 
 func (m *member) LeaderChanged() <-chan struct{} { return m.changed }
@@ -425,6 +426,53 @@ func TestConfirmationEnds(t *testing.T) {
 		leader.Applied(c.index, c.term)
 		if renew() {
 			t.Error("renewed with a confirmation of an earlier term")
+		}
+	})
+}
+
+// A new leader defers revokes for longer than its predecessor trusts a confirmation. A transfer begins
+// no such time, and ends none.
+func TestRevokesWaitForThePredecessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, end := start(t, 1)
+		defer end()
+		leader := c.members[0]
+		waits := func(r *requestpb.InternalRaftRequest) bool {
+			data, err := r.MarshalVT()
+			if err != nil {
+				t.Fatal(err)
+			}
+			deferred := leader.Deferred()
+			return deferred != nil && deferred(&raftpb.Entry{Data: data})
+		}
+		revoke := &requestpb.InternalRaftRequest{LeaseRevoke: &rpcpb.LeaseRevokeRequest{ID: 7}}
+		leader.NoteLeader()
+		if waits(&requestpb.InternalRaftRequest{LeaseGrant: &rpcpb.LeaseGrantRequest{ID: 7}}) {
+			t.Error("a grant waits")
+		}
+		time.Sleep(2 * leader.leading.valid)
+		c.transferred = true
+		if leader.NoteLeader(); !waits(revoke) {
+			t.Error("a revoke does not wait after an election and a transfer")
+		}
+		time.Sleep(leader.leading.valid)
+		if leader.NoteLeader(); waits(revoke) {
+			t.Error("a revoke waits after a transfer")
+		}
+	})
+}
+
+// A successor may have granted the lease since the last confirmation.
+func TestTimeToLiveNeedsANewConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, end := start(t, 1)
+		defer end()
+		for _, c.cut = range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			r, err := c.members[0].AnswerTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: 7})
+			if cancel(); (err != nil) != c.cut {
+				t.Errorf("cut off: %t; got %v, %v", c.cut, r, err)
+			}
 		}
 	})
 }
