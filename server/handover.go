@@ -33,6 +33,7 @@ type handover struct {
 	leadership      *leadership
 	members         *membership.Membership
 	leases          *lessor.Lessor
+	connectedTo     func(id uint64) bool
 	electionTimeout time.Duration
 	ending          <-chan struct{} // closed when the member begins to end
 	lg              *zap.Logger
@@ -138,7 +139,7 @@ func (h *handover) closestVoter(ctx context.Context) (id uint64) {
 	}
 	best := uint64(0)
 	for other, p := range st.Progress {
-		if other != st.ID && !p.IsLearner && p.RecentActive && p.State != tracker.StateSnapshot && p.Match >= best {
+		if other != st.ID && !p.IsLearner && p.RecentActive && h.connectedTo(other) && p.State != tracker.StateSnapshot && p.Match >= best {
 			id, best = other, p.Match
 		}
 	}

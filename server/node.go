@@ -219,7 +219,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Accepted: n.cfg.acceptedLevel(),
 	}
 	n.handover = &handover{
-		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases,
+		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.connected,
 		electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
 	n.applier = n.newApplier()
