@@ -14,7 +14,8 @@
 //   - The network replaces package peer through server.Config.NewTransport. It encodes and decodes
 //     each message like the product. It loses, duplicates, delays and reorders messages. Only
 //     forwarded proposals are never duplicated: the product's streams deliver once, and Raft would
-//     append a duplicate as a second entry.
+//     append a duplicate as a second entry. The machine of a process that has ended refuses
+//     connections, and so does a firewall (refusals.go). A machine without power is silent.
 //   - Time is virtual and the same for all. In every second run, the members' clocks have different
 //     rates. A member's ticks and leases follow its own clock (server.Config.Clock).
 //   - A [Fault] is drawn before the run, so a plan can be printed, shortened (shrink) and repeated.
@@ -103,6 +104,11 @@
 //     the alarm (checkSides).
 //   - No member of a healthy majority stops or stands aside, and nobody is told that it was removed (drill.check).
 //   - Each acknowledged write is on some disk in the end (checkCopies).
+//
+// A second drill, [Failover], has one fault at a time. A killed leader costs one election and a short pause, but
+// the election timeout while a member holds the format level. A planned stop costs no more. A firewall between the
+// leader and a minority causes no election. A living leader behind a firewall contradicts nothing that its successor
+// does with leases.
 //
 // [Rare] counts the combinations that these checks depend on.
 //

@@ -59,6 +59,8 @@ type endpoint struct {
 	dead    atomic.Bool   // set when the life of the member has ended: nothing is sent or received
 	gone    chan struct{} // closed when dead is set
 	closed  atomic.Bool
+	silent  atomic.Bool   // set before off if the machine has lost power, so it refuses no connections
+	alert   chan struct{} // holds a token if another member may have begun to refuse connections
 
 	mu      sync.Mutex          // guards the fields below
 	members map[uint64][]string // peer URLs of the other members
@@ -71,13 +73,20 @@ var _ server.Transport = (*endpoint)(nil)
 // newEndpoint returns the endpoint of a member that starts and has the given peer URL.
 func (n *network) newEndpoint(cfg peer.Config, host uint64, url string) *endpoint {
 	e := &endpoint{network: n, cfg: cfg, host: host, url: url, since: time.Now(), gone: make(chan struct{}), callers: map[uint64]string{}, sending: map[uint64]bool{}}
+	e.alert = make(chan struct{}, 1)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
 }
 
 // Start connects the endpoint with the network.
 func (e *endpoint) Start() {
-	e.network.set(func() { e.network.endpoints[e.host] = e })
+	e.network.set(func() {
+		e.network.endpoints[e.host] = e
+		delete(e.network.ended, e.url)
+	})
+	if e.cfg.Gone != nil {
+		e.wg.Go(e.reportRefusals)
+	}
 	if e.cfg.Called != nil {
 		e.wg.Go(e.keepStreams)
 	}
@@ -123,8 +132,13 @@ func (e *endpoint) off() {
 	}
 	close(e.gone)
 	e.network.set(func() {
-		if e.network.endpoints[e.host] == e {
-			delete(e.network.endpoints, e.host)
+		if e.network.endpoints[e.host] != e {
+			return
+		}
+		delete(e.network.endpoints, e.host)
+		if !e.silent.Load() {
+			e.network.ended[e.url] = e.host
+			e.network.alertLocked()
 		}
 	})
 }

@@ -297,6 +297,9 @@ func (m *member) cutLocked(kill bool) {
 		m.downLocked(m.mem.Kill())
 	} else {
 		m.c.timeline.add(m.name, "lost power")
+		if m.endpoint != nil {
+			m.endpoint.silent.Store(true)
+		}
 		m.downLocked(m.mem.Crash(m.rng))
 	}
 	m.c.count(func(s *Stats) { s.Cuts++ })

@@ -33,10 +33,12 @@ type network struct {
 	sent      uint64 // number of parcels so far
 	weather   weather
 	// cuts reports for each fault whether it blocks messages from one member to another.
-	cuts    map[int]func(from, to uint64) bool
-	held    map[uint64]*hold // paused members
-	lost    int              // number of lost messages
-	carried int
+	cuts     map[int]func(from, to uint64) bool
+	refusing map[int]bool      // the cuts that refuse connections; the others are silent
+	ended    map[string]uint64 // the machines whose process has ended, by peer URL
+	held     map[uint64]*hold  // paused members
+	lost     int               // number of lost messages
+	carried  int
 }
 
 // hold is the pause of a member.
@@ -55,7 +57,7 @@ type link struct {
 func newNetwork(seed uint64) *network {
 	return &network{
 		seed: seed, wake: make(chan struct{}, 1), endpoints: map[uint64]*endpoint{}, links: map[[2]uint64]*link{},
-		cuts: map[int]func(from, to uint64) bool{}, held: map[uint64]*hold{},
+		cuts: map[int]func(from, to uint64) bool{}, held: map[uint64]*hold{}, refusing: map[int]bool{}, ended: map[string]uint64{},
 	}
 }
 

@@ -222,7 +222,7 @@ func (c *cluster) memberLane(s scale, m *member, states []state, plan []Fault) l
 	for i, f := range plan {
 		class := ""
 		switch f.Kind {
-		case Partition, OneWay:
+		case Partition, OneWay, Refuse:
 			class = "cut"
 		case Pause, Stall:
 			class = "paused"

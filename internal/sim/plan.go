@@ -21,6 +21,7 @@ const (
 	Weather   Kind = "weather"    // messages are lost, duplicated, delayed and reordered
 	Partition Kind = "partition"  // a group of members and the other members cannot reach each other
 	OneWay    Kind = "one-way"    // a group of members can receive from the others, but not send to them
+	Refuse    Kind = "refuse"     // a firewall refuses the connections between the leader and all others, or a group of them
 	Pause     Kind = "pause"      // a member does nothing; it receives what was sent meanwhile afterwards
 	Power     Kind = "power"      // a member loses power while its disk is idle
 	PowerIn   Kind = "power-in"   // a member loses power during an operation of its disk
@@ -42,9 +43,9 @@ type Fault struct {
 	At, For time.Duration
 	Kind    Kind
 	Member  int    // the affected member, as an index of the present members (cluster.targets)
-	Group   uint64 // members in the group of Partition and OneWay, one bit each
+	Group   uint64 // members in the group of Partition, OneWay and Refuse, one bit each
 	Count   int    // number of disk operations before the fault happens
-	Sync    bool   // count fsyncs instead of writes
+	Sync    bool   // count fsyncs instead of writes; for Refuse, all members instead of the group
 	Weather weather
 }
 
@@ -56,6 +57,8 @@ func (f Fault) String() string {
 		return s + fmt.Sprintf(" drop=%.2f dup=%.2f delay=%v reorder=%v", f.Weather.drop, f.Weather.dup, f.Weather.delay, f.Weather.reorder)
 	case Partition, OneWay:
 		return s + fmt.Sprintf(" group=%05b", f.Group)
+	case Refuse:
+		return s + fmt.Sprintf(" all=%v group=%05b", f.Sync, f.Group)
 	case PowerAll, Stall:
 		return s
 	case DiskFull:
@@ -117,17 +120,11 @@ func (s shape) rates() (slowest, fastest float64) {
 	return slowest, fastest
 }
 
-// shortest returns the shortest virtual time that a lease with this TTL may last. A fast clock
-// shortens it, and so does a change of leader between clocks of different rates: the old leader
-// trusts its leadership for 2.5 of its ticks, and the new leader adds 2.5 ticks by its own clock.
+// shortest returns the shortest virtual time that a lease with this TTL may last: that on the fastest
+// clock. A change of leader between clocks of different rates does not shorten it.
 func (s shape) shortest(ttl time.Duration) time.Duration {
 	_, fastest := s.rates()
-	trusted, added := time.Duration(0), time.Hour
-	for i, tick := range s.ticks {
-		trusted = max(trusted, 5*tick/2)
-		added = min(added, time.Duration(float64(5*tick/2)/s.rate(i)))
-	}
-	return time.Duration(float64(ttl)/fastest) - max(0, trusted-added)
+	return time.Duration(float64(ttl) / fastest)
 }
 
 // longest returns the longest virtual time that a lease with this TTL lasts on the slowest clock.
@@ -227,7 +224,7 @@ func drawFault(r *rand.Rand, members int) Fault {
 	}
 	kinds := []Kind{
 		Weather, Weather, Partition, Partition, Partition, OneWay, OneWay, Pause, Pause, Power, Power, PowerIn, PowerIn, PowerIn,
-		PowerAll, Killed, Killed, SyncFails, DiskFull, TornWrite, Restart, Transfer, Transfer, Stall, Flip,
+		PowerAll, Killed, Killed, SyncFails, DiskFull, TornWrite, Restart, Transfer, Transfer, Stall, Flip, Refuse, Refuse,
 	}
 	f.Kind = kinds[r.IntN(len(kinds))]
 	if f.Kind == Weather {
@@ -284,9 +281,9 @@ func (c *cluster) targets(f Fault) (out []*member) {
 		return nil
 	case PowerAll, Stall:
 		return append(present, joiners...)
-	case Partition, OneWay:
+	case Partition, OneWay, Refuse:
 		for i, m := range append(present, joiners...) {
-			if f.Group&(1<<i) != 0 {
+			if f.Group&(1<<i) != 0 || f.Kind == Refuse && f.Sync {
 				out = append(out, m)
 			}
 		}
@@ -314,12 +311,11 @@ func (c *cluster) begin(i int, f Fault) {
 	case Weather:
 		c.network.set(func() { c.network.weather = f.Weather })
 	case Partition, OneWay:
-		inside := func(id uint64) bool { return slices.ContainsFunc(struck, func(m *member) bool { return m.id == id }) }
-		c.network.set(func() {
-			c.network.cuts[i] = func(from, to uint64) bool {
-				return inside(from) && !inside(to) || f.Kind == Partition && inside(to) && !inside(from)
-			}
-		})
+		c.partition(i, struck, f.Kind == Partition)
+	case Refuse:
+		if leader := c.leader(); leader != nil {
+			c.network.firewall(i, []*member{c.member(leader.ID())}, struck)
+		}
 	case Pause, Stall:
 		for _, m := range struck {
 			c.network.pause(m.id, time.Now().Add(f.For))
@@ -364,13 +360,23 @@ func (c *cluster) begin(i int, f Fault) {
 	}
 }
 
+// partition cuts the links from a group to the other members, and those back if both is set.
+func (c *cluster) partition(key int, group []*member, both bool) {
+	inside := func(id uint64) bool { return slices.ContainsFunc(group, func(m *member) bool { return m.id == id }) }
+	c.network.set(func() {
+		c.network.cuts[key] = func(from, to uint64) bool {
+			return inside(from) && !inside(to) || both && inside(to) && !inside(from)
+		}
+	})
+}
+
 // end ends a fault. It starts members that are down.
 func (c *cluster) end(i int, f Fault) {
 	struck := c.struck[i]
 	switch f.Kind {
 	case Weather:
 		c.network.set(func() { c.network.weather = weather{} })
-	case Partition, OneWay:
+	case Partition, OneWay, Refuse:
 		c.network.set(func() { delete(c.network.cuts, i) })
 	case Pause, Stall:
 		for _, m := range struck {

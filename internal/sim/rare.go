@@ -17,18 +17,24 @@ const (
 	splitAlarm
 	onlyCopyKept
 	successorWithUsers
+	quickElection
+	renewedAfterElection
+	killedBelowTheLevel
 	combinations // their number
 )
 
 var combinationNames = [combinations]string{
-	changeOvertaken:     "snapshot while a change of members is queued",
-	changeWhileWALHangs: "change of members while a WAL hangs",
-	changeWhileDataHang: "change of members while a data file hangs",
-	acknowledgedLost:    "old copy lacks entries that it has acknowledged",
-	stoodAside:          "member stands aside",
-	splitAlarm:          "two clusters with the alarm",
-	onlyCopyKept:        "write that only one disk has",
-	successorWithUsers:  "successor with authentication",
+	changeOvertaken:      "snapshot while a change of members is queued",
+	changeWhileWALHangs:  "change of members while a WAL hangs",
+	changeWhileDataHang:  "change of members while a data file hangs",
+	acknowledgedLost:     "old copy lacks entries that it has acknowledged",
+	stoodAside:           "member stands aside",
+	splitAlarm:           "two clusters with the alarm",
+	onlyCopyKept:         "write that only one disk has",
+	successorWithUsers:   "successor with authentication",
+	quickElection:        "quick election",
+	renewedAfterElection: "old leader renews after a quick election",
+	killedBelowTheLevel:  "leader killed while the format level is held",
 }
 
 // Rare counts how often each rare combination was reached.
@@ -62,6 +68,8 @@ func (m *member) onLogLine(message string) {
 		m.stalls.data.Store(true)
 	case message == "skipped a change of members that a newer snapshot includes":
 		m.c.reached(changeOvertaken)
+	case message == "a quick election has replaced the leader":
+		m.c.reached(quickElection)
 	case message == "this member stands aside":
 		m.c.reached(stoodAside)
 	case strings.HasPrefix(message, "this member lacks entries that it has acknowledged"):

@@ -27,7 +27,7 @@ var (
 	shrinks   = flag.Int("sim.shrink", 30, "number of runs for shortening the plan of a failed seed")
 	atOnce    = flag.Int("sim.parallel", runtime.GOMAXPROCS(0), "number of seeds that run at once, each in a process of its own")
 	limit     = flag.Duration("sim.limit", 5*time.Minute, "real time limit for one seed, including the work after a failure")
-	drillOnly = flag.Bool("sim.drill", false, "run only the drill of each seed")
+	drillOnly = flag.Bool("sim.drill", false, "run only the drills of each seed")
 	inFolder  = flag.String("sim.in", "", "directory for files; runs only the first seed, in this process, and writes its result to the directory")
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
@@ -77,6 +77,11 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 	begin := time.Now()
 	var drilled *Result
 	synctest.Test(t, func(*testing.T) { drilled = Drill(seed, filepath.Join(dir, "drill")) })
+	if len(drilled.Violations) == 0 {
+		first := drilled.Stats
+		synctest.Test(t, func(*testing.T) { drilled = Failover(seed, filepath.Join(dir, "failover")) })
+		drilled.Stats.Add(first)
+	}
 	r := drilled
 	if len(r.Violations) == 0 && !*drillOnly {
 		r = runSeed(t, dir, Options{Seed: seed, Length: *length, Members: *size, Changes: seed%2 == 0})

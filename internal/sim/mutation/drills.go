@@ -1,7 +1,7 @@
 package mutation
 
-// drillMutations returns bugs that show only after a mistake of an operator, or with a disk that hangs. The drills of
-// the simulation must find each of them.
+// drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, or in a quick
+// election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
 	const decide = "internal/standing/decide.go"
 	return []Mutation{
@@ -20,5 +20,26 @@ func drillMutations() []Mutation {
 		{"drill-replace-the-only-copy", "internal/standing/history.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
+		{"drill-failover-revoke-at-once", "server/lessor/leadership.go",
+			"		return revokes\n",
+			"		return revokes && overlap < 0\n"},
+		{"drill-failover-ttl-from-an-old-confirmation", "server/lessor/lessor.go",
+			"l.leading.ask(ctx)",
+			"l.leading.confirm(ctx)"},
+		{"drill-failover-without-extension", "server/lessor/expire.go",
+			"Leases(), l.leading.lapse)",
+			"Leases(), 0)"},
+		{"drill-failover-below-the-level", "server/failover.go",
+			"< member.FailoverLevel",
+			"< member.OriginLevel"},
+		{"drill-failover-without-pre-vote", "raftnode/vacancy.go",
+			"			n.campaign()\n",
+			"			_ = n.rn.Step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()})\n"},
+		{"drill-failover-support-every-candidate", "raftnode/vacancy.go",
+			"m.GetTerm() != v.term+1 {",
+			"m.GetTerm() != 0 {"},
+		{"drill-failover-campaign-once", "server/failover.go",
+			"				turn.Reset(gap * time.Duration(len(voters)))\n",
+			""},
 	}
 }
