@@ -40,16 +40,21 @@ type confirmation struct {
 // election timeouts. Raft gives up the attempt after one.
 const doubtFor = 2
 
-// maxValid bounds leadership.valid. So a leader with a long election timeout trusts a confirmation no
-// longer than a successor with a short one expects.
-const maxValid = 100 * time.Millisecond
+const (
+	// maxValid bounds leadership.valid. So a leader with a long election timeout trusts a confirmation
+	// no longer than a successor with a short one expects.
+	maxValid = 100 * time.Millisecond
+	// maxOverlap bounds the time for which revokes wait. Only releases without quick elections trust a
+	// confirmation for longer than maxValid.
+	maxOverlap = 5 * maxValid / 2
+)
 
 // NoteLeader must be called after each change of the leader or term, before this member appends
 // entries in that term. A leader that has transferred the leadership trusts no confirmation, so only
 // the overlap with its own predecessor remains.
 func (l *Lessor) NoteLeader() {
 	if st := l.o.Member.Status(); st.Leader != 0 && !st.Transferred {
-		l.leading.overlap.Store(int64(l.leading.clock() + l.leading.lapse))
+		l.leading.overlap.Store(int64(l.leading.clock() + min(l.leading.lapse, maxOverlap)))
 	}
 }
 
