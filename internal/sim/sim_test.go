@@ -75,13 +75,7 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM)
 	debug.SetGCPercent(400) // the live heap is small
 	begin := time.Now()
-	var drilled *Result
-	synctest.Test(t, func(*testing.T) { drilled = Drill(seed, filepath.Join(dir, "drill")) })
-	if len(drilled.Violations) == 0 {
-		first := drilled.Stats
-		synctest.Test(t, func(*testing.T) { drilled = Failover(seed, filepath.Join(dir, "failover")) })
-		drilled.Stats.Add(first)
-	}
+	drilled := runDrills(t, seed, dir)
 	r := drilled
 	if len(r.Violations) == 0 && !*drillOnly {
 		r = runSeed(t, dir, Options{Seed: seed, Length: *length, Members: *size, Changes: seed%2 == 0})
@@ -101,6 +95,22 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 		// Half of the limit remains for slower runs and the pages.
 		reportFailure(t, seed, dir, r, min(*shrinks, int(*limit/2/max(took, time.Millisecond))))
 	}
+}
+
+// runDrills returns the result of the first drill that fails, or of the last one, with the counts of all.
+func runDrills(t *testing.T, seed uint64, dir string) *Result {
+	r := &Result{}
+	if *spoil != "" { // a short time limit must end runSeed, also on a busy machine
+		return r
+	}
+	for i, drill := range []func(uint64, string) *Result{Drill, Failover} {
+		before := r.Stats
+		synctest.Test(t, func(*testing.T) { r = drill(seed, filepath.Join(dir, fmt.Sprint("drill", i))) })
+		if r.Stats.Add(before); len(r.Violations) > 0 {
+			break
+		}
+	}
+	return r
 }
 
 // runSeed runs one seed in a bubble of virtual time.
