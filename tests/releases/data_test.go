@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -81,11 +82,12 @@ func originOf(t *testing.T, m *cluster.Member) uint64 {
 }
 
 func TestOldDataOpenWhole(t *testing.T) {
-	for _, r := range []*release{first, previous} {
+	for _, r := range []*release{first, second, previous} {
 		t.Run(r.commit, func(t *testing.T) {
 			old := r.program(t)
 			c := cluster.PrepareWith(t, 3, func(m *cluster.Member) { m.Use(old, "--backend-batch-interval=1h") }, often, "--bcrypt-cost=4")
 			c.Start(t)
+			awaitLevel(t, nil, cmp.Or(r.level, "1"), c.Members...)
 			fill(t, c.Etcd(t))
 			snapshot, user := filepath.Join(t.TempDir(), "snapshot"), ""
 			save := []string{"snapshot", "save", snapshot, "--endpoints", c.Members[0].ClientURL}
@@ -106,7 +108,7 @@ func TestOldDataOpenWhole(t *testing.T) {
 				m.Use(cluster.Program(t))
 			}
 			c.Start(t)
-			awaitLevel(t, nil, "3", c.Members...)
+			awaitLevel(t, nil, newest, c.Members...)
 			for _, m := range c.Members {
 				wantSame(t, contents(t, connect(t, nil, user, m.ClientURL), true), want)
 			}

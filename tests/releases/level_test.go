@@ -11,14 +11,17 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// The previous release stops or is refused, however far the member was when it crashed. The attempt
+// An earlier release stops or is refused, however far the member was when it crashed. The attempt
 // does no harm.
-func TestPreviousReleaseAfterTheRaise(t *testing.T) {
-	old, current := previous.program(t), cluster.Program(t)
+func TestEarlierReleaseAfterTheRaise(t *testing.T) { eachRolling(t, afterTheRaise) }
+
+func afterTheRaise(t *testing.T, r *release) {
+	old, current := r.program(t), cluster.Program(t)
 	c := cluster.Prepare(t, 3, often)
 	m := c.Members[2]
-	m.Use(current, hold)
+	m.Use(current, r.hold())
 	c.Start(t)
+	awaitLevel(t, nil, r.level, c.Members...)
 	fill(t, c.Etcd(t))
 	m.Stop()
 	before := filepath.Join(t.TempDir(), "before")
@@ -27,7 +30,7 @@ func TestPreviousReleaseAfterTheRaise(t *testing.T) {
 		t.Helper()
 		m.Use(current)
 		m.Restart(t)
-		awaitLevel(t, nil, "3", c.Members...)
+		awaitLevel(t, nil, newest, c.Members...)
 		must(c.Etcd(t, 2).Put(t.Context(), "k", "v"))(t)
 		wantSame(t, contents(t, c.Etcd(t, 2), false), contents(t, c.Etcd(t, 0), false))
 		c.SameHash(t, limit)
@@ -39,37 +42,39 @@ func TestPreviousReleaseAfterTheRaise(t *testing.T) {
 	continues()
 
 	t.Log("the data file has the level")
-	wantTooOld(t, m)
+	wantTooOld(t, r, m)
 	continues()
 
 	t.Log("only the WAL has the level")
 	check(t, os.WriteFile(datadir.Dir{Root: m.Dir}.Data(), must(os.ReadFile(datadir.Dir{Root: before}.Data()))(t), 0o600))
-	wantTooOld(t, m)
-	wantTooOld(t, m)
+	wantTooOld(t, r, m)
+	wantTooOld(t, r, m)
 	continues()
 
 	t.Log("only the other members have the level")
 	m.Dir = before
 	m.Use(old)
 	check(t, m.Start())
-	awaitLog(t, m, "is refused: the cluster has format level 3")
+	awaitLog(t, m, "is refused: the cluster has format level "+newest)
 	if m.WaitReady(0) == nil {
 		t.Error("the refused member serves")
 	}
 }
 
-func TestPreviousReleaseCannotJoin(t *testing.T) {
-	old := previous.program(t)
+func TestEarlierReleaseCannotJoin(t *testing.T) { eachRolling(t, cannotJoin) }
+
+func cannotJoin(t *testing.T, r *release) {
+	old := r.program(t)
 	founder, m := cluster.NewMember(t, "founder"), cluster.NewMember(t, "new")
 	join := "--join=" + strings.TrimPrefix(founder.PeerURL, "http://")
 	founder.Use(cluster.Program(t), join, "--expect=1")
 	founder.Restart(t)
-	awaitLevel(t, nil, "3", founder)
+	awaitLevel(t, nil, newest, founder)
 	c := connect(t, nil, "", founder.ClientURL)
 
 	m.Use(old, join)
 	check(t, m.Start())
-	awaitLog(t, m, "the cluster has format level 3")
+	awaitLog(t, m, "the cluster has format level "+newest)
 	m.Kill()
 	if members := must(c.MemberList(t.Context()))(t).Members; len(members) != 1 {
 		t.Fatalf("members %v", members)
@@ -78,25 +83,27 @@ func TestPreviousReleaseCannotJoin(t *testing.T) {
 	m = cluster.NewMember(t, "added")
 	must(c.MemberAdd(t.Context(), []string{m.PeerURL}))(t)
 	args := []string{"--initial-cluster-state=existing", fmt.Sprintf("--initial-cluster=founder=%s,added=%s", founder.PeerURL, m.PeerURL)}
-	wantTooOld(t, m, args...)
+	wantTooOld(t, r, m, args...)
 	m.Use(cluster.Program(t), args...)
 	m.Restart(t)
-	awaitLevel(t, nil, "3", m)
+	awaitLevel(t, nil, newest, m)
 }
 
-func TestSnapshotIsTheWayBack(t *testing.T) {
-	old := previous.program(t)
+func TestSnapshotIsTheWayBack(t *testing.T) { eachRolling(t, wayBack) }
+
+func wayBack(t *testing.T, r *release) {
+	old := r.program(t)
 	c := cluster.New(t, 1)
-	awaitLevel(t, nil, "3", c.Members...)
+	awaitLevel(t, nil, newest, c.Members...)
 	fill(t, c.Etcd(t))
 	want, snapshot := contents(t, c.Etcd(t), false), filepath.Join(t.TempDir(), "snapshot")
 	run(t, cluster.Program(t), "snapshot", "save", snapshot, "--endpoints", c.Members[0].ClientURL)
 	c.Kill()
-	r := cluster.RunCommand(t, limit, old, "snapshot", "restore", snapshot, "--data-dir", filepath.Join(t.TempDir(), "data"))
-	if r.Code == 0 || !strings.Contains(r.Stderr, "format level 3") {
-		t.Errorf("restore by the previous release: %+v", r)
+	refused := cluster.RunCommand(t, limit, old, "snapshot", "restore", snapshot, "--data-dir", filepath.Join(t.TempDir(), "data"))
+	if refused.Code == 0 || !strings.Contains(refused.Stderr, "format level "+newest) {
+		t.Errorf("restore by the earlier release: %+v", refused)
 	}
-	m := restored(t, snapshot, "--revision-clock", "long")
+	m := restored(t, snapshot, "--revision-clock", r.clock)
 	m.Use(old)
 	m.Restart(t)
 	wantSame(t, contents(t, connect(t, nil, "", m.ClientURL), false), want)

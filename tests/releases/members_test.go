@@ -16,7 +16,6 @@ import (
 
 const (
 	password = "secret"
-	hold     = "--max-format-level=1"
 	often    = "--downgrade-check-time=100ms" // a level that is not held rises at once
 )
 
@@ -65,14 +64,14 @@ func awaitLevel(t *testing.T, secure *tls.Config, want string, members ...*clust
 	}
 }
 
-// wantTooOld starts a member with the previous release, which must end because of the format level.
-func wantTooOld(t *testing.T, m *cluster.Member, args ...string) {
+// wantTooOld starts a member with an earlier release, which must end because of the format level.
+func wantTooOld(t *testing.T, r *release, m *cluster.Member, args ...string) {
 	t.Helper()
-	m.Use(previous.program(t), args...)
+	m.Use(r.program(t), args...)
 	check(t, m.Start())
 	code := must(m.Wait(limit))(t)
-	if code == 0 || !strings.Contains(m.Log(), "format level 3 needs a newer release of coordd") {
-		t.Fatalf("the previous release ended with code %d:\n%s", code, m.Log())
+	if code == 0 || !r.tooOld.MatchString(cluster.Tail(m.Log(), 3)) {
+		t.Fatalf("release %s ended with code %d:\n%s", r.commit, code, m.Log())
 	}
 	check(t, m.Crashed())
 	t.Log(cluster.Tail(m.Log(), 1))

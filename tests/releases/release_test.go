@@ -6,10 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -21,16 +23,36 @@ const (
 // release is an earlier release.
 type release struct {
 	commit string
-	users  bool // whether it has authentication
+	users  bool   // whether it has authentication
+	level  string // its highest format level
+	clock  string // the --revision-clock with which a restore creates data of that level
+	// tooOld matches its last words after it has read data of a higher level.
+	tooOld *regexp.Regexp
 
 	once sync.Once
 	err  error // of the build
 }
 
 var (
-	first    = &release{commit: "d55903d"}
-	previous = &release{commit: "d8383ab", users: true}
+	first  = &release{commit: "d55903d"}
+	second = &release{commit: "d8383ab", users: true, level: "1", clock: "long",
+		tooOld: regexp.MustCompile("format level " + newest + " needs a newer release of coordd")}
+	previous = &release{commit: "dcd75b4", users: true, level: "2", clock: "short",
+		tooOld: regexp.MustCompile("(the cluster has format level|it raises the format level to|format level) " + newest + "(, | needs a newer release)")}
 )
+
+// newest is the highest format level of the current release.
+var newest = fmt.Sprint(member.MaxLevel)
+
+// eachRolling runs a test for each release from which a cluster upgrades member by member.
+func eachRolling(t *testing.T, test func(*testing.T, *release)) {
+	for _, r := range []*release{second, previous} {
+		t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	}
+}
+
+// hold returns the flag that keeps a cluster at the format level of the release.
+func (r *release) hold() string { return "--max-format-level=" + r.level }
 
 // builds is the directory with the sources and programs of the releases.
 var builds string

@@ -33,8 +33,10 @@ func secured(t *testing.T, program string) (*cluster.Cluster, *tls.Config) {
 	return c, secure
 }
 
-func TestRollingUpgradeAndRollback(t *testing.T) {
-	old, current := previous.program(t), cluster.Program(t)
+func TestRollingUpgradeAndRollback(t *testing.T) { eachRolling(t, upgradeAndRollBack) }
+
+func upgradeAndRollBack(t *testing.T, r *release) {
+	old, current := r.program(t), cluster.Program(t)
 	c, secure := secured(t, old)
 	addUsers(t, connect(t, secure, "", c.Members[0].ClientURL))
 	app := func() *clientv3.Client { return connect(t, secure, "app", c.Endpoints()...) }
@@ -42,7 +44,7 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 	replace := func(level, program string, args ...string) {
 		t.Helper()
 		for i, m := range c.Members {
-			awaitLevel(t, secure, "1", c.Members...)
+			awaitLevel(t, secure, r.level, c.Members...)
 			wantNoDifference(t, m)
 			if i == 1 {
 				m.Kill()
@@ -57,9 +59,9 @@ func TestRollingUpgradeAndRollback(t *testing.T) {
 		}
 		awaitLevel(t, secure, level, c.Members...)
 	}
-	replace("1", current, hold)
-	replace("1", old)
-	replace("3", current)
+	replace(r.level, current, r.hold())
+	replace(r.level, old)
+	replace(newest, current)
 	w.awaitProgress(t)
 	last := w.verify(t, app())
 

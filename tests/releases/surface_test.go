@@ -15,21 +15,16 @@ import (
 
 const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5"
 
-// acceptedChanges are the reports of apidiff that docs/upgrade.md explains.
-var acceptedChanges = []string{
-	// The calls of both earlier releases compile only with this type.
-	"- ./client/concurrency.NewMutex: changed from func(*Session, string) *Mutex to func(*Session, string, ...MutexOption) *Mutex",
-}
-
 func lines(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }
 
+// The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
 	const module = "github.com/coordd/coordd"
 	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
 	must(output(source, "go", "run", apidiff, "-m", "-w", api, module))(t)
-	wantSame(t, lines(must(output(root, "go", "run", apidiff, "-m", "-incompatible", api, module))(t)), acceptedChanges)
+	wantSame(t, lines(must(output(root, "go", "run", apidiff, "-m", "-incompatible", api, module))(t)), nil)
 }
 
 var (
