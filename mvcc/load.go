@@ -113,12 +113,14 @@ func splitRevisions(low, high int64, n int) []part {
 
 // read appends the rows from one revision to another. They must come after the rows read before.
 func (r *run) read(v *backend.View, from, to Revision) error {
+	return scanChanges(v, from, to, func(c index.Change, _ []byte) { r.add(c) })
+}
+
+// scanChanges calls add for the rows from one revision to another.
+func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, row []byte)) error {
 	var bad error
 	err := v.Scan(from, to, func(id backend.RowID, row []byte) bool {
-		h, err := readHead(row)
-		if err == nil && id.Tombstone && len(h.key) == 0 {
-			err = errRow
-		}
+		h, err := readRow(id, row)
 		if err != nil {
 			bad = badRow(id, err)
 			return false
@@ -127,13 +129,22 @@ func (r *run) read(v *backend.View, from, to Revision) error {
 		if !id.Tombstone {
 			c.Create, c.Version, c.Lease = h.create, h.version, h.lease
 		}
-		r.add(c)
+		add(c, row)
 		return true
 	})
 	if err == nil {
 		err = bad
 	}
 	return err
+}
+
+// readRow is readHead for a row of the data file.
+func readRow(id backend.RowID, row []byte) (head, error) {
+	h, err := readHead(row)
+	if err == nil && id.Tombstone && len(h.key) == 0 {
+		err = errRow
+	}
+	return h, err
 }
 
 func (r *run) add(c index.Change) {

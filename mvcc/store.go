@@ -40,6 +40,7 @@ type Store struct {
 	next      int64 // the compaction after removal, 0 if there is none
 	removed   int64 // rows removed by compactions
 	past      *pastHash
+	saved     savedIndex
 
 	hashing sync.WaitGroup // the goroutines of pastHash
 	state   atomic.Pointer[state]
@@ -47,8 +48,8 @@ type Store struct {
 	waits   waits
 }
 
-// Open builds the store from the rows in b. If it cannot read a row, the error names it. The next
-// [Store.CompactStep] continues an unfinished removal of rows.
+// Open builds the store from the saved index of b and the rows after it, or from all rows. If it
+// cannot read a row, the error names it. The next [Store.CompactStep] continues an unfinished removal of rows.
 func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
@@ -63,16 +64,18 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, err := s.load(o.OnLive)
-	if err != nil {
-		return nil, fmt.Errorf("data file %s: %w", b.Path(), err)
-	}
 	s.compacted = max(scheduled, finished)
+	last, err := s.loadIndex(o.OnLive)
+	if err != nil {
+		return nil, err
+	}
 	s.rev = max(s.rev, last, s.compacted)
 	s.waits.scheduled, s.waits.finished = s.compacted, s.compacted
 	if scheduled > finished {
 		s.waits.finished = finished
-		s.removal = &removal{rev: scheduled}
+	}
+	if scheduled > finished || s.saved.compacted < s.compacted { // a saved index may have rows that are gone
+		s.removal = &removal{rev: s.compacted}
 	}
 	s.changed = true
 	s.Publish()

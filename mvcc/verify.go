@@ -18,6 +18,7 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 	defer v.Release()
 	newest := map[string]head{} // the last row of each key that exists
 	var bad error
+	recent := 0 // rows after the compacted revision
 	err = v.Scan(Revision{}, backend.EndOf(st.rev), func(id backend.RowID, row []byte) bool {
 		h, err := readHead(row)
 		switch {
@@ -34,6 +35,11 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 			h.key = bytes.Clone(h.key)
 			newest[string(h.key)] = h
 		}
+		if bad == nil && id.Main > st.compacted {
+			if recent++; !st.index.Has(h.key, id) {
+				bad = fmt.Errorf("the index lacks row %d.%d of key %q", id.Main, id.Sub, h.key)
+			}
+		}
 		return bad == nil
 	})
 	if err == nil {
@@ -44,6 +50,9 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 	}
 	if live := st.index.Live(); live != int64(len(newest)) {
 		return fmt.Errorf("mvcc: the index counts %d keys, the rows hold %d", live, len(newest))
+	}
+	if n := st.index.ChangesAfter(st.compacted); n != recent {
+		return fmt.Errorf("mvcc: the index has %d changes after revision %d, the rows hold %d", n, st.compacted, recent)
 	}
 	it := st.index.Seek(nil)
 	for e, rev := it.Next(); e != nil; e, rev = it.Next() {

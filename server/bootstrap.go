@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -92,7 +93,7 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 	return apply.Options{
 		Verify: c.Verify,
 		Backend: backend.Options{
-			Member:        id,
+			Member: id, CheckRow: mvcc.CheckRow,
 			BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, NoSync: c.UnsafeNoFsync, Mlock: c.Mlock, CommitBy: c.CommitBy,
 			Logger: c.Logger, OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
 		},

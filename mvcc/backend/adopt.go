@@ -30,7 +30,7 @@ func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	if err != nil {
 		return fmt.Errorf("cannot open data file: %w", err)
 	}
-	size, err := claim(f, o)
+	size, err := claim(f, o, checkFile)
 	if err == nil && size == 0 {
 		err = describe(path, fmt.Errorf("%w: it is empty", errDamaged))
 	}
@@ -62,7 +62,7 @@ func adopt(tx *bbolt.Tx) error {
 		return err
 	}
 	sum, summed := readSum(tx)
-	for _, key := range []string{MetaConsistentIndex, MetaTerm, MetaConfState, metaWindow, metaSum} {
+	for _, key := range []string{MetaConsistentIndex, MetaTerm, MetaConfState, metaWindow, metaSum, metaMark} {
 		if err := meta.Delete([]byte(key)); err != nil {
 			return err
 		}

@@ -52,16 +52,21 @@ type Backend struct {
 	db   atomic.Pointer[dataFile] // replaced by the committer only
 
 	// These fields belong to the writer.
-	active *batch
-	sealed *batch   // given to the committer and not yet known to be written
-	last   Revision // of the last row
-	window window
+	active   *batch
+	sealed   *batch   // given to the committer and not yet known to be written
+	last     Revision // of the last row
+	window   window
+	appended Amount
 
 	jobs    chan *batch   // to the committer; has room for one, and is used only while the committer is idle
 	stopped chan struct{} // closed when the committer has ended
 	mapped  int64         // lower bound of the size of the memory map; belongs to the committer
 	sum     contentSum    // of the file; belongs to the committer
+	mark    uint64        // of the file, or 0; belongs to the committer
 	defrag  *defrag
+
+	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
+	index     indexFile
 
 	mu      sync.Mutex // guards replacing state
 	state   atomic.Pointer[state]
@@ -78,7 +83,7 @@ type Backend struct {
 
 // Open opens a data file, creates it with all its buckets if it is missing, and starts the committer. The
 // error names the file and says what to do.
-func Open(path string, o Options) (*Backend, error) {
+func Open(path string, o Options) (_ *Backend, err error) {
 	o = o.withDefaults()
 	if o.Mlock {
 		if err := mayLock(); err != nil {
@@ -93,7 +98,17 @@ func Open(path string, o Options) (*Backend, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot open data file: %w", err)
 	}
-	size, err := claim(f, o)
+	b := &Backend{
+		path: path, o: o, active: newBatch(0),
+		window: window{member: o.Member},
+		jobs:   make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}), defrag: newDefrag(),
+	}
+	defer func() {
+		if err != nil {
+			b.dropUnchecked()
+		}
+	}()
+	size, err := claim(f, o, b.checkAtOpen)
 	if err == nil && o.ReadOnly && size == 0 {
 		err = describe(path, fmt.Errorf("%w: it is empty", errDamaged))
 	}
@@ -104,19 +119,14 @@ func Open(path string, o Options) (*Backend, error) {
 		_ = f.Close() // the first error is the one to report
 		return nil, err
 	}
-	b := &Backend{
-		path: path, o: o, active: newBatch(0),
-		window: window{member: o.Member},
-		jobs:   make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}), defrag: newDefrag(),
-	}
 	b.mapped = mapSize(max(int64(o.InitialMmap), 4*size))
 	db, err := openBolt(f, o, int(b.mapped))
 	if err != nil {
 		_ = f.Close() // closed already if bbolt got that far
 		return nil, describe(path, err)
 	}
-	b.db.Store(newDataFile(db))
-	db.AllocSize = growth(size)
+	b.db.Store(newDataFile(db, f))
+	db.AllocSize, db.NoFreelistSync = growth(size), b.Checked() // see write
 	if err := b.load(); err != nil {
 		_ = db.Close() // the first error is the one to report
 		return nil, describe(path, err)
@@ -126,7 +136,7 @@ func Open(path string, o Options) (*Backend, error) {
 }
 
 // claim locks f, checks its structure and returns its size.
-func claim(f *os.File, o Options) (size int64, err error) {
+func claim(f *os.File, o Options, check func(f *os.File, size int64) error) (size int64, err error) {
 	if err := lock(f, o); err != nil {
 		return 0, err
 	}
@@ -140,7 +150,7 @@ func claim(f *os.File, o Options) (size int64, err error) {
 	if !info.Mode().IsRegular() {
 		return 0, fmt.Errorf("data file %s is not a regular file: name another data directory", f.Name())
 	}
-	if err := checkFile(f, info.Size()); err != nil {
+	if err := check(f, info.Size()); err != nil {
 		return 0, describe(f.Name(), err)
 	}
 	return info.Size(), nil
@@ -224,6 +234,8 @@ func (b *Backend) load() error {
 		file.release()
 		return err
 	}
+	b.mark = readMark(metaOf(file.tx))
+	b.index.opened = b.mark
 	v := b.View()
 	defer v.Release()
 	if _, last, ok := v.Bounds(); ok {
@@ -295,7 +307,7 @@ func (b *Backend) Position() Position { return *b.durable.Load() }
 // It reads two counters.
 func (b *Backend) Size() (total, inUse int64) { return b.total.Load(), b.inUse.Load() }
 
-// Err returns the error of the failed commit, or nil.
+// Err returns the error of the failed commit, the damage in a leaf that Open has not checked, or nil.
 func (b *Backend) Err() error {
 	if err := b.err.Load(); err != nil {
 		return *err
@@ -303,7 +315,7 @@ func (b *Backend) Err() error {
 	return nil
 }
 
-// Fatal returns a channel that is closed when a commit has failed, see [Backend.Err].
+// Fatal returns a channel that is closed when [Backend.Err] is set.
 func (b *Backend) Fatal() <-chan struct{} { return b.fatal }
 
 // ForEach calls f for each key and value of a bucket in the file, in key order. It does not see the tail.
@@ -313,6 +325,9 @@ func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 	defer v.Release()
 	if v.Closed() {
 		return fmt.Errorf("data file %s: %w", b.path, errClosed)
+	}
+	if err := b.checkBucket(bucket); err != nil {
+		return err
 	}
 	rows := v.file.tx.Bucket([]byte(bucket.String()))
 	if rows == nil {
@@ -325,7 +340,7 @@ func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 func (b *Backend) Get(bucket Bucket, key []byte) (value []byte, ok bool) {
 	v := b.View()
 	defer v.Release()
-	if v.Closed() {
+	if v.Closed() || b.checkBucket(bucket) != nil {
 		return nil, false
 	}
 	if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil {
@@ -353,6 +368,7 @@ func (b *Backend) Close() error {
 		if err := b.db.Load().close(); err != nil {
 			b.closeE = fmt.Errorf("data file %s: close: %w", b.path, err)
 		}
+		b.dropUnchecked()
 	})
 	return b.closeE
 }

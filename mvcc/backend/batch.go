@@ -23,6 +23,7 @@ type batch struct {
 	removed []RowID
 	bytes   int       // approximate memory of the fields above
 	since   time.Time // when CommitIfDue first found a change in it
+	mark    uint64    // the new mark of the file, or 0
 	pos     Position
 	window  []byte        // the current window at pos, for putWindow
 	done    chan struct{} // closed when the batch is written, has failed or is dropped
@@ -35,13 +36,14 @@ func newBatch(rows int) *batch {
 	return &batch{rows: make([]tailRow, 0, rows), done: make(chan struct{})}
 }
 
-func (t *batch) ops() int { return len(t.rows) + len(t.changes) + len(t.removed) }
+func (t *batch) ops() int { return len(t.rows) + len(t.changes) + len(t.removed) + int(min(t.mark, 1)) }
 
 // AppendRow appends a row. Its revision must be after those of all earlier rows. The backend keeps the
 // slice, so the caller must not change it. Like all methods of this file, it is for the writer only.
 func (b *Backend) AppendRow(rev Revision, tombstone bool, row []byte) {
 	verify.Assert(rev.Compare(b.last) > 0, "row %v appended after row %v", rev, b.last)
 	b.last = rev
+	b.appended.add(row)
 	b.window.appendRow(rev, tombstone, row)
 	b.active.rows = append(b.active.rows, tailRow{rev: rev, row: row, tombstone: tombstone})
 	b.active.bytes += len(row) + rowOverhead
@@ -67,7 +69,7 @@ func (b *Backend) change(c change) {
 }
 
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep
-// the slice. Sorted revisions are fastest.
+// the slice. Sorted revisions are fastest. The commit waits for [Backend.Check].
 func (b *Backend) DeleteRows(rows []RowID) {
 	b.active.removed = append(b.active.removed, rows...)
 	b.active.bytes += len(rows) * rowOverhead / 2

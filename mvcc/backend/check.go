@@ -30,6 +30,7 @@ const (
 	metaVersion    = 2
 	flagBranch     = 0x01
 	flagLeaf       = 0x02
+	flagMeta       = 0x04
 	flagFreelist   = 0x10
 	elementBucket  = 0x01
 	noFreelist     = ^uint64(0)
@@ -47,6 +48,13 @@ type checker struct {
 	unused   uint64 // the first page number that is not in use
 	seen     []bool // pages reached
 	ahead    *readAhead
+	record   []byte // of the newer meta page
+
+	// A survey sets these fields.
+	skipRows bool                                  // set rowsRoot instead of checking the pages of BucketKey
+	rowsRoot uint64                                // 0 if the bucket has no pages of its own
+	within   []byte                                // name of the bucket whose pages are checked
+	visit    func(bucket, key, value []byte) error // called for each key that is not a bucket
 }
 
 // checkFile checks the file f, size bytes long. An empty file is good. Errors are errDamaged with what was found.
@@ -69,14 +77,23 @@ func checkFile(f *os.File, size int64) error {
 }
 
 // checkData checks the contents of a file. ahead is nil if data is not a mapped file.
-func checkData(data []byte, ahead *readAhead) (err error) {
+func checkData(data []byte, ahead *readAhead) error {
+	return guard((&checker{data: data, ahead: ahead}).file)
+}
+
+// guard calls f, which reads a mapped file, and returns a fault or a panic as errDamaged.
+func guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may have become shorter meanwhile
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: cannot be read: %v", errDamaged, p)
 		}
 	}()
-	c := &checker{data: data, ahead: ahead}
+	return f()
+}
+
+// file checks all pages that the newer meta page refers to.
+func (c *checker) file() error {
 	root, freelist, err := c.meta()
 	if err != nil {
 		return err
@@ -115,7 +132,7 @@ func (c *checker) meta() (root, freelist uint64, err error) {
 	case c.unused < 4:
 		return 0, 0, damaged("only %d pages are in use", c.unused)
 	}
-	c.seen = make([]bool, c.unused)
+	c.seen, c.record = make([]bool, c.unused), best
 	return native.Uint64(best[16:]), native.Uint64(best[32:]), nil
 }
 
@@ -136,6 +153,15 @@ func validMeta(data []byte, at uint64) []byte {
 // page gives the bytes of page id with its overflow, having checked that its header makes sense and that it
 // is reached for the first time.
 func (c *checker) page(id uint64) ([]byte, error) {
+	p, err := c.span(id)
+	if err != nil {
+		return nil, err
+	}
+	return p, c.reach(id, id+uint64(len(p))/c.pageSize)
+}
+
+// span returns the bytes of page id with its overflow, after a check of its header.
+func (c *checker) span(id uint64) ([]byte, error) {
 	if id < 2 || id >= c.unused {
 		return nil, damaged("page %d is out of bounds", id)
 	}
@@ -147,13 +173,18 @@ func (c *checker) page(id uint64) ([]byte, error) {
 	if end > c.unused {
 		return nil, damaged("page %d goes on to page %d, out of bounds", id, end-1)
 	}
+	return p[:(end-id)*c.pageSize], nil
+}
+
+// reach records that the pages before end, from id on, are in use.
+func (c *checker) reach(id, end uint64) error {
 	for i := id; i < end; i++ {
 		if c.seen[i] {
-			return nil, damaged("page %d is used twice", i)
+			return damaged("page %d is used twice", i)
 		}
 		c.seen[i] = true
 	}
-	return p[:(end-id)*c.pageSize], nil
+	return nil
 }
 
 // freelist checks the page of free page numbers, if there is one.
@@ -176,8 +207,15 @@ func (c *checker) freelist(id uint64) error {
 		return damaged("the freelist has %d entries, too many for its pages", n)
 	}
 	for i := range n {
-		if free := native.Uint64(list[8*i:]); free < 2 || free >= c.unused {
+		free := native.Uint64(list[8*i:])
+		if free < 2 || free >= c.unused {
 			return damaged("the freelist names page %d, out of bounds", free)
+		}
+		if c.skipRows { // a survey replaces the list
+			continue
+		}
+		if err := c.reach(free, free+1); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -194,7 +232,7 @@ func (c *checker) tree(id uint64, low, high []byte) error {
 	}
 	switch native.Uint16(p[8:]) {
 	case flagBranch:
-		return c.branch(id, p, low, high)
+		return c.branch(id, p, low, high, c.tree)
 	case flagLeaf:
 		return c.leaf(id, p, low, high)
 	}
@@ -223,7 +261,8 @@ func inOrder(id uint64, i int, key, before, low, high []byte) error {
 	return nil
 }
 
-func (c *checker) branch(id uint64, p, low, high []byte) error {
+// branch checks the branch page p, and calls below for each child.
+func (c *checker) branch(id uint64, p, low, high []byte, below func(id uint64, low, high []byte) error) error {
 	n := int(native.Uint16(p[10:]))
 	if n == 0 {
 		return damaged("page %d is a branch without elements", id)
@@ -257,7 +296,7 @@ func (c *checker) branch(id uint64, p, low, high []byte) error {
 				return err
 			}
 		}
-		if err := c.tree(child, k, next); err != nil {
+		if err := below(child, k, next); err != nil {
 			return err
 		}
 		before, k, child = k, next, nextChild
@@ -282,20 +321,33 @@ func (c *checker) leaf(id uint64, p, low, high []byte) error {
 		}
 		before = key
 		if native.Uint32(e)&elementBucket != 0 {
-			if err := c.child(id, i, value); err != nil {
-				return err
-			}
+			err = c.child(id, i, key, value)
+		} else if c.visit != nil {
+			err = c.visit(c.within, key, value)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // child checks the bucket whose record is value, element i of page id.
-func (c *checker) child(id uint64, i int, value []byte) error {
+func (c *checker) child(id uint64, i int, name, value []byte) error {
+	outer := c.within
+	if string(outer) == BucketKey.String() {
+		return damaged("page %d: element %d is a bucket instead of a row", id, i)
+	}
+	c.within = name
+	defer func() { c.within = outer }()
 	if len(value) < bucketHeader {
 		return damaged("page %d: bucket %d has a record of %d bytes", id, i, len(value))
 	}
 	if root := native.Uint64(value); root != 0 {
+		if c.skipRows && outer == nil && string(name) == BucketKey.String() {
+			c.rowsRoot = root
+			return nil
+		}
 		return c.bucket(root)
 	}
 	inline := value[bucketHeader:]

@@ -2,6 +2,8 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,6 +33,9 @@ func (b *Backend) commitLoop() {
 		case t, ok := <-b.jobs:
 			if !ok {
 				return
+			}
+			if len(t.removed) > 0 { // bbolt may read and move any leaf to remove a row
+				_ = b.Check(context.Background(), nil) // damage sets Err
 			}
 			for rest := t; rest != nil && b.Err() == nil; {
 				var part *batch
@@ -79,6 +84,7 @@ func (b *Backend) write(t *batch) (err error) {
 		return err
 	}
 	db.AllocSize = growth(b.total.Load())
+	db.NoFreelistSync = b.Checked() // without a freelist in the file, bbolt reads all leaves after a failed commit
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errDamaged, p)
@@ -94,10 +100,14 @@ func (b *Backend) write(t *batch) (err error) {
 	if err := fill(tx, t, &sum); err != nil {
 		return err
 	}
+	mark := cmp.Or(t.mark, b.mark)
+	if err := putMark(tx, mark); err != nil {
+		return err
+	}
 	if err := tx.Commit(); err != nil {
 		return err
 	}
-	b.sum = sum
+	b.sum, b.mark = sum, mark
 	if l := b.defrag.log.Load(); l != nil {
 		l.add(t)
 	}
@@ -277,7 +287,11 @@ func (b *Backend) poison(cause error) {
 	case errors.Is(cause, errDamaged):
 		hint = adviceDamaged
 	}
-	err := fmt.Errorf("data file %s: commit failed: %w; %s", b.path, cause, hint)
+	b.fail(fmt.Errorf("data file %s: commit failed: %w; %s", b.path, cause, hint))
+}
+
+// fail sets the result of Err, unless it is set.
+func (b *Backend) fail(err error) {
 	if b.err.CompareAndSwap(nil, &err) {
 		b.o.Logger.Error("cannot write to the data file any more", zap.Error(err))
 		close(b.fatal)

@@ -56,6 +56,7 @@ func (l *changeLog) take() (removed []RowID, changes []change, err error) {
 // fileCopy is an incomplete copy of the data file.
 type fileCopy struct {
 	to        *bbolt.DB
+	file      *os.File   // of to
 	mapped    int64      // size of the memory map of to
 	copied    int64      // size of to
 	log       *changeLog // changes to repeat in to
@@ -88,6 +89,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 	if err != nil {
 		return nil, err
 	}
+	c.file = f
 	o := b.o
 	o.NoSync = true // the copy is synced before it replaces the file
 	if c.to, err = openBolt(f, o, int(c.mapped)); err != nil {
@@ -141,7 +143,7 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 			return err
 		}
 		if sum, ok := readSum(from); ok { // nor that
-			return putSum(to, sum, pos)
+			return errors.Join(putSum(to, sum, pos), putMark(to, readMark(metaOf(from))))
 		}
 		return nil
 	})

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"os"
 	"sync"
 
 	"go.etcd.io/bbolt"
@@ -13,14 +14,18 @@ import (
 // block all others.
 type dataFile struct {
 	*bbolt.DB
-	unused chan struct{} // closed when retired is set and reads is 0
+	file     *os.File // the one that bbolt uses, and closes
+	pageSize int
+	unused   chan struct{} // closed when retired is set and reads is 0
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions
 	retired bool       // no more transactions may begin
 }
 
-func newDataFile(db *bbolt.DB) *dataFile { return &dataFile{DB: db, unused: make(chan struct{})} }
+func newDataFile(db *bbolt.DB, file *os.File) *dataFile {
+	return &dataFile{DB: db, file: file, pageSize: db.Info().PageSize, unused: make(chan struct{})}
+}
 
 // begin starts a read transaction, which the caller must end with end. It returns errClosed after
 // close was called.

@@ -77,6 +77,9 @@ func (b *Backend) defragment(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if err := b.Check(ctx, nil); err != nil {
+		return err
+	}
 	c, err := b.newCopy()
 	if err != nil {
 		return err
@@ -182,9 +185,10 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return err
 	}
 	c.installed = true
-	old, closed := b.db.Swap(newDataFile(c.to)), make(chan struct{})
+	old, closed := b.db.Swap(newDataFile(c.to, c.file)), make(chan struct{})
 	b.defrag.replaced = closed
 	b.mapped = c.mapped
+	b.index.current.Store(false) // it has the sizes of other pages
 	err = errors.Join(err, b.renew(false))
 	if err != nil {
 		b.poison(err) // it is unknown which file will have the name after a power failure

@@ -38,7 +38,7 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 		return t, nil
 	}
 	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window}
-	rest = &batch{removed: t.removed[n:], pos: t.pos, window: t.window}
+	rest = &batch{removed: t.removed[n:], mark: t.mark, pos: t.pos, window: t.window}
 	for _, c := range t.changes {
 		if c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev {
 			rest.changes = append(rest.changes, c)

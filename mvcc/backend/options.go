@@ -44,6 +44,9 @@ type Options struct {
 	NoSync bool
 	// Mlock keeps the file's pages in memory. It needs Linux, and the right to lock any amount of memory.
 	Mlock bool
+	// CheckRow, if set, returns an error for a row that cannot be read. With it, Open uses a saved index and
+	// leaves most pages to [Backend.Check], which the caller must call. It may be called concurrently.
+	CheckRow func(id RowID, row []byte) error
 	// CommitBy, if set, is called on the committer's goroutine for each commit. It must call write, which
 	// writes the file, or return an error, which fails the commit. It may delay both, as a slow disk does.
 	CommitBy func(write func() error) error

@@ -32,16 +32,7 @@ func newReadAhead(data []byte) *readAhead {
 // children is called before the n children of the branch page p are checked. Nothing in p or in the
 // children can be trusted yet.
 func (r *readAhead) children(p []byte, n int, pageSize uint64) {
-	var pages []uint64 // offsets
-	for i := range n {
-		e := pageHeader + elementSize*i
-		if e+elementSize > len(p) {
-			return // the check will find that
-		}
-		if id := native.Uint64(p[e+8:]); id < uint64(len(r.data))/pageSize {
-			pages = append(pages, id*pageSize)
-		}
-	}
+	pages := r.childPages(p, n, pageSize)
 	if r.decided && !r.large {
 		return
 	}
@@ -61,6 +52,20 @@ func (r *readAhead) children(p []byte, n int, pageSize uint64) {
 		r.keys(at, pageSize)
 	}
 	r.fetch()
+}
+
+// childPages returns the offsets of the n children of the branch page p.
+func (r *readAhead) childPages(p []byte, n int, pageSize uint64) (pages []uint64) {
+	for i := range n {
+		e := pageHeader + elementSize*i
+		if e+elementSize > len(p) {
+			return nil // the check will find that
+		}
+		if id := native.Uint64(p[e+8:]); id < uint64(len(r.data))/pageSize {
+			pages = append(pages, id*pageSize)
+		}
+	}
+	return pages
 }
 
 // decide looks at some of the pages. If there are too few leaves among them, it leaves the decision

@@ -14,6 +14,7 @@ import (
 // Snapshot is an image of the file as of one commit. It belongs to one goroutine, which must close it. While
 // it is open, its pages cannot be reused, so the file may grow.
 type Snapshot struct {
+	b      *Backend
 	db     *dataFile
 	tx     *bbolt.Tx
 	pos    Position
@@ -34,7 +35,7 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 		db.end(tx)
 		return nil, describe(b.path, err)
 	}
-	return &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}, nil
+	return &Snapshot{b: b, db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}, nil
 }
 
 // Position returns the position of the data in the image.
@@ -48,8 +49,13 @@ func (s *Snapshot) StorageVersion() string {
 	return string(s.tx.Bucket([]byte(BucketMeta.String())).Get([]byte(MetaStorageVersion)))
 }
 
-// WriteTo writes the image, a bbolt file, to w.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.tx.WriteTo(w) }
+// WriteTo writes the image, a bbolt file, to w. It calls [Backend.Check] first.
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
+	if err := s.b.Check(context.Background(), nil); err != nil {
+		return 0, err
+	}
+	return s.tx.WriteTo(w)
+}
 
 // Close ends the snapshot. Further calls have no effect.
 func (s *Snapshot) Close() error {
@@ -79,10 +85,10 @@ func (b *Backend) OpenReads() int {
 
 // Hash returns the CRC-32 (Castagnoli) over the names, keys and values of all buckets of the file, in
 // order, as of the last commit. It leaves out the consistent index, the term, the storage version, the
-// current window and the checksum of the contents: members with the same data may differ in them. It ends with ctx.Err() when ctx ends. Any
-// goroutine.
+// current window, the checksum of the contents and the mark: members with the same data may differ in
+// them. It ends with ctx.Err() when ctx ends. Any goroutine.
 func (b *Backend) Hash(ctx context.Context) (uint32, error) {
-	return b.hash(ctx, MetaConsistentIndex, MetaTerm, MetaStorageVersion, metaWindow, metaSum)
+	return b.hash(ctx, MetaConsistentIndex, MetaTerm, MetaStorageVersion, metaWindow, metaSum, metaMark)
 }
 
 // Checksum is like Hash, but leaves out nothing.
@@ -90,6 +96,9 @@ func (b *Backend) Checksum(ctx context.Context) (uint32, error) { return b.hash(
 
 // hash computes the checksum without some keys of the bucket meta.
 func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
+	if err := b.Check(ctx, nil); err != nil {
+		return 0, err
+	}
 	db, tx, err := b.beginRead()
 	if err != nil {
 		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)

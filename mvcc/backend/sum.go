@@ -96,8 +96,11 @@ func sumOf(ctx context.Context, tx *bbolt.Tx, pauses *schedule.Pauses) (s conten
 
 // Verify reads all data of the image. It returns an error that wraps [ErrChanged] if they are not what was
 // written. pauses, if it is not nil, leaves processor time to others. A file that was last written by another
-// program has no checksum, and is correct.
+// program has no checksum, and is correct. Verify calls [Backend.Check] first.
 func (s *Snapshot) Verify(ctx context.Context, pauses *schedule.Pauses) error {
+	if err := s.b.Check(ctx, pauses); err != nil {
+		return err
+	}
 	want, ok := readSum(s.tx)
 	if !ok {
 		return nil
@@ -151,8 +154,14 @@ func (b *Backend) loadSum(tx *bbolt.Tx) (err error) {
 	if !ok {
 		b.sum, ok = readSum(tx)
 	}
-	if !ok {
-		b.sum, err = sumOf(context.Background(), tx, nil)
+	if ok {
+		return nil
 	}
+	if u := b.unchecked.Load(); u != nil { // bbolt is going to read all leaves
+		if err := u.checkAll(context.Background(), nil); err != nil {
+			return err
+		}
+	}
+	b.sum, err = sumOf(context.Background(), tx, nil)
 	return err
 }

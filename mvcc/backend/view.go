@@ -83,6 +83,8 @@ type View struct {
 	file   *fileView
 	live   *batch // if not nil, its rows replace tail; for the writer
 	cursor *fileCursor
+	// unchecked is not nil if leaves must be checked before bbolt reads them.
+	unchecked *unchecked
 }
 
 // View returns a view of the current state. It waits only while the file's memory map moves (see the package
@@ -94,7 +96,7 @@ func (b *Backend) View() View {
 			return View{}
 		}
 		if st.file.acquire() {
-			return View{tail: st.tail, sealed: st.sealed, file: st.file}
+			return View{tail: st.tail, sealed: st.sealed, file: st.file, unchecked: b.unchecked.Load()}
 		}
 		<-st.file.replaced
 	}
@@ -124,6 +126,7 @@ func (v *View) Release() {
 }
 
 // Row returns the row at exactly rev, and whether it exists and is no tombstone. It is valid until Release.
+// A row in a damaged leaf does not exist, and [Backend.Err] names the page.
 func (v *View) Row(rev Revision) ([]byte, bool) {
 	tail := v.tail
 	if v.live != nil {
@@ -136,6 +139,9 @@ func (v *View) Row(rev Revision) ([]byte, bool) {
 		return findRow(v.sealed, rev)
 	}
 	if v.file == nil {
+		return nil, false
+	}
+	if _, err := v.unchecked.admit(rev, 1); err != nil {
 		return nil, false
 	}
 	if v.cursor == nil {
@@ -184,7 +190,7 @@ func searchRows(rows []tailRow, rev Revision) int {
 }
 
 // Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. Rows are valid
-// until Release. The error names a malformed row key of the file.
+// until Release. The error names a malformed row key or a damaged page of the file.
 func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) error {
 	if more, err := v.scanFile(from, to, visit); !more || err != nil {
 		return err
@@ -211,6 +217,10 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 	c := v.file.cursors.Get().(*fileCursor)
 	defer v.file.cursors.Put(c)
 	c.valid = false
+	safe, err := v.unchecked.admit(from, 1)
+	if err != nil {
+		return false, err
+	}
 	start := EncodeRowKey(RowID{Revision: from})
 	for k, row := c.Seek(start.Bytes()); k != nil; k, row = c.Next() {
 		id, ok := DecodeRowKey(k)
@@ -222,6 +232,11 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 		}
 		if !visit(id, row) {
 			return false, nil
+		}
+		if id.Compare(safe) >= 0 {
+			if safe, err = v.unchecked.admit(id.Revision, leafBatch); err != nil {
+				return false, err
+			}
 		}
 	}
 	return true, nil

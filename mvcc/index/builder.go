@@ -58,6 +58,11 @@ func (b *Builder) flush() {
 		e.older = append([]change(nil), b.older...)
 		b.older = b.older[:0]
 	}
+	b.push(e)
+}
+
+// push adds an entry to the leaf.
+func (b *Builder) push(e *Entry) {
 	if b.leaf == nil || len(b.leaf.entries) == fillEntries {
 		b.endLeaf()
 		b.leaf = &node{entries: make([]*Entry, 0, fillEntries)}

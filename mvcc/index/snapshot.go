@@ -123,6 +123,7 @@ const (
 	walkLive    walk = iota // live keys
 	walkAt                  // keys that existed at a main revision
 	walkGarbage             // entries that compaction may shorten
+	walkAll                 // all entries
 )
 
 // wants reports whether there may be entries to return below k.
@@ -132,6 +133,8 @@ func (it *Iter) wants(k *kid) bool {
 		return k.live > 0
 	case walkAt:
 		return k.live > 0 || k.newest > it.main
+	case walkAll:
+		return true
 	default:
 		return k.garbage > 0
 	}

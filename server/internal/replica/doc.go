@@ -16,7 +16,8 @@
 //
 // # Goroutines and locks
 //
-// Besides that of Run, one goroutine for each old machine waits for its readers and closes it. Files are deleted by
+// Besides that of Run, one goroutine for each old machine waits for its readers and closes it. Another
+// one completes the check of the data file after the start, and saves the index. Files are deleted by
 // the jobs of Options.Jobs, so that the loop does not wait for that. There are no locks: State consists of atomic
 // values, and everything else belongs to the loop.
 package replica

@@ -46,6 +46,7 @@ type Loop struct {
 // NewLoop returns the loop that writes s. The caller must call Run.
 func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
+	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	return &Loop{o: o, state: s, calls: make(chan applyCall), releaser: &releaser{
 		state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 		count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -61,6 +62,11 @@ type answer struct {
 // Run applies committed entries until ctx ends or the state machine fails.
 func (l *Loop) Run(ctx context.Context) error {
 	defer l.closing.Wait()
+	var saver sync.WaitGroup
+	defer saver.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	saver.Go(func() { l.saveLoop(ctx) })
 	tick := time.NewTicker(idleTick)
 	defer tick.Stop()
 	committed := l.o.Raft.Committed()

@@ -42,6 +42,8 @@ type Options struct {
 	// MaxStoppedBytes is the size of the entries that the loop accepts while its machine has stopped. They stay in
 	// memory and in the WAL until the data are replaced. 0 = 256 MiB.
 	MaxStoppedBytes int
+	// SaveIndexBytes is the size of the live data from which the index is saved. 0 = 64 MiB.
+	SaveIndexBytes int64
 
 	Ending <-chan struct{} // closed when the member begins to end
 	Logger *zap.Logger

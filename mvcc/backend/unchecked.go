@@ -1,0 +1,207 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"sort"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/pkg/schedule"
+)
+
+// unchecked are the leaves of a file that was opened with a saved index. Most of them have not been
+// checked yet. No commit changes or frees such a leaf, so its check needs no transaction.
+type unchecked struct {
+	b *Backend
+
+	mu    sync.RWMutex // held for reading while the mapped file is used
+	rows  *leaves      // guarded by mu; nil after the end
+	unmap func()
+	ended error // guarded by mu; nil if all leaves were good
+}
+
+// checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves.
+func (b *Backend) checkAtOpen(f *os.File, size int64) error {
+	if b.o.CheckRow == nil || b.o.ReadOnly || !b.findIndex() {
+		return checkFile(f, size)
+	}
+	if err := b.skipLeaves(f, size); err != nil {
+		b.refuseIndex(err)
+		return checkFile(f, size) // names the damage, if that was the reason
+	}
+	return nil
+}
+
+// skipLeaves surveys f with the saved index, and prepares it for bbolt.
+func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
+	data, unmap, err := mapFile(f, size)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			unmap()
+		}
+	}()
+	meta := map[string][]byte{}
+	s := &survey{checker: checker{data: data, ahead: newReadAhead(data), skipRows: true}, rows: leaves{checkRow: b.o.CheckRow}}
+	s.visit = func(bucket, key, value []byte) error {
+		if string(bucket) == BucketMeta.String() {
+			meta[string(key)] = value
+		}
+		return nil
+	}
+	var mark uint64
+	err = guard(func() error {
+		err := s.file()
+		mark = readMark(func(key string) []byte { return meta[key] })
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	known, err := b.readSizes(mark, s.unused)
+	if err != nil {
+		return err
+	}
+	if err := s.surveyRows(context.Background(), s.rowsRoot, known, nil); err != nil {
+		return err
+	}
+	if err := guard(func() error { return s.putFreelist(f, b.o.NoSync) }); err != nil {
+		return err
+	}
+	rows := s.rows // without the survey's memory
+	b.unchecked.Store(&unchecked{b: b, rows: &rows, unmap: unmap})
+	return nil
+}
+
+// Checked reports whether all pages have been checked, by Open or by [Backend.Check].
+func (b *Backend) Checked() bool { return b.unchecked.Load() == nil }
+
+// Check checks the leaves that Open has skipped, if there are any. pauses, if it is not nil, leaves
+// processor time to others. Damage is a [DamagedError], and sets [Backend.Err]. Any goroutine.
+func (b *Backend) Check(ctx context.Context, pauses *schedule.Pauses) error {
+	u := b.unchecked.Load()
+	if u == nil {
+		return nil
+	}
+	err := u.checkAll(ctx, pauses)
+	if errors.Is(err, errDamaged) {
+		return describe(b.path, err)
+	}
+	return err
+}
+
+// checkBucket is called before bbolt reads anywhere in a bucket.
+func (b *Backend) checkBucket(bucket Bucket) error {
+	if bucket != BucketKey {
+		return nil
+	}
+	return b.Check(context.Background(), nil)
+}
+
+// dropUnchecked releases the mapped file when the backend ends.
+func (b *Backend) dropUnchecked() {
+	if u := b.unchecked.Load(); u != nil {
+		u.end(fmt.Errorf("data file %s: %w", b.path, errClosed))
+	}
+}
+
+// checkAll checks all leaves, and ends u if they are good.
+func (u *unchecked) checkAll(ctx context.Context, pauses *schedule.Pauses) error {
+	for from, more := 0, true; more; from += leafBatch {
+		if err := pause(ctx, pauses); err != nil {
+			return err
+		}
+		more = false
+		err := u.use(func(l *leaves) error {
+			more = from+leafBatch < len(l.list)
+			return u.check(l, from, from+leafBatch)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return u.end(nil)
+}
+
+// admit checks the leaf in which a row at rev would be, and the n leaves after it. A cursor may then
+// seek rev, and move on from each row before the revision safe. u may be nil.
+func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
+	safe = EndOf(math.MaxInt64)
+	if u == nil {
+		return safe, nil
+	}
+	err = u.use(func(l *leaves) error {
+		// A tombstone comes after the key that a cursor seeks for its revision.
+		after := sort.Search(len(l.list), func(i int) bool { return l.list[i].low.Compare(rev) > 0 })
+		from := max(after-1, 0)
+		if from > 0 && l.list[from].low == (RowID{rev, true}) {
+			from--
+		}
+		last := max(after-1, 0) + n
+		if last < len(l.list)-1 {
+			safe = l.list[last].low.Revision
+		}
+		return u.check(l, from, last+1)
+	})
+	if errors.Is(err, errDamaged) {
+		err = fmt.Errorf("%w; %s", err, adviceDamaged)
+	}
+	return safe, err
+}
+
+// use calls f with the leaves, unless u has ended.
+func (u *unchecked) use(f func(l *leaves) error) error {
+	u.mu.RLock()
+	defer u.mu.RUnlock()
+	if u.rows == nil {
+		return u.ended
+	}
+	return f(u.rows)
+}
+
+// check checks the leaves with from ≤ index < to that have not been checked. Damage stops the
+// backend. It also deletes the saved index, so that the next Open checks all pages and fails.
+func (u *unchecked) check(l *leaves, from, to int) error {
+	var todo []int
+	for i := from; i < min(to, len(l.list)); i++ {
+		if l.list[i].pages.Load() == 0 {
+			todo = append(todo, i)
+		}
+	}
+	if len(todo) == 0 {
+		return nil
+	}
+	err := l.check(todo)
+	if err != nil {
+		if err := u.b.RemoveIndex(); err != nil {
+			u.b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
+		}
+		u.b.fail(describe(u.b.path, err))
+	}
+	return err
+}
+
+// end releases the mapped file. A nil reason means that all leaves are good. end returns the
+// reason of the first call.
+func (u *unchecked) end(reason error) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.rows == nil {
+		return u.ended
+	}
+	if u.ended = reason; reason == nil {
+		sizes := u.rows.sizes()
+		u.b.index.sizes.Store(&sizes)
+		u.b.unchecked.Store(nil)
+	}
+	u.rows = nil
+	u.unmap()
+	return reason
+}

@@ -1,0 +1,134 @@
+package mvcc
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/mvcc/index"
+)
+
+const (
+	// saveFraction is the part of the data that must be new before the index is saved again. A start
+	// reads about that part, and saving costs at most so many entries for each new row.
+	saveFraction = 8
+	// rowCost is the number of bytes that take about as long to load as one more row.
+	rowCost = 512
+)
+
+// savedIndex describes the last index that the store has saved or loaded.
+type savedIndex struct {
+	compacted int64
+	rows      int64
+	appended  backend.Amount // of the backend at that index; negative for rows that Open has read after it
+}
+
+// CheckRow returns an error if a row cannot be read. It is for [backend.Options].CheckRow.
+func CheckRow(id backend.RowID, row []byte) error {
+	_, err := readRow(id, row)
+	return err
+}
+
+// loadIndex builds the index, and returns the last main revision that has had rows.
+func (s *Store) loadIndex(onLive func(key []byte, lease int64)) (last int64, err error) {
+	if s.b.ReadIndex(func(r *bufio.Reader) (err error) { last, err = s.decodeIndex(r); return err }) == nil {
+		last, err = s.loadAfter(last, onLive)
+	} else {
+		s.tree, s.saved = nil, savedIndex{compacted: s.compacted}
+		if err := s.b.Check(context.Background(), nil); err != nil {
+			return 0, err
+		}
+		last, err = s.load(onLive)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), err)
+	}
+	return last, nil
+}
+
+// decodeIndex reads what [IndexImage.Write] has written, and returns its revision.
+func (s *Store) decodeIndex(r *bufio.Reader) (rev int64, err error) {
+	var head [2]int64
+	if err := binary.Read(r, binary.BigEndian, head[:]); err != nil {
+		return 0, err
+	}
+	rev, s.saved.compacted = head[0], head[1]
+	if s.compacted > rev { // a key may have been deleted since, and its tombstone removed
+		return 0, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
+	}
+	s.tree, s.saved.rows, err = index.Decode(r, rev)
+	return rev, err
+}
+
+// loadAfter adds the rows after main revision rev to the index, and returns the last main revision.
+func (s *Store) loadAfter(rev int64, onLive func(key []byte, lease int64)) (last int64, err error) {
+	v := s.b.View()
+	defer v.Release()
+	last = rev
+	err = scanChanges(&v, Revision{Main: rev + 1}, backend.EndOf(math.MaxInt64), func(c index.Change, row []byte) {
+		s.tree.Add(c)
+		s.saved.appended.Rows--
+		s.saved.appended.Bytes -= int64(len(row))
+		last = c.Main
+	})
+	if err != nil || onLive == nil {
+		return last, err
+	}
+	var key []byte
+	it := s.tree.Current().Seek(nil)
+	for e, _ := it.Next(); e != nil; e, _ = it.Next() {
+		if e.Lease() != 0 {
+			key = append(key[:0], e.Key()...)
+			onLive(key, e.Lease())
+		}
+	}
+	return last, nil
+}
+
+// IndexImage is the index at one revision, to be saved.
+type IndexImage struct {
+	s     *Store
+	index index.Snapshot
+	rev   int64
+	saved savedIndex
+	mark  uint64
+}
+
+// IndexToSave returns the current index if it is time to save it, or else nil. That is so if there is
+// no saved index, after a compaction, and when an eighth of the rows or of their bytes is new. New
+// rows count from least bytes on. Nothing is saved while a compaction removes rows.
+//
+// The caller then calls Write, Mark, commits, and calls [backend.Backend.InstallIndex]. Writer only,
+// between transactions.
+func (s *Store) IndexToSave(least int64) *IndexImage {
+	now := s.b.Appended()
+	rows, bytes := now.Rows-s.saved.appended.Rows, now.Bytes-s.saved.appended.Bytes
+	_, used := s.b.Size()
+	grown := rows*rowCost+bytes >= least && (rows*saveFraction >= s.saved.rows || bytes*saveFraction >= used)
+	if s.removal != nil || s.b.HasIndex() && s.saved.compacted == s.compacted && !grown {
+		return nil
+	}
+	return &IndexImage{s: s, index: s.tree.Snapshot(), rev: s.rev, saved: savedIndex{compacted: s.compacted, appended: now}}
+}
+
+// Write writes the image to a file, see [backend.Backend.WriteIndex]. Any goroutine.
+func (i *IndexImage) Write(ctx context.Context) (err error) {
+	i.mark, err = i.s.b.WriteIndex(ctx, func(w io.Writer) (err error) {
+		if err := binary.Write(w, binary.BigEndian, []int64{i.rev, i.saved.compacted}); err != nil {
+			return err
+		}
+		i.saved.rows, err = i.index.Encode(w)
+		return err
+	})
+	return err
+}
+
+// Mark makes the written image the saved index of the data file, with the next commit. Writer only.
+func (i *IndexImage) Mark() {
+	i.s.b.MarkIndex(i.mark)
+	i.s.saved = i.saved
+}

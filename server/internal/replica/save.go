@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/pkg/schedule"
+)
+
+const (
+	// saveTick is the interval between two checks whether the index must be saved.
+	saveTick = time.Second
+	// saveRest is the shortest time between two saves, in durations of the first one.
+	saveRest = 3
+	// saveRetry is the time between a failed save and the next one.
+	saveRetry = time.Minute
+)
+
+// saveLoop completes the check of the data file after the start, and keeps its saved index current,
+// until ctx ends. A failure only makes the next start slower.
+func (l *Loop) saveLoop(ctx context.Context) {
+	for wait := saveTick; ; {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+		m := l.state.machine.Load()
+		wait = saveTick
+		if m.Backend.Check(ctx, new(schedule.Pauses)) != nil {
+			continue // damage ends Run
+		}
+		begin := time.Now()
+		err := l.saveIndex(ctx, m)
+		wait = max(saveTick, saveRest*time.Since(begin))
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && l.state.machine.Load() == m {
+			l.o.Logger.Warn("failed to save the index, so the next start may take longer; will retry", zap.Error(err))
+			wait = max(wait, saveRetry)
+		}
+	}
+}
+
+// saveIndex saves the index of m if that is due. It deletes the saved index of a small store, and on
+// a nearly full disk.
+func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
+	if _, used := m.Backend.Size(); used < l.o.SaveIndexBytes || !m.Backend.RoomForIndex() {
+		return m.Backend.RemoveIndex()
+	}
+	due := make(chan *mvcc.IndexImage, 1)
+	err := l.Do(ctx, func(now *apply.Machine) error {
+		// Releases before this level would include the mark in the hash of the data file.
+		if now == m && m.Err() == nil && l.state.Trusted() == nil && m.Members.Level() >= member.FailoverLevel {
+			due <- m.KV.IndexToSave(l.o.SaveIndexBytes)
+		}
+		close(due)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	image := <-due
+	if image == nil {
+		return nil
+	}
+	begin := time.Now()
+	if err := image.Write(ctx); err != nil {
+		return err
+	}
+	err = l.Do(ctx, func(now *apply.Machine) error {
+		if now != m {
+			return errReplaced
+		}
+		image.Mark()
+		return nil
+	})
+	if err == nil {
+		err = l.flush(ctx, m)
+	}
+	if err == nil {
+		err = m.Backend.InstallIndex()
+	}
+	if err == nil {
+		l.o.Logger.Info("saved the index", zap.Duration("took", time.Since(begin)))
+	}
+	return err
+}
