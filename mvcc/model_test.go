@@ -135,7 +135,7 @@ type subject struct {
 
 func (x *subject) open(t *rapid.T) {
 	var err error
-	if x.b, err = backend.Open(x.path, backend.Options{NoSync: true, InitialMmap: 1 << 20}); err != nil {
+	if x.b, err = backend.Open(x.path, backend.Options{NoSync: true, InitialMmap: 1 << 20, CheckRow: mvcc.CheckRow}); err != nil {
 		t.Fatal(err)
 	}
 	leases := map[string]int64{}

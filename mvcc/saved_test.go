@@ -1,0 +1,269 @@
+package mvcc_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+func must(t rapid.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// saver is a subject that saves its index in steps. Anything may happen between them.
+type saver struct {
+	subject
+	image *mvcc.IndexImage
+	step  int
+	old   []byte // an earlier data file
+	then  model  // its contents
+}
+
+// save does the next step of saving the index.
+func (x *saver) save(t *rapid.T) {
+	switch x.step++; x.step {
+	case 1:
+		must(t, x.b.Check(t.Context(), nil))
+		if x.image = x.s.IndexToSave(1); x.image == nil {
+			x.step = 0
+		}
+	case 2:
+		must(t, x.image.Write(t.Context()))
+	case 3:
+		x.image.Mark()
+	case 4:
+		x.commit(t)
+	case 5:
+		must(t, x.b.InstallIndex())
+		x.step = 0
+	}
+}
+
+// crash restarts the store, perhaps with other files. It reports whether the saved index was used.
+func (x *saver) crash(t *rapid.T) bool {
+	x.s.Close()
+	size, _ := x.b.Size()
+	must(t, x.b.Close())
+	x.step = 0
+	index, _ := os.ReadFile(x.path + ".index") // may not exist
+	data, err := os.ReadFile(x.path)
+	must(t, err)
+	data = data[:size] // the rest is room to grow
+	switch fault := rapid.IntRange(0, 15).Draw(t, "fault"); {
+	case fault == 5 && len(index) > 0:
+		index[rapid.IntRange(0, len(index)-1).Draw(t, "at")] ^= 1 << rapid.IntRange(0, 7).Draw(t, "bit")
+		must(t, os.WriteFile(x.path+".index", index, 0o600))
+	case fault == 6 && len(index) > 0:
+		must(t, os.Truncate(x.path+".index", int64(rapid.IntRange(0, len(index)-1).Draw(t, "length"))))
+	case fault == 7 || fault == 8:
+		x.old, x.then = data, x.committed
+	case fault > 12 && x.old != nil: // the history continues differently from there
+		data, x.committed = x.old, x.then
+		must(t, os.WriteFile(x.path, data, 0o600))
+	}
+	x.restart(t)
+	used := x.b.HasIndex()
+
+	must(t, os.WriteFile(x.path+"-alone", data, 0o600))
+	b, err := backend.Open(x.path+"-alone", backend.Options{NoSync: true, InitialMmap: 1 << 20})
+	must(t, err)
+	defer func() { must(t, b.Close()) }()
+	alone, err := mvcc.Open(b, mvcc.Options{})
+	must(t, err)
+	if got, want := everything(t, x.s), everything(t, alone); got != want {
+		t.Fatalf("with the saved index:\n%s\nwithout it:\n%s", got, want)
+	}
+	return used
+}
+
+// everything returns the keys at all readable revisions, as the index and as the rows have them.
+func everything(t rapid.TB, s *mvcc.Store) string {
+	var all strings.Builder
+	must(t, s.Verify(func(key []byte, lease int64) { fmt.Fprintf(&all, "%q has lease %d\n", key, lease) }))
+	for rev := max(s.CompactedRevision(), 1); rev <= s.Revision(); rev++ {
+		for _, keysOnly := range []bool{false, true} {
+			res, err := s.Range([]byte{0}, []byte{0}, mvcc.RangeOptions{Rev: rev, KeysOnly: keysOnly}, func(row []byte) error {
+				fmt.Fprintf(&all, "%x ", row)
+				return nil
+			})
+			must(t, err)
+			fmt.Fprintln(&all, rev, res)
+		}
+	}
+	return all.String()
+}
+
+func TestSavedIndexAgainstModel(t *testing.T) {
+	used := 0
+	rapid.Check(t, func(r *rapid.T) {
+		x := &saver{subject: subject{
+			path: filepath.Join(t.TempDir(), "db"), m: &model{rev: 1, compacted: -1, before: -1}, committed: model{rev: 1, compacted: -1},
+		}}
+		x.open(r)
+		defer func() { _ = x.b.Close() }()
+		for range rapid.IntRange(20, 60).Draw(r, "steps") {
+			switch rapid.SampledFrom([]string{"txn", "save", "txn", "crash", "commit", "remove", "txn", "save", "compact"}).Draw(r, "step") {
+			case "txn":
+				x.txn(r)
+			case "save":
+				for range rapid.SampledFrom([]int{5, 1, 2}).Draw(r, "parts") {
+					x.save(r)
+				}
+			case "crash":
+				if x.crash(r) {
+					used++
+				}
+			case "commit":
+				x.commit(r)
+			case "compact":
+				x.compact(r)
+			case "remove":
+				must(r, x.b.Check(t.Context(), nil))
+				for range rapid.SampledFrom([]int{30, 1, 3}).Draw(r, "steps") {
+					x.s.CompactStep(3)
+				}
+			}
+			x.publish()
+			x.check(r)
+		}
+		must(r, x.b.Check(t.Context(), nil))
+		for x.s.CompactStep(3) {
+		}
+		x.commit(r)
+		var got, want []backend.RowID
+		v := x.b.View()
+		defer v.Release()
+		must(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool { got = append(got, id); return true }))
+		for _, row := range x.m.kept() {
+			want = append(want, row.id)
+		}
+		if !slices.Equal(got, want) {
+			r.Fatalf("rows left: %v, want %v", got, want)
+		}
+	})
+	if used == 0 {
+		t.Fatal("no start has used a saved index")
+	}
+}
+
+// saving is a store that saves its index.
+type saving struct {
+	t *testing.T
+	b *backend.Backend
+	s *mvcc.Store
+}
+
+func (x *saving) open(path string) {
+	var err error
+	x.b, err = backend.Open(path, backend.Options{NoSync: true, CheckRow: mvcc.CheckRow})
+	must(x.t, err)
+	b := x.b
+	x.t.Cleanup(func() { _ = b.Close() })
+	x.s, err = mvcc.Open(b, mvcc.Options{})
+	must(x.t, err)
+}
+
+func (x *saving) commit() {
+	must(x.t, x.b.Commit(backend.Position{Index: x.b.Position().Index + 1}, true))
+}
+
+func (x *saving) restart() {
+	x.commit()
+	x.s.Close()
+	must(x.t, x.b.Close())
+	x.open(x.b.Path())
+}
+
+// save saves the index if that is due, and reports whether it was.
+func (x *saving) save(least int64) bool {
+	image := x.s.IndexToSave(least)
+	if image != nil {
+		must(x.t, image.Write(x.t.Context()))
+		image.Mark()
+		x.commit()
+		must(x.t, x.b.InstallIndex())
+	}
+	return image != nil
+}
+
+func TestWhenTheIndexIsSaved(t *testing.T) {
+	x := &saving{t: t}
+	x.open(newPath(t))
+	due := func(when string, least int64, want bool) {
+		t.Helper()
+		if x.commit(); x.save(least) != want {
+			t.Fatalf("%s: due is %v", when, !want)
+		}
+	}
+	puts := func(n, size int) {
+		for range n {
+			put(x.s, fmt.Sprint(x.s.Revision()), strings.Repeat("v", size))
+		}
+	}
+	puts(800, 100)
+	due("at first", 1, true)
+	due("without a change", 1, false)
+	puts(99, 1)
+	due("before an eighth of the rows", 1, false)
+	x.restart()
+	puts(1, 1)
+	due("below the minimum", 1<<20, false)
+	due("after an eighth of the rows, with a restart in between", 1, true)
+	puts(1, 100_000)
+	due("after an eighth of the bytes", 1, true)
+	must(t, x.s.Compact(10))
+	due("while rows are removed", 1, false)
+	must(t, x.b.Check(t.Context(), nil))
+	for x.s.CompactStep(100) {
+	}
+	due("after a compaction", 1<<20, true)
+	must(t, x.b.Defragment(t.Context()))
+	due("after a defragmentation", 1<<20, true)
+	due("without a change", 1, false)
+}
+
+// After such a compaction, no row tells that a key of the saved index was deleted.
+func TestCompactionAfterTheSavedIndex(t *testing.T) {
+	x := &saving{t: t}
+	x.open(newPath(t))
+	put(x.s, "deleted", "v")
+	x.save(1)
+	del(x.s, "deleted")
+	compact(t, x.s, put(x.s, "kept", "v"))
+	x.restart()
+	if err := x.s.Verify(nil); err != nil || x.b.HasIndex() {
+		t.Fatalf("the saved index is used: %v", err)
+	}
+}
+
+// A compaction waits for the check of the leaves, and commits do not.
+func TestRemovalWaitsForTheCheck(t *testing.T) {
+	x := &saving{t: t}
+	x.open(newPath(t))
+	put(x.s, "k", "old")
+	rev := put(x.s, "k", "new")
+	x.save(1)
+	x.restart()
+	must(t, x.s.Compact(rev))
+	for range 10 {
+		x.s.CompactStep(10)
+	}
+	if x.commit(); x.b.Checked() || x.s.Removed() != 0 {
+		t.Fatal("rows were removed before the check")
+	}
+	must(t, x.b.Check(t.Context(), nil))
+	if more := x.s.CompactStep(10); more || x.s.Removed() != 1 {
+		t.Fatal("the row was not removed after the check")
+	}
+}

@@ -1,0 +1,45 @@
+package replica
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+func TestWhichStoresHaveASavedIndex(t *testing.T) {
+	path, free := filepath.Join(t.TempDir(), "db"), int64(1<<40)
+	m, err := apply.Open(path, apply.Options{Backend: backend.Options{
+		NoSync: true, FreeSpace: func(string) (int64, error) { return free, nil },
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = m.Close() }) // the file is deleted
+	l := answering(t, m)
+	l.o.Logger, l.o.SaveIndexBytes = zap.NewNop(), 1
+	expect := func(when string, want bool) {
+		t.Helper()
+		if err := l.saveIndex(t.Context(), m); err != nil {
+			t.Fatalf("%s: %v", when, err)
+		}
+		if _, err := os.Stat(path + ".index"); (err == nil) != want {
+			t.Fatalf("%s: there is a saved index: %v", when, !want)
+		}
+	}
+	m.Members.SetLevel(member.FailoverLevel - 1)
+	expect("before the format level", false)
+	m.Members.SetLevel(member.FailoverLevel)
+	expect("at the format level", true)
+	free = 1 << 20
+	expect("on a nearly full disk", false)
+	free = 1 << 40
+	expect("with room again", true)
+	l.o.SaveIndexBytes = 1 << 30
+	expect("in a small store", false)
+}
