@@ -5,7 +5,7 @@
 //	member/pair     a random text, which the directory of the WAL has, too
 //	member/standing what the member knows of other clusters (internal/standing)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/takeover)
-//	member/snap/    the data file db, and received snapshots
+//	member/snap/    the data file db, its saved index db.index, and received snapshots
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster
 //	member.old/     the files of a member that another one has replaced, for the operator

@@ -22,10 +22,23 @@
 // Then it removes these rows in the order of revisions, so that it changes each page of the file
 // once. After a restart, an unfinished removal starts again.
 //
+// # The saved index
+//
+// Open builds the index from all rows, or from a saved index and the rows after its revision. The
+// backend stores the saved index, and guarantees that the file has had exactly its rows. Since then,
+// rows were only appended, or removed by compactions:
+//
+//   - A compaction at or before the saved revision has removed no newer row. The store repeats it on
+//     the loaded index. Some of its rows are gone already, which does no harm.
+//   - A later compaction may have removed the tombstone of a saved key. Open then reads all rows.
+//
+// No index is saved during a removal. It would lack rows that are still in the file, and nothing would
+// remove them after a crash.
+//
 // # Who calls what
 //
-// The apply loop is the writer. It calls Begin, the methods of [Txn], Publish, Compact and
-// CompactStep. Any goroutine may call the other methods. Close comes last.
+// The apply loop is the writer. It calls Begin, the methods of [Txn], Publish, Compact,
+// CompactStep and IndexToSave. Any goroutine may call the other methods. Close comes last.
 //
 // Readers see what the last Publish published: an immutable state, which holds the revision, the
 // compacted revision and a snapshot of the index. An atomic pointer refers to it. Rows are

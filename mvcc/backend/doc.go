@@ -18,7 +18,7 @@
 // # Goroutines
 //
 // The writer is one goroutine, the apply loop. It calls AppendRow, Put, Delete, DeleteRows, EndWindow, Publish,
-// CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
+// MarkIndex, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
 // starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine may call
 // the other methods.
 //
@@ -63,10 +63,30 @@
 // uses the last free space of the disk, because a commit needs some. Whoever replaces the file at the
 // backend's path must call [Backend.StopDefragment] before, or the copy would replace the newer file.
 //
+// # The saved index and unchecked leaves
+//
+// A saved index is a file beside the data file, with the index of package mvcc (saved.go). The mark in the
+// data file names it by its checksum (mark.go). With a valid mark and [Options].CheckRow, Open skips most
+// leaves of the bucket key:
+//
+//  1. A survey reads the branch pages, and as few leaves as it needs to find the free pages (survey.go).
+//  2. Open writes these as bbolt's freelist (freelist.go), since bbolt would read all leaves otherwise.
+//  3. Each other leaf is checked before bbolt reads it, or by [Backend.Check] (unchecked.go).
+//
+// These invariants hold until Check has ended:
+//
+//   - bbolt reads no unchecked leaf. Views check the leaves that they need. Whatever reads the whole file
+//     calls Check first. Commits write the freelist, or bbolt would read all leaves after a failed one.
+//   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
+//     has checked. A commit that removes rows calls Check first.
+//
+// A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails.
+//
 // # Locks
 //
 // Backend.mu guards the replacement of the state by the writer and the committer. It is held for a few
-// instructions and never during a system call. Readers do not take it.
+// instructions and never during a system call. Readers do not take it. Until Check has ended, they hold
+// unchecked.mu for reading while they check leaves. It guards a second memory map of the file.
 //
 // # File
 //
@@ -81,6 +101,7 @@
 //	                 scheduledCompactRev, finishedCompactRev          17 bytes, as a row key
 //	                 coorddWindow                                     see window.go
 //	                 coorddSum                                        see sum.go
+//	                 coorddIndex                                      see mark.go
 //	lease            lease id (8 bytes, big endian)                   marshalled leasepb.Lease
 //	alarm            marshalled alarm                                 empty
 //	members          member id in hex                                 JSON
@@ -97,5 +118,6 @@
 // on.
 //
 // bbolt trusts its file. It would panic on a damaged one, partly in goroutines of its own. So Open first
-// checks the structure of all pages (see check.go) and returns an error that names the file.
+// checks the structure of all pages (see check.go) and returns an error that names the file. With a saved
+// index, most leaves are checked later.
 package backend
