@@ -8,6 +8,8 @@ import (
 	"io"
 	"math"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
 )
@@ -18,6 +20,8 @@ const (
 	saveFraction = 8
 	// rowCost is the number of bytes that take about as long to load as one more row.
 	rowCost = 512
+	// keyChunk is the number of bytes that are allocated at a time for the keys of new rows.
+	keyChunk = 256 << 10
 )
 
 // savedIndex describes the last index that the store has saved or loaded.
@@ -35,49 +39,83 @@ func CheckRow(id backend.RowID, row []byte) error {
 
 // loadIndex builds the index, and returns the last main revision that has had rows.
 func (s *Store) loadIndex(onLive func(key []byte, lease int64)) (last int64, err error) {
-	if s.b.ReadIndex(func(r *bufio.Reader) (err error) { last, err = s.decodeIndex(r); return err }) == nil {
-		last, err = s.loadAfter(last, onLive)
-	} else {
+	var unreadable error // of a row after the saved index
+	err = s.b.ReadIndex(func(r *bufio.Reader) (err error) {
+		last, unreadable, err = s.loadSaved(r)
+		return err
+	})
+	if err != nil {
 		s.tree, s.saved = nil, savedIndex{compacted: s.compacted}
 		if err := s.b.Check(context.Background(), nil); err != nil {
 			return 0, err
 		}
-		last, err = s.load(onLive)
+		last, unreadable = s.load(onLive)
+	} else if unreadable == nil && onLive != nil {
+		s.visitLeased(onLive)
 	}
-	if err != nil {
-		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), err)
+	if unreadable != nil {
+		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), unreadable)
 	}
 	return last, nil
 }
 
-// decodeIndex reads what [IndexImage.Write] has written, and returns its revision.
-func (s *Store) decodeIndex(r *bufio.Reader) (rev int64, err error) {
+// loadSaved builds the index from what [IndexImage.Write] has written and from the rows after it.
+// It returns the last main revision. unreadable is an error of the data file, and err one of r.
+func (s *Store) loadSaved(r *bufio.Reader) (last int64, unreadable, err error) {
 	var head [2]int64
 	if err := binary.Read(r, binary.BigEndian, head[:]); err != nil {
-		return 0, err
+		return 0, nil, err
 	}
-	rev, s.saved.compacted = head[0], head[1]
+	rev := head[0]
 	if s.compacted > rev { // a key may have been deleted since, and its tombstone removed
-		return 0, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
+		return 0, nil, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
 	}
+	var newer []index.Change
+	var g errgroup.Group
+	g.Go(func() (err error) {
+		newer, s.saved.appended, err = s.readAfter(rev)
+		return err
+	})
+	last, s.saved.compacted = rev, head[1]
 	s.tree, s.saved.rows, err = index.Decode(r, rev)
-	return rev, err
+	if unreadable = g.Wait(); err == nil {
+		for _, c := range newer {
+			s.tree.Add(c)
+			last = max(last, c.Main)
+		}
+	}
+	return last, unreadable, err
 }
 
-// loadAfter adds the rows after main revision rev to the index, and returns the last main revision.
-func (s *Store) loadAfter(rev int64, onLive func(key []byte, lease int64)) (last int64, err error) {
+// readAfter returns the rows after main revision rev, and their amount with negative numbers. The
+// rows are sorted by key, and their keys are copied. That makes adding them to the tree faster.
+func (s *Store) readAfter(rev int64) (rows []index.Change, minus backend.Amount, err error) {
 	v := s.b.View()
 	defer v.Release()
-	last = rev
+	var r run
+	var keys []byte
 	err = scanChanges(&v, Revision{Main: rev + 1}, backend.EndOf(math.MaxInt64), func(c index.Change, row []byte) {
-		s.tree.Add(c)
-		s.saved.appended.Rows--
-		s.saved.appended.Bytes -= int64(len(row))
-		last = c.Main
+		if cap(keys)-len(keys) < len(c.Key) {
+			keys = make([]byte, 0, max(keyChunk, len(c.Key)))
+		}
+		keys = append(keys, c.Key...)
+		c.Key = keys[len(keys)-len(c.Key):]
+		r.add(c)
+		minus.Rows, minus.Bytes = minus.Rows-1, minus.Bytes-int64(len(row))
 	})
-	if err != nil || onLive == nil {
-		return last, err
+	if err != nil {
+		return nil, minus, err
 	}
+	r.sort(r.shared)
+	rows = make([]index.Change, len(r.order))
+	for i, k := range r.order {
+		rows[i] = *r.at(k)
+	}
+	return rows, minus, nil
+}
+
+// visitLeased calls onLive for each key with a lease.
+func (s *Store) visitLeased(onLive func(key []byte, lease int64)) {
 	var key []byte
 	it := s.tree.Current().Seek(nil)
 	for e, _ := it.Next(); e != nil; e, _ = it.Next() {
@@ -86,7 +124,6 @@ func (s *Store) loadAfter(rev int64, onLive func(key []byte, lease int64)) (last
 			onLive(key, e.Lease())
 		}
 	}
-	return last, nil
 }
 
 // IndexImage is the index at one revision, to be saved.

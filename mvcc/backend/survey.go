@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"math"
+	"slices"
 
 	"github.com/coordd/coordd/pkg/schedule"
 )
@@ -125,6 +126,9 @@ func (s *survey) add(id uint64, low []byte) error {
 	}
 	if id < 2 || id >= s.unused {
 		return damaged("page %d is out of bounds", id)
+	}
+	if len(s.rows.list) == cap(s.rows.list) {
+		s.rows.list = slices.Grow(s.rows.list, len(s.rows.list)) // append would copy more often
 	}
 	s.rows.list = append(s.rows.list, leaf{low: first, id: id})
 	return s.reach(id, id+1)

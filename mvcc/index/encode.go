@@ -18,44 +18,77 @@ var errEncoding = errors.New("the index is not valid")
 
 // Encode writes the entries of s to w, and returns the number of their changes.
 func (s Snapshot) Encode(w io.Writer) (changes int64, err error) {
-	const flushAt = 16 << 10
-	var buf []byte
-	before := ""
-	it := s.seek(nil, walkAll, 0)
-	for e := it.next(); e != nil; e = it.next() {
-		shared := 0
-		for shared < min(len(before), len(e.key)) && before[shared] == e.key[shared] {
-			shared++
+	enc := encoder{w: w}
+	var entries []Entry
+	var keys []byte
+	for it := s.seek(nil, walkAll, 0); it.leaf != nil && enc.err == nil; it.nextLeaf() {
+		// Entries and keys are scattered in memory. In these short loops, the processor fetches many at once.
+		entries, keys = entries[:0], keys[:0]
+		for _, e := range it.leaf.entries {
+			entries = append(entries, *e)
 		}
-		before = e.key
-		changes += int64(e.changes())
-		buf = binary.AppendUvarint(buf, uint64(e.changes()))
-		buf = binary.AppendUvarint(buf, uint64(shared))
-		buf = binary.AppendUvarint(buf, uint64(len(e.key)-shared))
-		buf = append(buf, e.key[shared:]...)
-		main := int64(0)
-		for i := range e.changes() {
-			c := e.last
-			if i < len(e.older) {
-				c = e.older[i]
-			}
-			buf = binary.AppendUvarint(buf, uint64(c.main-main))
-			buf = binary.AppendUvarint(buf, uint64(uint32(c.sub))<<1|uint64(one(c.dead)))
-			if main = c.main; len(buf) >= flushAt {
-				if _, err := w.Write(buf); err != nil {
-					return 0, err
-				}
-				buf = buf[:0]
-			}
+		for i := range entries {
+			keys = append(keys, entries[i].key...)
 		}
-		if e.Live() {
-			buf = binary.AppendUvarint(buf, uint64(main-e.create))
-			buf = binary.AppendUvarint(buf, uint64(e.version))
-			buf = binary.AppendUvarint(buf, uint64(e.lease))
+		for i, at := 0, 0; i < len(entries); i++ {
+			e := &entries[i]
+			enc.entry(e, keys[at:][:len(e.key)])
+			at += len(e.key)
+			changes += int64(e.changes())
 		}
 	}
-	_, err = w.Write(append(buf, 0))
-	return changes, err
+	enc.number(0)
+	enc.flush()
+	return changes, enc.err
+}
+
+// encoder writes an encoded index. After an error, it writes nothing.
+type encoder struct {
+	w      io.Writer
+	buf    []byte
+	err    error
+	before string // the previous key
+}
+
+func (c *encoder) flush() {
+	if c.err == nil {
+		_, c.err = c.w.Write(c.buf)
+	}
+	c.buf = c.buf[:0]
+}
+
+// number writes a varint.
+func (c *encoder) number(n uint64) { c.buf = binary.AppendUvarint(c.buf, n) }
+
+// entry writes e. key is a copy of its key.
+func (c *encoder) entry(e *Entry, key []byte) {
+	const flushAt = 16 << 10
+	shared := 0
+	for shared < min(len(c.before), len(key)) && c.before[shared] == key[shared] {
+		shared++
+	}
+	c.before = e.key
+	c.number(uint64(e.changes()))
+	c.number(uint64(shared))
+	c.number(uint64(len(key) - shared))
+	c.buf = append(c.buf, key[shared:]...)
+	main := int64(0)
+	for i := range e.changes() {
+		next := e.last
+		if i < len(e.older) {
+			next = e.older[i]
+		}
+		c.number(uint64(next.main - main))
+		c.number(uint64(uint32(next.sub))<<1 | uint64(one(next.dead)))
+		if main = next.main; len(c.buf) >= flushAt {
+			c.flush()
+		}
+	}
+	if e.Live() {
+		c.number(uint64(main - e.create))
+		c.number(uint64(e.version))
+		c.number(uint64(e.lease))
+	}
 }
 
 // Decode reads what Encode has written, and returns the tree and the number of its changes. No
@@ -69,12 +102,15 @@ func Decode(r *bufio.Reader, last int64) (t *Tree, changes int64, err error) {
 	if d.err != nil {
 		return nil, 0, d.err
 	}
+	_, _ = r.Discard(d.at) // they are in the buffer
 	return Build(&d.build), changes, nil
 }
 
 // decoder reads an encoded index. After an error, all numbers are 0.
 type decoder struct {
 	r       *bufio.Reader
+	window  []byte // the buffered bytes of r
+	at      int    // number of them that have been read
 	last    int64
 	err     error
 	build   Builder
@@ -83,10 +119,26 @@ type decoder struct {
 	changes []change
 }
 
-func (d *decoder) number() (n uint64) {
-	if d.err == nil {
-		n, d.err = binary.ReadUvarint(d.r)
+// fill moves the window to the bytes that have not been read.
+func (d *decoder) fill() {
+	_, _ = d.r.Discard(d.at) // they are in the buffer
+	var err error
+	d.at = 0
+	if d.window, err = d.r.Peek(d.r.Size()); err != io.EOF && d.err == nil {
+		d.err = err
 	}
+}
+
+// number reads a varint.
+func (d *decoder) number() uint64 {
+	if len(d.window)-d.at < binary.MaxVarintLen64 {
+		d.fill()
+	}
+	n, size := binary.Uvarint(d.window[d.at:])
+	if d.require(size > 0); d.err != nil {
+		return 0
+	}
+	d.at += size
 	return n
 }
 
@@ -133,10 +185,12 @@ func (d *decoder) readKey() {
 	}
 	d.key = d.key[:shared]
 	for rest > 0 && d.err == nil {
-		var part []byte
-		part, d.err = d.r.Peek(int(min(rest, uint64(d.r.Size()))))
-		d.key = append(d.key, part...)
-		_, _ = d.r.Discard(len(part)) // they are in the buffer
-		rest -= uint64(len(part))
+		if d.at == len(d.window) {
+			d.fill()
+		}
+		n := int(min(rest, uint64(len(d.window)-d.at)))
+		d.require(n > 0)
+		d.key = append(d.key, d.window[d.at:][:n]...)
+		d.at, rest = d.at+n, rest-uint64(n)
 	}
 }
