@@ -135,7 +135,7 @@ func (r *restarts) write(n int) {
 func (r *restarts) measure(name string) map[string]time.Duration {
 	medians := map[string]time.Duration{}
 	for _, kind := range restartKinds {
-		var took []time.Duration
+		var took, busy []time.Duration
 		for range *restartRounds {
 			r.write(128)
 			if kind == "stop" {
@@ -148,12 +148,20 @@ func (r *restarts) measure(name string) map[string]time.Duration {
 				r.check(evict(r.m.Dir))
 			}
 			took = append(took, r.start().Round(time.Millisecond))
+			busy = append(busy, r.processorTime())
 		}
-		r.b.Logf("%s, %s: %v", name, kind, took)
+		r.b.Logf("%s, %s: %v, with processor times %v", name, kind, took, busy)
 		slices.Sort(took)
 		medians[kind] = took[len(took)/2]
 	}
 	return medians
+}
+
+// processorTime returns the processor time that the member has used since its start.
+func (r *restarts) processorTime() time.Duration {
+	var t unix.Timespec
+	r.check(unix.ClockGettime(int32(^r.m.Pid()<<3|2), &t)) // the clock of clock_getcpuclockid(3)
+	return time.Duration(t.Nano()).Round(time.Millisecond)
 }
 
 // evict removes the files in a directory from the page cache.
