@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -267,6 +268,36 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 				t.Errorf("%s, %s: the backend continues, or keeps the saved index", name, damage)
 			}
 		}
+	}
+}
+
+// Readers, commits and two checks use the skipped leaves at the same time.
+func TestUseDuringCheck(t *testing.T) {
+	const rows = 4 * 3 * leafBatch
+	b := open(t, savedFile(t, rows, func(int64) int { return 1000 }), quick())
+	var wg sync.WaitGroup
+	for i := range int64(2) {
+		wg.Go(func() {
+			for main := rows - i; main >= 2; main -= 7 {
+				v := b.View()
+				if row, _ := v.Row(rev(main)); !bytes.HasPrefix(row, fmt.Appendf(nil, "<%d>", main)) {
+					t.Errorf("row %d is %.10q", main, row)
+				}
+				v.Release()
+			}
+		})
+		wg.Go(func() {
+			if err := b.Check(t.Context(), nil); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	for i := range int64(20) {
+		b.AppendRow(rev(rows+2+i), false, make([]byte, 3000))
+		must(t, advance(b))
+	}
+	if wg.Wait(); !b.Checked() || len(contents(t, b.View())) != rows+20 {
+		t.Error("the check has not ended, or rows are missing")
 	}
 }
 

@@ -21,6 +21,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -48,7 +51,11 @@ func BenchmarkRestart(b *testing.B) {
 	r := &restarts{b: b, m: cluster.NewMember(b, "m", "--quota-backend-bytes=-1")}
 	r.m.Use(filepath.Join(builds, old.commit, "coordd"))
 	r.start()
-	r.write(*restartKeys)
+	r.m.Stop()
+	logged := min(*restartKeys/10, 128<<20 / *restartValue) // these fill the WAL
+	r.generate(*restartKeys - logged)
+	r.start()
+	r.write(logged)
 	before := r.measure(old.commit)
 
 	r.m.Stop()
@@ -111,7 +118,32 @@ func (r *restarts) start() time.Duration {
 	return took
 }
 
-// write puts the next n keys, many in each transaction. Their order differs from that of their revisions.
+// nextKey returns the key of the next put. The order of the keys differs from that of their revisions.
+func (r *restarts) nextKey() string {
+	name := fmt.Appendf(nil, "%d", r.written%*restartKeys)
+	r.written++
+	return fmt.Sprintf("/registry/things/%08x-%s", crc32.ChecksumIEEE(name), name)
+}
+
+// generate puts the next n keys directly into the data file of the stopped member.
+func (r *restarts) generate(n int) {
+	file, err := backend.Open(datadir.Dir{Root: r.m.Dir}.Data(), backend.Options{NoSync: true})
+	r.check(err)
+	store, err := mvcc.Open(file, mvcc.Options{})
+	r.check(err)
+	value := []byte(strings.Repeat("v", *restartValue))
+	for range n {
+		txn := store.Begin()
+		txn.Put([]byte(r.nextKey()), value, 0)
+		txn.End()
+		r.check(file.CommitIfDue(file.Position()))
+	}
+	r.check(file.Commit(file.Position(), true))
+	store.Close()
+	r.check(file.Close())
+}
+
+// write puts the next n keys, many in each transaction.
 func (r *restarts) write(n int) {
 	value := strings.Repeat("v", *restartValue)
 	each := min(max(1<<20/(len(value)+64), 1), 128)
@@ -119,9 +151,8 @@ func (r *restarts) write(n int) {
 	g.SetLimit(4)
 	for end := r.written + n; r.written < end && ctx.Err() == nil; {
 		var puts []clientv3.Op
-		for ; len(puts) < each && r.written < end; r.written++ {
-			name := fmt.Appendf(nil, "%d", r.written%*restartKeys)
-			puts = append(puts, clientv3.OpPut(fmt.Sprintf("/registry/things/%08x-%s", crc32.ChecksumIEEE(name), name), value))
+		for len(puts) < each && r.written < end {
+			puts = append(puts, clientv3.OpPut(r.nextKey(), value))
 		}
 		g.Go(func() error {
 			_, err := r.c.Txn(ctx).Then(puts...).Commit()
