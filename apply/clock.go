@@ -59,7 +59,8 @@ func (x *executor) raised(proposed int64) int64 {
 }
 
 // SetClock selects the clock for the successor that [Machine.Found] creates next. The empty Clock keeps
-// that of the data.
+// that of the data, and their format level. The others set the lowest level that has the clock, so
+// that an earlier release can run the successor.
 func (m *Machine) SetClock(c Clock) error {
 	switch c {
 	case "":
@@ -69,7 +70,7 @@ func (m *Machine) SetClock(c Clock) error {
 		if rev := m.KV.Revision(); rev >= 1e14 {
 			return fmt.Errorf("the data have reached revision %d, and revisions cannot fall; omit --revision-clock short", rev)
 		}
-		m.Members.SetLevel(max(m.Members.Level(), member.OriginLevel))
+		m.Members.SetLevel(member.OriginLevel)
 	default:
 		return fmt.Errorf("the revision clock %q is unknown; choose %s or %s", c, ShortClock, LongClock)
 	}

@@ -16,6 +16,7 @@
 //	Keys                 reads and writes keys (kv.go)
 //	Contents             reads the whole data file: checksums and snapshots (contents.go)
 //	handover             transfers the leadership to another voter (handover.go)
+//	failover             times the election after the process of the leader has ended (failover.go)
 //	space.Quota          enforces the quota (space.go)
 //	space.Defragmenter   returns free space of the data file to the file system (space.go)
 //	snapshots            exchanges data files with other members (snapshot.go)

@@ -157,6 +157,7 @@ coordd_format_level_max gauge
 coordd_peer_queue_bytes gauge To
 coordd_proposals_queued gauge
 coordd_proposals_queued_bytes gauge
+coordd_quick_elections_total counter
 coordd_read_batch_requests histogram
 coordd_responses_bytes gauge
 coordd_responses_waiting gauge

@@ -17,7 +17,7 @@ import (
 type clockFlag struct{ apply.Clock }
 
 func (c *clockFlag) register(f *pflag.FlagSet) {
-	f.Var(c, "revision-clock", "size of raised revisions: short (up to 14 digits) or long (16, which a return to a release of format level 1 needs); equal for all members (default short for data of format level 2)")
+	f.Var(c, "revision-clock", "size of raised revisions: short (up to 14 digits) or long (16, which a return to a release of format level 1 needs); equal for all members (default short for data of format level 2 or higher)")
 }
 
 // String implements [pflag.Value].
