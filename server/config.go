@@ -72,6 +72,7 @@ type Config struct {
 	SegmentBytes    int64         // size of a WAL segment; 0 = 64,000,000, see wal.Options
 	Mlock           bool          // lock the data file in memory, see backend.Options
 	StartDefrag     int64         // free bytes in the data file above which it is defragmented after the start; 0 = never
+	SaveIndexBytes  int64         // size of the live data from which the index is saved; 0 = 64 MiB
 	UnsafeNoFsync   bool          // omit every fsync; for tests, since a power cut may lose acknowledged writes
 
 	NoLeaseCheckpoints bool // a change of leader gives every lease its whole TTL again

@@ -22,7 +22,7 @@ func (n *Node) newApplier() *replica.Loop {
 		Snaps: n.store.snaps, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
 		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: n.cfg.tuning.maxStoppedBytes,
-		Ending: n.ending, Logger: n.lg,
+		SaveIndexBytes: n.cfg.SaveIndexBytes, Ending: n.ending, Logger: n.lg,
 	})
 }
 

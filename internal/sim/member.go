@@ -100,6 +100,9 @@ func (m *member) config(others string) server.Config {
 		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4, OutcomeBytes: outcomeBytes(c.seed),
 		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
 	}
+	if (c.seed+uint64(m.i))%4 != 0 { // the others read all rows at each start
+		cfg.SaveIndexBytes = 1
+	}
 	if c.shape.forms {
 		cfg.NewCluster, cfg.InitialCluster, cfg.ClusterToken = false, "", ""
 		cfg.Expect, cfg.FormingNetwork = c.shape.members, &forming{m: m, life: m.lives}

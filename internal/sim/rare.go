@@ -22,6 +22,7 @@ const (
 	quickElection
 	renewedAfterElection
 	killedBelowTheLevel
+	indexLoaded
 	combinations // their number
 )
 
@@ -39,6 +40,7 @@ var combinationNames = [combinations]string{
 	killedBelowTheLevel:  "leader killed while the format level is held",
 	writeRepeated:        "write that is answered twice",
 	outcomeDropped:       "write whose outcome was dropped",
+	indexLoaded:          "start from a saved index",
 }
 
 // Rare counts how often each rare combination was reached.
@@ -74,6 +76,8 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(changeOvertaken)
 	case message == "a quick election has replaced the leader":
 		m.c.reached(quickElection)
+	case message == "loaded the saved index":
+		m.c.reached(indexLoaded)
 	case message == "this member stands aside":
 		m.c.reached(stoodAside)
 	case strings.HasPrefix(message, "this member lacks entries that it has acknowledged"):

@@ -80,6 +80,7 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 		path := newPath(t)
 		b := open(t, path, quick())
 		defer func() { _ = b.Close() }()
+		saveIndex(r, b, "index")
 		var ids []RowID
 		main := int64(1)
 		for range rapid.IntRange(3, 14).Draw(r, "steps") {
