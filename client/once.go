@@ -111,7 +111,7 @@ func (s *stamp) apply(ctx context.Context, method string) (context.Context, stri
 		data, _ := s.id.MarshalVT() // cannot fail with numbers
 		return metadata.AppendToOutgoingContext(ctx, headers.Write, string(data)), "/" + services.Calls_ServiceDesc.ServiceName + "/" + name, nil
 	case s.repeat:
-		return nil, "", status.Error(codes.Unavailable, "an interceptor may not send this write again without its id")
+		return nil, "", status.Error(codes.Aborted, "an interceptor may not send this write again without its id")
 	}
 	s.uses.Add(2)
 	return ctx, method, nil

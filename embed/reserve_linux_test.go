@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,12 +18,14 @@ import (
 func fillDisk(t *testing.T, nodes []*Node, key func(writer, i int) string, size int) {
 	t.Helper()
 	var wg sync.WaitGroup
-	ctx, value := testContext(t), strings.Repeat("v", size)
+	value := strings.Repeat("v", size)
 	for w := range 60 {
 		wg.Go(func() {
 			var err error
 			for i := 0; err == nil; i++ {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // for each put, since their rate depends on the machine
 				_, err = nodes[w%len(nodes)].Client().Put(ctx, key(w, i), value)
+				cancel()
 			}
 			if !errors.Is(err, errs.ErrNoSpace) {
 				t.Error(err)

@@ -46,6 +46,10 @@ func (n *Node) quickElections(ctx context.Context) error {
 		select {
 		case id := <-n.failover.gone:
 			n.replaceLeader(ctx, id)
+			select {
+			case <-n.failover.gone: // may be out of date, and a true report is repeated
+			default:
+			}
 		case <-ctx.Done():
 			return nil
 		}

@@ -9,7 +9,7 @@ var (
 	// any more. The history was compacted, or the caller has lost a permission. A transaction may have run either branch.
 	ErrResponseGone = newError(Unknown, "coordd: the request has run before, but the pairs of its response cannot be read any more: read the keys to find out what it has changed")
 	// ErrIdempotencyKeyInvalid means that an idempotency key is empty or too long, or that there are several.
-	ErrIdempotencyKeyInvalid = newError(InvalidArgument, "coordd: a write can have one idempotency key, of 1 to 255 bytes")
+	ErrIdempotencyKeyInvalid = newError(InvalidArgument, "coordd: the idempotency key is invalid: send one key of 1 to 255 bytes")
 	// ErrIdempotencyKeyReused means that the caller has used the idempotency key for another request.
 	ErrIdempotencyKeyReused = newError(InvalidArgument, "coordd: the idempotency key was used for another request: choose a new key for each write")
 	// ErrIdempotencyKeyUnsupported means that the cluster does not have the format level for idempotency keys.

@@ -120,7 +120,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/batch"}, why: "the client imports only the API and building blocks, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/batch"}, why: "the client imports only api, pkg and internal/batch, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.

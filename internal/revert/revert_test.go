@@ -20,6 +20,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/history"
@@ -63,6 +64,9 @@ func start(t *testing.T, configure func(*embed.Config)) *cluster {
 }
 
 func (c *cluster) intercept(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if method == services.Calls_Begin_FullMethodName { // as with etcd, so that outcomes remain unknown
+		return status.Error(codes.Unimplemented, "unknown service")
+	}
 	send := func() error { return invoke(ctx, method, req, resp, conn, opts...) }
 	if _, ok := req.(*rpcpb.TxnRequest); ok && c.onTxn != nil {
 		if c.drop {

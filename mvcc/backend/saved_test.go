@@ -217,7 +217,9 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 	all := func(RowID, []byte) bool { return true }
 	withImage := func(b *Backend, f func(*Snapshot) error) error {
 		s, err := b.Snapshot()
-		must(t, err)
+		if err != nil {
+			return err
+		}
 		return errors.Join(f(s), s.Close())
 	}
 	uses := map[string]func(b *Backend) error{

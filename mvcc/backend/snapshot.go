@@ -14,7 +14,6 @@ import (
 // Snapshot is an image of the file as of one commit. It belongs to one goroutine, which must close it. While
 // it is open, its pages cannot be reused, so the file may grow.
 type Snapshot struct {
-	b      *Backend
 	db     *dataFile
 	tx     *bbolt.Tx
 	pos    Position
@@ -23,8 +22,12 @@ type Snapshot struct {
 }
 
 // Snapshot returns an image of the last commit. Call Commit or Flush before to include everything that was
-// written.
+// written. Snapshot calls [Backend.Check] first: until then each commit writes a list of free pages, and an open image would
+// keep all these lists in the file.
 func (b *Backend) Snapshot() (*Snapshot, error) {
+	if err := b.Check(context.Background(), nil); err != nil {
+		return nil, err
+	}
 	begin := time.Now()
 	db, tx, err := b.beginRead()
 	if err != nil {
@@ -35,7 +38,7 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 		db.end(tx)
 		return nil, describe(b.path, err)
 	}
-	return &Snapshot{b: b, db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}, nil
+	return &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}, nil
 }
 
 // Position returns the position of the data in the image.
@@ -49,13 +52,8 @@ func (s *Snapshot) StorageVersion() string {
 	return string(s.tx.Bucket([]byte(BucketMeta.String())).Get([]byte(MetaStorageVersion)))
 }
 
-// WriteTo writes the image, a bbolt file, to w. It calls [Backend.Check] first.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
-	if err := s.b.Check(context.Background(), nil); err != nil {
-		return 0, err
-	}
-	return s.tx.WriteTo(w)
-}
+// WriteTo writes the image, a bbolt file, to w.
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.tx.WriteTo(w) }
 
 // Close ends the snapshot. Further calls have no effect.
 func (s *Snapshot) Close() error {

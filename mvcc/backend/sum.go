@@ -98,9 +98,6 @@ func sumOf(ctx context.Context, tx *bbolt.Tx, pauses *schedule.Pauses) (s conten
 // written. pauses, if it is not nil, leaves processor time to others. A file that was last written by another
 // program has no checksum, and is correct. Verify calls [Backend.Check] first.
 func (s *Snapshot) Verify(ctx context.Context, pauses *schedule.Pauses) error {
-	if err := s.b.Check(ctx, pauses); err != nil {
-		return err
-	}
 	want, ok := readSum(s.tx)
 	if !ok {
 		return nil

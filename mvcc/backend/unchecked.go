@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"sort"
 	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/pkg/schedule"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // unchecked are the leaves of a file that was opened with a saved index. Most of them have not been
@@ -30,7 +32,12 @@ func (b *Backend) checkAtOpen(f *os.File, size int64) error {
 	if b.o.CheckRow == nil || b.o.ReadOnly || !b.findIndex() {
 		return checkFile(f, size)
 	}
-	if err := b.skipLeaves(f, size); err != nil {
+	// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
+	err := vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size))
+	if err == nil {
+		err = b.skipLeaves(f, size)
+	}
+	if err != nil {
 		b.refuseIndex(err)
 		return checkFile(f, size) // names the damage, if that was the reason
 	}

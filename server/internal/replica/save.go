@@ -42,7 +42,9 @@ func (l *Loop) saveLoop(ctx context.Context) {
 		wait = max(saveTick, saveRest*time.Since(begin))
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && l.state.machine.Load() == m {
 			l.o.Logger.Warn("failed to save the index, so the next start may take longer; will retry", zap.Error(err))
-			wait = max(wait, saveRetry)
+			if m.Backend.RoomForIndex() { // otherwise the next turn deletes the old one
+				wait = max(wait, saveRetry)
+			}
 		}
 	}
 }

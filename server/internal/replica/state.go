@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/wait"
 )
 
@@ -83,6 +84,7 @@ type File interface {
 	Size() (total, inUse int64)
 	OpenReads() int
 	Copied() uint64
+	Check(ctx context.Context, pauses *schedule.Pauses) error
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)
 	Defragment(ctx context.Context) error

@@ -91,6 +91,9 @@ func (s *Scrubber) Run(ctx context.Context) error {
 
 // Scrub verifies a data file now. Its errors are those of Verify.
 func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
+	if err := file.Check(ctx, new(schedule.Pauses)); err != nil { // Image would check without pauses
+		return err
+	}
 	image, err := file.Image()
 	if err != nil {
 		return err
