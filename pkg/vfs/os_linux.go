@@ -59,7 +59,8 @@ func DiskSize(dir string) (free, capacity int64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, pathErr("statfs", dir, err)
 	}
-	return int64(st.Bavail) * st.Bsize, int64(st.Blocks) * st.Bsize, nil
+	block := int64(st.Bsize) // its type depends on the architecture
+	return int64(st.Bavail) * block, int64(st.Blocks) * block, nil
 }
 
 func syncDirHandle(d *os.File) error { return d.Sync() }
