@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"runtime"
 	"runtime/debug"
 	"slices"
 
@@ -136,31 +135,6 @@ func help(stdout, stderr io.Writer) int {
   coordd help           list the other commands: get, put, watch, …
 `)
 	if err := errors.Join(err, embed.WriteHelp(stdout)); err != nil {
-		return fail(stderr, err)
-	}
-	return 0
-}
-
-// printVersion prints the four lines of etcd's --version, which tools parse. The first has the
-// version of etcd whose API this program serves. The version of coordd is in the second line or, if
-// own is set, in an additional first line.
-func printVersion(stdout, stderr io.Writer, own bool) int {
-	sha := "Not provided (built outside of its repository)"
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" && len(s.Value) >= 7 {
-				sha = s.Value[:7]
-			}
-		}
-	}
-	if own {
-		fmt.Fprintf(stdout, "coordd Version: %s\n", embed.Version) //nolint:errcheck // the next write fails, too
-	} else {
-		sha += " (coordd Version: " + embed.Version + ")"
-	}
-	_, err := fmt.Fprintf(stdout, "etcd Version: %s\nGit SHA: %s\nGo Version: %s\nGo OS/Arch: %s/%s\n",
-		embed.APIVersion, sha, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-	if err != nil {
 		return fail(stderr, err)
 	}
 	return 0
