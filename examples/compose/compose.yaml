@@ -1,0 +1,47 @@
+# Three members on one machine, without TLS. In this directory:
+#
+#   docker compose up --detach --wait
+#   docker compose exec m1 coordd status
+#
+# Clients on this machine connect to 127.0.0.1:2379, 127.0.0.1:2389 and 127.0.0.1:2399.
+# The data stay in volumes until: docker compose down --volumes
+
+name: coordd
+
+x-member: &member
+  build: {context: ../.., dockerfile: tools/dist/Dockerfile}
+  user: "65532:65532"
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  restart: unless-stopped
+  environment:
+    COORDD_JOIN: m1:2380,m2:2380,m3:2380
+    COORDD_EXPECT: "3"
+    COORDD_DATA_DIR: /var/lib/coordd
+    COORDD_LISTEN_PEER_URLS: http://0.0.0.0:2380
+    COORDD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
+    COORDD_AUTO_COMPACTION_RETENTION: 1h
+  healthcheck:
+    test: [CMD, coordd, endpoint, health]
+    interval: 10s
+    start_period: 1m
+
+services:
+  m1:
+    <<: *member
+    command: [--name=m1, "--initial-advertise-peer-urls=http://m1:2380", "--advertise-client-urls=http://m1:2379"]
+    ports: ["127.0.0.1:2379:2379"]
+    volumes: ["m1:/var/lib/coordd"]
+  m2:
+    <<: *member
+    command: [--name=m2, "--initial-advertise-peer-urls=http://m2:2380", "--advertise-client-urls=http://m2:2379"]
+    ports: ["127.0.0.1:2389:2379"]
+    volumes: ["m2:/var/lib/coordd"]
+  m3:
+    <<: *member
+    command: [--name=m3, "--initial-advertise-peer-urls=http://m3:2380", "--advertise-client-urls=http://m3:2379"]
+    ports: ["127.0.0.1:2399:2379"]
+    volumes: ["m3:/var/lib/coordd"]
+
+volumes: {m1: {}, m2: {}, m3: {}}

@@ -1,0 +1,17 @@
+#!/bin/sh
+# Runs after an installation or an upgrade, under dpkg and rpm. It never starts or restarts the member:
+# a start may found a cluster, and the restart of several members at the same time stops a cluster.
+set -e
+
+getent group coordd >/dev/null || groupadd --system coordd
+getent passwd coordd >/dev/null ||
+	useradd --system --gid coordd --home-dir /var/lib/coordd --no-create-home --shell /usr/sbin/nologin coordd
+
+if [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+	if systemctl --quiet is-active coordd.service; then
+		echo "coordd: the member still runs the previous program; restart one member at a time: systemctl restart coordd"
+	elif ! systemctl --quiet is-enabled coordd.service; then
+		echo "coordd: to run a member, edit /etc/coordd/coordd.env, then run: systemctl enable --now --no-block coordd"
+	fi
+fi
