@@ -2,9 +2,10 @@ package main
 
 import (
 	"archive/tar"
-	"compress/gzip"
 	"io"
 	"strings"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // entry is a file, a link, or a directory if its name ends with a slash.

@@ -62,7 +62,7 @@ func (s *source) writePackage(w io.Writer, format string, p *program) error {
 		Overridables: nfpm.Overridables{
 			Contents: contents, Depends: []string{f.useradd},
 			Scripts: nfpm.Scripts{PostInstall: own("postinstall.sh"), PreRemove: own("preremove.sh"), PostRemove: own("postremove.sh")},
-			RPM:     nfpm.RPM{BuildHost: "localhost"},
+			RPM:     nfpm.RPM{BuildHost: "localhost", Compression: "zstd"},
 		},
 	}), w)
 }
