@@ -1,0 +1,48 @@
+package install
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func TestArchive(t *testing.T) {
+	needs(t, "tar", "sha256sum")
+	archive, dir := result(t, ".tar.gz"), t.TempDir()
+	check := command("sha256sum", "--check", "--strict", "SHA256SUMS")
+	check.Dir = filepath.Dir(archive)
+	files, err := os.ReadDir(check.Dir)
+	must(t, err)
+	if checked := output(t, check); strings.Count(checked, ": OK\n") != 5 || len(files) != 6 {
+		t.Errorf("want an archive, two packages and two images, and their checksums; got %v and\n%s", files, checked)
+	}
+	output(t, command("tar", "-xf", archive, "-C", dir, "--strip-components=1"))
+	checkVersion(t, command(filepath.Join(dir, "coordd"), "--version"))
+	for _, part := range []string{"coordd: LICENSE", "console: preact-license.txt", "go.etcd.io/raft/v3: LICENSE"} {
+		if !strings.Contains(read(t, dir, "LICENSES"), "==== "+part+"\n") {
+			t.Errorf("LICENSES lacks %q", part)
+		}
+	}
+}
+
+// The second build has no git history, another directory, another umask and another time zone.
+func TestReproducible(t *testing.T) {
+	needs(t, "tar")
+	first, tree := filepath.Dir(result(t, ".tar.gz")), t.TempDir()
+	output(t, command("sh", "-ec", `umask 077
+		git -C "$1" archive HEAD | tar -xm --no-same-permissions -C "$2"
+		TZ=Asia/Tokyo make -C "$2" dist PLATFORMS="$3"`, "sh", filepath.Join(shared, "coordd.git"), tree, "linux/"+runtime.GOARCH))
+	if want, got := read(t, first, "SHA256SUMS"), read(t, tree, "dist", "SHA256SUMS"); got != want {
+		t.Errorf("a clone gives\n%san exported tree gives\n%s", want, got)
+	}
+}
+
+func TestUnknownPlatform(t *testing.T) {
+	result(t, ".tar.gz")
+	_, err := try(command("go", "-C", filepath.Join(shared, "clone/tools/dist"), "run", ".", "-out", t.TempDir(), "-platforms", "linux/amd46"))
+	if err == nil || !strings.Contains(err.Error(), `"linux/amd46": choose from linux/amd64, `) {
+		t.Errorf("got %v", err)
+	}
+}

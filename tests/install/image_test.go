@@ -1,0 +1,184 @@
+package install
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"go.yaml.in/yaml/v2"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// descriptor refers to a blob of an OCI layout.
+type descriptor struct {
+	Digest      string
+	Size        int
+	Annotations map[string]string
+	Platform    struct{ OS, Architecture string }
+}
+
+func (d descriptor) path() string { return "blobs/" + strings.Replace(d.Digest, ":", "/", 1) }
+
+// blob returns the content for a descriptor in the layout dir, after it has checked the digest and the size.
+func blob(t *testing.T, dir string, d descriptor) []byte {
+	t.Helper()
+	content := []byte(read(t, dir, d.path()))
+	if digest := fmt.Sprintf("sha256:%x", sha256.Sum256(content)); digest != d.Digest || len(content) != d.Size {
+		t.Fatalf("the blob for %+v has the digest %s and %d bytes", d, digest, len(content))
+	}
+	return content
+}
+
+// openLayout unpacks an archive with an OCI layout, and returns its directory and its only element.
+func openLayout(t *testing.T, archive string) (string, descriptor) {
+	t.Helper()
+	dir := t.TempDir()
+	output(t, command("tar", "-xf", archive, "-C", dir))
+	var index struct{ Manifests []descriptor }
+	must(t, json.Unmarshal([]byte(read(t, dir, "index.json")), &index))
+	if len(index.Manifests) != 1 || index.Manifests[0].Annotations["io.containerd.image.name"] != "localhost/coordd:"+embed.Version {
+		t.Fatalf("%s contains %+v", archive, index)
+	}
+	return dir, index.Manifests[0]
+}
+
+// image is the image for this machine.
+type image struct {
+	layer  string // path
+	Config struct {
+		User, WorkingDir string
+		Entrypoint, Env  []string
+	}
+}
+
+// openImage reads the image, and checks that Docker's manifest and the index of all architectures refer to it, too.
+func openImage(t *testing.T) image {
+	t.Helper()
+	archive := result(t, ".image.tar")
+	dir, top := openLayout(t, archive)
+	var m struct {
+		Config descriptor
+		Layers []descriptor
+	}
+	must(t, json.Unmarshal(blob(t, dir, top), &m))
+	blob(t, dir, m.Layers[0])
+	i := image{layer: filepath.Join(dir, m.Layers[0].path())}
+	must(t, json.Unmarshal(blob(t, dir, m.Config), &i))
+	want := fmt.Sprintf(`[{"Config":%q,"RepoTags":["localhost/coordd:%s"],"Layers":[%q]}]`, m.Config.path(), embed.Version, m.Layers[0].path())
+	if got := read(t, dir, "manifest.json"); got != want {
+		t.Errorf("manifest.json is\n%s\nwant\n%s", got, want)
+	}
+
+	dir, all := openLayout(t, strings.TrimSuffix(archive, "_"+runtime.GOARCH+".image.tar")+".image.tar")
+	var index struct{ Manifests []descriptor }
+	must(t, json.Unmarshal(blob(t, dir, all), &index))
+	if own := index.Manifests[0]; own.Digest != top.Digest || own.Platform.OS != "linux" || own.Platform.Architecture != runtime.GOARCH {
+		t.Errorf("the index has %+v instead of %+v", own, top)
+	}
+	blob(t, dir, m.Layers[0])
+	return i
+}
+
+// container has the unpacked files of an image.
+type container struct {
+	image
+	dir      string
+	uid, gid uint32
+}
+
+func (i image) unpack(t *testing.T, user string) container {
+	t.Helper()
+	c := container{image: i, dir: t.TempDir()}
+	_, err := fmt.Sscanf(user, "%d:%d", &c.uid, &c.gid)
+	must(t, err)
+	must(t, os.Chmod(c.dir, 0o755))
+	output(t, command("tar", "-xpf", i.layer, "--numeric-owner", "-C", c.dir))
+	return c
+}
+
+// command returns a command in the container. The program is in the only directory of the image's PATH.
+func (c container) command(args ...string) *exec.Cmd {
+	path := c.Config.Env[slices.IndexFunc(c.Config.Env, func(e string) bool { return strings.HasPrefix(e, "PATH=") })]
+	return &exec.Cmd{
+		Path: filepath.Join(strings.TrimPrefix(path, "PATH="), args[0]), Args: args, Env: slices.Clone(c.Config.Env), Dir: c.Config.WorkingDir,
+		SysProcAttr: &syscall.SysProcAttr{Chroot: c.dir, Credential: &syscall.Credential{Uid: c.uid, Gid: c.gid}, Pdeathsig: syscall.SIGKILL},
+	}
+}
+
+// run returns the entry point with arguments.
+func (c container) run(args ...string) *exec.Cmd {
+	return c.command(slices.Concat(c.Config.Entrypoint, args)...)
+}
+
+// TestImageInCompose runs the services of the compose file, with loopback addresses in place of their own.
+func TestImageInCompose(t *testing.T) {
+	needsRoot(t, "tar")
+	img, a := openImage(t), reserve(t)
+	var file struct {
+		Services map[string]struct {
+			User        string
+			Command     []string
+			Environment map[string]string
+			Healthcheck struct{ Test []string }
+		}
+	}
+	must(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose/compose.yaml")), &file))
+	var c container
+	var checks []func() *exec.Cmd
+	for i := range 3 {
+		local := strings.NewReplacer("m1:2380", a.peers[0], "m2:2380", a.peers[1], "m3:2380", a.peers[2],
+			"0.0.0.0:2380", a.peers[i], "0.0.0.0:2379", a.clients[i], fmt.Sprintf("m%d:2379", i+1), a.clients[i])
+		service := file.Services[fmt.Sprint("m", i+1)]
+		if c = img.unpack(t, service.User); c.uid == 0 {
+			t.Error("the compose file runs a member as root")
+		}
+		member := c.run(strings.Fields(local.Replace(strings.Join(service.Command, " ")))...)
+		for name, value := range service.Environment {
+			member.Env = append(member.Env, name+"="+local.Replace(value))
+		}
+		start(t, member)
+		own := c
+		checks = append(checks, func() *exec.Cmd {
+			check := own.command(slices.Concat(service.Healthcheck.Test[1:], []string{"--endpoints", a.clients[i]})...)
+			check.Env = member.Env
+			return check
+		})
+	}
+	checkVersion(t, c.run("--version"))
+	checkService(t, a, c.run)
+	for _, check := range checks {
+		cluster.Eventually(t, cluster.StartLimit, func() error {
+			_, err := try(check())
+			return err
+		})
+	}
+}
+
+// kubeadm's manifest runs etcd as the user of the image, with files that only root can use.
+func TestImageAsEtcd(t *testing.T) {
+	needsRoot(t, "tar")
+	img, a := openImage(t), reserve(t)
+	c := img.unpack(t, img.Config.User)
+	must(t, os.Mkdir(filepath.Join(c.dir, "var/lib/etcd"), 0o700))
+	config := fmt.Sprintf("data-dir: /var/lib/etcd\nlisten-peer-urls: http://%s\nlisten-client-urls: http://%s\n", a.peers[0], a.clients[0])
+	must(t, os.WriteFile(filepath.Join(c.dir, "etc/etcd.yaml"), []byte(config), 0o600))
+	checkVersion(t, c.command("etcd", "--version"))
+	start(t, c.command("etcd", "--config-file=/etc/etcd.yaml"))
+	cluster.Eventually(t, cluster.StartLimit, func() error {
+		_, err := try(c.command("etcdctl", "--endpoints", a.clients[0], "snapshot", "save", "/var/lib/etcd/saved.db"))
+		return err
+	})
+	if got := output(t, c.command("etcdutl", "snapshot", "status", "/var/lib/etcd/saved.db", "-w", "json")); !strings.Contains(got, `"hash":`) {
+		t.Errorf("etcdutl has printed %q", got)
+	}
+}
