@@ -23,7 +23,8 @@ func TestGoInstall(t *testing.T) {
 		cmd.Env = append(cmd.Env, "GOBIN="+home, "GOMODCACHE="+filepath.Join(home, "modules"),
 			"GOPROXY=file://"+downloads, "GONOPROXY="+module, "GOSUMDB=off", "GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
 			"GIT_CONFIG_KEY_0=url.file://"+filepath.Join(shared, "coordd.git")+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
-			"GOFLAGS=-modcacherw -trimpath -buildvcs=false", "CGO_ENABLED=0") // like make dist, whose compiled packages serve here
+			// Other modules are built like in make dist, so they are in the build cache. Ours compiles faster without optimizations.
+			"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath -buildvcs=false -ldflags=-s '-gcflags="+module+"/...=-N -l -dwarf=false'")
 		return cmd
 	}
 
