@@ -1,12 +1,14 @@
 # Common tasks. .ci/run runs all checks that a change must pass.
 #
 #   make build       build the program bin/coordd
-#   make test        run the tests that need only Go, except the long ones of the next four targets
+#   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
+#   make test        run the tests that need only Go, except the long ones of the next five targets
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
 #   make faults      test real processes under faults, for a minute
 #   make releases    test against earlier releases, which are built from the git history
+#   make test-install test the results of make dist, go install, and the source for other platforms
 #   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
 #   make race        test the core packages with the race detector
 #   make fuzz        run each fuzz target for FUZZTIME
@@ -31,7 +33,7 @@ BENCH       ?= -page ../docs/performance.md
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The modules beside the root module, and the packages for the race detector.
-modules := tests tests/clients tools
+modules := tests tests/clients tools tools/dist
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply)
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
@@ -50,10 +52,14 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build test interop conformance faults releases check race fuzz sim mutations bench gen
+.PHONY: build dist test test-install interop conformance faults releases check race fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
+
+dist:
+	rm -rf dist
+	cd tools/dist && $(GO) run . -platforms '$(PLATFORMS)'
 
 # The packages that take longest come first, so that they do not run alone at the end.
 test: build
@@ -72,6 +78,9 @@ faults: build
 
 releases: build
 	cd tests && $(test_program) -v ./releases
+
+test-install:
+	cd tests && $(GO) test -vet=off -count 1 -timeout 30m ./install
 
 check:
 	@bad=$$(gofmt -l .) && test -z "$$bad" || { echo "not formatted; run gofmt -w on: $$bad"; exit 1; }

@@ -297,6 +297,9 @@ func (c *Client) decideServerError(k call, v decision) decision {
 	case errs.ErrVerifyOnlyKey: // another member may have the private key
 		v.elsewhere = true
 		return v
+	case errs.ErrResponseGone:
+		v.maybeApplied = true
+		return v
 	case errs.ErrUnhealthy: // the server refused a membership change
 		return v
 	}
@@ -306,8 +309,7 @@ func (c *Client) decideServerError(k call, v decision) decision {
 	case errs.Canceled, errs.DeadlineExceeded:
 		v.setAside, v.elsewhere, v.maybeApplied = true, k.idempotent, !k.idempotent
 	case errs.Unknown:
-		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge ||
-			v.err == errs.ErrResponseGone)
+		v.maybeApplied = !k.idempotent && (v.err == errs.ErrTimeoutLeaderTransfer || v.err == errs.ErrAppliedResponseTooLarge)
 	}
 	return v
 }

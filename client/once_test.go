@@ -344,14 +344,14 @@ func TestIdempotencyKey(t *testing.T) {
 			resp, err := c.Put(metadata.NewOutgoingContext(l.t.Context(), metadata.MD{headers.IdempotencyKey: keys}), "k", value)
 			return resp.GetHeader().GetRevision(), err
 		}
-		for _, keys := range [][]string{{""}, {"a", "b"}, {strings.Repeat("a", 256)}} {
+		for _, keys := range [][]string{{""}, {`""`}, {"a", "b"}, {strings.Repeat("a", 256)}} {
 			if _, err := put("v", keys...); err != errs.ErrIdempotencyKeyInvalid {
 				l.t.Errorf("%q: %v", keys, err)
 			}
 		}
 		first, err := put("v", "a")
 		testnode.Must(l.t, err)
-		if _, err := put("other", "a"); err != errs.ErrIdempotencyKeyReused {
+		if _, err := put("other", `"a"`); err != errs.ErrIdempotencyKeyReused {
 			l.t.Errorf("another request: %v", err)
 		}
 		time.Sleep(5 * time.Minute)

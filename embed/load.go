@@ -245,7 +245,7 @@ func (l *loader) named(name string) *setting {
 // finish checks the rules that depend on which flags were set, and validates the configuration.
 func (l *loader) finish() error {
 	c := l.Config
-	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && (len(c.Join) > 0 || l.file != "") {
+	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && (len(c.Join) > 0 || c.Expect != 0 || l.file != "") {
 		// With --join, all members can have the same flags. In a file, etcd does not require the key.
 		c.AdvertiseClientURLs, c.derivedClientURLs = derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {

@@ -100,6 +100,9 @@ func Start(ctx context.Context, cfg *Config) (*Node, error) {
 
 // prepare does everything in Start that can fail.
 func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
+	if err := thisPlatform.check(); err != nil {
+		return nil, err
+	}
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}

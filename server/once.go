@@ -22,6 +22,9 @@ func (k *Keys) BeginWrites() *coorddpb.BeginResponse {
 	return &coorddpb.BeginResponse{Origin: members.Origin(), Index: k.data.AppliedIndex()}
 }
 
+// levelPatience is how long a write with a key waits for the format level, which a new cluster raises right after its start.
+const levelPatience = time.Second
+
 // identify gives a write the id that its context has, if any. req has no header yet.
 func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest) error {
 	id, _ := outcome.FromContext(ctx)
@@ -31,6 +34,11 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 	if k.data.Members().Level() < member.FailoverLevel {
 		if err := k.reads.wait(ctx); err != nil { // this member may lag behind
 			return err
+		}
+	}
+	for end := time.Now().Add(levelPatience); id.Write == nil && k.data.Members().Level() < member.FailoverLevel && time.Now().Before(end); {
+		if err := backoff.Sleep(ctx, levelPatience/50); err != nil {
+			return ctx.Err()
 		}
 	}
 	switch supported := k.data.Members().Level() >= member.FailoverLevel; {

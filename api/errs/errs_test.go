@@ -108,10 +108,10 @@ var reference = []struct {
 	{errs.ErrLockRequest, "ErrLockRequest", errs.InvalidArgument, errs.InvalidArgument, "lock: the request has fields that are invalid or exclude each other"},
 	{errs.ErrTimeoutWaitLeaseApplied, "ErrTimeoutWaitLeaseApplied", errs.Unknown, errs.Unknown, "waiting for node to catch up its applied index has timed out"},
 	{errs.ErrOutcomeDropped, "ErrOutcomeDropped", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out"},
-	{errs.ErrResponseGone, "ErrResponseGone", errs.Unknown, errs.Unknown, "coordd: the request has run before, but the pairs of its response cannot be read any more: read the keys to find out what it has changed"},
+	{errs.ErrResponseGone, "ErrResponseGone", errs.AlreadyExists, errs.AlreadyExists, "coordd: the request has run before, but the pairs of its response cannot be read any more: read the keys to find out what it has changed"},
 	{errs.ErrIdempotencyKeyInvalid, "ErrIdempotencyKeyInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the idempotency key is invalid: send one key of 1 to 255 bytes"},
 	{errs.ErrIdempotencyKeyReused, "ErrIdempotencyKeyReused", errs.InvalidArgument, errs.InvalidArgument, "coordd: the idempotency key was used for another request: choose a new key for each write"},
-	{errs.ErrIdempotencyKeyUnsupported, "ErrIdempotencyKeyUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: idempotency keys need format level 3: finish the upgrade of the cluster, or send the write without a key"},
+	{errs.ErrIdempotencyKeyUnsupported, "ErrIdempotencyKeyUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: idempotency keys need format level 3, which a cluster gets when all its members run and accept it: see the leader's log for those that do not"},
 	{errs.ErrTooManyIdempotencyKeys, "ErrTooManyIdempotencyKeys", errs.ResourceExhausted, errs.ResourceExhausted, "coordd: too many idempotency keys in the last minutes: try again in a minute, or send the write without a key"},
 }
 

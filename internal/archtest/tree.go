@@ -87,7 +87,7 @@ func skipped(dir string) bool {
 	case ".git", "bin", "coordd-data", "node_modules":
 		return true
 	}
-	return dir == "internal/archtest/testdata"
+	return dir == "dist" || dir == "internal/archtest/testdata"
 }
 
 // add parses a file and adds it to the tree.

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"math"
 	"strconv"
 	"time"
 
@@ -78,7 +79,7 @@ func (o Options) withDefaults() Options {
 	if o.InitialMmap <= 0 {
 		o.InitialMmap = 256 << 20
 		if strconv.IntSize == 64 {
-			o.InitialMmap = int(int64(defaultInitialMmap))
+			o.InitialMmap = min(defaultInitialMmap, math.MaxInt) // compiles on 32-bit systems, too
 		}
 	}
 	if o.LockTimeout <= 0 {

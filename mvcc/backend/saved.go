@@ -39,7 +39,7 @@ const (
 // ErrNoIndex is the error of [Backend.ReadIndex] if there is no saved index for the data file.
 var ErrNoIndex = errors.New("no saved index")
 
-var errOtherIndex = errors.New("it belongs to another data file, or another program has changed the data file")
+var errOtherIndex = errors.New("it is incomplete or belongs to another data file, or another program has changed the data file")
 
 // indexFile is what a backend knows about its saved index.
 type indexFile struct {

@@ -24,13 +24,17 @@ func identified(ctx context.Context) (context.Context, error) {
 		return ctx, nil
 	}
 	keys := metadata.ValueFromIncomingContext(ctx, headers.IdempotencyKey)
-	switch {
-	case len(keys) == 0:
+	if len(keys) == 0 {
 		return ctx, nil
-	case len(keys) > 1 || keys[0] == "" || len(keys[0]) > maxKeyBytes:
+	}
+	key := keys[0]
+	if len(key) > 1 && key[0] == '"' && key[len(key)-1] == '"' { // as the draft for the HTTP header writes it
+		key = key[1 : len(key)-1]
+	}
+	if len(keys) > 1 || key == "" || len(key) > maxKeyBytes {
 		return nil, errs.ErrIdempotencyKeyInvalid
 	}
-	return outcome.NewContext(ctx, outcome.ID{Key: keys[0]}), nil
+	return outcome.NewContext(ctx, outcome.ID{Key: key}), nil
 }
 
 // withID returns the handler for a write of the service Calls. It never runs a write without its id, and never ignores
