@@ -1,4 +1,4 @@
-// Package testprog finds the releases of etcd and Kubernetes that tests run. The script .ci/programs installs them.
+// Package testprog finds the releases of etcd, Kubernetes and Helm that tests run. The script .ci/programs installs them.
 //
 // A test whose program is missing is skipped, or fails if COORDD_TEST_CLIENTS is "required".
 package testprog
@@ -25,19 +25,37 @@ func Kubernetes(t testing.TB, program string) string {
 	return find(t, "kubernetes", program)
 }
 
+// Helm returns the path of the program helm.
+func Helm(t testing.TB) string {
+	t.Helper()
+	return find(t, "helm", "helm")
+}
+
+// Debian returns the path of a program of a Debian package.
+func Debian(t testing.TB, program, debianPackage string) string {
+	t.Helper()
+	return lookUp(t, program, "apt-get install "+debianPackage)
+}
+
 func find(t testing.TB, release, program string) string {
 	t.Helper()
 	dir := os.Getenv("COORDD_TEST_PROGRAMS")
 	if dir == "" {
 		dir = filepath.Join(os.Getenv("HOME"), ".cache", "coordd-test")
 	}
-	path, err := exec.LookPath(filepath.Join(dir, release, "bin", program))
+	return lookUp(t, filepath.Join(dir, release, "bin", program), "bash .ci/programs "+release)
+}
+
+// lookUp returns the path of a program. If it is missing, the message has the command install.
+func lookUp(t testing.TB, program, install string) string {
+	t.Helper()
+	path, err := exec.LookPath(program)
 	if err != nil {
 		stop := t.Skipf
 		if os.Getenv("COORDD_TEST_CLIENTS") == "required" {
 			stop = t.Fatalf
 		}
-		stop("%v; install it with: bash .ci/programs %s", err, release)
+		stop("%v; install it with: %s", err, install)
 	}
 	return path
 }

@@ -1,0 +1,81 @@
+{{/*
+The number of members before this change, or 0 if there is no StatefulSet or no connection to Kubernetes.
+The annotation has the number while the members are stopped.
+*/}}
+{{- define "coordd.installedMembers" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "coordd.name" .) }}
+{{- max (dig "spec" "replicas" 0 $set) (dig "metadata" "annotations" "coordd/members" "0" $set) }}
+{{- end }}
+
+{{/* The names of the data volumes that exist for a range of pods. The arguments are the root, the first pod and the end. */}}
+{{- define "coordd.existingClaims" -}}
+{{- $root := index . 0 }}
+{{- range $i := untilStep (index . 1) (index . 2) 1 }}
+{{- $claim := printf "data-%s-%d" (include "coordd.name" $root) $i }}
+{{- if lookup "v1" "PersistentVolumeClaim" $root.Release.Namespace $claim }} {{ $claim }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses values that contradict each other. */}}
+{{- define "coordd.checkValues" -}}
+{{- $name := include "coordd.name" . }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
+{{- fail (printf "%q cannot name a Service and its pods: set fullnameOverride to at most 52 lower-case letters, digits and hyphens, with a letter first" $name) }}
+{{- end }}
+{{- range $use := list "clients" "peers" }}
+{{- $tls := index $.Values.tls $use }}
+{{- if and $tls.enabled (not $tls.secret) (not $.Values.tls.certManager.issuer) }}
+{{- fail (printf "tls.%s has no certificate: set tls.%s.secret or tls.certManager.issuer" $use $use) }}
+{{- else if and $tls.secret (not $tls.enabled) }}
+{{- fail (printf "tls.%s.secret has no effect: set tls.%s.enabled to true" $use $use) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.auth.enabled (not .Values.auth.secret) }}
+{{- fail "root has no password: set auth.secret to the name of a Secret with it" }}
+{{- end }}
+{{- if and (eq .Values.compaction.mode "revision") (regexMatch "[hms]$" (toString .Values.compaction.retention)) }}
+{{- fail "compaction.mode is revision: set compaction.retention to a number of revisions" }}
+{{- end }}
+{{- if ge (int .Values.offline.member) (int .Values.replicas) }}
+{{- fail "offline.member names no pod: set it to a number below replicas" }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses a number of members that does not fit the StatefulSet or the volumes that exist. */}}
+{{- define "coordd.checkReplicas" -}}
+{{- $before := int (include "coordd.installedMembers" .) }}
+{{- $after := int .Values.replicas }}
+{{- $delete := printf "kubectl delete pvc --namespace %s" .Release.Namespace }}
+{{- if not $before }}
+{{- with include "coordd.existingClaims" (list . $after 7) }}
+{{- fail (printf "an earlier installation has left volumes of more than %d members. Set replicas to its last number of members. If that was %d, delete the volumes of the removed members: %s%s" $after $after $delete .) }}
+{{- end }}
+{{- else }}
+{{- with include "coordd.existingClaims" (list . $before $after) }}
+{{- fail (printf "new members would get the volumes of removed ones, and could not start. Check with \"coordd status\" that the cluster is healthy, and delete these volumes: %s%s" $delete .) }}
+{{- end }}
+{{- if and .Values.offline.args (ne $before $after) }}
+{{- fail (printf "members cannot be added or removed while they are stopped: keep replicas at %d while offline.args is set" $before) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses changes that need stopped members, unless the members are stopped. */}}
+{{- define "coordd.checkOffline" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "coordd.name" .) }}
+{{- if and $set (not .Values.offline.args) }}
+{{- $scheme := include "coordd.scheme" .Values.tls.peers }}
+{{- if and $set.spec.replicas (ne $scheme (dig "metadata" "annotations" "coordd/peer-scheme" $scheme $set)) }}
+{{- fail "members with and without TLS cannot reach each other, so tls.peers.enabled cannot change pod by pod. Stop all members with this upgrade, by adding --set-json 'offline.args=[\"version\"]', and start them with another one" }}
+{{- end }}
+{{- $directory := dig "metadata" "annotations" "coordd/directory" .Values.data.directory $set }}
+{{- if ne $directory .Values.data.directory }}
+{{- $job := lookup "batch/v1" "Job" .Release.Namespace (print $set.metadata.name "-offline") }}
+{{- if $set.spec.replicas }}
+{{- fail (printf "the members run with the data in the directory %q: set data.directory to that" $directory) }}
+{{- else if and $job (not (dig "status" "succeeded" 0 $job)) }}
+{{- fail (printf "the Job %s has not succeeded, so the members could found an empty cluster in the new directory. Repeat it, or set data.directory to %q" $job.metadata.name $directory) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

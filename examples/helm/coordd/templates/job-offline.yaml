@@ -1,0 +1,38 @@
+{{- if .Values.offline.args }}
+{{- $pod := printf "%s-%d" (include "coordd.name" .) (int .Values.offline.member) -}}
+# Runs a command on the volumes of a stopped member. The Job remains for a while, because its log has the result.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "coordd.metadata" (list . "-offline") | nindent 2 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  activeDeadlineSeconds: {{ int64 .Values.hook.timeoutSeconds }}
+  # The first attempt may come before the member has stopped.
+  backoffLimit: 2
+  # Even a pod that has ended keeps its volumes from being deleted.
+  ttlSecondsAfterFinished: 900
+  template:
+    metadata:
+      labels: {{ merge (dict "app.kubernetes.io/component" "offline") (include "coordd.labels" . | fromYaml) .Values.podLabels | toJson }}
+    spec:
+      restartPolicy: Never
+      {{- include "coordd.pod" . | nindent 6 }}
+      containers:
+        - name: coordd
+          {{- include "coordd.container" . | nindent 10 }}
+          args:
+            {{- range .Values.offline.args }}
+            - {{ include "coordd.literal" . }}
+            {{- end }}
+          resources: {{ .Values.resources | toJson }}
+          volumeMounts:
+            {{- include "coordd.dataMounts" . | nindent 12 }}
+      volumes:
+        - {name: data, persistentVolumeClaim: {claimName: data-{{ $pod }}}}
+        {{- if .Values.backups.enabled }}
+        - {name: backups, persistentVolumeClaim: {claimName: backups-{{ $pod }}}}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,111 @@
+# docs/helm.md in the repository of coordd describes how to use these values.
+
+image:
+  # Both are required. The tag may end with @sha256:DIGEST.
+  repository: ""
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets for the registry.
+  pullSecrets: []
+
+# Name of the StatefulSet and of the Service for clients. Empty stands for the name of the release.
+fullnameOverride: ""
+
+# Number of members: 1, 3, 5 or 7. Change it with helm upgrade, never with kubectl scale.
+replicas: 3
+
+data:
+  size: 10Gi
+  # Empty stands for the default class.
+  storageClass: ""
+  # Data directory within the volume. A restore needs a new one.
+  directory: data
+  # Maximum size of the live data.
+  quotaBytes: 2147483648
+
+backups:
+  # Each member saves snapshots on a second volume.
+  enabled: true
+  interval: 6h
+  keep: 8
+  size: 20Gi
+  storageClass: ""
+
+compaction:
+  # periodic or revision
+  mode: periodic
+  # History to keep: a duration, or a number of revisions. "0" keeps all.
+  retention: 1h
+
+# Each Secret has tls.crt, tls.key and ca.crt. Without a Secret, cert-manager issues the certificate.
+tls:
+  clients:
+    enabled: false
+    secret: ""
+    # Whether clients need a certificate of the authority in ca.crt.
+    requireCertificate: true
+  peers:
+    enabled: false
+    secret: ""
+  certManager:
+    issuer: ""
+    issuerKind: Issuer
+    issuerGroup: cert-manager.io
+    # Further names at which clients reach the members.
+    dnsNames: []
+
+auth:
+  enabled: false
+  # Secret with the password of the user root, and its key there.
+  secret: ""
+  key: password
+
+# These objects need the Prometheus Operator.
+monitoring:
+  # A PodMonitor, and alerts for pods that do not exist.
+  enabled: false
+  interval: 30s
+  # Labels by which Prometheus selects PodMonitors and PrometheusRules.
+  labels: {}
+  # Text of a rule file: --set-file monitoring.rules=docs/monitoring/rules.yml
+  rules: ""
+
+# Whether Kubernetes evicts only one member at a time.
+disruptionBudget: true
+
+# required: each member needs a node of its own. preferred: members may share one.
+antiAffinity: required
+nodeAffinity: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+resources:
+  requests: {cpu: 250m, memory: 512Mi}
+
+podLabels: {}
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+# Further flags of the members, such as --log-level=debug. They override those of the chart.
+extraArgs: []
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+hook:
+  # Time after which a Job gives up. Keep it below the --timeout of helm.
+  timeoutSeconds: 280
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+
+# With args, all members stop, and a Job runs coordd with these arguments on the volumes of one member.
+offline:
+  member: 0
+  args: []
