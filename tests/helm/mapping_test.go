@@ -1,0 +1,101 @@
+package helm
+
+// This file maps the names and volumes of pods to loopback addresses and temporary directories.
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// address returns the address of a port of a member's pod.
+func (k *kubelet) address(pod string, port int) string {
+	ordinal := int(pod[len(pod)-1] - '0')
+	return fmt.Sprint("127.0.0.1:", k.basePort+3*ordinal+port-2379)
+}
+
+var hostPort = regexp.MustCompile(`//(?:0\.0\.0\.0|(store-\d)\.store-members\.([\w-]+)\.svc):(2379|2380|2381)\b`)
+
+// local replaces the addresses in a text of a pod.
+func (k *kubelet) local(p pod, text string) string {
+	return hostPort.ReplaceAllStringFunc(text, func(found string) string {
+		m := hostPort.FindStringSubmatch(found)
+		port, _ := strconv.Atoi(m[3]) // it has only digits
+		switch {
+		case m[1] == "":
+			return "//" + k.address(p.Metadata.Name, port)
+		case m[2] == k.namespace:
+			return "//" + k.address(m[1], port)
+		}
+		return "//(wrong namespace)"
+	})
+}
+
+// mount brings the volumes of a container up to date, and returns the mapping of its paths.
+func (k *kubelet) mount(p pod, c container) (*strings.Replacer, error) {
+	dirs := map[string]string{}
+	for _, v := range p.Spec.Volumes {
+		var err error
+		if v.Secret.SecretName != "" {
+			dirs[v.Name], err = k.secretDir(p, v)
+		} else {
+			dirs[v.Name], err = k.claimDir(v.PersistentVolumeClaim.ClaimName)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	var paths []string
+	for _, m := range c.VolumeMounts {
+		if m.SubPath != "" {
+			return nil, fmt.Errorf("%s has a subPath, which Kubernetes never updates", m.Name)
+		}
+		paths = append(paths, m.MountPath, dirs[m.Name])
+	}
+	for _, outside := range []string{"/var/", "/etc/"} { // the root file system is read-only
+		paths = append(paths, outside, os.DevNull+outside)
+	}
+	return strings.NewReplacer(paths...), nil
+}
+
+// claimDir returns the directory of a claim. A new claim with the same name gets an empty one.
+func (k *kubelet) claimDir(name string) (string, error) {
+	var claim struct{ Metadata metadata }
+	if err := k.call(http.MethodGet, k.path("persistentvolumeclaims/"+name), "", &claim); err != nil {
+		return "", err
+	}
+	dir := filepath.Join(k.dir, claim.Metadata.UID)
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+// secretDir writes the files of a Secret. Like a real kubelet, it replaces all at once, with a link.
+func (k *kubelet) secretDir(p pod, v volume) (string, error) {
+	var s secret
+	if err := k.call(http.MethodGet, k.path("secrets/"+v.Secret.SecretName), "", &s); err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(k.dir, "secret")
+	if err != nil {
+		return "", err
+	}
+	for _, item := range v.Secret.Items {
+		if err := os.WriteFile(filepath.Join(dir, item.Path), s.Data[item.Key], 0o600); err != nil {
+			return "", err
+		}
+	}
+	if err := os.Symlink(dir, dir+".link"); err != nil {
+		return "", err
+	}
+	link := filepath.Join(k.dir, p.Metadata.UID+"-"+v.Name)
+	return link, os.Rename(dir+".link", link)
+}
+
+func (k *kubelet) secretValue(name, key string) (string, error) {
+	var s secret
+	err := k.call(http.MethodGet, k.path("secrets/"+name), "", &s)
+	return string(s.Data[key]), err
+}

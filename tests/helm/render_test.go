@@ -1,0 +1,194 @@
+package helm
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v2"
+
+	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// The directories of the repository and of the chart, and the general rules.
+const (
+	root  = "../.."
+	chart = root + "/examples/helm/coordd"
+	rules = root + "/docs/monitoring/rules.yml"
+)
+
+const (
+	image      = "--set=image.repository=coordd,image.tag=v1"
+	everything = "--set=tls.clients.enabled=true,tls.peers.enabled=true,tls.certManager.issuer=ca,auth.enabled=true,auth.secret=root,monitoring.enabled=true"
+)
+
+func TestMain(m *testing.M) { cluster.Main(m) }
+
+// helm runs that program without a connection to Kubernetes.
+func helm(t *testing.T, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(t.Context(), testprog.Helm(t), args...)
+	cmd.Env = []string{"HOME=" + t.TempDir()}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("helm %q: %w\n%s", args, err, out)
+	}
+	return out, err
+}
+
+// render returns the objects of a release by "kind/name".
+func render(t *testing.T, release string, args ...string) map[string]any {
+	t.Helper()
+	out, err := helm(t, append([]string{"template", release, chart, image}, args...)...)
+	check(t, err)
+	objects := map[string]any{}
+	for d := yaml.NewDecoder(bytes.NewReader(out)); ; {
+		var o any
+		d.SetStrict(true)
+		if err := d.Decode(&o); errors.Is(err, io.EOF) {
+			return objects
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		objects[fmt.Sprint(at(o, "kind"), "/", at(o, "metadata", "name"))] = o
+	}
+}
+
+// at returns a part of a YAML document, or nil. The steps are keys and indexes.
+func at(value any, steps ...any) any {
+	for _, step := range steps {
+		if list, ok := value.([]any); ok {
+			value = list[step.(int)]
+		} else {
+			object, _ := value.(map[any]any)
+			value = object[step]
+		}
+	}
+	return value
+}
+
+func TestLint(t *testing.T) {
+	for _, values := range [][]string{nil, {image, everything, "--set-file=monitoring.rules=" + rules}, {image, "--set=offline.args={version}"}} {
+		_, err := helm(t, append([]string{"lint", "--strict", chart}, values...)...)
+		check(t, err)
+	}
+}
+
+func TestWrongValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"image.repository=":         "set image.repository",
+		"image.tag=1":               "tag",
+		"replicas=4":                "replicas",
+		"replica=3":                 "replica",
+		"data.directory=../x":       "directory",
+		"fullnameOverride=1st":      "set fullnameOverride",
+		"tls.peers.enabled=true":    "set tls.peers.secret or tls.certManager.issuer",
+		"tls.clients.secret=s":      "set tls.clients.enabled",
+		"auth.enabled=true":         "set auth.secret",
+		"compaction.mode=revision":  "a number of revisions",
+		"offline.member=3":          "below replicas",
+		"monitoring.rules=file.yml": "with --set-file",
+	} {
+		if out, err := helm(t, "template", "store", chart, image, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
+			t.Errorf("%s: want an error with %q, got %v", values, want, err)
+		}
+	}
+}
+
+func TestTextStaysText(t *testing.T) {
+	const odd = "a: \"b\" #c\n- {{ d }} $(POD) $$ \\ é"
+	values, err := json.Marshal(map[string]any{
+		"extraArgs": []string{"--x=" + odd}, "podAnnotations": map[string]string{"a": odd}, "podLabels": map[string]string{"a": "no"},
+		"priorityClassName": "1e3", "auth": map[string]string{"secret": "null", "key": "007"},
+		"data":       map[string]any{"quotaBytes": 8 << 30, "storageClass": "off"},
+		"compaction": map[string]any{"mode": "revision", "retention": 10_000_000},
+	})
+	check(t, err)
+	file := filepath.Join(t.TempDir(), "values.json")
+	write(t, file, string(values))
+	objects := render(t, "true", "--namespace=123", "--values", file, "--set=auth.enabled=true")
+	set := objects["StatefulSet/true"]
+	pod := at(set, "spec", "template")
+	login := at(objects["Job/true-setup"], "spec", "template", "spec", "containers", 0, "env", 4, "valueFrom", "secretKeyRef")
+	got := []any{
+		at(set, "metadata", "name"), at(set, "metadata", "namespace"), at(pod, "metadata", "labels", "app.kubernetes.io/instance"),
+		at(pod, "metadata", "annotations", "a"), at(pod, "metadata", "labels", "a"), at(pod, "spec", "priorityClassName"),
+		at(set, "spec", "volumeClaimTemplates", 0, "spec", "storageClassName"), at(login, "name"), at(login, "key"),
+	}
+	if want := []any{"true", "123", "true", odd, "no", "1e3", "off", "null", "007"}; !slices.Equal(got, want) {
+		t.Errorf("got %#v\nwant %#v", got, want)
+	}
+	args := at(pod, "spec", "containers", 0, "args").([]any)
+	for _, want := range []any{"--x=" + strings.ReplaceAll(odd, "$", "$$"), "--quota-backend-bytes=8589934592", "--auto-compaction-retention=10000000"} {
+		if !slices.Contains(args, want) {
+			t.Errorf("%q is not in %q", want, args)
+		}
+	}
+}
+
+// Whatever selects pods must select the members, and no pod of a Job.
+func TestSelectors(t *testing.T) {
+	objects := render(t, "store", everything)
+	member, job := at(objects["StatefulSet/store"], "spec", "template"), at(objects["Job/store-setup"], "spec", "template")
+	for name, selector := range map[string]any{
+		"clients":       at(objects["Service/store"], "spec", "selector"),
+		"members":       at(objects["Service/store-members"], "spec", "selector"),
+		"budget":        at(objects["PodDisruptionBudget/store"], "spec", "selector", "matchLabels"),
+		"monitor":       at(objects["PodMonitor/store"], "spec", "selector", "matchLabels"),
+		"anti-affinity": at(member, "spec", "affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution", 0, "labelSelector", "matchLabels"),
+	} {
+		if !reflect.DeepEqual(selector, at(member, "metadata", "labels")) || at(selector, "app.kubernetes.io/component") == at(job, "metadata", "labels", "app.kubernetes.io/component") {
+			t.Errorf("%s selects %v", name, selector)
+		}
+	}
+	headless := objects[fmt.Sprint("Service/", at(objects["StatefulSet/store"], "spec", "serviceName"))]
+	if at(headless, "spec", "clusterIP") != "None" || at(headless, "spec", "publishNotReadyAddresses") != true {
+		t.Errorf("members that are not ready have no names: %v", headless)
+	}
+}
+
+// podAlerts are tests for promtool. The second pod vanishes after the third, and at last the first.
+const podAlerts = `
+rule_files: [rules.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="JOB",instance="store-0"}', values: 1x29 stale}
+      - {series: 'up{job="JOB",instance="store-1"}', values: 1x19 stale}
+      - {series: 'up{job="JOB",instance="store-2"}', values: 1x9 stale}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'count(ALERTS)', exp_samples: []}
+      - {eval_time: 19m, expr: &firing 'count by (alertname) (ALERTS{job="JOB",alertstate="firing"})', exp_samples: [&down {labels: '{alertname="CoorddMemberDown"}', value: 1}]}
+      - {eval_time: 29m, expr: *firing, exp_samples: [*down, &lost {labels: '{alertname="CoorddQuorumLost"}', value: 1}]}
+      - {eval_time: 39m, expr: *firing, exp_samples: [*down, *lost]}
+`
+
+func TestAlerts(t *testing.T) {
+	objects := render(t, "store", everything, "--set-file=monitoring.rules="+rules)
+	var want any
+	check(t, yaml.Unmarshal(read(t, rules), &want))
+	if got := at(objects["PrometheusRule/store-general"], "spec"); !reflect.DeepEqual(got, want) {
+		t.Errorf("the chart has changed the rules: %v", got)
+	}
+	job := fmt.Sprint(at(objects["PodMonitor/store"], "spec", "podMetricsEndpoints", 0, "relabelings", 0, "replacement"))
+	if !strings.HasPrefix(job, "coordd") {
+		t.Errorf("the rules ignore the job %q", job)
+	}
+	promtool := testprog.Debian(t, "promtool", "prometheus")
+	dir := t.TempDir()
+	own, err := yaml.Marshal(at(objects["PrometheusRule/store"], "spec"))
+	check(t, err)
+	write(t, dir+"/rules.yml", string(own))
+	write(t, dir+"/test.yml", strings.ReplaceAll(podAlerts, "JOB", job))
+	if r := cluster.RunCommand(t, patience, promtool, "test", "rules", dir+"/test.yml"); r.Code != 0 {
+		t.Error(r.Stdout, r.Stderr)
+	}
+}

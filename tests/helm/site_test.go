@@ -1,0 +1,261 @@
+package helm
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// password has the characters that YAML, a shell, Kubernetes or --user could take for something else.
+const password = `0123: "$(POD)" $$ #'`
+
+// site is a namespace with the Pod Security level restricted, and the terminal of its user.
+type site struct {
+	*kubelet
+	t    *testing.T
+	ca   *testcert.Authority
+	home string // working directory, with links into the repository
+	file string // replaces FILE in the commands of the page
+}
+
+func newSite(t *testing.T, k *kubernetes, namespace string) *site {
+	s := &site{t: t, ca: testcert.New(t), home: t.TempDir(), kubelet: &kubelet{
+		kubernetes: k, namespace: namespace, program: cluster.Program(t), dir: t.TempDir(), basePort: testport.Reserve(t, 15),
+	}}
+	k.must(t, http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata":{"name":%q,"labels":{
+"pod-security.kubernetes.io/enforce":"restricted","pod-security.kubernetes.io/warn":"restricted"}}}`, namespace), nil)
+	for _, dir := range []string{"examples", "docs"} {
+		target, err := filepath.Abs(filepath.Join(root, dir))
+		check(t, errors.Join(err, os.Symlink(target, filepath.Join(s.home, dir))))
+	}
+	write(t, filepath.Join(s.home, "password"), password)
+	// Changes of members wait for five election timeouts.
+	faster := "extraArgs: [--unsafe-no-fsync, --heartbeat-interval=50, --election-timeout=500, --bcrypt-cost=4]\n"
+	write(t, filepath.Join(s.home, "store.yaml"), blocks(t, "Install", "yaml")+faster)
+	s.start(t)
+	return s
+}
+
+// blocks returns the fenced blocks of a language in a section of the page.
+func blocks(t *testing.T, heading, language string) (text string) {
+	t.Helper()
+	_, section, _ := strings.Cut(string(read(t, root+"/docs/helm.md")), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```$").FindAllStringSubmatch(section, -1) {
+		text += m[1]
+	}
+	if text == "" {
+		t.Fatalf("the page has no section %q with a block of %s", heading, language)
+	}
+	return text
+}
+
+// commands returns the commands in a section of the page.
+func (s *site) commands(heading string) []string {
+	s.t.Helper()
+	return strings.Split(strings.TrimSpace(strings.NewReplacer("\\\n", "", "FILE", s.file).Replace(blocks(s.t, heading, "sh"))), "\n")
+}
+
+// follow runs the commands in a section of the page.
+func (s *site) follow(heading string) {
+	s.t.Helper()
+	s.run(s.commands(heading)...)
+}
+
+// run runs commands of helm and kubectl, which must succeed. It returns the output of the last one.
+func (s *site) run(lines ...string) (out string) {
+	s.t.Helper()
+	for _, line := range lines {
+		begin := time.Now()
+		if args, ok := strings.CutPrefix(line, "kubectl "); ok {
+			out = s.kubectl(strings.Fields(args))
+		} else if text, err := s.shell(line); err != nil || strings.Contains(text, "PodSecurity") {
+			s.t.Fatalf("%s: %v\n%s", line, err, text)
+		} else {
+			out = text
+		}
+		s.t.Logf("%4.1f s: %s", time.Since(begin).Seconds(), line)
+	}
+	return out
+}
+
+// refused runs a command of helm that must fail with a text.
+func (s *site) refused(line, want string) {
+	s.t.Helper()
+	if out, err := s.shell(line); err == nil || !strings.Contains(out, want) {
+		s.t.Fatalf("%s: want an error with %q, got %v\n%s", line, want, err, out)
+	}
+}
+
+// shell runs a command of helm. Meanwhile it issues the certificates that the command asks for.
+func (s *site) shell(line string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 2*patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+line)
+	cmd.Dir, cmd.SysProcAttr = s.home, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Env = []string{"PATH=" + filepath.Dir(testprog.Helm(s.t)), "HOME=" + s.home, "KUBECONFIG=" + s.kubeconfig, "HELM_NAMESPACE=" + s.namespace}
+	var out []byte
+	var err error
+	var wg sync.WaitGroup
+	wg.Go(func() { out, err = cmd.CombinedOutput(); cancel() })
+	every(ctx, 500*time.Millisecond, func() bool { s.issueMissing(); return true })
+	wg.Wait()
+	return string(out), err
+}
+
+// issueMissing creates the Secrets of Certificates that have none, as cert-manager does.
+func (s *site) issueMissing() {
+	var certificates struct {
+		Items []struct {
+			Spec struct {
+				SecretName string
+				DNSNames   []string
+			}
+		}
+	}
+	s.insist(s.t, http.MethodGet, "/apis/cert-manager.io/v1/namespaces/"+s.namespace+"/certificates", "", &certificates)
+	for _, c := range certificates.Items {
+		if _, err := s.secretValue(c.Spec.SecretName, "tls.crt"); err != nil && strings.Contains(err.Error(), "404") {
+			s.issue(c.Spec.SecretName, c.Spec.DNSNames...)
+		}
+	}
+}
+
+// issue writes a new certificate to a Secret. It is also valid for the address to which the names are mapped.
+func (s *site) issue(name string, hosts ...string) testcert.Pair {
+	pair := s.ca.Issue(s.t.TempDir(), "", append(hosts, "127.0.0.1")...)
+	s.store(name, map[string][]byte{"tls.crt": read(s.t, pair.CertFile), "tls.key": read(s.t, pair.KeyFile), "ca.crt": read(s.t, s.ca.File)})
+	return pair
+}
+
+// store creates or replaces a Secret.
+func (s *site) store(name string, data map[string][]byte) {
+	body, err := json.Marshal(map[string]any{"metadata": map[string]string{"name": name}, "data": data})
+	check(s.t, err)
+	if s.call(http.MethodPost, s.path("secrets"), string(body), nil) != nil {
+		s.must(s.t, http.MethodPut, s.path("secrets/"+name), string(body), nil)
+	}
+}
+
+// kubectl imitates the commands of that program which the page has.
+func (s *site) kubectl(args []string) (out string) {
+	s.t.Helper()
+	switch strings.Join(args[:2], " ") {
+	case "create secret":
+		s.store(args[3], map[string][]byte{args[5]: read(s.t, filepath.Join(s.home, args[5]))})
+	case "delete pvc", "delete pod":
+		objects := map[string]string{"pvc": "persistentvolumeclaims/", "pod": "pods/"}[args[1]]
+		for _, name := range slices.DeleteFunc(args[2:], func(a string) bool { return a == "--wait=false" }) {
+			s.must(s.t, http.MethodDelete, s.path(objects+name), "", nil)
+		}
+	case "exec -it":
+		cluster.Eventually(s.t, patience, func() (err error) {
+			out, err = s.exec(args[2], args[5:]...)
+			return err
+		})
+	default:
+		s.t.Fatalf("cannot imitate kubectl %q", args)
+	}
+	return out
+}
+
+// exec runs coordd in a pod, and types the password.
+func (s *site) exec(name string, args ...string) (string, error) {
+	var p pod
+	if err := s.call(http.MethodGet, s.path("pods/"+name), "", &p); err != nil {
+		return "", err
+	}
+	c := p.Spec.Containers[0]
+	c.Args = args
+	cmd, err := s.command(s.t.Context(), p, c)
+	if err != nil {
+		return "", err
+	}
+	cmd.Stdin = strings.NewReader(password + "\n")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("coordd %q: %w: %s", args, err, out)
+	}
+	return string(out), err
+}
+
+// state is what the members agree on.
+type state struct {
+	Header struct {
+		Cluster uint64 `json:"cluster_id"`
+	}
+	Members []struct {
+		ID        uint64
+		Name      string
+		PeerURLs  []string
+		IsLearner bool
+	}
+}
+
+// members returns the list of members.
+func (s *site) members() (now state, err error) {
+	out, err := s.exec("store-0", "member", "list", "--user=root", "-w=json")
+	if err != nil {
+		return now, err
+	}
+	return now, json.Unmarshal([]byte(out), &now)
+}
+
+// settled waits until n pods are up to date and ready, and the cluster has exactly their members, as voters.
+func (s *site) settled(n int) (now state) {
+	s.t.Helper()
+	begin := time.Now()
+	cluster.Eventually(s.t, patience, func() error {
+		var set struct {
+			Metadata struct{ Generation int }
+			Status   struct{ ObservedGeneration, Replicas, UpdatedReplicas, ReadyReplicas int }
+		}
+		err := s.call(http.MethodGet, "/apis/apps/v1/namespaces/"+s.namespace+"/statefulsets/store", "", &set)
+		if st := set.Status; err != nil || st.ObservedGeneration != set.Metadata.Generation || st.Replicas != n || st.UpdatedReplicas != n || st.ReadyReplicas != n {
+			return errors.Join(err, fmt.Errorf("want %d pods, got %+v", n, set))
+		}
+		if now, err = s.members(); err != nil {
+			return err
+		}
+		var voters []string
+		for _, m := range now.Members {
+			if !m.IsLearner {
+				voters = append(voters, m.Name)
+			}
+		}
+		slices.Sort(voters)
+		if len(now.Members) != n || !slices.Equal(voters, []string{"store-0", "store-1", "store-2", "store-3", "store-4"}[:n]) {
+			return fmt.Errorf("want %d voters, got %+v", n, now)
+		}
+		return nil
+	})
+	s.t.Logf("%4.1f s: until there are %d voters", time.Since(begin).Seconds(), n)
+	return now
+}
+
+// serves checks that the cluster has n voters and the key of the page, and returns its state.
+func (s *site) serves(n int) state {
+	s.t.Helper()
+	now := s.settled(n)
+	if out := s.kubectl(strings.Fields("exec -it store-0 -- coordd get greeting --user root")); out != "greeting\nhello\n" {
+		s.t.Fatalf("got %q", out)
+	}
+	return now
+}
