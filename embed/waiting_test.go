@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -42,6 +43,7 @@ func eventually(t *testing.T, url, text string) (code int, body string) {
 
 // A member without a majority answers health checks, and tells clients what it waits for.
 func TestWaitingMember(t *testing.T) {
+	t.Parallel()
 	network := NewNetwork()
 	cfg := memberConfig(t, network, t.TempDir(), 0)
 	cfg.ListenClientURLs, cfg.ListenMetricsURLs = []string{"http://127.0.0.1:0"}, []string{"http://127.0.0.1:0"}
@@ -139,8 +141,29 @@ func TestBecomesReady(t *testing.T) {
 	wantNoError(t, <-checked, "/livez")
 }
 
+// A member delays a connection for at most patience, also if its start ends meanwhile without a member that serves.
+// coordd status depends on that.
+func TestAdmissionTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, memberConfig(t, NewNetwork(), t.TempDir(), 0))
+		time.Sleep(time.Second)
+		admit := func(want time.Duration) {
+			t.Helper()
+			begin := time.Now()
+			if !n.front.admit(nil) || time.Since(begin) != want {
+				t.Errorf("a connection has waited for %v, want %v", time.Since(begin), want)
+			}
+		}
+		admit(1500 * time.Millisecond)
+		time.AfterFunc(1400*time.Millisecond, n.front.endStart)
+		admit(1400 * time.Millisecond)
+		admit(headStart)
+	})
+}
+
 // A client that has another endpoint is not disturbed by a member that waits.
 func TestClientOfWaitingMember(t *testing.T) {
+	t.Parallel()
 	cfg := memberConfig(t, NewNetwork(), t.TempDir(), 0)
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	waiting := start(t, cfg)
@@ -161,6 +184,7 @@ func TestClientOfWaitingMember(t *testing.T) {
 // A member that looks for a cluster answers before Start returns. It refuses clients without a certificate, as
 // later.
 func TestWaitingForCluster(t *testing.T) {
+	t.Parallel()
 	ca := testcert.New(t)
 	files := ca.Issue(t.TempDir(), "member", "127.0.0.1")
 	address := testport.Address(t)

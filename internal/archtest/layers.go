@@ -102,6 +102,7 @@ var alsoAllowed = []edge{
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{from: []string{"internal/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
 	{from: []string{"internal/revert"}, to: []string{"client", "internal/history"}, exact: true, why: "a revert reads the history, and writes with transactions"},
+	{from: []string{"internal/console"}, to: []string{"client", "internal/history", "internal/revert"}, exact: true, why: "the console lists and undoes changes as the commands do"},
 }
 
 // never are imports that are forbidden regardless of the layers. The table names those that are
@@ -119,7 +120,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client"}, why: "the client imports only api and pkg, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/batch"}, why: "the client imports only the API and building blocks, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.
