@@ -38,7 +38,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
 interop := commands inputs interchange monitoring recovery takeover
-apart   := $(interop) conformance releases robustness
+apart   := $(interop) helm install conformance releases robustness
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -68,7 +68,7 @@ test: build
 		cd tests && $(test_program) -short -parallel $(jobs) ./integration $$($(GO) list ./... | grep -v $(apart:%=-e '/tests/%\b')))
 
 interop: build
-	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%))
+	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) && $(test_program) -short ./helm)
 
 conformance: build
 	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...

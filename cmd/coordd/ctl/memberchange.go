@@ -2,6 +2,8 @@ package ctl
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -79,17 +81,48 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) v
 }
 
 func newMemberRemove(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var ifExists bool
+	remove := onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
+		r, err := c.MemberRemove(ctx, id)
+		return memberView(r.GetHeader(), r, id, r.GetMembers(), "removed from", s.hex), err
+	})
+	c := &cobra.Command{
 		Use:     "remove <name or id>",
 		Short:   "Remove a member from the cluster",
 		Long:    "Removes a member, which then stops. It cannot return with its old data directory.",
 		Example: "  coordd member remove m3",
 		Args:    arguments(1, 1, "the name or id of a member"),
-		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
-			r, err := c.MemberRemove(ctx, id)
-			return memberView(r.GetHeader(), r, id, r.GetMembers(), "removed from", s.hex), err
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if ifExists {
+				if absent, err := s.showIfAbsent(cmd, args[0]); absent || err != nil {
+					return err
+				}
+			}
+			return remove(cmd, args)
+		},
 	}
+	c.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if the cluster has no such member")
+	return c
+}
+
+// showIfAbsent reports whether no member has arg as its name or id, and prints that. A majority confirms the list.
+func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, err error) {
+	err = s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+		r, err := c.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(r.Members, func(m *rpcpb.Member) bool { return m.ID != 0 }) {
+			return fail(exitArguments, "--if-exists needs the list of members, but a proxy lists itself: set --endpoints to members")
+		}
+		id, notID := strconv.ParseUint(arg, 16, 64)
+		if slices.ContainsFunc(r.Members, func(m *rpcpb.Member) bool { return m.Name == arg || notID == nil && m.ID == id }) {
+			return nil
+		}
+		absent = true
+		return p.show(done(r.Header, r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
+	})
+	return absent, err
 }
 
 func newMemberUpdate(s *settings) *cobra.Command {

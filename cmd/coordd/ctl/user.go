@@ -19,14 +19,20 @@ func newAuth(s *settings) *cobra.Command {
 }
 
 func newAuthEnable(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var add bool
+	c := &cobra.Command{
 		Use:     "enable",
 		Short:   "Enable authentication",
-		Long:    "Enables authentication. The user root must exist. It gets the role root if it does not have it.",
+		Long:    "Enables authentication. The user root must exist, unless --add-root is set. It gets the role root if it does not have it.",
 		Example: "  coordd user add root\n  coordd auth enable\n  coordd user list --user root",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				if add {
+					if err := s.addRoot(ctx, c.Users()); err != nil {
+						return err
+					}
+				}
 				r, err := c.Users().Enable(ctx)
 				if errors.Is(err, errs.ErrRootRoleNotExist) {
 					if err = makeRoot(ctx, c.Users()); err == nil {
@@ -40,6 +46,26 @@ func newAuthEnable(s *settings) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().BoolVar(&add, "add-root", false, "if authentication is disabled, first create root or replace its password, with the password of --user root")
+	return c
+}
+
+// addRoot makes the password of the command that of the user root, unless authentication is enabled.
+func (s *settings) addRoot(ctx context.Context, u client.Users) error {
+	if s.user != root || s.password == "" {
+		return fail(exitArguments, "--add-root needs --user root and its password")
+	}
+	if fromWindows(s.password) || strings.Contains(s.password, "\n") {
+		return fail(exitArguments, "the password of root contains a line end or a byte order mark, which nobody could type: remove it")
+	}
+	status, err := u.Status(ctx)
+	if err != nil || status.Enabled {
+		return err
+	}
+	if _, err = u.Add(ctx, root, s.password); errors.Is(err, errs.ErrUserAlreadyExist) {
+		_, err = u.SetPassword(ctx, root, s.password)
+	}
+	return err
 }
 
 // makeRoot gives the role root to the user root.
