@@ -170,11 +170,9 @@ func (x *terminal) start(command string) *process {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	stdout, errOut := os.Create(filepath.Join(p.dir, "stdout"))
-	defer stdout.Close()
 	stderr, errErr := os.Create(filepath.Join(p.dir, "stderr"))
-	defer stderr.Close()
 	cmd.Stdout, cmd.Stderr = stdout, stderr
-	if err := errors.Join(errOut, errErr, cmd.Start()); err != nil {
+	if err := errors.Join(errOut, errErr, cmd.Start(), stdout.Close(), stderr.Close()); err != nil {
 		cancel()
 		x.t.Fatal(err)
 	}
