@@ -241,6 +241,9 @@ func (m *Member) signal(s syscall.Signal, stopped bool) {
 	if m.cmd.Process.Signal(s) == nil {
 		m.stopped = stopped
 	}
+	if m.stopped {
+		AwaitStopped(m.cmd.Process.Pid)
+	}
 }
 
 // Paused reports whether the process is paused.

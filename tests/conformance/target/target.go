@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/tests/cluster"
 )
 
 // Cluster is a running cluster under test.
@@ -153,7 +154,11 @@ func (m *Member) Start() {
 }
 
 // Signal sends a signal to the process (SIGSTOP and SIGCONT pause and resume it).
-func (m *Member) Signal(s syscall.Signal) { m.cmd.Process.Signal(s) }
+func (m *Member) Signal(s syscall.Signal) {
+	if m.cmd.Process.Signal(s) == nil && s == syscall.SIGSTOP {
+		cluster.AwaitStopped(m.cmd.Process.Pid)
+	}
+}
 
 // Alive reports whether the process still runs.
 func (m *Member) Alive() bool {
