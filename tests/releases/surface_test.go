@@ -24,7 +24,9 @@ func TestNoExportedNameIsLost(t *testing.T) {
 	const module = "github.com/coordd/coordd"
 	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
 	must(output(source, "go", "run", apidiff, "-m", "-w", api, module))(t)
-	wantSame(t, lines(must(output(root, "go", "run", apidiff, "-m", "-incompatible", api, module))(t)), nil)
+	changes := lines(must(output(root, "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
+	// The comment of MaxLevel promises that it grows.
+	wantSame(t, changes, []string{"- ./member.MaxLevel: value changed from 2 to 3"})
 }
 
 var (
