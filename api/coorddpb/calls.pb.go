@@ -251,7 +251,7 @@ func (x *WriteID) GetSince() uint64 {
 	return 0
 }
 
-// BatchRequest has calls that run independently of each other.
+// BatchRequest has at most 2048 calls, which run independently of each other.
 type BatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// token is the token of all calls in this message, or empty.

@@ -127,8 +127,11 @@ func (b *batchStream) receive() error {
 			return nil
 		} else if err != nil {
 			return err
-		} else if len(r.GetToken()) > maxHeaderBytes {
-			return status.Error(codes.InvalidArgument, "coordd: the token of the batch is too long")
+		}
+		// Decoded calls take much more memory than encoded ones, and keep it while they wait.
+		if len(r.GetCalls()) > batch.MaxOpen || len(r.GetCanceled()) > batch.MaxOpen || len(r.GetToken()) > maxHeaderBytes {
+			return status.Errorf(codes.InvalidArgument,
+				"coordd: a batch may have %d calls, as many canceled ones, and a token of %d bytes: send smaller ones", batch.MaxOpen, maxHeaderBytes)
 		}
 		if r.GetToken() != callers.token {
 			callers = b.contexts(r.GetToken())
@@ -167,7 +170,7 @@ func (b *batchStream) contexts(token string) callerContexts {
 	return callerContexts{token, with(), with(metaLeader, "true")}
 }
 
-// start gives a call to a worker. It waits while the stream has too many calls.
+// start passes a call to a worker. It waits while the stream has too many calls.
 func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
 	select {
 	case b.room <- struct{}{}:

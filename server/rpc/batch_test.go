@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -211,7 +212,8 @@ func TestBatchIsBounded(t *testing.T) {
 			streams = append(streams, stream)
 		}
 		for _, b.stream = range streams {
-			b.send(r)
+			b.send(&coorddpb.BatchRequest{Calls: r.Calls[:batch.MaxOpen]})
+			b.send(&coorddpb.BatchRequest{Calls: r.Calls[batch.MaxOpen:]})
 		}
 		open := 0
 		b.handlers.limits.mu.Lock()
@@ -268,5 +270,44 @@ func TestCallsWithChangedMetadata(t *testing.T) {
 	}
 	if _, err := openBatch(with(t, "authorization", "a"), s.conn); status.Code(err) != codes.Unimplemented {
 		t.Errorf("stream with credentials: %v", err)
+	}
+}
+
+func TestOversizedBatchIsRefused(t *testing.T) {
+	s := serve(t, nil)
+	calls := make([]*coorddpb.BatchCall, batch.MaxOpen+1)
+	for i := range calls {
+		calls[i] = getCall(uint64(i), "k")
+	}
+	for name, r := range map[string]*coorddpb.BatchRequest{
+		"calls":    {Calls: calls},
+		"canceled": {Canceled: make([]uint64, batch.MaxOpen+1), Calls: calls[:1]},
+		"token":    {Token: strings.Repeat("t", maxHeaderBytes+1), Calls: calls[:1]},
+	} {
+		stream, err := openBatch(with(t), s.conn)
+		if err == nil {
+			_ = stream.Send(r) // Recv returns the error
+			_, err = stream.Recv()
+		}
+		if status.Code(err) != codes.InvalidArgument {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Streams of batches are limited, and leave the client its other calls and its leases.
+func TestBatchStreamsHaveOwnLimit(t *testing.T) {
+	s := serve(t, func(c *Config) { c.MaxClientCalls = 1 })
+	for _, want := range []codes.Code{codes.OK, codes.ResourceExhausted} {
+		if _, err := openBatch(with(t), s.conn); status.Code(err) != want {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+	}
+	leases := services.NewLeaseClient(s.conn)
+	if _, err := leases.LeaseGrant(with(t), &rpcpb.LeaseGrantRequest{ID: 5, TTL: 60}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := leases.LeaseRevoke(with(t), &rpcpb.LeaseRevokeRequest{ID: 5}); err != nil {
+		t.Error(err)
 	}
 }

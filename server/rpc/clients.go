@@ -24,13 +24,10 @@ const (
 )
 
 // urgent are the methods that keep or end leases. They have a limit of their own, and their bytes
-// do not count. So a client that has reached its limits does not lose its leases. The service
-// Calls is among them, so that it takes nothing from the limits of the calls that it serves.
+// do not count. So a client that has reached its limits does not lose its leases.
 var urgent = map[string]bool{
 	services.Lease_LeaseKeepAlive_FullMethodName: true,
 	services.Lease_LeaseRevoke_FullMethodName:    true,
-	services.Calls_Begin_FullMethodName:          true,
-	services.Calls_Batch_FullMethodName:          true,
 }
 
 // requestBurst is the time whose bytes a client may send at once, after a pause.
@@ -56,9 +53,10 @@ const maxWatched = 512 << 20
 
 // client is what counts for one client.
 type client struct {
-	open   int           // open calls
-	urgent int           // open calls of urgent methods
-	bytes  *rate.Limiter // nil until the first request
+	open     int           // open calls
+	urgent   int           // open calls of urgent methods
+	carriers int           // open calls of the service Calls itself
+	bytes    *rate.Limiter // nil until the first request
 
 	watchers watch.Limit // not guarded by clients.mu
 }
@@ -89,7 +87,7 @@ func newClients(cfg *Config) (*clients, error) {
 // client.
 func (c *clients) enter(ctx context.Context, m *method, request any) (*client, error) {
 	size := 0
-	if c.rate > 0 && !m.urgent {
+	if c.rate > 0 && !m.urgent && !m.carrier {
 		size = sizeOf(request)
 	}
 	name := clientName(ctx)
@@ -142,7 +140,7 @@ func (c *clients) clean() {
 		return
 	}
 	for name, who := range c.all {
-		if who.open+who.urgent == 0 && (who.bytes == nil || who.bytes.Tokens() >= float64(c.burst)) {
+		if who.open+who.urgent+who.carriers == 0 && (who.bytes == nil || who.bytes.Tokens() >= float64(c.burst)) {
 			delete(c.all, name)
 		}
 	}
@@ -159,8 +157,11 @@ func (w *client) send(n int, limits *clients) bool {
 
 // count returns the counter for open calls of a method.
 func (w *client) count(m *method) *int {
-	if m.urgent {
+	switch {
+	case m.urgent:
 		return &w.urgent
+	case m.carrier:
+		return &w.carriers
 	}
 	return &w.open
 }

@@ -33,6 +33,7 @@ type method struct {
 	class   health.Call
 	permission
 	urgent     bool              // see urgent
+	carrier    bool              // Begin or Batch, which take nothing from the limits of other calls
 	waits      bool              // see waiting
 	diagnostic bool              // belongs to the service Diagnostics
 	status     func(error) error // translates the error of the handler
@@ -86,6 +87,7 @@ func (h *handlers) method(service, name string, stream, clientStreams, serverStr
 	}
 	m.learner, m.permission, m.urgent, m.waits = learnerRules[m.name], permissions[m.name], urgent[m.name], waiting[m.name]
 	m.class, m.diagnostic = classOf(m.name), service == services.Diagnostics_ServiceDesc.ServiceName
+	m.carrier = service == services.Calls_ServiceDesc.ServiceName
 	if strings.HasPrefix(service, "v3lockpb.") || strings.HasPrefix(service, "v3electionpb.") {
 		m.status = grpcerr.ToUnknown // as in etcd
 	}
