@@ -1,26 +1,11 @@
 package backend
 
-import (
-	"bytes"
-	"testing"
-)
-
-// withIndex returns a closed file with a saved index.
-func withIndex(t *testing.T) string {
-	path := newPath(t)
-	b := open(t, path, quick())
-	for m := int64(2); m < 200; m++ {
-		b.AppendRow(rev(m), false, bytes.Repeat([]byte("a"), 1000))
-	}
-	must(t, advance(b))
-	saveIndex(t, b, "index")
-	must(t, b.Close())
-	return path
-}
+import "testing"
 
 // Commits of an unchecked file write lists of free pages. They must neither pile up behind an image, nor fill the disk.
 func TestUncheckedFileTakesNoSpace(t *testing.T) {
-	b := open(t, withIndex(t), quick())
+	withIndex := func() string { return savedFile(t, 200, func(int64) int { return 1000 }) }
+	b := open(t, withIndex(), quick())
 	if b.Checked() {
 		t.Fatal("the saved index was not used")
 	}
@@ -31,7 +16,7 @@ func TestUncheckedFileTakesNoSpace(t *testing.T) {
 	}
 	o := quick()
 	o.FreeSpace = func(string) (int64, error) { return 1000, nil }
-	if !open(t, withIndex(t), o).Checked() {
+	if !open(t, withIndex(), o).Checked() {
 		t.Error("the saved index was used on a full disk")
 	}
 }
