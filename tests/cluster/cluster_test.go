@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,6 +26,9 @@ func TestProcesses(t *testing.T) {
 	leader.Pause()
 	if !leader.Running() || !leader.Paused() {
 		t.Error("a paused member is not reported as running and paused")
+	}
+	if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", leader.Pid())); err != nil || strings.Contains(string(stat), ") R") || strings.Contains(string(stat), ") S") {
+		t.Errorf("Pause has returned before the process stopped: %s, %v", stat, err)
 	}
 	if next := c.Leader(t); next == leader {
 		t.Error("the leader is still the leader while it is paused")

@@ -8,23 +8,24 @@ import (
 	"time"
 )
 
-// AwaitStopped waits until no thread of a process runs after SIGSTOP. The signal takes effect only when one thread has
-// got a processor, and on a busy machine the others answer requests until then. A thread that waits for the disk stops
-// when it returns.
+// AwaitStopped waits until SIGSTOP has stopped a process, for at most [StartLimit]. The signal takes
+// effect only when one thread gets a processor. Until then, the other threads answer requests.
 func AwaitStopped(pid int) {
 	for end := time.Now().Add(StartLimit); time.Now().Before(end) && mayRun(pid); {
 		time.Sleep(200 * time.Microsecond)
 	}
 }
 
-// mayRun reports whether a process exists, and none of its threads has begun to stop it, or another one still runs.
+// mayRun reports whether a thread of a process runs, or sleeps and can be woken. A thread that waits
+// for the disk does not count, because it stops when it returns.
 func mayRun(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
-	var states []byte
 	for _, path := range threads {
-		if stat, err := os.ReadFile(path); err == nil && bytes.Contains(stat, []byte(") ")) {
-			states = append(states, stat[bytes.LastIndex(stat, []byte(") "))+2])
+		stat, _ := os.ReadFile(path) // empty if the thread has ended
+		state := stat[bytes.LastIndexByte(stat, ')')+1:]
+		if bytes.HasPrefix(state, []byte(" R")) || bytes.HasPrefix(state, []byte(" S")) {
+			return true
 		}
 	}
-	return bytes.ContainsAny(states, "RS") && (!bytes.ContainsAny(states, "Tt") || bytes.ContainsRune(states, 'R'))
+	return false
 }
