@@ -25,8 +25,8 @@ const (
 	levelAge = time.Second
 )
 
-// offer is the answer to Begin at an endpoint. It may be out of date: a write with an id uses a method that no server
-// has which would ignore the id, and a member refuses the id of another cluster.
+// offer is the answer to Begin at an endpoint. An outdated offer does no harm. A write with an id uses
+// the service Calls, which servers without ids do not have. A member refuses the ids of other clusters.
 type offer struct {
 	origin, index uint64 // origin is 0 if writes cannot be repeated
 	until         time.Time

@@ -19,8 +19,8 @@ import (
 	"github.com/coordd/coordd/api/services"
 )
 
-// slots gives each write an id. The cluster remembers the last write of each slot, so a client uses only as many
-// slots as it has writes at the same time.
+// slots is the source of the ids of writes. The cluster remembers the last write of each slot. So a
+// client needs only as many slots as it has writes at the same time.
 type slots struct {
 	mu           sync.Mutex
 	free         []*write
@@ -99,11 +99,12 @@ func (c *Client) prepare(ctx context.Context, e *endpoint, w *write) error {
 type stamp struct {
 	grpc.EmptyCallOption
 	id     *coorddpb.WriteID
-	repeat bool // an earlier attempt may have run
-	uses   atomic.Int32
+	repeat bool         // an earlier attempt may have run
+	uses   atomic.Int32 // 1 if exactly one call was made, and with the id
 }
 
-// apply returns the context and the method of the call with the id. Only the first call that an interceptor makes gets it.
+// apply returns the context and the method of the call with the id. If an interceptor makes
+// several calls, only the first one gets the id.
 func (s *stamp) apply(ctx context.Context, method string) (context.Context, string, error) {
 	name, ok := strings.CutPrefix(method, "/"+services.KV_ServiceDesc.ServiceName+"/")
 	switch {
@@ -133,7 +134,8 @@ func stamping(ctx context.Context, method string, req, resp any, cc *grpc.Client
 func (c *Client) decideOnce(k call, e *endpoint, a attempt, v decision) decision {
 	switch w := k.write; {
 	case !a.identified:
-	case status.Code(a.err) == codes.Unimplemented: // another server has taken the place of the member, or the id has not reached it
+	case status.Code(a.err) == codes.Unimplemented:
+		// Another server has taken the place of the member, or a proxy has dropped the id.
 		e.offer.Store(&offer{until: time.Now().Add(offerAge)})
 		v.retry, v.elsewhere = w.doubt == nil, true
 	case v.err == errs.ErrOutcomeDropped && w.doubt == nil: // no attempt has run, so the offer was out of date

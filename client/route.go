@@ -13,7 +13,7 @@ const runLength = 256
 
 // route chooses the endpoints for the small calls of a busy client. A write at the leader needs no forwarding.
 type route struct {
-	leader atomic.Pointer[endpoint] // has last said that it leads, or nil
+	leader atomic.Pointer[endpoint] // was the leader in its last response, or nil
 	last   atomic.Pointer[endpoint] // of the current run of reads, or nil
 	reads  atomic.Uint32
 }

@@ -22,45 +22,55 @@ func (k *Keys) BeginWrites() *coorddpb.BeginResponse {
 	return &coorddpb.BeginResponse{Origin: members.Origin(), Index: k.data.AppliedIndex()}
 }
 
-// levelPatience is how long a write with a key waits for the format level, which a new cluster raises right after its start.
-const levelPatience = time.Second
-
-// identify gives a write the id that its context has, if any. req has no header yet.
+// identify adds the id in ctx to a write, if there is one. req has no header yet.
 func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest) error {
-	id, _ := outcome.FromContext(ctx)
-	if id == (outcome.ID{}) {
-		return nil
-	}
-	if k.data.Members().Level() < member.FailoverLevel {
-		if err := k.reads.wait(ctx); err != nil { // this member may lag behind
+	switch id, _ := outcome.FromContext(ctx); {
+	case id.Write != nil:
+		req.Header = &requestpb.RequestHeader{Write: id.Write, Room: k.room}
+		return k.awaitLevel(ctx, 0, errs.ErrOutcomeDropped)
+	case id.Key != "":
+		request, err := req.MarshalVT()
+		if err != nil {
 			return err
 		}
+		req.Header = &requestpb.RequestHeader{Key: outcome.NewKey(id.Key, auth.FromContext(ctx).User, request), Room: k.room}
+		return k.awaitLevel(ctx, levelPatience, errs.ErrIdempotencyKeyUnsupported)
 	}
-	for end := time.Now().Add(levelPatience); id.Write == nil && k.data.Members().Level() < member.FailoverLevel && time.Now().Before(end); {
-		if err := backoff.Sleep(ctx, levelPatience/50); err != nil {
+	return nil
+}
+
+// levelPatience is how long a write with a key waits for the format level. A new cluster raises the
+// level right after its start.
+const levelPatience = time.Second
+
+// awaitLevel returns refusal unless the cluster has the format level for ids, or gets it within
+// patience.
+func (k *Keys) awaitLevel(ctx context.Context, patience time.Duration, refusal error) error {
+	reached := func() bool { return k.data.Members().Level() >= member.FailoverLevel }
+	if reached() {
+		return nil
+	}
+	if err := k.reads.wait(ctx); err != nil { // this member may lag behind
+		return err
+	}
+	for end := time.Now().Add(patience); !reached(); {
+		if !time.Now().Before(end) {
+			return refusal
+		}
+		if backoff.Sleep(ctx, patience/50) != nil {
 			return ctx.Err()
 		}
 	}
-	switch supported := k.data.Members().Level() >= member.FailoverLevel; {
-	case id.Write != nil && !supported:
-		return errs.ErrOutcomeDropped
-	case id.Write != nil:
-		req.Header = &requestpb.RequestHeader{Write: id.Write, Room: k.room}
-		return nil
-	case !supported:
-		return errs.ErrIdempotencyKeyUnsupported
-	}
-	request, err := req.MarshalVT()
-	req.Header = &requestpb.RequestHeader{Key: outcome.NewKey(id.Key, auth.FromContext(ctx).User, request), Room: k.room}
-	return err
+	return nil
 }
 
-// identityBytes returns the number of bytes by which identify makes an entry larger at most.
+// identityBytes returns the largest number of bytes that identify adds to an entry.
 func identityBytes(h *requestpb.RequestHeader) int {
 	if h.GetWrite() == nil && h.GetKey() == nil {
 		return 0
 	}
-	return (&requestpb.RequestHeader{Write: h.GetWrite(), Key: h.GetKey(), Room: h.GetRoom()}).SizeVT() + 1 // and a longer length
+	added := &requestpb.RequestHeader{Write: h.GetWrite(), Key: h.GetKey(), Room: h.GetRoom()}
+	return added.SizeVT() + 1 // the length of the header may need another byte
 }
 
 // endEpochs lets idempotency keys expire, until ctx ends. Each member measures how long it has seen the current epoch,

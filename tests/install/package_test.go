@@ -144,7 +144,8 @@ func TestPackageCluster(t *testing.T) {
 	}
 }
 
-// expectReady gives a command a socket for notifications. The result waits until the command has reported that it is ready.
+// expectReady passes a socket for notifications to a command.
+// The result waits until the command has reported that it is ready.
 func expectReady(t *testing.T, cmd *exec.Cmd, unique string) (await func()) {
 	address := &net.UnixAddr{Net: "unixgram", Name: "@coordd-notify-" + unique}
 	socket, err := net.ListenUnixgram(address.Net, address)

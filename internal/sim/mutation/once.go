@@ -17,7 +17,7 @@ func onceMutations() []Mutation {
 			"		t.addSlot(s)\n",
 			"		_ = s\n"},
 		{"once-accept-a-key-below-the-level", "server/once.go",
-			"	case !supported:\n",
-			"	case !supported && id.Key == \"\":\n"},
+			"return k.awaitLevel(ctx, levelPatience, errs.ErrIdempotencyKeyUnsupported)",
+			"return nil"},
 	}
 }

@@ -16,7 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// onlyRevision says whether an inner header carries a revision and nothing else.
+// onlyRevision reports whether an inner header carries a revision and nothing else.
 func onlyRevision(h *pb.ResponseHeader, rev int64) bool {
 	return h != nil && h.Revision == rev && h.ClusterId == 0 && h.MemberId == 0 && h.RaftTerm == 0
 }

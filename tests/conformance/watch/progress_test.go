@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// isNotice says whether an answer is a progress notice.
+// isNotice reports whether an answer is a progress notice.
 func isNotice(m *pb.WatchResponse) bool {
 	return m != nil && !m.Created && !m.Canceled && len(m.Events) == 0
 }
