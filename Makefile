@@ -34,7 +34,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The modules beside the root module, and the packages for the race detector.
 modules := tests tests/clients tools tools/dist
-core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply)
+core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
 interop := commands inputs interchange monitoring recovery takeover
@@ -68,7 +68,7 @@ test: build
 		cd tests && $(test_program) -short -parallel $(jobs) ./integration $$($(GO) list ./... | grep -v $(apart:%=-e '/tests/%\b')))
 
 interop: build
-	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) && $(test_program) -short ./helm)
+	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) && $(test_program) ./helm)
 
 conformance: build
 	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...

@@ -26,9 +26,6 @@ func TestOnKubernetes(t *testing.T) {
 	for name, story := range stories {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				if testing.Short() && name != "scaling" && name != "volumes" {
-					t.Skip("takes too long for -short")
-				}
 				story(newSite(t, k, name))
 			})
 		})
