@@ -46,7 +46,7 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 			c.cfgs[0].SegmentBytes, c.cfgs[0].UnsafeNoFsync = 64<<10, true
 			n := c.run().nodes[0]
 			if tc.alarm {
-				if err := raiseNoSpace(t.Context(), n, n.id); err != nil {
+				if err := raiseNoSpace(t.Context(), n, 77); err != nil { // a member would clear its own alarm
 					t.Fatal(err)
 				}
 			}

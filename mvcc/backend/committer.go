@@ -37,6 +37,7 @@ func (b *Backend) commitLoop() {
 			if len(t.removed) > 0 { // bbolt may read and move any leaf to remove a row
 				_ = b.Check(context.Background(), nil) // damage sets Err
 			}
+			b.awaitReplaced(t)
 			for rest := t; rest != nil && b.Err() == nil; {
 				var part *batch
 				part, rest = b.divide(rest)

@@ -55,24 +55,26 @@ func (l *changeLog) take() (removed []RowID, changes []change, err error) {
 
 // fileCopy is an incomplete copy of the data file.
 type fileCopy struct {
-	to        *bbolt.DB
-	file      *os.File   // of to
-	mapped    int64      // size of the memory map of to
-	copied    int64      // size of to
-	log       *changeLog // changes to repeat in to
-	buckets   [][]byte   // names of the buckets that are not complete, in the order of copying
-	last      []byte     // the last key that was copied from the first of them
-	done      chan error // receives the result of the committer
-	installed bool       // whether the copy has replaced the file; valid after done
+	to      *bbolt.DB
+	file    *os.File   // of to
+	mapped  int64      // size of the memory map of to
+	copied  int64      // size of to
+	log     *changeLog // changes to repeat in to
+	buckets [][]byte   // names of the buckets that are not complete, in the order of copying
+	last    []byte     // the last key that was copied from the first of them
+	done    chan error // receives the result of the committer
+	// room returns an error unless a step may take so many bytes of the disk.
+	room      func(bytes int64) error
+	installed bool // whether the copy has replaced the file; valid after done
 }
 
 // newCopy creates an empty copy.
 func (b *Backend) newCopy() (c *fileCopy, err error) {
 	_, used := b.Size()
-	if err := b.checkSpace(0); err != nil {
+	if err := b.checkSpace(used); err != nil {
 		return nil, err
 	}
-	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), mapped: mapSize(max(int64(b.o.InitialMmap), 4*used))}
+	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), room: b.checkSpace, mapped: mapSize(max(int64(b.o.InitialMmap), 4*used))}
 	err = b.db.Load().View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
 			if string(name) != BucketKey.String() {
@@ -121,12 +123,16 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		}
 	}()
 	err = c.to.Update(func(to *bbolt.Tx) error {
-		if complete, err = c.fill(from, to, limit); err != nil {
+		var added int
+		if added, complete, err = c.fill(from, to, limit); err != nil {
 			return err
 		}
 		// The log is taken after the copying. Otherwise, a row that is removed meanwhile would come back.
 		removed, changes, err := c.log.take()
 		if err != nil {
+			return err
+		}
+		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
 		}
 		if err := replay(to, removed, changes, new(contentSum)); err != nil {
@@ -156,8 +162,25 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	return complete, err
 }
 
-// fill copies up to limit bytes. complete reports whether that was the rest of from.
-func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (complete bool, err error) {
+// checkStep returns an error if the disk has no room for a step that adds so many bytes, and repeats these changes.
+// The removals of one compaction can rewrite each page of the copy.
+func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes []change) error {
+	for _, ch := range changes {
+		added += len(ch.key) + len(ch.value)
+	}
+	need := int64(added)
+	if err := c.room(need + c.copied); err == nil {
+		return nil
+	}
+	var copies int64
+	for _, r := range removals(to, removed) {
+		copies += r.copies
+	}
+	return c.room(need + min(copies, c.copied))
+}
+
+// fill copies up to limit bytes, and returns their number. complete reports whether that was the rest of from.
+func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool, err error) {
 	for {
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
@@ -167,17 +190,17 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (complete bool, err error
 			k, v = cursor.Next()
 		}
 		for ; k != nil; k, v = cursor.Next() {
-			if limit <= 0 {
-				return false, nil
+			if added >= limit {
+				return added, false, nil
 			}
 			if err := bucket.Put(k, v); err != nil {
-				return false, err
+				return added, false, err
 			}
-			limit -= len(k) + len(v)
+			added += len(k) + len(v)
 			c.last = append(c.last[:0], k...)
 		}
 		if len(c.buckets) == 1 {
-			return true, nil
+			return added, true, nil
 		}
 		c.buckets, c.last = c.buckets[1:], nil
 	}

@@ -117,7 +117,8 @@ func (b *Backend) StopDefragment() {
 func (b *Backend) fillCopy(ctx context.Context, c *fileCopy) error {
 	for steps := 1; ; steps++ {
 		begin := time.Now()
-		if err := b.checkSpace(c.copied); err != nil {
+		_, used := b.Size()
+		if err := b.checkSpace(max(used-c.copied, 0)); err != nil {
 			return err
 		}
 		select {
@@ -157,10 +158,26 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 	return c.step(from, limit)
 }
 
-// checkSpace returns an error if the disk has not enough free space for the rest of a copy, and for the reserve.
-func (b *Backend) checkSpace(copied int64) error {
+// checkSpace returns an error if the disk has not enough free space for more bytes of a copy, and for the reserve.
+func (b *Backend) checkSpace(more int64) error {
 	_, used := b.Size()
-	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), max(used-copied, 0)+vfs.Reserve(used))
+	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), more+vfs.Reserve(used))
+}
+
+// awaitReplaced waits until the file that a defragmentation has replaced is closed, if the disk is too full for t
+// until then. The writes in t were admitted with the free pages of that file, which the copy does not have. The wait is
+// limited for the same reason as that of awaitReaders.
+func (b *Backend) awaitReplaced(t *batch) {
+	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
+		select {
+		case <-b.defrag.replaced:
+			return
+		default:
+		}
+		if vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), 2*int64(t.bytes)+vfs.Reserve(b.inUse.Load())/2) == nil {
+			return
+		}
+	}
 }
 
 // replaceFile completes c, replaces the file by it and publishes a state that reads from it. The committer

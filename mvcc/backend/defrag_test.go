@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,8 +12,11 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // dump returns everything in the file of b, as text.
@@ -284,6 +288,67 @@ func TestDefragmentFails(t *testing.T) {
 	}
 	c.step(10)
 	c.commit(t, true)
+}
+
+// A compaction during a defragmentation can rewrite the whole copy in one step. That step leaves the reserve, too.
+func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
+	for _, every := range []int64{2, 3000} {
+		free := int64(1 << 40)
+		b := open(t, newPath(t), Options{NoSync: true, FreeSpace: func(string) (int64, error) { return free, nil }})
+		var doomed []RowID
+		for i := range int64(6000) {
+			if b.AppendRow(rev(i+1), false, make([]byte, 1000)); i%every == 0 {
+				doomed = append(doomed, RowID{Revision: rev(i + 1)})
+			}
+		}
+		must(t, b.Commit(Position{Index: 1}, true))
+		c, err := b.newCopy()
+		must(t, err)
+		b.defrag.log.Store(c.log)
+		_, err = b.copyStep(c, math.MaxInt)
+		must(t, err)
+		b.DeleteRows(doomed)
+		must(t, b.Commit(Position{Index: 2}, true))
+		_, used := b.Size()
+		free = vfs.Reserve(used) + 1<<20
+		if _, err := b.copyStep(c, math.MaxInt); errors.Is(err, syscall.ENOSPC) != (every == 2) {
+			t.Errorf("a step that removes %d rows: %v", len(doomed), err)
+		}
+		must(t, c.to.Close())
+	}
+}
+
+// A copy has no free pages. On a full disk, a commit to it waits until the replaced file has returned its space.
+func TestCommitAfterDefragmentOnFullDisk(t *testing.T) {
+	var b *Backend
+	var full atomic.Bool
+	b = open(t, newPath(t), Options{
+		NoSync: true,
+		FreeSpace: func(string) (int64, error) {
+			if full.Load() {
+				return 2 << 20, nil
+			}
+			return 1 << 40, nil
+		},
+		CommitBy: func(write func() error) error {
+			if full.Load() && b.sealed.bytes > 2<<20 {
+				select {
+				case <-b.defrag.replaced:
+				default:
+					return syscall.ENOSPC
+				}
+			}
+			return write()
+		},
+	})
+	reader := b.View()
+	must(t, b.Defragment(t.Context()))
+	full.Store(true)
+	b.AppendRow(rev(1), false, make([]byte, 1000))
+	must(t, b.Commit(Position{Index: 1}, true)) // it fits, so it does not wait
+	time.AfterFunc(100*time.Millisecond, reader.Release)
+	b.AppendRow(rev(2), false, make([]byte, 3<<20))
+	must(t, b.Commit(Position{Index: 2}, true))
 }
 
 // The log of changes has a bound.

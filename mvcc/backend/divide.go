@@ -2,9 +2,12 @@ package backend
 
 import (
 	"bytes"
+	"iter"
 	"path/filepath"
 	"runtime/debug"
 	"time"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -15,8 +18,11 @@ const neighbors = 4
 // partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
 const partFraction = 16
 
-// readerPatience is the longest wait of awaitReaders.
+// readerPatience is the longest wait of a commit for readers.
 const readerPatience = 30 * time.Second
+
+// readerCheck is the interval of checks during that wait.
+const readerCheck = 5 * time.Millisecond
 
 // divide returns the part of t to write now, and the rest or nil. To remove a row, bbolt copies the other rows of
 // its page, and frees the page only after the commit. So on a nearly full disk, a compaction needs several commits,
@@ -57,7 +63,7 @@ func (b *Backend) awaitReaders(free int64) {
 		return
 	}
 	db := b.db.Load()
-	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
 		stats := db.Stats()
 		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < free/partFraction { // one is the current view
 			return
@@ -82,41 +88,59 @@ func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 		return len(rows)
 	}
 	defer db.end(tx)
-	c := tx.Bucket([]byte(BucketKey.String())).Cursor()
-	gone := make(map[string]bool, len(rows))
-	for _, id := range rows {
-		key := EncodeRowKey(id)
-		gone[string(key.Bytes())] = true
-	}
-	var counted []byte // key of the last row whose size was counted
-	for i, id := range rows {
-		if i > 0 && id.Compare(rows[i-1].Revision) < 0 { // the next compaction begins
-			return i
-		}
-		key := EncodeRowKey(id)
-		k, v := c.Seek(key.Bytes())
-		inRun := i == 0
-		for j := range neighbors {
-			if k, v = c.Prev(); k == nil {
-				k, v = c.First()
-				break
-			}
-			inRun = inRun || j == 0 && gone[string(k)]
-		}
-		if bytes.Compare(k, counted) > 0 {
-			limit -= 2 * int64(db.Info().PageSize) // a page of small rows, and one to merge it with
-		}
-		for j := 0; j <= 2*neighbors && k != nil; j++ {
-			if bytes.Compare(k, counted) > 0 {
-				if counted = k; !gone[string(k)] {
-					limit -= int64(elementSize + len(k) + len(v))
-				}
-			}
-			k, v = c.Next()
-		}
-		if limit < 0 && !inRun {
+	for i, r := range removals(tx, rows) {
+		if limit -= r.copies; r.restarts || limit < 0 && !r.inRun {
 			return i
 		}
 	}
 	return len(rows)
+}
+
+// removal is the estimate for the removal of one row, in the same commit as the rows before it.
+type removal struct {
+	copies   int64 // bytes that bbolt copies in addition
+	inRun    bool  // the row is the first one, or follows a removed one in the file
+	restarts bool  // the row is the first of another compaction
+}
+
+// removals yields an estimate for each of the rows. It panics if the file is damaged.
+func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
+	return func(yield func(int, removal) bool) {
+		c := tx.Bucket([]byte(BucketKey.String())).Cursor()
+		gone := make(map[string]bool, len(rows))
+		for _, id := range rows {
+			key := EncodeRowKey(id)
+			gone[string(key.Bytes())] = true
+		}
+		var counted []byte // key of the last row whose size was counted
+		for i, id := range rows {
+			r := removal{inRun: i == 0, restarts: i > 0 && id.Compare(rows[i-1].Revision) < 0}
+			if r.restarts {
+				counted = nil
+			}
+			key := EncodeRowKey(id)
+			k, v := c.Seek(key.Bytes())
+			for j := range neighbors {
+				if k, v = c.Prev(); k == nil {
+					k, v = c.First()
+					break
+				}
+				r.inRun = r.inRun || j == 0 && gone[string(k)]
+			}
+			if bytes.Compare(k, counted) > 0 {
+				r.copies += 2 * int64(tx.DB().Info().PageSize) // a page of small rows, and one to merge it with
+			}
+			for j := 0; j <= 2*neighbors && k != nil; j++ {
+				if bytes.Compare(k, counted) > 0 {
+					if counted = k; !gone[string(k)] {
+						r.copies += int64(elementSize + len(k) + len(v))
+					}
+				}
+				k, v = c.Next()
+			}
+			if !yield(i, r) {
+				return
+			}
+		}
+	}
 }

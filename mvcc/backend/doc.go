@@ -60,8 +60,9 @@
 // defragmentation begin, so there are never more than three files.
 //
 // A copy that fails, for example because the disk gets full, has no other effect. Defragment stops before it
-// uses the last free space of the disk, because a commit needs some. Whoever replaces the file at the
-// backend's path must call [Backend.StopDefragment] before, or the copy would replace the newer file.
+// uses the last free space of the disk, because a commit needs some. A commit that needs more waits until the
+// old file is closed. Whoever replaces the file at the backend's path must call [Backend.StopDefragment]
+// before, or the copy would replace the newer file.
 //
 // # The saved index and unchecked leaves
 //
