@@ -365,7 +365,7 @@ func (b *Backend) Close() error {
 		b.state.Store(&state{})
 		b.mu.Unlock()
 		old.file.dispose()
-		<-b.defrag.replaced
+		<-b.Replaced()
 		if err := b.db.Load().close(); err != nil {
 			b.closeE = fmt.Errorf("data file %s: close: %w", b.path, err)
 		}

@@ -32,22 +32,26 @@ var ErrDefragStopped = errors.New("the file is being closed or replaced")
 
 // defrag is the state that the callers of Defragment share with the committer.
 type defrag struct {
-	turn   chan struct{}             // contains a value while a defragmentation runs, and after StopDefragment
-	copies chan *fileCopy            // complete except for the last step; to the committer
-	log    atomic.Pointer[changeLog] // not nil while a defragmentation runs
-	// replaced is closed when the file that the last defragmentation has replaced is closed. The
-	// committer sets it during a turn.
-	replaced chan struct{}
+	turn     chan struct{}                 // contains a value while a defragmentation runs, and after StopDefragment
+	copies   chan *fileCopy                // complete except for the last step; to the committer
+	log      atomic.Pointer[changeLog]     // not nil while a defragmentation runs
+	replaced atomic.Pointer[chan struct{}] // see Replaced; the committer sets it during a turn
 
 	halt chan struct{} // closed by StopDefragment
 	once sync.Once
 }
 
 func newDefrag() *defrag {
-	d := &defrag{turn: make(chan struct{}, 1), copies: make(chan *fileCopy), replaced: make(chan struct{}), halt: make(chan struct{})}
-	close(d.replaced)
+	d := &defrag{turn: make(chan struct{}, 1), copies: make(chan *fileCopy), halt: make(chan struct{})}
+	closed := make(chan struct{})
+	close(closed)
+	d.replaced.Store(&closed)
 	return d
 }
+
+// Replaced returns a channel that is closed when the file that the last defragmentation has replaced is closed. Until
+// then, that file takes space on the disk.
+func (b *Backend) Replaced() <-chan struct{} { return *b.defrag.replaced.Load() }
 
 // Defragment replaces the file by a copy without free pages, see the package comment. Any goroutine may call
 // it. If another call is running, it waits for its end. After an error the file is as before, unless Err
@@ -71,7 +75,7 @@ func (b *Backend) defragment(ctx context.Context) error {
 	}
 	defer func() { <-d.turn }()
 	select { // readers may still use the file before the last one
-	case <-d.replaced:
+	case <-b.Replaced():
 	case <-d.halt:
 		return ErrDefragStopped
 	case <-ctx.Done():
@@ -170,7 +174,7 @@ func (b *Backend) checkSpace(more int64) error {
 func (b *Backend) awaitReplaced(t *batch) {
 	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
 		select {
-		case <-b.defrag.replaced:
+		case <-b.Replaced():
 			return
 		default:
 		}
@@ -203,7 +207,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 	}
 	c.installed = true
 	old, closed := b.db.Swap(newDataFile(c.to, c.file)), make(chan struct{})
-	b.defrag.replaced = closed
+	b.defrag.replaced.Store(&closed)
 	b.mapped = c.mapped
 	b.index.current.Store(false) // it has the sizes of other pages
 	err = errors.Join(err, b.renew(false))

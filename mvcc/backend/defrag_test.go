@@ -333,7 +333,7 @@ func TestCommitAfterDefragmentOnFullDisk(t *testing.T) {
 		CommitBy: func(write func() error) error {
 			if full.Load() && b.sealed.bytes > 2<<20 {
 				select {
-				case <-b.defrag.replaced:
+				case <-b.Replaced():
 				default:
 					return syscall.ENOSPC
 				}

@@ -88,4 +88,5 @@ type File interface {
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)
 	Defragment(ctx context.Context) error
+	Replaced() <-chan struct{}
 }

@@ -1,6 +1,9 @@
 package space
 
 import (
+	"context"
+	"time"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -15,18 +18,31 @@ const (
 	tombstoneOverhead = 48
 	// keySample is the number of keys from which the length of those in a range is estimated.
 	keySample = 1000
+	// replacedPatience is how long a deletion waits for the space of a file that a defragmentation has replaced.
+	replacedPatience = 5 * time.Second
 )
 
 // admitDeletions returns an error if the tombstones of a request would leave no space for the compaction that
 // removes them. The member would fail to write them, again after each start.
-func (r *Reserve) admitDeletions(req any) error {
+func (r *Reserve) admitDeletions(ctx context.Context, req any) error {
 	if u := r.last.Load(); u.room() > 2*u.inUse { // enough to delete everything
 		return nil
 	}
 	need := r.tombstones(req)
-	if need == 0 {
+	if need == 0 || r.spare(need) == nil {
 		return nil
 	}
+	select {
+	case <-r.data.File().Replaced():
+	case <-time.After(replacedPatience):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return r.spare(need)
+}
+
+// spare returns an error unless the disk can spare need bytes for tombstones.
+func (r *Reserve) spare(need int64) error {
 	u := r.measure()
 	have := u.usable() / 2
 	if u.keepsReserve() {

@@ -55,7 +55,7 @@ type Quota struct {
 // not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
 // first.
 func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
-	if err := q.Reserve.admitDeletions(r); err != nil || cost == 0 {
+	if err := q.Reserve.admitDeletions(ctx, r); err != nil || cost == 0 {
 		return err
 	}
 	if !q.reached(float64(q.Bytes - cost)) {
