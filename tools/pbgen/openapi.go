@@ -56,14 +56,18 @@ func openAPI(files linker.Files) (string, error) {
 			what += " This is another path of the same method."
 		}
 		described[id] = true
-		doc.Paths[p.path] = object{"post": object{
+		post := object{
 			"tags": []string{service}, "operationId": id, "description": what,
 			"requestBody": object{"content": jsonContent(request)},
 			"responses": object{
 				"200":     object{"description": "The response.", "content": jsonContent(response)},
 				"default": object{"$ref": "#/components/responses/Error"},
 			},
-		}}
+		}
+		if service == "KV" && (name == "Put" || name == "DeleteRange" || name == "Txn") {
+			post["parameters"] = []object{{"$ref": "#/components/parameters/IdempotencyKey"}}
+		}
+		doc.Paths[p.path] = object{"post": post}
 	}
 	var b strings.Builder
 	e := json.NewEncoder(&b)
