@@ -1,0 +1,19 @@
+// Package large has a benchmark that maintains a cluster with much data under load. It needs Linux.
+// docs/performance.md describes the method.
+//
+//	go test ./bench/large -bench . -benchtime 1x -mb 8000
+//
+// The data is in the system's temporary directory, which TMPDIR sets. An interrupted run leaves it
+// there.
+//
+// # Terms
+//
+// A step is one task of an operator, such as a backup. The load is what clients do during all steps.
+// A tally is what the load and the monitor have observed during one step.
+//
+// # Goroutines and locks
+//
+// The goroutine of the benchmark runs the steps, and only it starts and stops members. The monitor
+// is a goroutine that samples the memory and prints the progress. The load has goroutines for the
+// puts, reads, watch and leases of each client. They all write to the tally, under run.mu.
+package large
