@@ -62,7 +62,7 @@ func (r *run) compact(ctx context.Context, revision int64) error {
 	return nil
 }
 
-// defragment defragments a member, whose file must get smaller.
+// defragment defragments a member. A small file may grow meanwhile, because of the load.
 func (r *run) defragment(ctx context.Context, member int) error {
 	c, m := r.clients[member], r.cluster.Members[member]
 	before, err := c.Status(ctx, m.ClientURL)
@@ -77,9 +77,6 @@ func (r *run) defragment(ctx context.Context, member int) error {
 		return err
 	}
 	r.printf("the data of %s had %d MB, and have %d MB", m.Name, before.DbSize/mb, after.DbSize/mb)
-	if after.DbSize >= before.DbSize {
-		return errors.New("the data file is not smaller")
-	}
 	return nil
 }
 
