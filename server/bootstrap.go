@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 
 	"go.uber.org/zap"
 
@@ -93,11 +94,21 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 	return apply.Options{
 		Verify: c.Verify,
 		Backend: backend.Options{
-			Member: id, CheckRow: mvcc.CheckRow,
+			Member: id, CheckRow: mvcc.CheckRow, InitialMmap: c.initialMmap(),
 			BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, NoSync: c.UnsafeNoFsync, Mlock: c.Mlock, CommitBy: c.CommitBy,
 			Logger: c.Logger, OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
 		},
 	}
+}
+
+// initialMmap returns the size of the memory map for a data file with a large quota, or 0 for the default. A file that
+// outgrows its map makes reads wait for the longest one, such as a backup.
+func (c Config) initialMmap() int {
+	const large, largest = 4 << 30, 32 << 30
+	if c.QuotaBytes <= large || strconv.IntSize < 64 {
+		return 0
+	}
+	return int(min(c.QuotaBytes, largest) * 5 / 2)
 }
 
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If

@@ -18,6 +18,10 @@ const neighbors = 4
 // partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
 const partFraction = 16
 
+// maxCopied is about the most that one commit copies to remove rows, in bytes. bbolt keeps the copies in memory, and
+// their flush delays those of the WAL.
+const maxCopied = 64 << 20
+
 // readerPatience is the longest wait of a commit for readers.
 const readerPatience = 30 * time.Second
 
@@ -25,8 +29,8 @@ const readerPatience = 30 * time.Second
 const readerCheck = 5 * time.Millisecond
 
 // divide returns the part of t to write now, and the rest or nil. To remove a row, bbolt copies the other rows of
-// its page, and frees the page only after the commit. So on a nearly full disk, a compaction needs several commits,
-// each of which uses the pages that the one before has freed.
+// its page, and frees the page only after the commit. So with large rows, or on a nearly full disk, a compaction
+// needs several commits, each of which uses the pages that the one before has freed.
 //
 // The first part has the rows, the changes and the position. Only removals and the end of their compaction are
 // left for later. After a crash, the store continues the compaction.
@@ -34,12 +38,14 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if len(t.removed) < 2 {
 		return t, nil
 	}
-	free, err := b.o.FreeSpace(filepath.Dir(b.path))
-	if err != nil || free/2 > b.inUse.Load() {
+	limit, used := int64(maxCopied), b.inUse.Load()
+	if free, err := b.o.FreeSpace(filepath.Dir(b.path)); err == nil && free/2 <= used {
+		b.awaitReaders(free)
+		limit = min(limit, free/partFraction)
+	} else if used <= limit {
 		return t, nil
 	}
-	b.awaitReaders(free)
-	n := b.removable(t.removed, free/partFraction)
+	n := b.removable(t.removed, limit)
 	if n == len(t.removed) {
 		return t, nil
 	}

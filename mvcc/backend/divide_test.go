@@ -47,3 +47,23 @@ func TestRemovalOnFullDisk(t *testing.T) {
 		}
 	}
 }
+
+// With any amount of space, one commit copies only a bounded part of the rows beside the removed ones.
+func TestRemovalOfLargeRows(t *testing.T) {
+	const size = 256 << 10
+	b := open(t, newPath(t), Options{NoSync: true, FreeSpace: func(string) (int64, error) { return 1 << 50, nil }})
+	row := make([]byte, size)
+	var doomed []RowID
+	for i := range int64(3 * maxCopied / size) {
+		if b.AppendRow(rev(i+1), false, row); i%4 == 0 {
+			doomed = append(doomed, RowID{Revision: rev(i + 1)})
+		}
+	}
+	must(t, b.Commit(Position{Index: 1}, true))
+	before, _ := b.Size()
+	b.DeleteRows(doomed)
+	must(t, b.Commit(Position{Index: 2}, true))
+	if after, used := b.Size(); after-before > maxCopied*5/4 || used > before*4/5 {
+		t.Errorf("the file has grown from %d to %d bytes, of which %d are used", before, after, used)
+	}
+}
