@@ -57,11 +57,29 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 
 // complete fills a new file, makes it durable and closes it.
 func complete(f *os.File, fill func(w io.Writer) error) error {
-	err := fill(f)
+	err := fill(&steady{to: f})
 	if err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+// syncBytes is the number of bytes after which a file is synced while it is written. Otherwise the system would write
+// much at once, and delay the fsyncs of a member on the same disk.
+const syncBytes = 8 << 20
+
+// steady writes to a file, and syncs it from time to time.
+type steady struct {
+	to      *os.File
+	pending int // bytes since the last sync
+}
+
+func (s *steady) Write(p []byte) (int, error) {
+	n, err := s.to.Write(p)
+	if s.pending += n; err == nil && s.pending >= syncBytes {
+		s.pending, err = 0, s.to.Sync()
+	}
+	return n, err
 }
 
 // writeInto writes to an existing file that is not regular.

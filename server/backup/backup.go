@@ -69,9 +69,6 @@ const (
 	timeFormat = "20060102T150405Z"
 	// longestRetry is the longest time after which a failed attempt is repeated.
 	longestRetry = 10 * time.Minute
-	// syncBytes is the number of bytes after which a file is synced while it is written. Otherwise the
-	// system would write much at once, and delay the fsyncs of the WAL.
-	syncBytes = 8 << 20
 )
 
 // saver is the state of Run.
@@ -151,7 +148,7 @@ func (s *saver) save(ctx context.Context, now time.Time) (path string, size int6
 		return "", 0, err
 	}
 	err = snapshot.Write(path, func(w io.Writer) error {
-		return snapshot.WriteSum(&steady{ctx: ctx, to: w}, image)
+		return snapshot.WriteSum(stoppable{ctx: ctx, to: w}, image)
 	})
 	if err != nil {
 		return "", 0, err
@@ -250,22 +247,15 @@ func (o *Options) removeParts() error {
 	return nil
 }
 
-// steady writes to a file and syncs it from time to time. It stops when ctx ends.
-type steady struct {
-	ctx     context.Context
-	to      io.Writer
-	pending int // bytes since the last sync
+// stoppable is a writer that fails when ctx has ended.
+type stoppable struct {
+	ctx context.Context
+	to  io.Writer
 }
 
-func (s *steady) Write(p []byte) (int, error) {
+func (s stoppable) Write(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
-	n, err := s.to.Write(p)
-	s.pending += n
-	if f, ok := s.to.(*os.File); ok && err == nil && s.pending >= syncBytes {
-		s.pending = 0
-		err = f.Sync()
-	}
-	return n, err
+	return s.to.Write(p)
 }
