@@ -88,6 +88,21 @@ func TestPackageFiles(t *testing.T) {
 	}
 }
 
+// needrestart evaluates its configuration as Perl, and ignores the processes whose program is in the blacklist, whatever
+// their unit is.
+func TestNeedrestart(t *testing.T) {
+	needs(t, "perl")
+	const script = `use strict;
+		my %nrconf = (blacklist => [qr(^/usr/bin/sudo$)]);
+		eval shift; die $@ if $@;
+		print join " ", grep { my $program = $_; !grep { $program =~ $_ } @{$nrconf{blacklist}} } @ARGV`
+	restarted := output(t, command("perl", "-e", script, read(t, root, "tools/dist/files/needrestart.conf"),
+		"/usr/bin/coordd", "/usr/bin/coordd.dpkg-new", "/usr/bin/sudo", "/usr/bin/etcd"))
+	if restarted != "/usr/bin/etcd" {
+		t.Errorf("needrestart would restart %s", restarted)
+	}
+}
+
 // TestPackageCluster follows three machines from the installation to the purge.
 func TestPackageCluster(t *testing.T) {
 	needs(t)
