@@ -12,6 +12,8 @@ x-member: &member
   build: {context: ../.., dockerfile: tools/dist/Dockerfile}
   user: "65532:65532"
   read_only: true
+  # A large revert and a snapshot for etcd need temporary files.
+  tmpfs: ["/tmp:mode=1777"]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped

@@ -186,6 +186,7 @@ func (k *kubelet) command(ctx context.Context, p pod, c container) (*exec.Cmd, e
 	}
 	cmd := exec.CommandContext(ctx, k.program)
 	cmd.SysProcAttr, cmd.Env = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, []string{"COORDD_VERIFY=" + os.Getenv("COORDD_VERIFY")}
+	cmd.Env = append(cmd.Env, "TMPDIR="+paths.Replace("/tmp"))
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 30*time.Second
 	variables := []string{"$$", "$"}
 	for _, e := range c.Env {

@@ -164,6 +164,7 @@ type probe struct {
 
 type volume struct {
 	Name                  string
+	EmptyDir              *struct{}
 	PersistentVolumeClaim struct{ ClaimName string }
 	Secret                struct {
 		SecretName string

@@ -215,6 +215,8 @@ func plain(s *site) {
 	s.run("helm install store examples/helm/coordd --set image.repository=coordd,image.tag=v1",
 		"kubectl exec -it store-0 -- coordd put greeting hello")
 	first := s.serves(3)
+	// This command needs a temporary directory.
+	s.run("kubectl exec -it store-0 -- coordd snapshot save - --for-etcd 3.6 --endpoints http://store-0.store-members.plain.svc:2379")
 	s.issue("own", "*.store-members.plain.svc")
 	secure := upgrade + "--set tls.peers.enabled=true,tls.peers.secret=own,tls.clients.enabled=true,tls.clients.secret=own,tls.clients.requireCertificate=false"
 	stop := `--set-json 'offline.args=["version"]'`

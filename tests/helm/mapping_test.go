@@ -40,9 +40,13 @@ func (k *kubelet) mount(p pod, c container) (*strings.Replacer, error) {
 	dirs := map[string]string{}
 	for _, v := range p.Spec.Volumes {
 		var err error
-		if v.Secret.SecretName != "" {
+		switch {
+		case v.EmptyDir != nil:
+			dirs[v.Name] = filepath.Join(k.dir, p.Metadata.UID+"-"+v.Name)
+			err = os.MkdirAll(dirs[v.Name], 0o700)
+		case v.Secret.SecretName != "":
 			dirs[v.Name], err = k.secretDir(p, v)
-		} else {
+		default:
 			dirs[v.Name], err = k.claimDir(v.PersistentVolumeClaim.ClaimName)
 		}
 		if err != nil {
@@ -56,7 +60,7 @@ func (k *kubelet) mount(p pod, c container) (*strings.Replacer, error) {
 		}
 		paths = append(paths, m.MountPath, dirs[m.Name])
 	}
-	for _, outside := range []string{"/var/", "/etc/"} { // the root file system is read-only
+	for _, outside := range []string{"/var/", "/etc/", "/tmp"} { // the root file system is read-only
 		paths = append(paths, outside, os.DevNull+outside)
 	}
 	return strings.NewReplacer(paths...), nil

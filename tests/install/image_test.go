@@ -128,6 +128,7 @@ func TestImageInCompose(t *testing.T) {
 		Services map[string]struct {
 			User        string
 			Command     []string
+			Tmpfs       []string
 			Environment map[string]string
 			Healthcheck struct{ Test []string }
 		}
@@ -141,6 +142,9 @@ func TestImageInCompose(t *testing.T) {
 		service := file.Services[fmt.Sprint("m", i+1)]
 		if c = img.unpack(t, service.User); c.uid == 0 {
 			t.Error("the compose file runs a member as root")
+		}
+		if !slices.Contains(service.Tmpfs, "/tmp:mode=1777") {
+			t.Error("the root file system is read-only, and the member has no directory for temporary files")
 		}
 		member := c.run(strings.Fields(local.Replace(strings.Join(service.Command, " ")))...)
 		for name, value := range service.Environment {

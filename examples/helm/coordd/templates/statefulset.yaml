@@ -111,6 +111,7 @@ spec:
           resources: {{ .Values.resources | toJson }}
           volumeMounts:
             {{- include "coordd.dataMounts" . | nindent 12 }}
+            - {name: tmp, mountPath: /tmp}
             {{- range $use := list "clients" "peers" }}
             {{- if (index $.Values.tls $use).enabled }}
             {{- include "coordd.tlsMount" $use | nindent 12 }}
@@ -119,8 +120,9 @@ spec:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
-      {{- if or .Values.tls.clients.enabled .Values.tls.peers.enabled .Values.extraVolumes }}
       volumes:
+        # The root file system is read-only, but a large revert and a snapshot for etcd need temporary files.
+        - {name: tmp, emptyDir: {}}
         {{- range $use := list "clients" "peers" }}
         {{- if (index $.Values.tls $use).enabled }}
         {{- include "coordd.tlsVolume" (list $ $use) | nindent 8 }}
@@ -129,7 +131,6 @@ spec:
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
-      {{- end }}
   # Kubernetes keeps these volumes when their pods are gone. Otherwise, stopping all members would delete the data.
   volumeClaimTemplates:
     {{- range $use := .Values.backups.enabled | ternary (list "data" "backups") (list "data") }}
