@@ -53,7 +53,7 @@ func clusterSettings(t *table, c *Config) {
 	t.add("initial-cluster", text(&c.InitialCluster), "members of a new cluster, as name=url,name=url; a member with several URLs is repeated; empty stands for this member alone")
 	t.add("initial-cluster-state", choice(&c.ClusterState, "new", "existing"), "new to create a cluster, or existing to join one")
 	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs").emptyCounts = true
-	t.add("join", list(&c.Join), "addresses of all members, instead of initial-cluster: host:port, or dns://host:port for all addresses of a DNS name; a member without data joins the cluster that it finds there")
+	t.add("join", list(&c.Join), "peer addresses of all members, instead of initial-cluster: host:port, or dns://host:port for all addresses of a DNS name; a member without data joins the cluster that it finds there")
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")

@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
 )
 
 const noMixing = "etcd and coordd cannot be members of one cluster: replace etcd by coordd on all members, which then take over its data"
@@ -20,9 +22,16 @@ var ErrEtcd = errors.New("the peer is etcd; " + noMixing)
 // errNotMember is wrapped by the error for an HTTP server that knows no streams.
 var errNotMember = errors.New("is this the peer URL of a member?")
 
-// explain returns ErrEtcd if that is why a call to url has failed, and otherwise err.
+// errClientPort replaces the refusal of a client port. That refusal may quote the reason why the caller waits, which
+// would then grow with each call.
+var errClientPort = errors.New("this is the port of a member for clients: use its peer port, which is usually 2380")
+
+// explain returns ErrEtcd or errClientPort if that is why a call to url has failed, and otherwise err.
 func (d Dialing) explain(ctx context.Context, url string, err error) error {
 	s := status.Convert(err)
+	if strings.HasPrefix(s.Message(), errs.NotReady) {
+		return errClientPort
+	}
 	broken := s.Code() == codes.Unavailable && !strings.Contains(s.Message(), "while dialing") &&
 		!strings.HasPrefix(s.Message(), "peer: ") && !strings.Contains(s.Message(), "certificate")
 	if (broken || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember)) && d.isEtcd(ctx, url) {
