@@ -43,6 +43,21 @@ func healthy(n int) *coorddpb.DescribeResponse {
 	return d
 }
 
+// A snapshot was restored as a cluster of one member on several machines, so they all have the same ids.
+func TestCopyThatStandsAside(t *testing.T) {
+	aside := healthy(1)
+	aside.Members[0].Report.Aside = "another one serves"
+	for _, answers := range [][]Answer{
+		{{Endpoint: "a", Description: healthy(1)}, {Endpoint: "b", Description: aside}},
+		{{Endpoint: "b", Description: aside}, {Endpoint: "a", Description: healthy(1)}},
+	} {
+		found := slices.DeleteFunc(Examine(answers, nil), func(f Finding) bool { return f.Check != "stands-aside" })
+		if len(found) != 1 || found[0].Severity != Broken || !strings.HasPrefix(found[0].Seen, "the member at b stands aside") {
+			t.Errorf("%+v", found)
+		}
+	}
+}
+
 func TestFindings(t *testing.T) {
 	type described = *coorddpb.DescribeResponse
 	grow := func(d described, compacted int64) {

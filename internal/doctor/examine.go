@@ -56,6 +56,7 @@ type Answer struct {
 type exam struct {
 	*cluster
 	endpoints []string // that have answered for the cluster
+	answers   []Answer // of those endpoints
 	flags     []string
 	findings  []Finding
 }
@@ -75,7 +76,7 @@ func Examine(answers []Answer, flags []string) []Finding {
 	switch sides := groupByCluster(answers); len(sides) {
 	case 0:
 	case 1:
-		e.cluster = newCluster(merge(sides[0]))
+		e.cluster, e.answers = newCluster(merge(sides[0])), sides[0]
 		for _, a := range sides[0] {
 			e.endpoints = append(e.endpoints, a.Endpoint)
 		}
@@ -115,10 +116,15 @@ func differ(a, b *coorddpb.DescribeResponse) bool {
 	return a.GetHeader().GetClusterId() != b.GetHeader().GetClusterId() || a.Origin != 0 && b.Origin != 0 && a.Origin != b.Origin
 }
 
-// merge returns the description by the most advanced member, with the reports that only the others
-// have got.
+// merge returns the description by the most advanced member that does not stand aside, with the reports
+// that only the others have got.
 func merge(answers []Answer) *coorddpb.DescribeResponse {
-	applied := func(a Answer) uint64 { return newCluster(a.Description).self.now().GetAppliedIndex() }
+	applied := func(a Answer) uint64 {
+		if self := newCluster(a.Description).self; self.Report.GetAside() == "" {
+			return self.now().GetAppliedIndex()
+		}
+		return 0
+	}
 	d := proto.CloneOf(slices.MaxFunc(answers, func(a, b Answer) int { return cmp.Compare(applied(a), applied(b)) }).Description)
 	for _, a := range answers {
 		other := newCluster(a.Description)

@@ -10,9 +10,21 @@ import (
 	"github.com/coordd/coordd/internal/keytext"
 )
 
+// copiesAside returns the endpoints that stand aside, while the cluster has another process with their member's id.
+func (e *exam) copiesAside() (all []*member) {
+	for _, a := range e.answers {
+		self := newCluster(a.Description).self
+		if known := e.byID(self.id); self.Report.GetAside() != "" && (known == nil || known.Report.GetAside() == "") {
+			self.name = "the member at " + a.Endpoint
+			all = append(all, self)
+		}
+	}
+	return all
+}
+
 // sides reports members that know of another cluster in the place of theirs.
 func (e *exam) sides() {
-	for _, m := range e.members {
+	for _, m := range slices.Concat(e.members, e.copiesAside()) {
 		if why := m.Report.GetAside(); why != "" {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
 				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
