@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/apply"
@@ -42,10 +44,30 @@ func Open(path string, timeout time.Duration) (*File, error) {
 // useAnother replaces the advice for members in an error of opening a file by that for snapshots.
 func useAnother(err error) error {
 	var damage *backend.DamagedError
-	if errors.As(err, &damage) {
-		return fmt.Errorf("cannot read %s: %w; use another snapshot", damage.Path, damage.Err)
+	if !errors.As(err, &damage) {
+		return err
 	}
-	return err
+	if program := compressor(damage.Path); program != "" {
+		return fmt.Errorf("cannot read %s: it is compressed; decompress it with %s -d first", damage.Path, program)
+	}
+	return fmt.Errorf("cannot read %s: %w; use another snapshot", damage.Path, damage.Err)
+}
+
+// compressor returns the program that has compressed a file, or "".
+func compressor(path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = f.Close() }() // only read
+	var head [6]byte
+	_, _ = io.ReadFull(f, head[:]) // the rest of a short file stays zero
+	for magic, program := range map[string]string{"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ\x00": "xz", "BZh": "bzip2"} {
+		if strings.HasPrefix(string(head[:]), magic) {
+			return program
+		}
+	}
+	return ""
 }
 
 // Close closes the file.

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -92,6 +93,25 @@ func TestFileIsNotChanged(t *testing.T) {
 	}
 	if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
 		t.Errorf("the file has changed: %v", err)
+	}
+}
+
+// A compressed snapshot is not called damaged.
+func TestCompressed(t *testing.T) {
+	path := save(t, 10)
+	data, err := os.ReadFile(path)
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, failed := w.Write(data)
+	if err := errors.Join(err, failed, w.Close(), os.WriteFile(path, append(packed.Bytes(), make([]byte, sector-packed.Len()%sector)...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, opened := Open(path, time.Second)
+	_, restored := Restore(restoring(path, filepath.Join(t.TempDir(), "new")))
+	for _, err := range []error{Verify(path, nil), opened, restored} {
+		if err == nil || !strings.Contains(err.Error(), "decompress it with gzip") {
+			t.Error(err)
+		}
 	}
 }
 
