@@ -20,7 +20,7 @@ x-member: &member
   environment:
     COORDD_JOIN: m1:2380,m2:2380,m3:2380
     COORDD_EXPECT: "3"
-    COORDD_DATA_DIR: /var/lib/coordd
+    COORDD_DATA_DIR: /var/lib/coordd/data
     COORDD_LISTEN_PEER_URLS: http://0.0.0.0:2380
     COORDD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
     COORDD_AUTO_COMPACTION_RETENTION: 1h

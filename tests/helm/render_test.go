@@ -84,18 +84,21 @@ func TestLint(t *testing.T) {
 
 func TestWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"image.repository=":         "set image.repository",
-		"image.tag=1":               "tag",
-		"replicas=4":                "replicas",
-		"replica=3":                 "replica",
-		"data.directory=../x":       "directory",
-		"fullnameOverride=1st":      "set fullnameOverride",
-		"tls.peers.enabled=true":    "set tls.peers.secret or tls.certManager.issuer",
-		"tls.clients.secret=s":      "set tls.clients.enabled",
-		"auth.enabled=true":         "set auth.secret",
-		"compaction.mode=revision":  "a number of revisions",
-		"offline.member=3":          "below replicas",
-		"monitoring.rules=file.yml": "with --set-file",
+		"image.repository=":           "set image.repository",
+		"image.tag=1":                 "tag",
+		"replicas=4":                  "replicas",
+		"replica=3":                   "replica",
+		"data.directory=../x":         "directory",
+		"fullnameOverride=1st":        "set fullnameOverride",
+		"tls.peers.enabled=true":      "set tls.peers.secret or tls.certManager.issuer",
+		"tls.clients.secret=s":        "set tls.clients.enabled",
+		"auth.enabled=true":           "set auth.secret",
+		"auth.secret=root":            "set auth.enabled",
+		"tls.certManager.issuer=ca":   "set tls.clients.enabled",
+		"image.repository=r/coordd:1": "move it to image.tag",
+		"compaction.mode=revision":    "a number of revisions",
+		"offline.member=3":            "below replicas",
+		"monitoring.rules=file.yml":   "with --set-file",
 	} {
 		if out, err := helm(t, "template", "store", chart, image, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
 			t.Errorf("%s: want an error with %q, got %v", values, want, err)

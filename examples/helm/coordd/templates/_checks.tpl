@@ -30,6 +30,15 @@ The annotation has the number while the members are stopped.
 {{- fail (printf "tls.%s.secret has no effect: set tls.%s.enabled to true" $use $use) }}
 {{- end }}
 {{- end }}
+{{- if and .Values.tls.certManager.issuer (not .Values.tls.clients.enabled) (not .Values.tls.peers.enabled) }}
+{{- fail "tls.certManager.issuer has no effect: set tls.clients.enabled or tls.peers.enabled to true" }}
+{{- end }}
+{{- if and .Values.auth.secret (not .Values.auth.enabled) }}
+{{- fail "auth.secret has no effect: set auth.enabled to true" }}
+{{- end }}
+{{- if regexMatch "[:@][^/]*$" .Values.image.repository }}
+{{- fail "image.repository contains a tag: move it to image.tag" }}
+{{- end }}
 {{- if and .Values.auth.enabled (not .Values.auth.secret) }}
 {{- fail "root has no password: set auth.secret to the name of a Secret with it" }}
 {{- end }}
