@@ -161,7 +161,9 @@ func (p *pass) deliver(events []*event, last int64) {
 				return
 			case w.prevKV:
 				if withPrev == nil {
-					withPrev = e.withPrev(p.store)
+					if withPrev = e.withPrev(p.store, w.stream); withPrev == nil {
+						return
+					}
 					p.bytes += withPrev.size()
 				}
 				got = withPrev

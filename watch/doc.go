@@ -25,7 +25,8 @@
 // events. If a watcher asked for previous pairs, Publish makes a second encoding with that pair. All watchers share the
 // two encodings. An index finds the watchers of a key: a map for single keys, and an interval tree for ranges. Each match
 // adds an entry to the queue of the watcher's stream. At the end of the batch, Publish wakes each stream with new entries
-// once. While the hub has no watchers, Publish does nothing but count revisions.
+// once. While the hub has no watchers, Publish does nothing but count revisions. If a previous pair cannot be read, the
+// streams that need it end with that error.
 //
 // Next takes the whole queue at once. If a watcher has events of several batches in it, Next joins them into one response,
 // so a slow reader costs less per event. It does not move events across an answer or a progress notice.

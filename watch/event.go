@@ -33,11 +33,16 @@ const eventOverhead = 80
 func (e *event) size() int { return len(e.wire) + eventOverhead }
 
 // withPrev returns a copy of e with the previous pair. It returns e itself if there is none, or if it is compacted.
-func (e *event) withPrev(store *mvcc.Store) *event {
+// If the pair cannot be read, it ends the stream s that needs it, and returns nil.
+func (e *event) withPrev(store *mvcc.Store, s *Stream) *event {
 	if e.created {
 		return e
 	}
-	row, ok := store.Prev(e.key, e.rev)
+	row, ok, err := store.ReadPrev(e.key, e.rev)
+	if err != nil {
+		s.fail(err)
+		return nil
+	}
 	if !ok {
 		return e
 	}

@@ -167,7 +167,9 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 			slowed = true
 		case w.prevKV:
 			if withPrev == nil {
-				withPrev = e.withPrev(h.store)
+				if withPrev = e.withPrev(h.store, w.stream); withPrev == nil {
+					return
+				}
 			}
 			h.stage(w, withPrev)
 			queued++
