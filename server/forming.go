@@ -104,11 +104,14 @@ func form(ctx context.Context, cfg Config) (datadir.New, error) {
 	return n, nil
 }
 
-// relays returns listeners that several servers can use one after another.
+// relays returns listeners that several servers can use one after another. They accept at once, so
+// the time in which the member loads its data counts as listening for callers.
 func relays(listeners []net.Listener) []net.Listener {
 	out := slices.Clone(listeners)
 	for i, ln := range out {
-		out[i] = transport.NewRelay(ln)
+		r := transport.NewRelay(ln)
+		r.Start()
+		out[i] = r
 	}
 	return out
 }

@@ -102,9 +102,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	cfg, disks := cfg.withDefaults().watchDisks()
 	ofEtcd := takeover.Pending(cfg.dir())
-	if len(cfg.Join) > 0 || ofEtcd {
-		cfg.PeerListeners = relays(cfg.PeerListeners)
-	}
+	cfg.PeerListeners = relays(cfg.PeerListeners)
 	m, reg := newMetrics(cfg.Registerer)
 	if ofEtcd {
 		if err := takeOver(ctx, cfg, m); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -20,6 +21,7 @@ import (
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/founding"
 )
@@ -68,10 +70,20 @@ func (n *Node) newKeeper() (*standing.Keeper, error) {
 	return standing.New(standing.Options{
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, FS: n.cfg.FS, Dir: n.store.dir,
 		Fresh: n.fresh, OwnID: n.store.ownID, Listens: len(n.cfg.PeerListeners) > 0 || !needsListener, Committed: committed,
-		Self: n.card, Settled: n.settled, Configured: n.configured, Ask: n.ask,
+		Self: n.card, Quiet: n.quiet, Settled: n.settled, Configured: n.configured, Ask: n.ask,
 		Found: func(urls map[uint64][]string) { n.members.Found(urls) }, // n.members is set later
 		Tick:  n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
 	})
+}
+
+// quiet returns how long all peer listeners have been waiting for their first connection.
+func (n *Node) quiet() (least time.Duration) {
+	for i, ln := range n.cfg.PeerListeners {
+		if d := ln.(*transport.Relay).Quiet(); i == 0 || d < least {
+			least = d
+		}
+	}
+	return least
 }
 
 // placeLoops prepares the first election, and returns the loops that take and keep the place of this member. The node

@@ -47,6 +47,8 @@ type Options struct {
 
 	// Self returns the card of this member, without the fields that Keeper.Card sets.
 	Self func() *peerpb.InfoResponse
+	// Quiet returns how long the peer listeners have been waiting for their first connection, or 0 after it.
+	Quiet func() time.Duration
 	// Settled reports whether this member has a leader and is connected to all others.
 	Settled func() bool
 	// Configured returns the addresses of members in the settings.
@@ -172,7 +174,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	self := k.Card()
 	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
 	if listens {
-		sleep(ctx, max(listenTime, 3*k.o.Tick), nil)
+		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
+		sleep(ctx, max(listenTime, 3*k.o.Tick)-k.o.Quiet(), nil)
 	}
 	for ctx.Err() == nil {
 		k.obey()

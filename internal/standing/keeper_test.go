@@ -26,7 +26,7 @@ func run(t *testing.T, files vfs.FS, disk string, other *card) (*Keeper, func())
 		FS: files, Dir: "/member", Listens: true, Tick: 100 * time.Millisecond, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
 		Committed: []*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(2))}, {Index: &self.AppliedIndex, Term: new(uint64(2))}},
 		Self:      func() *card { return proto.CloneOf(self) }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
-		Configured: func(context.Context) []Address { return nil },
+		Configured: func(context.Context) []Address { return nil }, Quiet: func() time.Duration { return 0 },
 		Ask: func(ctx context.Context, to Address) (*card, error) {
 			if other != nil && (to.URL == urlOf(2) || to.Member == 2) {
 				return other, nil
@@ -76,6 +76,29 @@ func TestHeldUntilOverruled(t *testing.T) {
 			life(nil, Serve)
 			if _, err := Overrule(files, "/member"); !errors.Is(err, ErrNotHeld) {
 				t.Errorf("the second order: %v", err)
+			}
+		})
+	}
+}
+
+// The only voter listens for callers only as long as its listeners have not done that already.
+func TestQuietTimeCountsAsListening(t *testing.T) {
+	for quiet, want := range map[time.Duration]time.Duration{0: listenTime, listenTime / 3: listenTime * 2 / 3, time.Minute: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			k, err := New(Options{
+				FS: vfs.NewMem(), Dir: "/", Listens: true, Tick: listenTime / 3, ElectionTimeout: time.Second, Logger: zaptest.NewLogger(t),
+				Self: func() *card { return cardOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
+				Settled: func() bool { return true }, Found: func(map[uint64][]string) {},
+				Configured: func(context.Context) []Address { return nil },
+				Ask:        func(context.Context, Address) (*card, error) { return nil, errors.New("refused") },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			begin := time.Now()
+			go func() { _ = k.Run(t.Context()) }() // an error keeps the member from being admitted
+			if <-k.Admitted(); time.Since(begin) != want {
+				t.Errorf("quiet for %v: admitted after %v, want %v", quiet, time.Since(begin), want)
 			}
 		})
 	}

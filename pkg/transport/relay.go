@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // Relay lets several servers use a listener one after another. The first ones get a listener of
@@ -16,6 +18,8 @@ type Relay struct {
 	next   chan accepted
 	closed chan struct{}
 	wg     sync.WaitGroup // for the accepting goroutine
+	// quietSince is the time at which accepting began. It is nil before, and after the first result.
+	quietSince atomic.Pointer[time.Time]
 }
 
 // accepted is the result of an Accept.
@@ -24,9 +28,27 @@ type accepted struct {
 	err  error
 }
 
-// NewRelay returns a Relay for ln. It accepts nothing before the first Accept of a server.
+// NewRelay returns a Relay for ln. It accepts nothing before [Relay.Start] or the first Accept
+// of a server.
 func NewRelay(ln net.Listener) *Relay {
 	return &Relay{Listener: ln, next: make(chan accepted), closed: make(chan struct{})}
+}
+
+// Start begins to accept. The first connection waits for the Accept of a server.
+func (r *Relay) Start() {
+	r.start.Do(func() {
+		r.quietSince.Store(new(time.Now()))
+		r.wg.Go(r.run)
+	})
+}
+
+// Quiet returns how long the Relay has been waiting for its first connection. It returns 0 after
+// that connection, and after an error.
+func (r *Relay) Quiet() time.Duration {
+	if since := r.quietSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	return 0
 }
 
 // Accept returns the next connection.
@@ -34,7 +56,7 @@ func (r *Relay) Accept() (net.Conn, error) { return r.accept(nil) }
 
 // accept returns the next connection, or an error when done or the Relay is closed.
 func (r *Relay) accept(done <-chan struct{}) (net.Conn, error) {
-	r.start.Do(func() { r.wg.Go(r.run) })
+	r.Start()
 	select {
 	case a := <-r.next:
 		return a.conn, a.err
@@ -49,6 +71,7 @@ func (r *Relay) accept(done <-chan struct{}) (net.Conn, error) {
 func (r *Relay) run() {
 	for {
 		conn, err := r.Listener.Accept()
+		r.quietSince.Store(nil)
 		select {
 		case r.next <- accepted{conn, err}:
 		case <-r.closed:

@@ -4,6 +4,10 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/test/bufconn"
 )
 
 // Several servers use a listener one after another, and no connection is lost in between.
@@ -68,4 +72,30 @@ func TestRelayClosed(t *testing.T) {
 			t.Errorf("after Close, Accept returned %v", err)
 		}
 	}
+}
+
+// A Relay is quiet until a connection arrives, also if no server accepts yet.
+func TestRelayQuiet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ln := bufconn.Listen(1)
+		r := NewRelay(ln)
+		defer r.Close()
+		expect := func(when string, want time.Duration) {
+			t.Helper()
+			if time.Sleep(time.Second); r.Quiet() != want {
+				t.Errorf("%s: quiet for %v", when, r.Quiet())
+			}
+		}
+		expect("before Start", 0)
+		r.Start()
+		expect("after Start", time.Second)
+		if _, err := ln.Dial(); err != nil {
+			t.Fatal(err)
+		}
+		expect("with a waiting connection", 0)
+		if _, err := r.Accept(); err != nil {
+			t.Fatal(err)
+		}
+		expect("after Accept", 0)
+	})
 }
