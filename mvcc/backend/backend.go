@@ -308,7 +308,7 @@ func (b *Backend) Position() Position { return *b.durable.Load() }
 // It reads two counters.
 func (b *Backend) Size() (total, inUse int64) { return b.total.Load(), b.inUse.Load() }
 
-// Err returns the error of the failed commit, the damage in a leaf that Open has not checked, or nil.
+// Err returns the error of the failed commit, damage that was found after Open, or nil.
 func (b *Backend) Err() error {
 	if err := b.err.Load(); err != nil {
 		return *err

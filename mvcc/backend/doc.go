@@ -80,7 +80,8 @@
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
 //     has checked. A commit that removes rows calls Check first.
 //
-// A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails.
+// A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails. The
+// same holds for damage that [Backend.WriteIndex] finds in its survey.
 //
 // # Locks
 //

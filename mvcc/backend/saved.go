@@ -25,7 +25,7 @@ import (
 //	the index, in a format of the caller
 //	the checksum of all bytes before (indexSum)
 const (
-	indexMagic     = "coordd index 1\n"
+	indexMagic     = "coordd index 2\n"
 	indexSuffix    = ".index"     // of the name of the data file
 	newIndexSuffix = ".index.new" // until the mark is durable
 
@@ -40,6 +40,9 @@ const (
 var ErrNoIndex = errors.New("no saved index")
 
 var errOtherIndex = errors.New("it is incomplete or belongs to another data file, or another program has changed the data file")
+
+// IndexPath returns the name of the saved index of the data file at path.
+func IndexPath(path string) string { return path + indexSuffix }
 
 // indexFile is what a backend knows about its saved index.
 type indexFile struct {
@@ -197,6 +200,14 @@ func (b *Backend) refuseIndex(reason error) {
 // defragmentation, since the next Open would read many leaves.
 func (b *Backend) HasIndex() bool { return b.index.current.Load() }
 
+// LookForIndex makes [Backend.HasIndex] false if the saved index has been deleted. It may wait for
+// the disk. Only the goroutine that saves the index may call it.
+func (b *Backend) LookForIndex() {
+	if _, err := os.Stat(b.path + indexSuffix); errors.Is(err, os.ErrNotExist) {
+		b.index.current.Store(false)
+	}
+}
+
 // RoomForIndex reports whether the disk has so much free space that a saved index takes nothing
 // from the reserve.
 func (b *Backend) RoomForIndex() bool { return b.roomForIndex(0) == nil }
@@ -209,7 +220,8 @@ func (b *Backend) roomForIndex(more int64) error {
 // WriteIndex writes a new saved index, and returns its checksum. encode writes the index. The caller
 // then passes the checksum to [Backend.MarkIndex], waits for a commit, and calls [Backend.InstallIndex].
 // Until the commit, the next Open uses the previous index. WriteIndex leaves processor time to others.
-// Only one goroutine at a time may save an index.
+// Only one goroutine at a time may save an index. Damage of the data file is a [DamagedError], and sets
+// [Backend.Err].
 func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error) (mark uint64, err error) {
 	w := &indexWriter{ctx: ctx, b: b}
 	var known leafSizes
@@ -218,6 +230,10 @@ func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error
 	}
 	b.index.of = b.db.Load()
 	sizes, err := b.surveyNow(ctx, known, &w.pauses)
+	if errors.Is(err, errDamaged) {
+		b.failDamaged(err)
+		return 0, describe(b.path, err)
+	}
 	if err == nil {
 		b.index.sizes.Store(&sizes)
 		b.index.exists.Store(true)
@@ -287,6 +303,7 @@ func (b *Backend) MarkIndex(mark uint64) { b.active.mark = mark }
 // since Open looks at both names.
 func (b *Backend) InstallIndex() error {
 	if err := os.Rename(b.path+newIndexSuffix, b.path+indexSuffix); err != nil {
+		b.index.current.Store(false) // the mark names the new one
 		return fmt.Errorf("cannot save the index of data file %s: %w", b.path, err)
 	}
 	b.index.current.Store(b.index.of == b.db.Load())

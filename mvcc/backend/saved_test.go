@@ -274,6 +274,28 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 	}
 }
 
+// Damage that a save finds has the same effects as damage that Check finds.
+func TestSaveFindsDamage(t *testing.T) {
+	path := savedFile(t, 1000, func(int64) int { return 1000 })
+	b := open(t, path, quick())
+	page := b.unchecked.Load().rows.list[0].id // each survey reads the first leaf
+	must(t, b.Check(t.Context(), nil))
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteAt(make([]byte, 8), int64(page)*int64(os.Getpagesize()))
+	must(t, errors.Join(err, f.Close()))
+
+	_, err = b.WriteIndex(t.Context(), func(io.Writer) error { return nil })
+	must(t, named(err, path))
+	must(t, named(b.Err(), path))
+	must(t, b.Close())
+	if _, err := os.Stat(path + indexSuffix); err == nil {
+		t.Error("the saved index is kept")
+	}
+	_, err = Open(path, quick())
+	must(t, named(err, path))
+}
+
 // Readers, commits and two checks use the skipped leaves at the same time.
 func TestUseDuringCheck(t *testing.T) {
 	const rows = 4 * 3 * leafBatch

@@ -174,7 +174,7 @@ func (u *unchecked) use(f func(l *leaves) error) error {
 }
 
 // check checks the leaves with from ≤ index < to that have not been checked. Damage stops the
-// backend. It also deletes the saved index, so that the next Open checks all pages and fails.
+// backend.
 func (u *unchecked) check(l *leaves, from, to int) error {
 	var todo []int
 	for i := from; i < min(to, len(l.list)); i++ {
@@ -187,12 +187,18 @@ func (u *unchecked) check(l *leaves, from, to int) error {
 	}
 	err := l.check(todo)
 	if err != nil {
-		if err := u.b.RemoveIndex(); err != nil {
-			u.b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
-		}
-		u.b.fail(describe(u.b.path, err))
+		u.b.failDamaged(err)
 	}
 	return err
+}
+
+// failDamaged stops the backend because of damage that was found after Open. It also deletes the
+// saved index, so that the next Open checks all pages and fails.
+func (b *Backend) failDamaged(damage error) {
+	if err := b.RemoveIndex(); err != nil {
+		b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
+	}
+	b.fail(describe(b.path, damage))
 }
 
 // end releases the mapped file. A nil reason means that all leaves are good. end returns the

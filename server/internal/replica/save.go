@@ -24,7 +24,7 @@ const (
 )
 
 // saveLoop completes the check of the data file after the start, and keeps its saved index current,
-// until ctx ends. A failure only makes the next start slower.
+// until ctx ends. Damage of the data file ends Run. Other failures only make the next start slower.
 func (l *Loop) saveLoop(ctx context.Context) {
 	for wait := saveTick; ; {
 		select {
@@ -40,7 +40,7 @@ func (l *Loop) saveLoop(ctx context.Context) {
 		begin := time.Now()
 		err := l.saveIndex(ctx, m)
 		wait = max(saveTick, saveRest*time.Since(begin))
-		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && l.state.machine.Load() == m {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && m.Backend.Err() == nil && l.state.machine.Load() == m {
 			l.o.Logger.Warn("failed to save the index, so the next start may take longer; will retry", zap.Error(err))
 			if m.Backend.RoomForIndex() { // otherwise the next turn deletes the old one
 				wait = max(wait, saveRetry)
@@ -55,6 +55,7 @@ func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
 	if _, used := m.Backend.Size(); used < l.o.SaveIndexBytes || !m.Backend.RoomForIndex() {
 		return m.Backend.RemoveIndex()
 	}
+	m.Backend.LookForIndex()
 	due := make(chan *mvcc.IndexImage, 1)
 	err := l.Do(ctx, func(now *apply.Machine) error {
 		// Releases before this level would include the mark in the hash of the data file.

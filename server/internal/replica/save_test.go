@@ -36,6 +36,10 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 	expect("before the format level", false)
 	m.Members.SetLevel(member.FailoverLevel)
 	expect("at the format level", true)
+	if err := os.Remove(path + ".index"); err != nil {
+		t.Fatal(err)
+	}
+	expect("after its deletion", true)
 	free = 1 << 20
 	expect("on a nearly full disk", false)
 	free = 1 << 40
