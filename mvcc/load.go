@@ -28,9 +28,14 @@ const (
 // chunkRows is the number of rows that a loader allocates memory for at a time.
 const chunkRows = 4096
 
+// keyChunk is the number of bytes that a loader allocates at a time for copies of keys.
+const keyChunk = 256 << 10
+
 // run is the list of rows that one loader has read, in the order of revisions.
 type run struct {
-	chunks [][]index.Change // all chunks but the last are full; the keys refer to the file's memory
+	chunks [][]index.Change // all chunks but the last are full
+	bytes  int64            // size of the rows
+	keys   []byte           // memory for copies of keys
 	shared int              // length of the prefix that all keys have in common
 	order  []sortKey        // the rows in the order of keys
 }
@@ -57,30 +62,46 @@ func (s *Store) load(onLive func(key []byte, lease int64)) (last int64, err erro
 	if high.Main-low.Main < smallLoad {
 		n = 1
 	}
-	views := make([]backend.View, n) // held until the keys are copied; the writer does nothing meanwhile
-	for i := range views {
-		views[i] = s.b.View()
-		defer views[i].Release()
-	}
-	runs, err := readRuns(views, splitRevisions(low.Main, high.Main, n*partsEach))
+	views, release := s.views(n)
+	defer release() // when the keys are copied
+	runs, err := readRuns(views, splitRevisions(low.Main, high.Main, n*partsEach), false)
 	if err != nil {
 		return 0, err
 	}
-	skip := sharedPrefix(runs)
-	parallel(n, func(i int) { runs[i].sort(skip) })
-	s.tree = merge(runs, skip, n, onLive)
+	s.tree = merge(runs, sortRuns(runs), n, onLive)
 	return high.Main, nil
 }
 
-// readRuns reads all parts, with one goroutine for each view.
-func readRuns(views []backend.View, parts []part) ([]run, error) {
+// views returns n views, and a function that releases them. The writer must do nothing meanwhile.
+func (s *Store) views(n int) (views []backend.View, release func()) {
+	views = make([]backend.View, n)
+	for i := range views {
+		views[i] = s.b.View()
+	}
+	return views, func() {
+		for i := range views {
+			views[i].Release()
+		}
+	}
+}
+
+// sortRuns sorts each run, and returns the length of the prefix that all keys have in common.
+func sortRuns(runs []run) (skip int) {
+	skip = sharedPrefix(runs)
+	parallel(len(runs), func(i int) { runs[i].sort(skip) })
+	return skip
+}
+
+// readRuns reads all parts, with one goroutine for each view. Without copyKeys, the keys refer to
+// the memory of the views.
+func readRuns(views []backend.View, parts []part, copyKeys bool) ([]run, error) {
 	runs := make([]run, len(views))
 	var next atomic.Int64
 	var g errgroup.Group
 	for i := range runs {
 		g.Go(func() error {
 			for p := next.Add(1) - 1; p < int64(len(parts)); p = next.Add(1) - 1 {
-				if err := runs[i].read(&views[i], parts[p].from, parts[p].to); err != nil {
+				if err := runs[i].read(&views[i], parts[p].from, parts[p].to, copyKeys); err != nil {
 					return err
 				}
 			}
@@ -112,8 +133,23 @@ func splitRevisions(low, high int64, n int) []part {
 }
 
 // read appends the rows from one revision to another. They must come after the rows read before.
-func (r *run) read(v *backend.View, from, to Revision) error {
-	return scanChanges(v, from, to, func(c index.Change, _ []byte) { r.add(c) })
+func (r *run) read(v *backend.View, from, to Revision, copyKeys bool) error {
+	return scanChanges(v, from, to, func(c index.Change, row []byte) {
+		if copyKeys {
+			c.Key = r.copyKey(c.Key)
+		}
+		r.bytes += int64(len(row))
+		r.add(c)
+	})
+}
+
+// copyKey returns a copy of key. Copies lie side by side, which makes their later use faster.
+func (r *run) copyKey(key []byte) []byte {
+	if cap(r.keys)-len(r.keys) < len(key) {
+		r.keys = make([]byte, 0, max(keyChunk, len(key)))
+	}
+	r.keys = append(r.keys, key...)
+	return r.keys[len(r.keys)-len(key):]
 }
 
 // scanChanges calls add for the rows from one revision to another.
@@ -172,12 +208,13 @@ func (r *run) at(k sortKey) *index.Change { return &r.chunks[k.row/chunkRows][k.
 
 // sharedPrefix returns the length of the prefix that all keys of all runs have in common.
 func sharedPrefix(runs []run) int {
-	var first []byte
+	var first []byte // may be nil for the empty row
+	found := false
 	for i := range runs {
 		switch r := &runs[i]; {
 		case r.len() == 0:
-		case first == nil:
-			first = r.chunks[0][0].Key[:r.shared]
+		case !found:
+			first, found = r.chunks[0][0].Key[:r.shared], true
 		default:
 			first = first[:commonPrefix(first, r.chunks[0][0].Key[:r.shared])]
 		}

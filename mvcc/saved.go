@@ -6,9 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"math"
-
-	"golang.org/x/sync/errgroup"
+	"runtime"
 
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
@@ -20,8 +18,6 @@ const (
 	saveFraction = 8
 	// rowCost is the number of bytes that take about as long to load as one more row.
 	rowCost = 512
-	// keyChunk is the number of bytes that are allocated at a time for the keys of new rows.
-	keyChunk = 256 << 10
 )
 
 // savedIndex describes the last index that the store has saved or loaded.
@@ -39,77 +35,73 @@ func CheckRow(id backend.RowID, row []byte) error {
 
 // loadIndex builds the index, and returns the last main revision that has had rows.
 func (s *Store) loadIndex(onLive func(key []byte, lease int64)) (last int64, err error) {
-	var unreadable error // of a row after the saved index
 	err = s.b.ReadIndex(func(r *bufio.Reader) (err error) {
-		last, unreadable, err = s.loadSaved(r)
+		last, err = s.loadSaved(r)
 		return err
 	})
-	if err != nil {
-		s.tree, s.saved = nil, savedIndex{compacted: s.compacted}
-		if err := s.b.Check(context.Background(), nil); err != nil {
-			return 0, err
+	if err == nil {
+		if onLive != nil {
+			s.visitLeased(onLive)
 		}
-		last, unreadable = s.load(onLive)
-	} else if unreadable == nil && onLive != nil {
-		s.visitLeased(onLive)
+		return last, nil
 	}
-	if unreadable != nil {
-		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), unreadable)
+	// If a newer row was the reason, one of these steps names it.
+	s.tree, s.saved = nil, savedIndex{compacted: s.compacted}
+	if err := s.b.Check(context.Background(), nil); err != nil {
+		return 0, err
+	}
+	if last, err = s.load(onLive); err != nil {
+		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), err)
 	}
 	return last, nil
 }
 
 // loadSaved builds the index from what [IndexImage.Write] has written and from the rows after it.
-// It returns the last main revision. unreadable is an error of the data file, and err one of r.
-func (s *Store) loadSaved(r *bufio.Reader) (last int64, unreadable, err error) {
+// It returns the last main revision.
+func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
 	var head [2]int64
 	if err := binary.Read(r, binary.BigEndian, head[:]); err != nil {
-		return 0, nil, err
+		return 0, err
 	}
 	rev := head[0]
 	if s.compacted > rev { // a key may have been deleted since, and its tombstone removed
-		return 0, nil, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
+		return 0, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
 	}
-	var newer []index.Change
-	var g errgroup.Group
-	g.Go(func() (err error) {
-		newer, s.saved.appended, err = s.readAfter(rev)
-		return err
-	})
 	last, s.saved.compacted = rev, head[1]
-	s.tree, s.saved.rows, err = index.Decode(r, rev)
-	if unreadable = g.Wait(); err == nil {
-		for _, c := range newer {
-			s.tree.Add(c)
-			last = max(last, c.Main)
-		}
+	var newer []index.Change
+	if newer, s.saved.appended, err = s.readAfter(rev); err != nil {
+		return 0, err
 	}
-	return last, unreadable, err
+	for i := range newer {
+		last = max(last, newer[i].Main)
+	}
+	s.tree, s.saved.rows, err = index.Decode(r, rev, newer)
+	return last, err
 }
 
-// readAfter returns the rows after main revision rev, and their amount with negative numbers. The
-// rows are sorted by key, and their keys are copied. That makes adding them to the tree faster.
+// readAfter returns the rows after main revision rev, sorted by key, and their amount with negative
+// numbers. Their keys are copies.
 func (s *Store) readAfter(rev int64) (rows []index.Change, minus backend.Amount, err error) {
-	v := s.b.View()
-	defer v.Release()
-	var r run
-	var keys []byte
-	err = scanChanges(&v, Revision{Main: rev + 1}, backend.EndOf(math.MaxInt64), func(c index.Change, row []byte) {
-		if cap(keys)-len(keys) < len(c.Key) {
-			keys = make([]byte, 0, max(keyChunk, len(c.Key)))
-		}
-		keys = append(keys, c.Key...)
-		c.Key = keys[len(keys)-len(c.Key):]
-		r.add(c)
-		minus.Rows, minus.Bytes = minus.Rows-1, minus.Bytes-int64(len(row))
-	})
+	views, release := s.views(min(runtime.GOMAXPROCS(0), loaders))
+	defer release()
+	from := Revision{Main: rev + 1}
+	low, high, ok := views[0].Bounds()
+	if !ok || high.Compare(from) < 0 {
+		return nil, minus, nil
+	}
+	runs, err := readRuns(views, splitRevisions(max(from.Main, low.Main), high.Main, len(views)*partsEach), true)
 	if err != nil {
 		return nil, minus, err
 	}
-	r.sort(r.shared)
-	rows = make([]index.Change, len(r.order))
-	for i, k := range r.order {
-		rows[i] = *r.at(k)
+	skip := sortRuns(runs)
+	m := merger{runs: runs, at: make([]int, len(runs))}
+	for i := range runs {
+		m.end = append(m.end, runs[i].len())
+		minus.Rows, minus.Bytes = minus.Rows-int64(runs[i].len()), minus.Bytes-runs[i].bytes
+	}
+	rows = make([]index.Change, 0, -minus.Rows)
+	for c := m.next(skip); c != nil; c = m.next(skip) {
+		rows = append(rows, *c)
 	}
 	return rows, minus, nil
 }

@@ -233,6 +233,23 @@ func TestWhenTheIndexIsSaved(t *testing.T) {
 	due("without a change", 1, false)
 }
 
+// A restore may have left an empty row, without a key, as the first row after the saved index.
+func TestEmptyRowAfterTheSavedIndex(t *testing.T) {
+	x := &saving{t: t}
+	x.open(newPath(t))
+	put(x.s, "key", "v")
+	x.save(1)
+	x.b.AppendRow(mvcc.Revision{Main: 1000}, false, nil)
+	x.restart()
+	for range 2000 {
+		put(x.s, "key", "v")
+	}
+	x.restart()
+	if err := x.s.Verify(nil); err != nil || !x.b.HasIndex() || x.s.Revision() != 3000 {
+		t.Fatalf("revision %d, the saved index is used: %t: %v", x.s.Revision(), x.b.HasIndex(), err)
+	}
+}
+
 // After such a compaction, no row tells that a key of the saved index was deleted.
 func TestCompactionAfterTheSavedIndex(t *testing.T) {
 	x := &saving{t: t}

@@ -3,7 +3,6 @@ package backend
 import (
 	"context"
 	"math"
-	"slices"
 
 	"github.com/coordd/coordd/pkg/schedule"
 )
@@ -19,7 +18,15 @@ const maxHeight = 32
 // check of the page in use before it.
 type survey struct {
 	checker
-	rows leaves
+	rows   leaves
+	lowest []branchPage // the branches above the leaves, in the order of rows
+}
+
+// branchPage is a branch whose keys must be ≥ low, and < high unless that is nil.
+type branchPage struct {
+	id        uint64
+	page      []byte
+	low, high []byte
 }
 
 // surveyRows lists the leaves of the tree at root, and marks their pages as seen. All other pages
@@ -31,14 +38,7 @@ func (s *survey) surveyRows(ctx context.Context, root uint64, known leafSizes, p
 	if root == 0 {
 		return nil
 	}
-	err := guard(func() error {
-		height, err := s.height(root)
-		if err != nil {
-			return err
-		}
-		return s.descend(root, nil, nil, height)
-	})
-	if err != nil {
+	if err := guard(func() error { return s.listLeaves(root) }); err != nil {
 		return err
 	}
 	var unknown []int
@@ -89,11 +89,34 @@ func (s *survey) height(id uint64) (int, error) {
 	return 0, damaged("page %d is below too many branches", id)
 }
 
-// descend checks the branch pages of a subtree, and lists its leaves.
-func (s *survey) descend(id uint64, low, high []byte, height int) error {
-	if height == 0 {
-		return s.add(id, low)
+// listLeaves checks the branch pages of the tree at root, and lists its leaves. It counts them
+// first, because a growing list would take longer than all the rest.
+func (s *survey) listLeaves(root uint64) error {
+	height, err := s.height(root)
+	if err != nil {
+		return err
 	}
+	if height == 0 {
+		return s.add(root, nil)
+	}
+	if err := s.descend(root, nil, nil, height); err != nil {
+		return err
+	}
+	n := uint64(0)
+	for _, b := range s.lowest {
+		n += uint64(native.Uint16(b.page[10:]))
+	}
+	s.rows.list = make([]leaf, 0, min(n, s.unused))
+	for _, b := range s.lowest {
+		if err := s.children(b, func(id uint64, low, _ []byte) error { return s.add(id, low) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// descend checks the upper branch pages of a subtree, and adds its lowest ones to s.lowest.
+func (s *survey) descend(id uint64, low, high []byte, height int) error {
 	p, err := s.page(id)
 	if err != nil {
 		return err
@@ -101,20 +124,28 @@ func (s *survey) descend(id uint64, low, high []byte, height int) error {
 	if native.Uint16(p[8:]) != flagBranch {
 		return damaged("page %d is not a branch", id)
 	}
-	if height > 1 {
-		r := readAhead{data: s.data}
-		for _, at := range r.childPages(p, int(native.Uint16(p[10:])), s.pageSize) {
-			r.blocks = append(r.blocks, at/block)
-		}
-		r.fetch()
+	b := branchPage{id, p, low, high}
+	if height == 1 {
+		s.lowest = append(s.lowest, b)
+		return nil
 	}
-	first := low != nil
-	return s.branch(id, p, low, high, func(child uint64, from, to []byte) error {
-		if first && string(from) != string(low) { // a search would not find the rows in between
-			return damaged("page %d begins with another key than its parent has", id)
+	r := readAhead{data: s.data}
+	for _, at := range r.childPages(p, int(native.Uint16(p[10:])), s.pageSize) {
+		r.blocks = append(r.blocks, at/block)
+	}
+	r.fetch()
+	return s.children(b, func(child uint64, from, to []byte) error { return s.descend(child, from, to, height-1) })
+}
+
+// children checks the branch b, and calls below for each child.
+func (s *survey) children(b branchPage, below func(id uint64, low, high []byte) error) error {
+	first := b.low != nil
+	return s.branch(b.id, b.page, b.low, b.high, func(child uint64, from, to []byte) error {
+		if first && string(from) != string(b.low) { // a search would not find the rows in between
+			return damaged("page %d begins with another key than its parent has", b.id)
 		}
 		first = false
-		return s.descend(child, from, to, height-1)
+		return below(child, from, to)
 	})
 }
 
@@ -126,9 +157,6 @@ func (s *survey) add(id uint64, low []byte) error {
 	}
 	if id < 2 || id >= s.unused {
 		return damaged("page %d is out of bounds", id)
-	}
-	if len(s.rows.list) == cap(s.rows.list) {
-		s.rows.list = slices.Grow(s.rows.list, len(s.rows.list)) // append would copy more often
 	}
 	s.rows.list = append(s.rows.list, leaf{low: first, id: id})
 	return s.reach(id, id+1)

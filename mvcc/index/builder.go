@@ -10,6 +10,11 @@ const (
 	// slabSize is the size of the allocations that keys share when an index is built. It is small,
 	// since a slab stays in memory as long as any of its keys.
 	slabSize = 2 << 10
+	// slabEntries is the number of entries that share an allocation. It is small for the same reason.
+	// They fill a size class of the allocator, and a quarter of a new leaf.
+	slabEntries = 14
+	// longKey is the length above which a key has an allocation of its own.
+	longKey = slabSize / 8
 	// fillEntries and fillKids are the sizes of new leaves and branches. They leave space for
 	// insertions.
 	fillEntries = maxEntries * 7 / 8
@@ -29,6 +34,7 @@ type Change struct {
 // time. The zero value is ready to use.
 type Builder struct {
 	slab    strings.Builder
+	spare   []Entry // the rest of the current slab of entries
 	leaves  []kid
 	leaf    *node
 	pending Change // the newest change of the current key
@@ -53,12 +59,29 @@ func (b *Builder) flush() {
 		return
 	}
 	p := &b.pending
-	e := &Entry{key: b.intern(p.Key), last: pack(p.Revision, p.Tombstone), create: p.Create, version: p.Version, lease: p.Lease}
+	e := b.allocate()
+	e.key, e.last = b.intern(p.Key), pack(p.Revision, p.Tombstone)
+	e.create, e.version, e.lease = p.Create, p.Version, p.Lease
 	if len(b.older) > 0 {
 		e.older = append([]change(nil), b.older...)
 		b.older = b.older[:0]
 	}
 	b.push(e)
+	b.pending, b.any = Change{}, false
+}
+
+// allocate returns an empty entry for the current key. A replaced entry stays in its slab, with all
+// that it refers to. So an entry with older changes or with a long key is in no slab.
+func (b *Builder) allocate() *Entry {
+	if len(b.older) > 0 || len(b.pending.Key) > longKey {
+		return new(Entry)
+	}
+	if len(b.spare) == 0 {
+		b.spare = make([]Entry, slabEntries)
+	}
+	e := &b.spare[0]
+	b.spare = b.spare[1:]
+	return e
 }
 
 // push adds an entry to the leaf.
@@ -79,7 +102,7 @@ func (b *Builder) endLeaf() {
 
 // intern copies a key into a slab.
 func (b *Builder) intern(key []byte) string {
-	if len(key) > slabSize/8 {
+	if len(key) > longKey {
 		return string(key)
 	}
 	if b.slab.Cap()-b.slab.Len() < len(key) {

@@ -29,6 +29,14 @@
 // The entries of a key share one slice of older changes, which the writer only appends to. Each
 // entry has its own length of the slice, so it never sees later changes.
 //
+// # Building
+//
+// A [Builder] makes the leaves for an interval of keys, and [Build] joins them. [Decode] uses one
+// builder for each part of an encoded index, on several goroutines that end before it returns.
+//
+// Builders allocate neighbouring keys and entries in small slabs. A slab stays in memory as long as
+// anything in it is used. Later changes use no slabs, so these never need more memory than at the start.
+//
 // # Who calls what
 //
 // One goroutine, the apply loop, calls the methods of Tree. Any goroutine may use snapshots and

@@ -1,23 +1,26 @@
 package index
 
 import (
-	"bufio"
 	"encoding/binary"
-	"errors"
 	"io"
 	"slices"
 )
 
-// An encoded index has the entries in the order of keys, and a final 0. All numbers are varints.
+// An encoded index has the entries in the order of keys, in parts that can be decoded at the same time.
+// A 0 follows the last part. All numbers are varints.
 //
+//	part     length of its entries, length of its last key, that key, the entries
 //	entry    number of changes, bytes shared with the previous key, number of other bytes, these bytes,
 //	         the changes (oldest first), and if the last one is a put: main − create, version, lease
 //	change   main − the main of the previous change of the key, 2 × sub + 1 for a deletion
 
-var errEncoding = errors.New("the index is not valid")
+// partBytes is the length of entries at which a part ends.
+const partBytes = 64 << 10
 
 // Encode writes the entries of s to w, and returns the number of their changes.
-func (s Snapshot) Encode(w io.Writer) (changes int64, err error) {
+func (s Snapshot) Encode(w io.Writer) (changes int64, err error) { return s.encode(w, partBytes) }
+
+func (s Snapshot) encode(w io.Writer, partBytes int) (changes int64, err error) {
 	enc := encoder{w: w}
 	var entries []Entry
 	var keys []byte
@@ -35,25 +38,41 @@ func (s Snapshot) Encode(w io.Writer) (changes int64, err error) {
 			enc.entry(e, keys[at:][:len(e.key)])
 			at += len(e.key)
 			changes += int64(e.changes())
+			if len(enc.buf) >= partBytes {
+				enc.endPart()
+			}
 		}
 	}
-	enc.number(0)
-	enc.flush()
+	enc.endPart()
+	enc.write([]byte{0})
 	return changes, enc.err
 }
 
 // encoder writes an encoded index. After an error, it writes nothing.
 type encoder struct {
 	w      io.Writer
-	buf    []byte
+	buf    []byte // the entries of the current part
 	err    error
 	before string // the previous key
 }
 
-func (c *encoder) flush() {
-	if c.err == nil {
-		_, c.err = c.w.Write(c.buf)
+// write writes p in pieces, since w may pause between them.
+func (c *encoder) write(p []byte) {
+	for piece := range slices.Chunk(p, partBytes) {
+		if c.err == nil {
+			_, c.err = c.w.Write(piece)
+		}
 	}
+}
+
+// endPart writes the current part, unless it is empty.
+func (c *encoder) endPart() {
+	if len(c.buf) == 0 {
+		return
+	}
+	head := binary.AppendUvarint(nil, uint64(len(c.buf)))
+	c.write(append(binary.AppendUvarint(head, uint64(len(c.before))), c.before...))
+	c.write(c.buf)
 	c.buf = c.buf[:0]
 }
 
@@ -62,7 +81,6 @@ func (c *encoder) number(n uint64) { c.buf = binary.AppendUvarint(c.buf, n) }
 
 // entry writes e. key is a copy of its key.
 func (c *encoder) entry(e *Entry, key []byte) {
-	const flushAt = 16 << 10
 	shared := 0
 	for shared < min(len(c.before), len(key)) && c.before[shared] == key[shared] {
 		shared++
@@ -80,117 +98,11 @@ func (c *encoder) entry(e *Entry, key []byte) {
 		}
 		c.number(uint64(next.main - main))
 		c.number(uint64(uint32(next.sub))<<1 | uint64(one(next.dead)))
-		if main = next.main; len(c.buf) >= flushAt {
-			c.flush()
-		}
+		main = next.main
 	}
 	if e.Live() {
 		c.number(uint64(main - e.create))
 		c.number(uint64(e.version))
 		c.number(uint64(e.lease))
-	}
-}
-
-// Decode reads what Encode has written, and returns the tree and the number of its changes. No
-// change may be after main revision last. Decode allocates memory only for bytes that it has read.
-func Decode(r *bufio.Reader, last int64) (t *Tree, changes int64, err error) {
-	d := decoder{r: r, last: last}
-	for n := d.number(); n > 0 && d.err == nil; n = d.number() {
-		d.entry(n, changes == 0)
-		changes += int64(n)
-	}
-	if d.err != nil {
-		return nil, 0, d.err
-	}
-	_, _ = r.Discard(d.at) // they are in the buffer
-	return Build(&d.build), changes, nil
-}
-
-// decoder reads an encoded index. After an error, all numbers are 0.
-type decoder struct {
-	r       *bufio.Reader
-	window  []byte // the buffered bytes of r
-	at      int    // number of them that have been read
-	last    int64
-	err     error
-	build   Builder
-	before  string // the previous key
-	key     []byte
-	changes []change
-}
-
-// fill moves the window to the bytes that have not been read.
-func (d *decoder) fill() {
-	_, _ = d.r.Discard(d.at) // they are in the buffer
-	var err error
-	d.at = 0
-	if d.window, err = d.r.Peek(d.r.Size()); err != io.EOF && d.err == nil {
-		d.err = err
-	}
-}
-
-// number reads a varint.
-func (d *decoder) number() uint64 {
-	if len(d.window)-d.at < binary.MaxVarintLen64 {
-		d.fill()
-	}
-	n, size := binary.Uvarint(d.window[d.at:])
-	if d.require(size > 0); d.err != nil {
-		return 0
-	}
-	d.at += size
-	return n
-}
-
-// require sets the error unless ok is true.
-func (d *decoder) require(ok bool) {
-	if !ok && d.err == nil {
-		d.err = errEncoding
-	}
-}
-
-// entry reads an entry with n changes, and adds it to the tree.
-func (d *decoder) entry(n uint64, first bool) {
-	d.readKey()
-	d.require(first || string(d.key) > d.before)
-	d.changes = d.changes[:0]
-	for main := int64(0); n > 0 && d.err == nil; n-- {
-		step, sub := d.number(), d.number()
-		d.require(d.last >= main && step <= uint64(d.last-main) && sub>>33 == 0)
-		main += int64(step)
-		d.changes = append(d.changes, change{main: main, sub: int32(sub >> 1), dead: sub&1 == 1})
-	}
-	if d.err != nil {
-		return
-	}
-	older := d.changes[:len(d.changes)-1]
-	e := &Entry{key: d.build.intern(d.key), last: d.changes[len(older)]}
-	if len(older) > 0 {
-		e.older = slices.Clone(older)
-	}
-	if e.Live() {
-		e.create = e.last.main - int64(d.number())
-		e.version = int64(d.number())
-		e.lease = int64(d.number())
-	}
-	d.before = e.key
-	d.build.push(e)
-}
-
-// readKey replaces d.key by the next key.
-func (d *decoder) readKey() {
-	shared, rest := d.number(), d.number()
-	if d.require(shared <= uint64(len(d.key))); d.err != nil {
-		return
-	}
-	d.key = d.key[:shared]
-	for rest > 0 && d.err == nil {
-		if d.at == len(d.window) {
-			d.fill()
-		}
-		n := int(min(rest, uint64(len(d.window)-d.at)))
-		d.require(n > 0)
-		d.key = append(d.key, d.window[d.at:][:n]...)
-		d.at, rest = d.at+n, rest-uint64(n)
 	}
 }

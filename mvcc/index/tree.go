@@ -113,21 +113,6 @@ func (t *Tree) Delete(key []byte, rev backend.Revision) (before *Entry, ok bool)
 	return before, true
 }
 
-// Add records a row that was read from the data file. It must be after all earlier rows of its key.
-// The result is the same as with a [Builder]. Add copies a new key.
-func (t *Tree) Add(c Change) {
-	var p path
-	t.find(c.Key, &p)
-	after := &Entry{last: pack(c.Revision, c.Tombstone), create: c.Create, version: c.Version, lease: c.Lease}
-	before := p.entry()
-	if before != nil {
-		after.key, after.older = before.key, append(before.older, before.last)
-	} else {
-		after.key = string(c.Key)
-	}
-	t.store(&p, before, after)
-}
-
 // store stores the entry after at p. It replaces before if that is not nil.
 func (t *Tree) store(p *path, before, after *Entry) {
 	live, garbage := one(after.Live()), one(after.garbage())
