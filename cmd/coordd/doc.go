@@ -26,6 +26,6 @@
 //
 // # Garbage collection
 //
-// The server collects small heaps less often than Go does by default, see gc.go. Setting GOGC or
-// GOMEMLIMIT in the environment disables that.
+// The server collects small heaps less often than Go does by default, and not while it loads a
+// saved index, see gc.go. Setting GOGC or GOMEMLIMIT in the environment disables that.
 package main

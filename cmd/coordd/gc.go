@@ -1,11 +1,16 @@
 package main
 
 import (
+	"math"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
 	"sync"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // By default, Go starts a collection when the heap has doubled. For a member with little data and
@@ -17,6 +22,10 @@ const (
 	gcPercent    = 100 // Go's default, and the minimum
 	gcMaxPercent = 1600
 	liveMetric   = "/gc/heap/live:bytes"
+	// gcFirstHeap is the heap at Go's first collection, with a percentage of 100.
+	gcFirstHeap = 4 << 20
+	// indexExpansion is about the memory that a start needs for each byte of a saved index.
+	indexExpansion = 10
 )
 
 // gcTuner sets the GC percentage after each collection. It has no goroutine: it allocates an
@@ -57,6 +66,21 @@ func (t *gcTuner) tune() {
 		t.current = p
 	}
 	runtime.AddCleanup(new(sentinel), (*gcTuner).tune, t)
+}
+
+// expectIndex postpones the next collection until the heap has room for the saved index of a data
+// directory, if there is one. Loading it leaves little garbage, so earlier collections only cost time.
+func (t *gcTuner) expectIndex(dataDir string) {
+	info, err := os.Stat(backend.IndexPath(datadir.Dir{Root: dataDir}.Data()))
+	if err != nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := int(min(info.Size()/(gcFirstHeap/100/indexExpansion), math.MaxInt32)); !t.stopped && p > t.current {
+		debug.SetGCPercent(p)
+		t.current = p
+	}
 }
 
 // percentFor returns the percentage for a live heap of the given size. It is a multiple of 50, so

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -42,6 +43,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
 	tune := tuneGC(environ)
+	tune.expectIndex(cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
 	err = runTraced(ctx, loaded.Config)
 	tune.stop()
 	if outputs := loaded.Config.Log.Outputs; err != nil && !slices.Contains(outputs, "default") && !slices.Contains(outputs, "stderr") {
