@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/cpu"
 
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
@@ -38,6 +39,8 @@ type run struct {
 	keys   []byte           // memory for copies of keys
 	shared int              // length of the prefix that all keys have in common
 	order  []sortKey        // the rows in the order of keys
+
+	_ cpu.CacheLinePad // the next run belongs to another goroutine
 }
 
 // sortKey represents a row when sorting: the 8 bytes of its key after the common prefix, and its

@@ -11,6 +11,7 @@ import (
 	"sort"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/cpu"
 
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -84,6 +85,7 @@ type decoder struct {
 	invalid bool
 	build   Builder
 	changes int64
+	_       cpu.CacheLinePad // the next decoder in memory runs on another core
 }
 
 // read reads the next part from r. After the last one, d.buf is empty.
