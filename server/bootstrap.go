@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
@@ -23,7 +24,7 @@ import (
 )
 
 // storage is everything that a member has on disk. openStorage opens it in this order: the lock of
-// the data directory, the received snapshots, the data file, the WAL.
+// the data directory, the received snapshots, and then the WAL and the data file.
 type storage struct {
 	dir     string // DataDir/member
 	lock    io.Closer
@@ -155,19 +156,21 @@ func (s *storage) reopen(cfg Config, m *metrics) (err error) {
 	if err := cfg.dir().CheckPair(); err != nil {
 		return err
 	}
-	var rec *wal.Recovered
-	if s.log, rec, err = wal.Open(cfg.FS, cfg.dir().WALDir(), cfg.walOptions(m)); err != nil {
+	rec, err := s.openWAL(cfg, m)
+	if err != nil {
 		return err
 	}
 	s.meta = rec.Meta
 	if info, err := os.Stat(cfg.dir().Data()); rec.Start.Index <= 1 && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) {
 		return fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory", cfg.dir().Data(), cfg.dir().WALDir())
 	}
-	if err := adoptSnapshot(cfg, s.snaps, snap.Position(rec.Start), m); err != nil {
-		return err
-	}
-	if s.machine, err = apply.Open(cfg.dir().Data(), cfg.applyOptions(m, s.meta.MemberID)); err != nil {
-		return err
+	if s.machine == nil {
+		if err := adoptSnapshot(cfg, s.snaps, snap.Position(rec.Start), m); err != nil {
+			return err
+		}
+		if s.machine, err = apply.Open(cfg.dir().Data(), cfg.applyOptions(m, s.meta.MemberID)); err != nil {
+			return err
+		}
 	}
 	if err := member.CheckVersion(cfg.Version, s.machine.Members.Version()); err != nil {
 		return fmt.Errorf("data directory %s: %w", cfg.DataDir, err)
@@ -193,6 +196,39 @@ func (s *storage) reopen(cfg Config, m *metrics) (err error) {
 		zap.Stringer("local-member-id", member.ID(s.meta.MemberID)), zap.Stringer("cluster-id", member.ID(s.meta.ClusterID)),
 		zap.Uint64("data-index", pos.Index), zap.Uint64("commit-index", rec.HardState.GetCommit()), zap.Int64("torn-bytes", rec.TornBytes))
 	return nil
+}
+
+// openWAL opens the WAL. Meanwhile it opens a data file with a saved index, because both take long.
+// It leaves s.machine nil for other data files, and if a snapshot of the leader may replace the file.
+func (s *storage) openWAL(cfg Config, m *metrics) (rec *wal.Recovered, err error) {
+	var data errgroup.Group
+	o, path := cfg.walOptions(m), cfg.dir().Data()
+	if hasBytes(path) && hasBytes(backend.IndexPath(path)) {
+		o.OnMetadata = func(meta wal.Metadata) {
+			data.Go(func() (err error) {
+				s.machine, err = apply.Open(path, cfg.applyOptions(m, meta.MemberID))
+				return err
+			})
+		}
+	}
+	s.log, rec, err = wal.Open(cfg.FS, cfg.dir().WALDir(), o)
+	dataErr := data.Wait()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.snaps.Find(snap.Position(rec.Start)); errors.Is(err, snap.ErrNotFound) {
+		return rec, dataErr
+	}
+	if s.machine != nil {
+		err, s.machine = s.machine.Close(), nil
+	}
+	return rec, err
+}
+
+// hasBytes reports whether a file exists and is not empty.
+func hasBytes(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() > 0
 }
 
 // adoptSnapshot replaces the data file by the snapshot of the leader at pos, if there is one and

@@ -67,6 +67,9 @@ type Options struct {
 	OnWrite func(bytes int, took time.Duration)
 	// Logger receives rare events, such as a repaired tail. nil means none.
 	Logger *zap.Logger
+	// OnMetadata is called by Open when it has read the headers of all segments, before it reads their
+	// records. Open may still fail. nil = none.
+	OnMetadata func(Metadata)
 }
 
 func (o Options) withDefaults() Options {

@@ -110,6 +110,9 @@ func (o *opener) read() error {
 	if err != nil {
 		return err
 	}
+	if o.opts.OnMetadata != nil {
+		o.opts.OnMetadata(segs[0].meta)
+	}
 	o.start, o.last, o.hard = segs[0].start, segs[0].start, segs[0].hard
 	for i := range segs {
 		var next *segmentInfo
