@@ -27,5 +27,6 @@
 // # Garbage collection
 //
 // The server collects small heaps less often than Go does by default, and not while it loads a
-// saved index, see gc.go. Setting GOGC or GOMEMLIMIT in the environment disables that.
+// saved index, see gc.go. Setting GOGC or GOMEMLIMIT in the environment disables that. It also
+// follows the memory limit of its cgroup, see memory.go.
 package main

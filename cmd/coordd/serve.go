@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
@@ -42,6 +43,9 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
+	if !slices.Contains(environ, "GOMEMLIMIT=off") {
+		limitMemory(memlimit.FromCgroup, lg)
+	}
 	tune := tuneGC(environ)
 	tune.expectIndex(cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
 	err = runTraced(ctx, loaded.Config)
