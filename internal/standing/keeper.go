@@ -198,7 +198,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // missed reports whether there is a caller without one of the answers.
 func (k *Keeper) missed(answers []answer) bool {
-	unasked := k.callers.recent(k.timeout())
+	unasked := k.callers.all()
 	for _, a := range answers {
 		delete(unasked, a.URL)
 	}

@@ -182,11 +182,16 @@ func TestCallersAndOrdersAreBounded(t *testing.T) {
 			k.Called([]string{urlOf(i)}, false, false)
 			k.overrule(sideID{Cluster: i})
 		}
-		if callers := len(k.callers.recent(time.Second)); callers != maxCallers || len(k.rec.Overruled) != maxOverruled {
+		if callers := len(k.callers.all()); callers != maxCallers || len(k.rec.Overruled) != maxOverruled {
 			t.Errorf("%d callers, %d orders", callers, len(k.rec.Overruled))
 		}
 		time.Sleep(2 * time.Second)
-		if left := k.callers.recent(time.Second); len(left) != 0 {
+		for round := range minRounds { // as after a pause of the process
+			if asked := len(k.callers.beginRound(time.Second)); asked != maxCallers {
+				t.Errorf("round %d asks %d callers", round, asked)
+			}
+		}
+		if left := k.callers.beginRound(time.Second); len(left) != 0 {
 			t.Errorf("old callers remain: %v", left)
 		}
 	})

@@ -35,7 +35,7 @@ func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500
 // questions returns one question for each address in the data, in the settings, and of a caller.
 func (k *Keeper) questions(self *card, configured []Address) []question {
 	all := map[string]question{}
-	for url, c := range k.callers.recent(3 * k.timeout()) {
+	for url, c := range k.callers.beginRound(3 * k.timeout()) {
 		all[url] = question{Address{URL: url}, answer{URL: url, Accepted: c.accepted, Verified: c.verified}}
 	}
 	know := func(to Address) {
