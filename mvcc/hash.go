@@ -77,6 +77,7 @@ func (s *Store) hash(ctx context.Context, v *backend.View, keys index.Snapshot, 
 				return true
 			}
 		}
+		backend.Prefetch(row)
 		key := backend.EncodeRowKey(id)
 		h.Sum = crc32.Update(h.Sum, table, key.Bytes())
 		h.Sum = crc32.Update(h.Sum, table, row)

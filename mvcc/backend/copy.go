@@ -193,6 +193,7 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 			if added >= limit {
 				return added, false, nil
 			}
+			Prefetch(v)
 			if err := bucket.Put(k, v); err != nil {
 				return added, false, err
 			}

@@ -18,9 +18,14 @@ const neighbors = 4
 // partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
 const partFraction = 16
 
-// maxCopied is about the most that one commit copies to remove rows, in bytes. bbolt keeps the copies in memory, and
-// their flush delays those of the WAL.
-const maxCopied = 64 << 20
+const (
+	// maxCopied is about the most that one commit copies to remove rows, in bytes. bbolt keeps the copies in memory,
+	// and their flush delays those of the WAL.
+	maxCopied = 16 << 20
+	// maxRemoved is about the most that one commit removes, in bytes. It reads these rows for the checksum, perhaps
+	// from the disk, and a long commit counts as a hanging disk.
+	maxRemoved = 64 << 20
+)
 
 // readerPatience is the longest wait of a commit for readers.
 const readerPatience = 30 * time.Second
@@ -81,7 +86,8 @@ func (b *Backend) awaitReaders(free int64) {
 }
 
 // removable returns how many of the first rows can be removed by copying about limit bytes. That is at least one.
-// Rows that follow each other go together: only those at the ends of such a run are copied, and each cut adds an end.
+// Rows that follow each other go together, up to maxRemoved: only those at the ends of such a run are copied, and each
+// cut adds an end.
 func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -94,22 +100,25 @@ func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 		return len(rows)
 	}
 	defer db.end(tx)
+	var removed int64
 	for i, r := range removals(tx, rows) {
-		if limit -= r.copies; r.restarts || limit < 0 && !r.inRun {
+		if limit -= r.copies; r.restarts || limit < 0 && !r.inRun || removed > maxRemoved {
 			return i
 		}
+		removed += r.size
 	}
 	return len(rows)
 }
 
 // removal is the estimate for the removal of one row, in the same commit as the rows before it.
 type removal struct {
+	size     int64 // of the row
 	copies   int64 // bytes that bbolt copies in addition
 	inRun    bool  // the row is the first one, or follows a removed one in the file
 	restarts bool  // the row is the first of another compaction
 }
 
-// removals yields an estimate for each of the rows. It panics if the file is damaged.
+// removals yields an estimate for each of the rows, and prefetches what their removal reads. It panics if the file is damaged.
 func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
 	return func(yield func(int, removal) bool) {
 		c := tx.Bucket([]byte(BucketKey.String())).Cursor()
@@ -126,6 +135,7 @@ func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
 			}
 			key := EncodeRowKey(id)
 			k, v := c.Seek(key.Bytes())
+			r.size = int64(len(v))
 			for j := range neighbors {
 				if k, v = c.Prev(); k == nil {
 					k, v = c.First()
@@ -138,6 +148,7 @@ func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
 			}
 			for j := 0; j <= 2*neighbors && k != nil; j++ {
 				if bytes.Compare(k, counted) > 0 {
+					Prefetch(v)
 					if counted = k; !gone[string(k)] {
 						r.copies += int64(elementSize + len(k) + len(v))
 					}

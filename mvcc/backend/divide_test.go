@@ -51,10 +51,11 @@ func TestRemovalOnFullDisk(t *testing.T) {
 // With any amount of space, one commit copies only a bounded part of the rows beside the removed ones.
 func TestRemovalOfLargeRows(t *testing.T) {
 	const size = 256 << 10
+	const rows = maxRemoved / size * 3 / 2
 	b := open(t, newPath(t), Options{NoSync: true, FreeSpace: func(string) (int64, error) { return 1 << 50, nil }})
 	row := make([]byte, size)
 	var doomed []RowID
-	for i := range int64(3 * maxCopied / size) {
+	for i := range int64(rows) {
 		if b.AppendRow(rev(i+1), false, row); i%4 == 0 {
 			doomed = append(doomed, RowID{Revision: rev(i + 1)})
 		}
@@ -65,5 +66,14 @@ func TestRemovalOfLargeRows(t *testing.T) {
 	must(t, b.Commit(Position{Index: 2}, true))
 	if after, used := b.Size(); after-before > maxCopied*5/4 || used > before*4/5 {
 		t.Errorf("the file has grown from %d to %d bytes, of which %d are used", before, after, used)
+	}
+	var rest []RowID
+	for i := range int64(rows) {
+		if i%4 != 0 {
+			rest = append(rest, RowID{Revision: rev(i + 1)})
+		}
+	}
+	if n := b.removable(rest, maxCopied); n*size < maxRemoved || n*size > maxRemoved+size {
+		t.Errorf("one commit removes %d of %d rows that follow each other", n, len(rest))
 	}
 }

@@ -1,6 +1,10 @@
 package backend
 
-import "slices"
+import (
+	"os"
+	"slices"
+	"unsafe"
+)
 
 const (
 	// block is the unit in which the system reads a file.
@@ -10,7 +14,20 @@ const (
 	largeLeaf = 8
 	// leafSample is how many leaves that average is taken of.
 	leafSample = 16
+	// largeRow is the size, in bytes, from which on asking for a row costs little beside reading it.
+	largeRow = 12 << 10
 )
+
+// Prefetch has the system read a large row in one piece. bbolt tells the system not to read ahead, so it would read
+// each page of the row when that is used. Call it before you read many whole rows, which may not be in memory.
+func Prefetch(row []byte) {
+	if len(row) < largeRow {
+		return
+	}
+	if toPage := int(-uintptr(unsafe.Pointer(&row[0])) % uintptr(os.Getpagesize())); toPage < len(row) {
+		adviseSoon(row[toPage:])
+	}
+}
 
 // readAhead keeps the check of a file from reading the values. By default, the system reads far
 // around each page that is looked at: the best way to read a file of small values, but all of a

@@ -115,6 +115,7 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 				return ctx.Err()
 			}
 			if !meta || !slices.Contains(without, string(k)) {
+				Prefetch(v)
 				sum.Write(k)
 				sum.Write(v)
 			}

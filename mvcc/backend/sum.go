@@ -88,6 +88,7 @@ func sumOf(ctx context.Context, tx *bbolt.Tx, pauses *schedule.Pauses) (s conten
 					return 0, context.Cause(ctx)
 				}
 			}
+			Prefetch(v)
 			s.add(b, k, v)
 		}
 	}
