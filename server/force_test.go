@@ -185,6 +185,7 @@ func TestForceRefused(t *testing.T) {
 		t.Helper()
 		cfg := c.cfgs[i]
 		cfg.PeerListeners, cfg.ForceNewCluster = nil, true
+		cfg.Tick = 100 * time.Millisecond // the others get the default time to answer and to elect
 		if got := openErr(t, cfg); !strings.Contains(got, want) {
 			t.Errorf("the error is %q, want %q", got, want)
 		}

@@ -67,3 +67,25 @@ func TestSurvivor(t *testing.T) {
 		})
 	}
 }
+
+// A majority that has no leader for a moment is not lost.
+func TestSurvivorDuringElection(t *testing.T) {
+	for elected, refused := range map[time.Duration]bool{time.Second: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			begin := time.Now()
+			s := &Survivor{
+				ID: 1, ClusterID: 9, ElectionTimeout: time.Second, Pause: time.Second / 10,
+				Members: []*member.Member{{ID: 1, PeerURLs: []string{"a"}}, {ID: 2, PeerURLs: []string{"b"}}, {ID: 3, PeerURLs: []string{"c"}}},
+				Info: func(context.Context, string) (*peerpb.InfoResponse, error) {
+					if time.Since(begin) < elected {
+						return &peerpb.InfoResponse{ClusterId: 9}, nil
+					}
+					return &peerpb.InfoResponse{ClusterId: 9, Leader: 3}, nil
+				},
+			}
+			if err := s.Check(t.Context()); (err != nil) != refused || time.Since(begin) > 4*time.Second {
+				t.Errorf("a leader after %v: %v after %v", elected, err, time.Since(begin))
+			}
+		})
+	}
+}
