@@ -2,7 +2,8 @@
 #
 #   make build       build the program bin/coordd
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
-#   make test        run the tests that need only Go, except the long ones of the next five targets
+#   make test        run the tests that need only Go, except the long ones of the next six targets
+#   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
@@ -38,7 +39,8 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
 interop := commands inputs interchange monitoring recovery takeover
-apart   := $(interop) helm install conformance releases robustness
+long    := integration scenarios load
+apart   := $(interop) $(long) helm install conformance releases linearizability robustness
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -52,7 +54,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-install interop conformance faults releases check race fuzz sim mutations bench gen
+.PHONY: build dist test test-long test-install interop conformance faults releases check race fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -64,8 +66,11 @@ dist:
 # The packages that take longest come first, so that they do not run alone at the end.
 test: build
 	$(call beside,\
-		$(GO) test -vet=off $(at_once) ./server ./embed ./...,\
-		cd tests && $(test_program) -short -parallel $(jobs) ./integration $$($(GO) list ./... | grep -v $(apart:%=-e '/tests/%\b')))
+		$(GO) test -vet=off $(at_once) ./server ./embed $$($(GO) list ./... | grep -v '/internal/sim$$'),\
+		cd tests && $(test_program) -short -p 1 $$($(GO) list ./... | grep -v $(apart:%=-e '/tests/%\b')))
+
+test-long: build
+	$(call beside,cd tests && $(test_program) -short -parallel $(jobs) $(long:%=./%/...),$(GO) test -vet=off ./internal/sim)
 
 interop: build
 	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) && $(test_program) ./helm)

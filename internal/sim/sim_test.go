@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// The defaults are for make test, which runs a few seeds only. make sim sets all of them.
+// The defaults are for make test-long, which runs a few seeds only. make sim sets all of them.
 var (
 	firstSeed = flag.Uint64("sim.seed", 1, "first seed; 0 takes the current time")
 	seeds     = flag.Int("sim.n", 8, "largest number of seeds")
