@@ -118,7 +118,7 @@ type removal struct {
 	restarts bool  // the row is the first of another compaction
 }
 
-// removals yields an estimate for each of the rows, and prefetches what their removal reads. It panics if the file is damaged.
+// removals yields an estimate for each row, and prefetches what its removal reads. It panics on a damaged file.
 func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
 	return func(yield func(int, removal) bool) {
 		c := tx.Bucket([]byte(BucketKey.String())).Cursor()

@@ -88,7 +88,7 @@ func TestPackageFiles(t *testing.T) {
 	}
 }
 
-// needrestart evaluates its configuration as Perl, and ignores the processes whose program is in the blacklist, whatever
+// needrestart reads its configuration as Perl, and ignores processes whose program is in the blacklist, whatever
 // their unit is.
 func TestNeedrestart(t *testing.T) {
 	needs(t, "perl")
