@@ -26,14 +26,19 @@ const becomeVariable = "FAULTS_BECOME"
 // also means fdatasync and synchronous writes, direct ones or those submitted with io_submit.
 type Disk struct {
 	delay atomic.Int64
-	fail  atomic.Bool // applies to the next fsync
 	busy  sync.WaitGroup
 
-	// mu guards fsyncs. It is held during an fsync, because a disk processes them one after
+	// mu guards the fields below. It is held during an fsync, because a disk processes them one after
 	// another.
-	mu     sync.Mutex
-	fsyncs map[string]int // number of fsyncs by file
+	mu      sync.Mutex
+	fsyncs  map[string]int // number of fsyncs by file
+	failing bool
+	failed  []string // files of the fsyncs that have failed since Fail
 }
+
+// vital reports whether a member must end after a failed fsync of the file with this base name: the data file, or a
+// segment of the WAL. It may drop other files and write them again, such as a snapshot that it receives.
+func vital(file string) bool { return file == "db" || filepath.Ext(file) == ".wal" }
 
 // Submitted is used as the file name of submitted writes, because the system call does not name the
 // file.
@@ -42,11 +47,20 @@ const Submitted = "submitted"
 // Slow makes each fsync take longer from now on. 0 ends the delay.
 func (d *Disk) Slow(by time.Duration) { d.delay.Store(int64(by)) }
 
-// FailNext makes the next fsync fail.
-func (d *Disk) FailNext() { d.fail.Store(true) }
+// Fail makes all fsyncs fail, up to and including the next one of the WAL or the data file.
+func (d *Disk) Fail() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failing, d.failed = true, nil
+}
 
-// Heal cancels FailNext, and reports whether it was too late because an fsync has already failed.
-func (d *Disk) Heal() (failed bool) { return !d.fail.Swap(false) }
+// Heal ends Fail, and returns the base names of the files whose fsyncs have failed.
+func (d *Disk) Heal() (failed []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failing = false
+	return d.failed
+}
 
 // Fsyncs returns the number of fsyncs of files with the given base name.
 func (d *Disk) Fsyncs(file string) int {
@@ -140,15 +154,15 @@ func (d *Disk) serve(fd int) {
 			continue // the caller was killed or interrupted meanwhile
 		}
 		if n.Nr == unix.SYS_PWRITE64 && !durable(n) {
-			respond(fd, n.ID, 0)
+			_ = respond(fd, n.ID, 0)
 			continue
 		}
-		flushes.Go(func() { respond(fd, n.ID, d.fsync(n)) })
+		flushes.Go(func() { d.fsync(fd, n) })
 	}
 }
 
-// fsync waits for the configured delay, and returns the configured error.
-func (d *Disk) fsync(n notification) unix.Errno {
+// fsync waits for the configured delay, and lets the system call continue or fail.
+func (d *Disk) fsync(fd int, n notification) {
 	file := Submitted
 	if n.Nr != unix.SYS_IO_SUBMIT {
 		path, _ := os.Readlink(n.file("fd")) // fails if the process has ended, when the name does not matter
@@ -163,12 +177,12 @@ func (d *Disk) fsync(n notification) unix.Errno {
 	if wait := time.Duration(d.delay.Load()); wait > 0 {
 		time.Sleep(wait)
 	}
-	// A failed io_submit is not a disk error, and the member repeats the write with another call.
-	// That one must fail, too.
-	if n.Nr == unix.SYS_IO_SUBMIT && d.fail.Load() || d.fail.CompareAndSwap(true, false) {
-		return unix.EIO
+	if !d.failing {
+		_ = respond(fd, n.ID, 0)
+	} else if respond(fd, n.ID, unix.EIO) {
+		// A failed io_submit is not a disk error, and the member repeats the write with another call.
+		d.failing, d.failed = !vital(file), append(d.failed, file)
 	}
-	return 0
 }
 
 // file returns a path in /proc for the file of a system call. With "fd" it is a link to the file,
@@ -189,14 +203,15 @@ func durable(n notification) bool {
 	return err == nil && bits&unix.O_DSYNC != 0
 }
 
-// respond lets a system call continue or fail. The error is ignored, because it means that the
-// process has ended.
-func respond(fd int, id uint64, with unix.Errno) {
+// respond lets a system call continue or fail. It returns false if the call no longer waits: the process
+// has ended, or repeats the call after a signal.
+func respond(fd int, id uint64, with unix.Errno) bool {
 	a := answer{ID: id, Flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 	if with != 0 {
 		a.Flags, a.Error = 0, -int32(with)
 	}
-	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&a)))
+	_, _, e := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&a)))
+	return e == 0
 }
 
 // Become replaces this process with the program if Launch has started it for that, and otherwise

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,13 +16,13 @@ import (
 )
 
 // runSync runs a program that calls fsync for a file once.
-func runSync(t *testing.T, d *Disk, options ...string) (output string, took time.Duration, err error) {
+func runSync(t *testing.T, d *Disk, name string, options ...string) (output string, took time.Duration, err error) {
 	t.Helper()
 	path, err := exec.LookPath("sync")
 	if err != nil {
 		t.Skip(err)
 	}
-	file := filepath.Join(t.TempDir(), "f")
+	file := filepath.Join(t.TempDir(), name)
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -51,26 +52,32 @@ func TestDisk(t *testing.T) {
 	}
 	for _, options := range [][]string{nil, {"-d"}} {
 		d := &Disk{}
-		if out, _, err := runSync(t, d, options...); err != nil || d.Fsyncs("f") != 1 {
+		if out, _, err := runSync(t, d, "f", options...); err != nil || d.Fsyncs("f") != 1 {
 			t.Errorf("%v: %v after %d fsyncs: %s", options, err, d.Fsyncs("f"), out)
 		}
 		d.Slow(300 * time.Millisecond)
-		if out, took, err := runSync(t, d, options...); err != nil || took < 300*time.Millisecond {
+		if out, took, err := runSync(t, d, "f", options...); err != nil || took < 300*time.Millisecond {
 			t.Errorf("%v: %v after %v: %s", options, err, took, out)
 		}
 		d.Slow(0)
-		d.FailNext()
-		if out, _, err := runSync(t, d, options...); err == nil || !strings.Contains(out, "Input/output error") {
-			t.Errorf("%v: the error of a failed fsync is %v: %s", options, err, out)
+		d.Fail()
+		files := []string{"other", "1.wal.tmp", "db"}
+		for _, name := range files {
+			if out, _, err := runSync(t, d, name, options...); err == nil || !strings.Contains(out, "Input/output error") {
+				t.Errorf("%v: the error of a failed fsync of %s is %v: %s", options, name, err, out)
+			}
 		}
-		if !d.Heal() {
-			t.Error("Heal does not report the failed fsync")
+		if out, _, err := runSync(t, d, "db", options...); err != nil {
+			t.Errorf("%v: a second fsync of the data file failed: %v: %s", options, err, out)
 		}
-		d.FailNext()
-		if d.Heal() {
-			t.Error("Heal reports a failed fsync before there was one")
+		if got := d.Heal(); !slices.Equal(got, files) {
+			t.Errorf("Heal reports failed fsyncs of %q, want %q", got, files)
 		}
-		if out, _, err := runSync(t, d, options...); err != nil {
+		d.Fail()
+		if got := d.Heal(); got != nil {
+			t.Errorf("Heal reports failed fsyncs of %q before there was one", got)
+		}
+		if out, _, err := runSync(t, d, "f", options...); err != nil {
 			t.Errorf("%v: an fsync after Heal failed: %v: %s", options, err, out)
 		}
 	}
@@ -102,12 +109,15 @@ func TestMembersLogPassesTheDisk(t *testing.T) {
 		}
 	}
 	d.Slow(0)
-	d.FailNext()
+	d.Fail()
 	if _, err := put(); err == nil {
 		t.Error("a write with a failed fsync was acknowledged")
 	}
 	if _, err := c.Members[0].Wait(10 * time.Second); err != nil {
 		t.Error(err)
+	}
+	if failed := d.Heal(); !slices.ContainsFunc(failed, vital) {
+		t.Errorf("the WAL is not recognized among the failed files %q", failed)
 	}
 	if log := c.Members[0].Log(); strings.Count(cluster.Tail(log, 1), "input/output error") != 1 {
 		t.Errorf("the last line must contain the reason exactly once: %s", cluster.Tail(log, 5))

@@ -2,6 +2,7 @@ package faults
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,7 +40,7 @@ func (s *Site) inject(f Fault, victims []*cluster.Member) (undo func() error, er
 			return s.back(nil, false)
 		}, nil
 	case SyncFails:
-		s.disks(victims, (*Disk).FailNext)
+		s.disks(victims, (*Disk).Fail)
 		return func() error { return s.afterFailure(victims[0]) }, nil
 	case FullDisk:
 		if err := s.Small.Fill(); err != nil {
@@ -80,16 +81,21 @@ func (s *Site) disks(victims []*cluster.Member, do func(d *Disk)) {
 // endLimit is the longest time until a member must end after its disk has failed.
 const endLimit = 30 * time.Second
 
-// afterFailure ends SyncFails. If an fsync has failed, the member must end by itself.
+// afterFailure ends SyncFails. If an fsync of its WAL or data file has failed, the member must end by itself. After
+// other files it may continue, or end when it needs the file, so it is killed.
 func (s *Site) afterFailure(m *cluster.Member) error {
-	failed := false
+	var failed []string
 	s.disks([]*cluster.Member{m}, func(d *Disk) { failed = d.Heal() })
-	for end := time.Now().Add(endLimit); failed && m.Running(); time.Sleep(10 * time.Millisecond) {
+	mustEnd := slices.ContainsFunc(failed, vital)
+	for end := time.Now().Add(endLimit); mustEnd && m.Running(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			return fmt.Errorf("member %s is still running after a failed fsync: %s", m.Name, cluster.Tail(m.Log(), 20))
+			return fmt.Errorf("member %s is still running after failed fsyncs of %q: %s", m.Name, failed, cluster.Tail(m.Log(), 20))
 		}
 	}
-	return s.back([]*cluster.Member{m}, failed)
+	if len(failed) > 0 {
+		m.Kill()
+	}
+	return s.back([]*cluster.Member{m}, mustEnd)
 }
 
 // afterFullDisk ends FullDisk. A member that waits for space must continue by itself.

@@ -22,8 +22,8 @@ const (
 	SlowDisk Kind = "slow-disk"
 	// Stutter alternates SIGSTOP and SIGCONT quickly, so all of the member is slow.
 	Stutter Kind = "stutter"
-	// SyncFails makes an fsync fail. The member must end by itself, and is started again at the
-	// end.
+	// SyncFails makes fsyncs fail until one of the WAL or the data file has. Then the member must end by
+	// itself. It is started again at the end.
 	SyncFails Kind = "sync-fails"
 	// FullDisk leaves no space. The member may stop serving, and must continue by itself at the end.
 	FullDisk Kind = "full-disk"
