@@ -73,6 +73,7 @@ func (c *Client) runBatches(e *endpoint) {
 	}
 	b := &e.batcher
 	s := &batchStream{of: b, stream: stream, wake: make(chan struct{}, 1), open: map[uint64]*batchCall{}}
+	s.alarm.Ring = s.expire
 	b.mu.Lock()
 	b.opening, b.calls, b.since = false, 0, time.Now()
 	switch status.Code(err) {
@@ -101,6 +102,7 @@ type batchStream struct {
 	open     map[uint64]*batchCall
 	queue    []*batchCall
 	canceled []uint64
+	alarm    batch.Alarm
 	retired  bool // it takes no further calls
 }
 
@@ -109,10 +111,19 @@ type batchCall struct {
 	coorddpb.BatchCall
 	token string
 	sent  bool
-	done  chan struct{} // closed when answer or err is set
+	until time.Time // limit of the attempt, or zero
+	done  chan bool // gets true when answer or err is set, and false when until has passed
 	// answer is that of the member. err is that of the stream. Both are nil if the call has not run.
 	answer *coorddpb.BatchAnswer
 	err    error
+}
+
+// wake wakes the caller, unless that has been done.
+func (c *batchCall) wake(inTime bool) {
+	select {
+	case c.done <- inTime:
+	default:
+	}
 }
 
 // errNotBatched means that a call has not run, and must be sent as a plain one.
@@ -120,15 +131,22 @@ var errNotBatched = errors.New("client: the call is not part of a batch")
 
 // invoke sends a call and waits for its answer. sent is false if the call certainly has not run.
 func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent bool, err error) {
-	if deadline, ok := ctx.Deadline(); ok {
+	deadline, ok := ctx.Deadline()
+	if !ok || !c.until.IsZero() && c.until.Before(deadline) {
+		deadline = c.until
+	}
+	if !deadline.IsZero() {
 		c.TimeoutUs = time.Until(deadline).Microseconds() + 1 // the member must not give up before the caller
 	}
-	c.done = make(chan struct{})
+	c.done = make(chan bool, 1)
 	if ctx.Err() != nil || !s.enqueue(c) {
 		return false, errNotBatched
 	}
 	select {
-	case <-c.done:
+	case inTime := <-c.done:
+		if !inTime {
+			return s.cancel(c), status.FromContextError(context.DeadlineExceeded).Err()
+		}
 	case <-ctx.Done():
 		return s.cancel(c), status.FromContextError(ctx.Err()).Err()
 	}
@@ -157,10 +175,26 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 	}
 	s.last++
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
+	s.alarm.By(c.until)
 	if len(s.queue) == 1 {
 		s.notify()
 	}
 	return true
+}
+
+// expire wakes the callers whose time limits have passed.
+func (s *batchStream) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.alarm.Clear()
+	now := time.Now()
+	for _, c := range s.open {
+		if c.until.After(now) {
+			s.alarm.By(c.until)
+		} else if !c.until.IsZero() {
+			c.wake(false)
+		}
+	}
 }
 
 // cancel gives up a call, and reports whether it was sent.
@@ -254,7 +288,7 @@ func (s *batchStream) receive() error {
 			if c := s.open[a.GetId()]; c != nil && c.sent {
 				delete(s.open, a.GetId())
 				c.answer = a
-				close(c.done)
+				c.wake(true)
 			}
 		}
 		if s.retired {
@@ -274,7 +308,8 @@ func (s *batchStream) end(err error) {
 			// Whatever the code of the stream, it says nothing about this call.
 			c.err = status.Error(codes.Unavailable, "the stream of batched calls has ended: "+describe(err))
 		}
-		close(c.done)
+		c.wake(true)
 	}
 	s.open, s.queue, s.canceled = nil, nil, nil
+	s.alarm.Clear()
 }

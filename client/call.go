@@ -142,30 +142,52 @@ func (c *Client) bound(k call, failures int) time.Duration {
 	return c.opts.retry.perTry(failures, n)
 }
 
+// limit is the context and the time limit of an attempt. A call in a batch needs no timer of its own, so a context with
+// the limit is made only on demand.
+type limit struct {
+	ctx    context.Context
+	until  time.Time          // zero if there is no limit
+	cancel context.CancelFunc // nil unless ctx has the limit
+}
+
+// context returns a context that ends at the limit. The owner must call release later.
+func (l *limit) context() context.Context {
+	if l.cancel == nil && !l.until.IsZero() {
+		l.ctx, l.cancel = context.WithDeadline(l.ctx, l.until)
+	}
+	return l.ctx
+}
+
+func (l *limit) release() {
+	if l.cancel != nil {
+		l.cancel()
+	}
+}
+
 // try sends a call once. If bound is not 0, it is the time limit.
 func (c *Client) try(ctx context.Context, e *endpoint, k call, req, resp any, bound time.Duration) attempt {
-	sub := ctx
+	l := limit{ctx: ctx}
+	defer l.release()
 	if bound > 0 {
-		var cancel context.CancelFunc
-		sub, cancel = context.WithTimeout(ctx, bound)
-		defer cancel()
+		l.until = time.Now().Add(bound)
 	}
 	if k.waits && c.pool.size() > 1 {
 		var done func()
-		sub, done = c.watchHealth(sub, e)
+		l.ctx, done = c.watchHealth(ctx, e)
 		defer done()
 	}
 	var a attempt
 	if k.write != nil {
-		if a.err = c.prepare(sub, e, k.write); a.err == nil && k.write.id == nil {
-			sub, bound = ctx, 0 // it cannot be repeated
+		if a.err = c.prepare(&l, e, k.write); a.err == nil && k.write.id == nil {
+			l.release()
+			l, bound = limit{ctx: ctx}, 0 // it cannot be repeated
 		}
 	}
 	if a.err == nil {
-		a = c.send(sub, e, k, req, resp)
+		a = c.send(&l, e, k, req, resp)
 	}
 	a.connects = e.dialled != nil
-	a.timedOut = a.err != nil && bound > 0 && passed(sub) && ctx.Err() == nil
+	a.timedOut = a.err != nil && bound > 0 && passed(l.context()) && ctx.Err() == nil
 	return a
 }
 

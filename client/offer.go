@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,7 +33,7 @@ type offer struct {
 }
 
 // offerOf returns the offer of an endpoint, and asks for it if needed.
-func offerOf(ctx context.Context, e *endpoint) (*offer, error) {
+func offerOf(l *limit, e *endpoint) (*offer, error) {
 	if !e.setsPeer { // nothing is known about the connection
 		return new(offer), nil
 	}
@@ -44,6 +43,7 @@ func offerOf(ctx context.Context, e *endpoint) (*offer, error) {
 	} else if old != nil {
 		defer old.renewing.Store(false)
 	}
+	ctx := l.context()
 	var p peer.Peer
 	resp := new(coorddpb.BeginResponse)
 	out := metadata.AppendToOutgoingContext(ctx, apiVersionKey, apiVersion)

@@ -83,11 +83,11 @@ func (c *Client) invokeOnce(ctx context.Context, k call, req, resp any) error {
 }
 
 // prepare sets the id of a write for an attempt at an endpoint. The error is that of a call which was not sent.
-func (c *Client) prepare(ctx context.Context, e *endpoint, w *write) error {
+func (c *Client) prepare(l *limit, e *endpoint, w *write) error {
 	if w.doubt != nil {
 		return nil
 	}
-	o, err := offerOf(ctx, e)
+	o, err := offerOf(l, e)
 	if w.id = nil; err == nil && o.origin != 0 {
 		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: o.origin, Since: o.index}
 	}

@@ -285,6 +285,33 @@ func TestWriteOutlastsSilence(t *testing.T) {
 	})
 }
 
+// Each call in a batch has the time limit of an attempt, from its own beginning.
+func TestAttemptInBatchHasLimit(t *testing.T) {
+	withLossy(t, 3, func(l *lossy) {
+		policy := client.DefaultRetryPolicy()
+		policy.MaxAttempts, policy.PerTry = 1, time.Second
+		c := l.client(client.WithRetry(policy))
+		for range 60 {
+			_, err := c.Get(deadline(l.t, time.Minute), "k")
+			testnode.Must(l.t, err)
+			synctest.Wait()
+		}
+		l.silent.Store(true)
+		defer l.silent.Store(false)
+		var wg sync.WaitGroup
+		for range 3 {
+			wg.Go(func() {
+				begin := time.Now()
+				if _, err := c.Get(deadline(l.t, time.Minute), "k"); err == nil || time.Since(begin) != policy.PerTry {
+					t.Errorf("got %v after %v", err, time.Since(begin))
+				}
+			})
+			time.Sleep(300 * time.Millisecond)
+		}
+		wg.Wait()
+	})
+}
+
 // batches returns the number of open streams of batches.
 func (l *lossy) batches() (open int) {
 	families, err := l.metrics.Gather()

@@ -13,17 +13,17 @@ import (
 )
 
 // send sends a call once: in a batch if it can be part of one, and otherwise as a plain call.
-func (c *Client) send(ctx context.Context, e *endpoint, k call, req, resp any) attempt {
+func (c *Client) send(l *limit, e *endpoint, k call, req, resp any) attempt {
 	var id *coorddpb.WriteID
 	if k.write != nil {
 		id = k.write.id
 	}
 	if k.batchable && (k.idempotent || id != nil) { // so a stream that fails leaves no outcome unknown
-		if a := c.sendBatched(ctx, e, k, id, req, resp); a.err != errNotBatched {
+		if a := c.sendBatched(l, e, k, id, req, resp); a.err != errNotBatched {
 			return a
 		}
 	}
-	out, err := c.outgoing(ctx, k)
+	out, err := c.outgoing(l.context(), k)
 	if err != nil {
 		return attempt{err: err}
 	}
@@ -54,23 +54,27 @@ func sendPlain(ctx context.Context, e *endpoint, method string, s *stamp, req, r
 }
 
 // sendBatched sends a call as part of a batch. Its error is errNotBatched if that is not possible now.
-func (c *Client) sendBatched(ctx context.Context, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
+func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
 	s := c.batchStream(e)
 	if s == nil {
 		return attempt{err: errNotBatched}
 	}
 	method, _ := batch.MethodOf(k.method)
-	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}}
+	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}, until: l.until}
 	var err error
 	if call.Request, err = req.(message).MarshalVT(); err == nil && c.tokens != nil {
-		call.token, err = c.tokens.get(ctx)
+		if token := c.tokens.value.Load(); token != nil {
+			call.token = *token
+		} else {
+			call.token, err = c.tokens.get(l.context())
+		}
 	}
 	if err != nil {
 		return attempt{err: err}
 	}
 	a := attempt{token: call.token, identified: id != nil}
 	c.route.chosen(e, k)
-	if a.sent, a.err = s.invoke(ctx, call, resp); a.err == nil {
+	if a.sent, a.err = s.invoke(l.ctx, call, resp); a.err == nil {
 		c.route.answered(e, k, resp)
 	}
 	return a

@@ -79,8 +79,9 @@ func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 	}
 	b := &batchStream{
 		callsService: s, stream: stream, work: make(chan *batchCall), wake: make(chan struct{}, 1),
-		room: make(chan struct{}, batch.MaxOpen), running: map[uint64]context.CancelFunc{},
+		room: make(chan struct{}, batch.MaxOpen), running: map[uint64]*batchCall{},
 	}
+	b.alarm.Ring = b.expire
 	defer context.AfterFunc(s.stopping, func() { b.close(nil) })()
 	go func() { b.close(b.receive()) }() // ends with the stream
 	err := b.send()
@@ -99,23 +100,11 @@ type batchStream struct {
 	workers sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below, and the start of calls
-	running map[uint64]context.CancelFunc
+	running map[uint64]*batchCall
+	alarm   batch.Alarm
 	answers batch.Answers
 	closed  bool  // no further call starts
 	err     error // the reason, or nil if the running calls may finish
-}
-
-// batchCall is a call that has started.
-type batchCall struct {
-	*coorddpb.BatchCall
-	ctx context.Context
-}
-
-func (c *batchCall) decode(v any) error {
-	if err := codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.GetRequest())}, v); err != nil {
-		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as for a plain call
-	}
-	return nil
 }
 
 // receive starts calls until the client has sent all. The caller must call close.
@@ -188,12 +177,12 @@ func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
 	} else if b.running[c.GetId()] != nil {
 		return status.Errorf(codes.InvalidArgument, "coordd: two open calls of the stream have the id %d", c.GetId())
 	}
+	call := &batchCall{BatchCall: c, values: withWrite(ctx, c.GetWrite()), done: make(chan struct{})}
 	if us := c.GetTimeoutUs(); us > 0 && us < math.MaxInt64/int64(time.Microsecond) {
-		ctx, b.running[c.GetId()] = context.WithTimeout(ctx, time.Duration(us)*time.Microsecond)
-	} else {
-		ctx, b.running[c.GetId()] = context.WithCancel(ctx)
+		call.deadline = time.Now().Add(time.Duration(us) * time.Microsecond)
+		b.alarm.By(call.deadline)
 	}
-	call := &batchCall{c, withWrite(ctx, c.GetWrite())}
+	b.running[c.GetId()] = call
 	select {
 	case b.work <- call:
 	default:
@@ -206,8 +195,23 @@ func (b *batchStream) cancel(ids []uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, id := range ids {
-		if cancel := b.running[id]; cancel != nil {
-			cancel()
+		if c := b.running[id]; c != nil {
+			c.end(context.Canceled)
+		}
+	}
+}
+
+// expire ends the contexts of the calls whose deadlines have passed.
+func (b *batchStream) expire() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.alarm.Clear()
+	now := time.Now()
+	for _, c := range b.running {
+		if c.deadline.After(now) {
+			b.alarm.By(c.deadline)
+		} else if !c.deadline.IsZero() {
+			c.end(context.DeadlineExceeded)
 		}
 	}
 }
@@ -230,15 +234,14 @@ func (b *batchStream) run(c *batchCall) {
 	var err error
 	if handler := b.methods[c.GetMethod()]; handler == nil {
 		err = status.Errorf(codes.Unimplemented, "coordd: a batch cannot contain method %d", c.GetMethod())
-	} else if reply, err = handler(b.kv, c.ctx, c.decode, nil); err == nil {
+	} else if reply, err = handler(b.kv, c, c.decode, nil); err == nil {
 		data, err = codec.New().Marshal(reply)
 	}
 	b.mu.Lock()
-	cancel := b.running[c.GetId()]
+	c.end(context.Canceled)
 	delete(b.running, c.GetId())
 	b.answers.Add(c.GetId(), data, err)
 	b.mu.Unlock()
-	cancel()
 	b.notify()
 }
 
@@ -293,9 +296,10 @@ func (b *batchStream) abandon() {
 	b.mu.Lock()
 	b.closed = true
 	close(b.work)
-	for _, cancel := range b.running {
-		cancel()
+	for _, c := range b.running {
+		c.end(context.Canceled)
 	}
+	b.alarm.Clear()
 	b.mu.Unlock()
 	b.workers.Wait()
 	b.answers.Discard()

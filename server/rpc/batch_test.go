@@ -185,6 +185,27 @@ func TestBatchedCallsAreIndependent(t *testing.T) {
 	})
 }
 
+// Each call ends at its own deadline, in whatever order the deadlines come.
+func TestDeadlinesInBatch(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		begin := time.Now()
+		for _, seconds := range []uint64{3, 0, 1, 4, 2} {
+			c := getCall(seconds, "slow")
+			c.TimeoutUs = int64(seconds) * time.Second.Microseconds()
+			b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{c}})
+		}
+		b.send(&coorddpb.BatchRequest{Canceled: []uint64{1}})
+		b.want(map[uint64]codes.Code{1: codes.Canceled})
+		for seconds := uint64(2); seconds <= 4; seconds++ {
+			if b.want(map[uint64]codes.Code{seconds: codes.DeadlineExceeded}); time.Since(begin) != time.Duration(seconds)*time.Second {
+				b.t.Errorf("a call with a timeout of %d s ended after %v", seconds, time.Since(begin))
+			}
+		}
+		close(b.free)
+		b.want(map[uint64]codes.Code{0: codes.OK})
+	})
+}
+
 // A member that stops answers the calls that have started, and starts no others.
 func TestBatchEndsWithMember(t *testing.T) {
 	withBatch(t, func(b *batchTest) {

@@ -1,0 +1,63 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+)
+
+// batchCall is a call of a batch that has started, and its context. Its stream ends that context, so it needs no timer.
+type batchCall struct {
+	*coorddpb.BatchCall
+	values   context.Context // never ends
+	deadline time.Time       // zero if there is none
+	done     chan struct{}
+	err      error // set before done is closed
+}
+
+// Deadline implements context.Context.
+func (c *batchCall) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
+
+// Done implements context.Context.
+func (c *batchCall) Done() <-chan struct{} { return c.done }
+
+// Err implements context.Context.
+func (c *batchCall) Err() error {
+	select {
+	case <-c.done:
+		return c.err
+	default:
+		return nil
+	}
+}
+
+// Value implements context.Context.
+func (c *batchCall) Value(key any) any { return c.values.Value(key) }
+
+// end ends the context, unless it has ended. The caller holds the lock of the stream.
+func (c *batchCall) end(err error) {
+	if c.err == nil {
+		c.err = err
+		close(c.done)
+	}
+}
+
+// decode decodes the request into v, which is empty.
+func (c *batchCall) decode(v any) (err error) {
+	if put, ok := v.(*rpcpb.PutRequest); ok { // has no levels to check, and does not outlive the call
+		err = put.UnmarshalVTUnsafe(c.GetRequest())
+	} else {
+		err = codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.GetRequest())}, v)
+	}
+	if err != nil {
+		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as for a plain call
+	}
+	return nil
+}
