@@ -42,6 +42,7 @@ type proposer struct {
 	waits    *wait.Wait[apply.Result]
 	limited  sync.Map // request id -> context of its caller, if that carries a budget share
 	applied  atomic.Pointer[appliedTerm]
+	lull     atomic.Pointer[lull] // the present one, or nil
 	metrics  *metrics
 	maxBytes int
 	timeout  time.Duration
@@ -201,9 +202,17 @@ func (w *proposed) submit(later bool) error {
 func (w *proposed) wait(ctx context.Context) (any, error) {
 	w.metrics.proposalsPending.Inc()
 	defer w.metrics.proposalsPending.Dec()
-	timeout := time.NewTimer(w.timeout)
+	begin := time.Now()
+	select {
+	case r := <-w.result:
+		w.applying = r.Begin
+		return r.Response, r.Err
+	case <-ctx.Done():
+	case <-w.lullSince(w.seen):
+	}
+	timeout := time.NewTimer(w.timeout - time.Since(begin))
 	defer timeout.Stop()
-	var err error
+	err := w.recall() // the lull may have ended for that reason
 	for err == nil {
 		select {
 		case r := <-w.result:
