@@ -54,7 +54,6 @@ type Machine struct {
 
 	request decoded // of the entry being applied
 	call    Call    // the same
-	batch   int     // number of events of the last Publish
 }
 
 // Open opens or creates the data file at path and returns its state. [Machine.Position] is then the
@@ -147,9 +146,6 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	res = m.chain.Apply(c)
 	c.Caller = nil
 	res.Request = req
-	if m.events == nil && len(res.Events) > 0 {
-		m.events = make([]mvcc.Event, 0, min(m.batch, 1024))
-	}
 	m.events = append(m.events, res.Events...)
 	switch {
 	case req.GetWindowEnd() != nil:
@@ -231,6 +227,9 @@ func (m *Machine) isNext(e *raftpb.Entry) bool {
 // advance moves the position to e.
 func (m *Machine) advance(e *raftpb.Entry) { m.pos.Index, m.pos.Term = e.GetIndex(), e.GetTerm() }
 
+// maxKeptEvents is the number of events for which a machine keeps memory between batches.
+const maxKeptEvents = 1024
+
 // Publish ends a batch of entries: readers now see all that was applied. It returns the revision
 // that they see, and the events of the batch in order for the watch hub. The caller owns the list.
 func (m *Machine) Publish() (rev int64, events []mvcc.Event) {
@@ -240,7 +239,13 @@ func (m *Machine) Publish() (rev int64, events []mvcc.Event) {
 		return m.KV.Revision(), nil
 	}
 	m.KV.Publish()
-	events, m.events, m.batch = m.events, nil, len(m.events)
+	if cap(m.events) > maxKeptEvents {
+		events, m.events = m.events, nil
+	} else { // a copy of the exact size leaves less garbage than a list that grows in each batch
+		events = append(events, m.events...)
+		clear(m.events)
+		m.events = m.events[:0]
+	}
 	m.verify.Expensive(func() { m.verifyEvents(events) })
 	return m.KV.Revision(), events
 }
