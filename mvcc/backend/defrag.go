@@ -182,6 +182,10 @@ func (b *Backend) awaitReplaced(t *batch) {
 			return
 		}
 	}
+	if !b.closed.Load() {
+		b.o.Logger.Warn("a long read, such as a snapshot, keeps the space of a defragmented file, and holds up all writes on a nearly full disk: " +
+			"end it, or make room on the disk")
+	}
 }
 
 // replaceFile completes c, replaces the file by it and publishes a state that reads from it. The committer

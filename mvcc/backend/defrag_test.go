@@ -14,7 +14,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -349,6 +353,28 @@ func TestCommitAfterDefragmentOnFullDisk(t *testing.T) {
 	time.AfterFunc(100*time.Millisecond, reader.Release)
 	b.AppendRow(rev(2), false, make([]byte, 3<<20))
 	must(t, b.Commit(Position{Index: 2}, true))
+}
+
+// A reader of the replaced file may itself wait for a commit, so the commit does not wait for ever.
+func TestWaitForReplacedFileIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(1 << 40)
+		core, logs := observer.New(zap.WarnLevel)
+		b := open(t, newPath(t), Options{
+			NoSync: true, Logger: zap.New(core), FreeSpace: func(string) (int64, error) { return free.Load(), nil },
+		})
+		reader := b.View()
+		defer reader.Release()
+		must(t, b.Defragment(t.Context()))
+		free.Store(2 << 20)
+		b.AppendRow(rev(1), false, make([]byte, 3<<20))
+		begin := time.Now()
+		must(t, b.Commit(Position{Index: 1}, true))
+		if took := time.Since(begin); took < readerPatience || took > readerPatience+time.Second || logs.Len() != 1 {
+			t.Errorf("the commit took %v, and logged %v", took, logs.All())
+		}
+	})
 }
 
 // The log of changes has a bound.
