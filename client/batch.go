@@ -136,7 +136,11 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 		deadline = c.until
 	}
 	if !deadline.IsZero() {
-		c.TimeoutUs = time.Until(deadline).Microseconds() + 1 // the member must not give up before the caller
+		left := time.Until(deadline)
+		if left <= 0 {
+			return false, errNotBatched
+		}
+		c.TimeoutUs = left.Microseconds() + 1 // the member must not give up before the caller
 	}
 	c.done = make(chan bool, 1)
 	if ctx.Err() != nil || !s.enqueue(c) {
@@ -186,7 +190,7 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 func (s *batchStream) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.alarm.Clear()
+	s.alarm.Stop()
 	now := time.Now()
 	for _, c := range s.open {
 		if c.until.After(now) {
@@ -311,5 +315,5 @@ func (s *batchStream) end(err error) {
 		c.wake(true)
 	}
 	s.open, s.queue, s.canceled = nil, nil, nil
-	s.alarm.Clear()
+	s.alarm.Stop()
 }

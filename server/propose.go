@@ -212,7 +212,10 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 	}
 	timeout := time.NewTimer(w.timeout - time.Since(begin))
 	defer timeout.Stop()
-	err := w.recall() // the lull may have ended for that reason
+	err := ctx.Err()
+	if err == nil && len(w.result) == 0 {
+		err = w.recall() // the lull may have ended for that reason
+	}
 	for err == nil {
 		select {
 		case r := <-w.result:

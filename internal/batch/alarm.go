@@ -8,7 +8,7 @@ const alarmStep = time.Millisecond
 // Alarm is one timer for the deadlines of all calls of a stream. Nearly all calls end in time, so a timer for each would
 // be set and stopped in vain. The lock of the stream guards it.
 type Alarm struct {
-	// Ring is called in a goroutine of its own, sometimes without a reason. It must call Clear, and then By for each
+	// Ring is called in a goroutine of its own, sometimes without a reason. It must call Stop, and then By for each
 	// deadline that has not passed.
 	Ring func()
 
@@ -29,8 +29,8 @@ func (a *Alarm) By(t time.Time) {
 	}
 }
 
-// Clear forgets all deadlines.
-func (a *Alarm) Clear() {
+// Stop forgets all deadlines.
+func (a *Alarm) Stop() {
 	if a.at = (time.Time{}); a.timer != nil {
 		a.timer.Stop()
 	}

@@ -177,7 +177,7 @@ func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
 	} else if b.running[c.GetId()] != nil {
 		return status.Errorf(codes.InvalidArgument, "coordd: two open calls of the stream have the id %d", c.GetId())
 	}
-	call := &batchCall{BatchCall: c, values: withWrite(ctx, c.GetWrite()), done: make(chan struct{})}
+	call := &batchCall{message: c, values: withWrite(ctx, c.GetWrite()), done: make(chan struct{})}
 	if us := c.GetTimeoutUs(); us > 0 && us < math.MaxInt64/int64(time.Microsecond) {
 		call.deadline = time.Now().Add(time.Duration(us) * time.Microsecond)
 		b.alarm.By(call.deadline)
@@ -205,10 +205,10 @@ func (b *batchStream) cancel(ids []uint64) {
 func (b *batchStream) expire() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.alarm.Clear()
+	b.alarm.Stop()
 	now := time.Now()
 	for _, c := range b.running {
-		if c.deadline.After(now) {
+		if c.err == nil && c.deadline.After(now) {
 			b.alarm.By(c.deadline)
 		} else if !c.deadline.IsZero() {
 			c.end(context.DeadlineExceeded)
@@ -232,15 +232,15 @@ func (b *batchStream) run(c *batchCall) {
 	var reply any
 	var data mem.BufferSlice
 	var err error
-	if handler := b.methods[c.GetMethod()]; handler == nil {
-		err = status.Errorf(codes.Unimplemented, "coordd: a batch cannot contain method %d", c.GetMethod())
+	if handler := b.methods[c.message.GetMethod()]; handler == nil {
+		err = status.Errorf(codes.Unimplemented, "coordd: a batch cannot contain method %d", c.message.GetMethod())
 	} else if reply, err = handler(b.kv, c, c.decode, nil); err == nil {
 		data, err = codec.New().Marshal(reply)
 	}
 	b.mu.Lock()
 	c.end(context.Canceled)
-	delete(b.running, c.GetId())
-	b.answers.Add(c.GetId(), data, err)
+	delete(b.running, c.message.GetId())
+	b.answers.Add(c.message.GetId(), data, err)
 	b.mu.Unlock()
 	b.notify()
 }
@@ -299,7 +299,7 @@ func (b *batchStream) abandon() {
 	for _, c := range b.running {
 		c.end(context.Canceled)
 	}
-	b.alarm.Clear()
+	b.alarm.Stop()
 	b.mu.Unlock()
 	b.workers.Wait()
 	b.answers.Discard()

@@ -15,7 +15,7 @@ import (
 
 // batchCall is a call of a batch that has started, and its context. Its stream ends that context, so it needs no timer.
 type batchCall struct {
-	*coorddpb.BatchCall
+	message  *coorddpb.BatchCall
 	values   context.Context // never ends
 	deadline time.Time       // zero if there is none
 	done     chan struct{}
@@ -52,9 +52,9 @@ func (c *batchCall) end(err error) {
 // decode decodes the request into v, which is empty.
 func (c *batchCall) decode(v any) (err error) {
 	if put, ok := v.(*rpcpb.PutRequest); ok { // has no levels to check, and does not outlive the call
-		err = put.UnmarshalVTUnsafe(c.GetRequest())
+		err = put.UnmarshalVTUnsafe(c.message.GetRequest())
 	} else {
-		err = codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.GetRequest())}, v)
+		err = codec.New().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.message.GetRequest())}, v)
 	}
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as for a plain call
