@@ -253,7 +253,14 @@ func install(socket int) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err
 	}
-	fd, _, e := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER, uintptr(unsafe.Pointer(&program)))
+	set := func(flags uintptr) (uintptr, uintptr, unix.Errno) {
+		return unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|flags, uintptr(unsafe.Pointer(&program)))
+	}
+	// Like a real fsync, a call that waits is not interrupted by signals. Otherwise it could miss its error.
+	fd, _, e := set(unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	if e == unix.EINVAL { // before Linux 5.19
+		fd, _, e = set(0)
+	}
 	if e != 0 {
 		return e
 	}
