@@ -165,6 +165,8 @@ func (s *site) kubectl(args []string) (out string) {
 		for _, name := range slices.DeleteFunc(args[2:], func(a string) bool { return a == "--wait=false" }) {
 			s.must(s.t, http.MethodDelete, s.path(objects+name), "", nil)
 		}
+	case "delete job":
+		s.must(s.t, http.MethodDelete, "/apis/batch/v1/namespaces/"+s.namespace+"/jobs/"+args[2]+"?propagationPolicy=Background", "", nil)
 	case "exec -it":
 		cluster.Eventually(s.t, patience, func() (err error) {
 			out, err = s.exec(args[2], args[5:]...)

@@ -82,7 +82,9 @@ The annotation has the number while the members are stopped.
 {{- $job := lookup "batch/v1" "Job" .Release.Namespace (print $set.metadata.name "-offline") }}
 {{- if $set.spec.replicas }}
 {{- fail (printf "the members run with the data in the directory %q: set data.directory to that" $directory) }}
-{{- else if and $job (not (dig "status" "succeeded" 0 $job)) }}
+{{- else if not $job }}
+{{- fail (printf "no Job shows that the new directory has data, so the members could found an empty cluster there. Keep data.directory at %q, and check the new one with --set-json 'offline.args=[\"doctor\",\"--data-dir=/var/lib/coordd/%s\"]'. Then repeat this upgrade" $directory .Values.data.directory) }}
+{{- else if not (dig "status" "succeeded" 0 $job) }}
 {{- fail (printf "the Job %s has not succeeded, so the members could found an empty cluster in the new directory. Repeat it, or set data.directory to %q" $job.metadata.name $directory) }}
 {{- end }}
 {{- end }}
