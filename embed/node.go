@@ -137,7 +137,12 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 		n.release()
 		return nil, err
 	}
-	if err := n.assemble(); err != nil {
+	if err = ctx.Err(); err != nil { // the steps so far look at ctx only while they wait
+		err = fmt.Errorf("embed: member %s was not started: %w", n.cfg.Name, err)
+	} else {
+		err = n.assemble()
+	}
+	if err != nil {
 		err = errors.Join(err, n.member.Close())
 		n.release()
 		return nil, err

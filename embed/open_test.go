@@ -61,6 +61,12 @@ func TestOpen(t *testing.T) {
 	if n, err := Open(ended, t.TempDir()); !errors.Is(err, context.Canceled) || n != nil {
 		t.Errorf("with an ended context: %v, %v", n, err)
 	}
+	cfg := NewTestConfig(t.TempDir())
+	if n, err := Start(ended, cfg); !errors.Is(err, context.Canceled) || n != nil {
+		t.Fatalf("Start with an ended context: %v", errors.Join(err, n.Close()))
+	}
+	n, err := Start(testContext(t), cfg) // nothing of the first one is left
+	wantNoError(t, errors.Join(err, n.Close()), "second start")
 }
 
 // The example of the README runs in processes of its own.
