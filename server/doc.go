@@ -71,7 +71,7 @@
 //
 // # Goroutines
 //
-// docs/architecture.md lists the goroutines that Open starts. All have ended when Close returns.
+// docs/architecture.md lists the goroutines that Open starts. Close waits for all, except that of a lull (lull.go).
 //
 // # Locks
 //

@@ -5,8 +5,8 @@ import "time"
 // alarmStep is the shortest wait of an Alarm. It limits how often its owner looks at all calls.
 const alarmStep = time.Millisecond
 
-// Alarm is one timer for the deadlines of all calls of a stream. Nearly all calls end in time, so a timer for each would
-// be set and stopped in vain. The lock of the stream guards it.
+// Alarm is one timer for the deadlines of all calls of a stream. Nearly all calls end in time, so a timer for each
+// would be set and stopped in vain. The lock of the stream guards it.
 type Alarm struct {
 	// Ring is called in a goroutine of its own, sometimes without a reason. It must call Stop, and then By for each
 	// deadline that has not passed.
