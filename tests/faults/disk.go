@@ -33,7 +33,7 @@ type Disk struct {
 	mu      sync.Mutex
 	fsyncs  map[string]int // number of fsyncs by file
 	failing bool
-	failed  []string // files of the fsyncs that have failed since Fail
+	failed  []string // files of the fsyncs that have failed since FailNext
 }
 
 // vital reports whether a member must end after a failed fsync of the file with this base name: the data file, or a
@@ -47,18 +47,25 @@ const Submitted = "submitted"
 // Slow makes each fsync take longer from now on. 0 ends the delay.
 func (d *Disk) Slow(by time.Duration) { d.delay.Store(int64(by)) }
 
-// Fail makes all fsyncs fail, up to and including the next one of the WAL or the data file.
-func (d *Disk) Fail() {
+// FailNext makes all fsyncs fail, up to and including the next one of the WAL or the data file.
+func (d *Disk) FailNext() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failing, d.failed = true, nil
 }
 
-// Heal ends Fail, and returns the base names of the files whose fsyncs have failed.
-func (d *Disk) Heal() (failed []string) {
+// Heal cancels FailNext, and reports whether it was too late because an fsync has already failed.
+func (d *Disk) Heal() (failed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failing = false
+	return len(d.failed) > 0
+}
+
+// failedFiles returns the base names of the files whose fsyncs have failed since FailNext.
+func (d *Disk) failedFiles() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	return d.failed
 }
 

@@ -60,7 +60,7 @@ func TestDisk(t *testing.T) {
 			t.Errorf("%v: %v after %v: %s", options, err, took, out)
 		}
 		d.Slow(0)
-		d.Fail()
+		d.FailNext()
 		files := []string{"other", "1.wal.tmp", "db"}
 		for _, name := range files {
 			if out, _, err := runSync(t, d, name, options...); err == nil || !strings.Contains(out, "Input/output error") {
@@ -70,11 +70,11 @@ func TestDisk(t *testing.T) {
 		if out, _, err := runSync(t, d, "db", options...); err != nil {
 			t.Errorf("%v: a second fsync of the data file failed: %v: %s", options, err, out)
 		}
-		if got := d.Heal(); !slices.Equal(got, files) {
+		if got := d.failedFiles(); !d.Heal() || !slices.Equal(got, files) {
 			t.Errorf("Heal reports failed fsyncs of %q, want %q", got, files)
 		}
-		d.Fail()
-		if got := d.Heal(); got != nil {
+		d.FailNext()
+		if got := d.failedFiles(); d.Heal() || got != nil {
 			t.Errorf("Heal reports failed fsyncs of %q before there was one", got)
 		}
 		if out, _, err := runSync(t, d, "f", options...); err != nil {
@@ -109,14 +109,14 @@ func TestMembersLogPassesTheDisk(t *testing.T) {
 		}
 	}
 	d.Slow(0)
-	d.Fail()
+	d.FailNext()
 	if _, err := put(); err == nil {
 		t.Error("a write with a failed fsync was acknowledged")
 	}
 	if _, err := c.Members[0].Wait(10 * time.Second); err != nil {
 		t.Error(err)
 	}
-	if failed := d.Heal(); !slices.ContainsFunc(failed, vital) {
+	if failed := d.failedFiles(); !slices.ContainsFunc(failed, vital) {
 		t.Errorf("the WAL is not recognized among the failed files %q", failed)
 	}
 	if log := c.Members[0].Log(); strings.Count(cluster.Tail(log, 1), "input/output error") != 1 {

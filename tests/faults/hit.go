@@ -40,7 +40,7 @@ func (s *Site) inject(f Fault, victims []*cluster.Member) (undo func() error, er
 			return s.back(nil, false)
 		}, nil
 	case SyncFails:
-		s.disks(victims, (*Disk).Fail)
+		s.disks(victims, (*Disk).FailNext)
 		return func() error { return s.afterFailure(victims[0]) }, nil
 	case FullDisk:
 		if err := s.Small.Fill(); err != nil {
@@ -85,7 +85,11 @@ const endLimit = 30 * time.Second
 // other files it may continue, or end when it needs the file, so it is killed.
 func (s *Site) afterFailure(m *cluster.Member) error {
 	var failed []string
-	s.disks([]*cluster.Member{m}, func(d *Disk) { failed = d.Heal() })
+	s.disks([]*cluster.Member{m}, func(d *Disk) {
+		if d.Heal() {
+			failed = d.failedFiles()
+		}
+	})
 	mustEnd := slices.ContainsFunc(failed, vital)
 	for end := time.Now().Add(endLimit); mustEnd && m.Running(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
