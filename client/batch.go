@@ -73,7 +73,7 @@ func (c *Client) runBatches(e *endpoint) {
 	}
 	b := &e.batcher
 	s := &batchStream{of: b, stream: stream, wake: make(chan struct{}, 1), open: map[uint64]*batchCall{}}
-	s.alarm.Ring = s.expire
+	s.alarm = batch.NewAlarm(&s.mu, s.open)
 	b.mu.Lock()
 	b.opening, b.calls, b.since = false, 0, time.Now()
 	switch status.Code(err) {
@@ -102,7 +102,7 @@ type batchStream struct {
 	open     map[uint64]*batchCall
 	queue    []*batchCall
 	canceled []uint64
-	alarm    batch.Alarm
+	alarm    *batch.Alarm[*batchCall]
 	retired  bool // it takes no further calls
 }
 
@@ -125,6 +125,12 @@ func (c *batchCall) wake(inTime bool) {
 	default:
 	}
 }
+
+// Due implements batch.Call.
+func (c *batchCall) Due() time.Time { return c.until }
+
+// Expire implements batch.Call.
+func (c *batchCall) Expire() { c.wake(false) }
 
 // errNotBatched means that a call has not run, and must be sent as a plain one.
 var errNotBatched = errors.New("client: the call is not part of a batch")
@@ -179,26 +185,11 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 	}
 	s.last++
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
-	s.alarm.By(c.until)
+	s.alarm.Watch(c)
 	if len(s.queue) == 1 {
 		s.notify()
 	}
 	return true
-}
-
-// expire wakes the callers whose time limits have passed.
-func (s *batchStream) expire() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.alarm.Stop()
-	now := time.Now()
-	for _, c := range s.open {
-		if c.until.After(now) {
-			s.alarm.By(c.until)
-		} else if !c.until.IsZero() {
-			c.wake(false)
-		}
-	}
 }
 
 // cancel gives up a call, and reports whether it was sent.
@@ -314,6 +305,7 @@ func (s *batchStream) end(err error) {
 		}
 		c.wake(true)
 	}
-	s.open, s.queue, s.canceled = nil, nil, nil
+	clear(s.open)
+	s.queue, s.canceled = nil, nil
 	s.alarm.Stop()
 }

@@ -1,37 +1,68 @@
 package batch
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
-// alarmStep is the shortest wait of an Alarm. It limits how often its owner looks at all calls.
+// alarmStep is the shortest wait of an Alarm. It limits how often it looks at all calls.
 const alarmStep = time.Millisecond
 
+// Call is a call that may have a deadline. Its methods run under the lock of its stream.
+type Call interface {
+	// Due returns the deadline, or the zero time if the call needs no alarm.
+	Due() time.Time
+	// Expire is called when the deadline has passed, perhaps more than once.
+	Expire()
+}
+
 // Alarm is one timer for the deadlines of all calls of a stream. Nearly all calls end in time, so a timer for each
-// would be set and stopped in vain. The lock of the stream guards it.
-type Alarm struct {
-	// Ring is called in a goroutine of its own, sometimes without a reason. It must call Stop, and then By for each
-	// deadline that has not passed.
-	Ring func()
+// would be set and stopped in vain. The callers of its methods hold the lock of the stream.
+type Alarm[C Call] struct {
+	lock  sync.Locker
+	calls map[uint64]C
 
 	timer *time.Timer
 	at    time.Time // zero unless the timer is set
 }
 
-// By makes the alarm ring at t, unless it rings earlier. The zero time is no deadline.
-func (a *Alarm) By(t time.Time) {
+// NewAlarm returns the alarm for the open calls of a stream, whose lock guards the map.
+func NewAlarm[C Call](lock sync.Locker, calls map[uint64]C) *Alarm[C] {
+	return &Alarm[C]{lock: lock, calls: calls}
+}
+
+// Watch lets a call of the map expire at its deadline.
+func (a *Alarm[C]) Watch(c C) {
+	t := c.Due()
 	if t.IsZero() || !a.at.IsZero() && !t.Before(a.at) {
 		return
 	}
 	a.at = t
 	if wait := max(time.Until(t), alarmStep); a.timer == nil {
-		a.timer = time.AfterFunc(wait, a.Ring)
+		a.timer = time.AfterFunc(wait, a.ring)
 	} else {
 		a.timer.Reset(wait)
 	}
 }
 
-// Stop forgets all deadlines.
-func (a *Alarm) Stop() {
+// Stop stops the timer at the end of the stream.
+func (a *Alarm[C]) Stop() {
 	if a.at = (time.Time{}); a.timer != nil {
 		a.timer.Stop()
+	}
+}
+
+// ring expires the calls that are due, and sets the timer for the others.
+func (a *Alarm[C]) ring() {
+	a.lock.Lock()
+	defer a.lock.Unlock()
+	a.Stop()
+	now := time.Now()
+	for _, c := range a.calls {
+		if due := c.Due(); due.After(now) {
+			a.Watch(c)
+		} else if !due.IsZero() {
+			c.Expire()
+		}
 	}
 }

@@ -81,7 +81,7 @@ func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 		callsService: s, stream: stream, work: make(chan *batchCall), wake: make(chan struct{}, 1),
 		room: make(chan struct{}, batch.MaxOpen), running: map[uint64]*batchCall{},
 	}
-	b.alarm.Ring = b.expire
+	b.alarm = batch.NewAlarm(&b.mu, b.running)
 	defer context.AfterFunc(s.stopping, func() { b.close(nil) })()
 	go func() { b.close(b.receive()) }() // ends with the stream
 	err := b.send()
@@ -101,7 +101,7 @@ type batchStream struct {
 
 	mu      sync.Mutex // guards the fields below, and the start of calls
 	running map[uint64]*batchCall
-	alarm   batch.Alarm
+	alarm   *batch.Alarm[*batchCall]
 	answers batch.Answers
 	closed  bool  // no further call starts
 	err     error // the reason, or nil if the running calls may finish
@@ -180,7 +180,7 @@ func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
 	call := &batchCall{message: c, values: withWrite(ctx, c.GetWrite()), done: make(chan struct{})}
 	if us := c.GetTimeoutUs(); us > 0 && us < math.MaxInt64/int64(time.Microsecond) {
 		call.deadline = time.Now().Add(time.Duration(us) * time.Microsecond)
-		b.alarm.By(call.deadline)
+		b.alarm.Watch(call)
 	}
 	b.running[c.GetId()] = call
 	select {
@@ -197,21 +197,6 @@ func (b *batchStream) cancel(ids []uint64) {
 	for _, id := range ids {
 		if c := b.running[id]; c != nil {
 			c.end(context.Canceled)
-		}
-	}
-}
-
-// expire ends the contexts of the calls whose deadlines have passed.
-func (b *batchStream) expire() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.alarm.Stop()
-	now := time.Now()
-	for _, c := range b.running {
-		if c.err == nil && c.deadline.After(now) {
-			b.alarm.By(c.deadline)
-		} else if !c.deadline.IsZero() {
-			c.end(context.DeadlineExceeded)
 		}
 	}
 }

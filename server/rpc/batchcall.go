@@ -41,6 +41,17 @@ func (c *batchCall) Err() error {
 // Value implements context.Context.
 func (c *batchCall) Value(key any) any { return c.values.Value(key) }
 
+// Due implements batch.Call.
+func (c *batchCall) Due() time.Time {
+	if c.err != nil {
+		return time.Time{}
+	}
+	return c.deadline
+}
+
+// Expire implements batch.Call.
+func (c *batchCall) Expire() { c.end(context.DeadlineExceeded) }
+
 // end ends the context, unless it has ended. The caller holds the lock of the stream.
 func (c *batchCall) end(err error) {
 	if c.err == nil {
