@@ -82,7 +82,7 @@ func originOf(t *testing.T, m *cluster.Member) uint64 {
 }
 
 func TestOldDataOpenWhole(t *testing.T) {
-	for _, r := range []*release{first, second, previous} {
+	for _, r := range append([]*release{first}, rolling...) {
 		t.Run(r.commit, func(t *testing.T) {
 			old := r.program(t)
 			c := cluster.PrepareWith(t, 3, func(m *cluster.Member) { m.Use(old, "--backend-batch-interval=1h") }, often, "--bcrypt-cost=4")

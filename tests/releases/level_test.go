@@ -13,7 +13,7 @@ import (
 
 // An earlier release stops or is refused, however far the member was when it crashed. The attempt
 // does no harm.
-func TestEarlierReleaseAfterTheRaise(t *testing.T) { eachRolling(t, afterTheRaise) }
+func TestEarlierReleaseAfterTheRaise(t *testing.T) { eachLower(t, afterTheRaise) }
 
 func afterTheRaise(t *testing.T, r *release) {
 	old, current := r.program(t), cluster.Program(t)
@@ -61,7 +61,7 @@ func afterTheRaise(t *testing.T, r *release) {
 	}
 }
 
-func TestEarlierReleaseCannotJoin(t *testing.T) { eachRolling(t, cannotJoin) }
+func TestEarlierReleaseCannotJoin(t *testing.T) { eachLower(t, cannotJoin) }
 
 func cannotJoin(t *testing.T, r *release) {
 	old := r.program(t)
@@ -89,7 +89,7 @@ func cannotJoin(t *testing.T, r *release) {
 	awaitLevel(t, nil, newest, m)
 }
 
-func TestSnapshotIsTheWayBack(t *testing.T) { eachRolling(t, wayBack) }
+func TestSnapshotIsTheWayBack(t *testing.T) { eachLower(t, wayBack) }
 
 func wayBack(t *testing.T, r *release) {
 	old := r.program(t)

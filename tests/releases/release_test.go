@@ -37,17 +37,30 @@ var (
 	first  = &release{commit: "d55903d"}
 	second = &release{commit: "d8383ab", users: true, level: "1", clock: "long",
 		tooOld: regexp.MustCompile("format level " + newest + " needs a newer release of coordd")}
-	previous = &release{commit: "dcd75b4", users: true, level: "2", clock: "short",
+	third = &release{commit: "dcd75b4", users: true, level: "2", clock: "short",
 		tooOld: regexp.MustCompile("(the cluster has format level|it raises the format level to|format level) " + newest + "(, | needs a newer release)")}
+	previous = &release{commit: "dea3340", users: true, level: "3"}
 )
 
 // newest is the highest format level of the current release.
 var newest = fmt.Sprint(member.MaxLevel)
 
-// eachRolling runs a test for each release from which a cluster upgrades member by member.
+// rolling are the releases from which a cluster upgrades member by member.
+var rolling = []*release{second, third, previous}
+
+// eachRolling runs a test for each of these releases.
 func eachRolling(t *testing.T, test func(*testing.T, *release)) {
-	for _, r := range []*release{second, previous} {
+	for _, r := range rolling {
 		t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	}
+}
+
+// eachLower runs a test for each of them that lacks the highest format level.
+func eachLower(t *testing.T, test func(*testing.T, *release)) {
+	for _, r := range rolling {
+		if r.level != newest {
+			t.Run(r.commit, func(t *testing.T) { test(t, r) })
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,12 +22,14 @@ func lines(text string) []string {
 
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
-	const module = "github.com/coordd/coordd"
 	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
-	must(output(source, "go", "run", apidiff, "-m", "-w", api, module))(t)
-	changes := lines(must(output(root, "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-	// The comment of MaxLevel promises that it grows.
-	wantSame(t, changes, []string{"- ./member.MaxLevel: value changed from 2 to 3"})
+	for _, dir := range []string{".", "tests"} {
+		module := path.Join("github.com/coordd/coordd", dir)
+		must(output(filepath.Join(source, dir), "go", "run", apidiff, "-m", "-w", api, module))(t)
+		changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
+		// The comment of MaxLevel promises that it grows.
+		wantSame(t, without(changes, []string{"- ./member.MaxLevel: value changed from " + previous.level + " to " + newest}), nil)
+	}
 }
 
 var (
