@@ -10,6 +10,7 @@
 #   make faults      test real processes under faults, for a minute
 #   make releases    test against earlier releases, which are built from the git history
 #   make test-install test the results of make dist, go install, and the source for other platforms
+#   make cross       compile and link the program and the client for other platforms
 #   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
 #   make race        test the core packages with the race detector
 #   make fuzz        run each fuzz target for FUZZTIME
@@ -54,7 +55,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install interop conformance faults releases check race fuzz sim mutations bench gen
+.PHONY: build dist test test-long test-install cross interop conformance faults releases check race fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -86,6 +87,13 @@ releases: build
 
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m ./install
+
+# Without optimizations, the compiler needs less time, and finds the same errors.
+cross:
+	for p in linux/arm64 linux/arm darwin/arm64 windows/amd64; do \
+		CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s \
+			-o /dev/null ./cmd/coordd ./client/... || exit 1; \
+	done
 
 check:
 	@bad=$$(gofmt -l .) && test -z "$$bad" || { echo "not formatted; run gofmt -w on: $$bad"; exit 1; }

@@ -11,7 +11,7 @@ import (
 func TestArchive(t *testing.T) {
 	needs(t, "tar", "sha256sum")
 	archive, dir := result(t, ".tar.gz"), t.TempDir()
-	check := command("sha256sum", "--check", "--strict", "SHA256SUMS")
+	check := command("sh", "-ec", documented(t, "sha256sum")+" --strict")
 	check.Dir = filepath.Dir(archive)
 	files, err := os.ReadDir(check.Dir)
 	must(t, err)

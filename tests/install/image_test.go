@@ -16,6 +16,8 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/testport"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -168,21 +170,49 @@ func TestImageInCompose(t *testing.T) {
 	}
 }
 
+// kubeadmFlags are those of kubeadm's manifest, with the name, the client, peer and metrics addresses, and the members.
+const kubeadmFlags = `--name=%[1]s --data-dir=/var/lib/etcd --initial-cluster=%[5]s
+	--listen-client-urls=https://%[2]s --advertise-client-urls=https://%[2]s --listen-metrics-urls=http://%[4]s
+	--listen-peer-urls=https://%[3]s --initial-advertise-peer-urls=https://%[3]s
+	--cert-file=/pki/cert.pem --key-file=/pki/key.pem --client-cert-auth=true --trusted-ca-file=/pki/ca.pem
+	--peer-cert-file=/pki/cert.pem --peer-key-file=/pki/key.pem --peer-client-cert-auth=true --peer-trusted-ca-file=/pki/ca.pem
+	--feature-gates=InitialCorruptCheck=true --snapshot-count=10000 --watch-progress-notify-interval=5s`
+
 // kubeadm's manifest runs etcd as the user of the image, with files that only root can use.
 func TestImageAsEtcd(t *testing.T) {
 	needsRoot(t, "tar")
-	img, a := openImage(t), reserve(t)
-	c := img.unpack(t, img.Config.User)
-	must(t, os.Mkdir(filepath.Join(c.dir, "var/lib/etcd"), 0o700))
-	config := fmt.Sprintf("data-dir: /var/lib/etcd\nlisten-peer-urls: http://%s\nlisten-client-urls: http://%s\n", a.peers[0], a.clients[0])
-	must(t, os.WriteFile(filepath.Join(c.dir, "etc/etcd.yaml"), []byte(config), 0o600))
+	img, a, ca := openImage(t), reserve(t), testcert.New(t)
+	members := fmt.Sprintf("m0=https://%s,m1=https://%s,m2=https://%s", a.peers[0], a.peers[1], a.peers[2])
+	var c container
+	for i := range 3 {
+		c = img.unpack(t, img.Config.User)
+		must(t, os.Mkdir(filepath.Join(c.dir, "var/lib/etcd"), 0o700))
+		must(t, os.Mkdir(filepath.Join(c.dir, "pki"), 0o700))
+		ca.Issue(filepath.Join(c.dir, "pki"), "member", "127.0.0.1")
+		ca.Trust(filepath.Join(c.dir, "pki/ca.pem"))
+		start(t, c.command(strings.Fields("etcd "+fmt.Sprintf(kubeadmFlags, fmt.Sprint("m", i), a.clients[i], a.peers[i], testport.Address(t), members))...))
+	}
+	secure := []string{"--cacert=/pki/ca.pem", "--cert=/pki/cert.pem", "--key=/pki/key.pem"}
 	checkVersion(t, c.command("etcd", "--version"))
-	start(t, c.command("etcd", "--config-file=/etc/etcd.yaml"))
+	checkService(t, a, func(args ...string) *exec.Cmd { return c.run(slices.Concat(args, secure)...) })
 	cluster.Eventually(t, cluster.StartLimit, func() error {
-		_, err := try(c.command("etcdctl", "--endpoints", a.clients[0], "snapshot", "save", "/var/lib/etcd/saved.db"))
+		_, err := try(c.command(append([]string{"etcdctl", "--endpoints", a.clients[0], "snapshot", "save", "/var/lib/etcd/saved.db"}, secure...)...))
 		return err
 	})
 	if got := output(t, c.command("etcdutl", "snapshot", "status", "/var/lib/etcd/saved.db", "-w", "json")); !strings.Contains(got, `"hash":`) {
 		t.Errorf("etcdutl has printed %q", got)
+	}
+}
+
+// The command of the manual copies the images, here to a directory instead of a registry.
+func TestImageCopy(t *testing.T) {
+	needs(t, "skopeo")
+	dir := t.TempDir()
+	line := strings.NewReplacer("docker://REGISTRY/coordd", `oci:"$1"`, "VERSION", embed.Version).Replace(documented(t, "skopeo copy"))
+	cmd := command("sh", "-ec", line, "sh", dir)
+	cmd.Dir = filepath.Dir(result(t, ".image.tar"))
+	output(t, cmd)
+	if layer := filepath.Base(openImage(t).layer); read(t, dir, "blobs/sha256", layer) == "" {
+		t.Errorf("the copy of the layer %s is empty", layer)
 	}
 }

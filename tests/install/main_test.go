@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -105,6 +106,16 @@ func read(t *testing.T, path ...string) string {
 	text, err := os.ReadFile(filepath.Join(path...))
 	must(t, err)
 	return string(text)
+}
+
+// documented returns the command of docs/install.md that begins with the given words, for this architecture.
+func documented(t *testing.T, words string) string {
+	t.Helper()
+	found := regexp.MustCompile("(?m)(?:^ {4,}|`)(" + words + "[^`\n]*)").FindStringSubmatch(read(t, root, "docs/install.md"))
+	if found == nil {
+		t.Fatalf("docs/install.md has no command %q", words)
+	}
+	return strings.ReplaceAll(found[1], "amd64", runtime.GOARCH)
 }
 
 // once returns a function that runs a script in the directory shared, the first time that it is called. It returns the

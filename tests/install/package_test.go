@@ -24,29 +24,45 @@ const (
 	traceFile  = "/var/log/coordd/calls"
 )
 
-// installed returns a machine with the package, and its unit. The scripts of the package find a running systemd, whose
+// prepared returns a machine with a package in /run. The scripts of the package find a running systemd, whose
 // systemctl only records its arguments.
-func installed(t *testing.T) (machine, unit) {
+func prepared(t *testing.T, ending string) (m machine, file string) {
 	t.Helper()
-	needsRoot(t, "dpkg", "mount", "nsenter", "chroot", "setpriv", "systemd-analyze", "strace")
-	m := newMachine(t)
-	m.write("/run/coordd.deb", read(t, result(t, ".deb")), 0o644)
+	needsRoot(t, "mount", "nsenter", "chroot")
+	m, file = newMachine(t), "/run/"+filepath.Base(result(t, ending))
+	m.write(file, read(t, result(t, ending)), 0o644)
 	m.write("/usr/bin/systemctl", "#!/bin/sh\necho \"$@\" >>/run/systemctl\n", 0o755)
 	must(t, os.MkdirAll(m.path("/run/systemd/system"), 0o755))
-	if changes := m.dpkg("--install", "/run/coordd.deb"); len(changes) > 0 {
+	return m, file
+}
+
+// installed returns a machine with the package for Debian, and its unit.
+func installed(t *testing.T) (machine, unit) {
+	t.Helper()
+	needsRoot(t, "apt", "dpkg", "setpriv", "systemd-analyze", "strace")
+	m, file := prepared(t, ".deb")
+	must(t, os.Symlink(file, m.path("/run/coordd.deb")))
+	// Without sources, apt downloads nothing.
+	m.write("/etc/apt/apt.conf.d/99test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";`, 0o644)
+	if changes := m.manage("sh", "-ec", "cd /run; "+documented(t, "apt install")); len(changes) > 0 {
 		t.Errorf("the installation has run systemctl %q", changes)
 	}
 	return m, parseUnit(read(t, m.path(unitFile)))
 }
 
-// dpkg runs dpkg, and returns the calls of systemctl that change the state of a unit.
 func (m machine) dpkg(args ...string) (changes []string) {
 	m.t.Helper()
+	return m.manage(append([]string{"dpkg"}, args...)...)
+}
+
+// manage runs a package manager, and returns the calls of systemctl that change the state of a unit.
+func (m machine) manage(args ...string) (changes []string) {
+	m.t.Helper()
 	m.write("/run/systemctl", "", 0o644)
-	output(m.t, m.command(append([]string{"dpkg"}, args...)...))
+	output(m.t, m.command(args...))
 	calls := read(m.t, m.path("/run/systemctl"))
 	if !strings.Contains(calls, "daemon-reload") {
-		m.t.Errorf("dpkg %q has not reloaded the units: %q", args, calls)
+		m.t.Errorf("%q has not reloaded the units: %q", args, calls)
 	}
 	for call := range strings.Lines(calls) {
 		if !strings.Contains(call, "daemon-reload") && !strings.Contains(call, " is-") {
@@ -85,6 +101,27 @@ func TestPackageFiles(t *testing.T) {
 	member.await(t, "--expect needs --join")
 	if err := member.wait(); err == nil || m.has("/var/lib/coordd/member") {
 		t.Errorf("the member has ended with %v, or has created data", err)
+	}
+}
+
+// Debian's rpm does not know the packages of the system, so it must not check the dependencies.
+func TestRPM(t *testing.T) {
+	needsRoot(t, "rpm")
+	m, file := prepared(t, ".rpm")
+	if changes := m.manage("rpm", "--install", "--nodeps", file); len(changes) > 0 || !m.has(unitFile) {
+		t.Errorf("the installation has run systemctl %q, or lacks the unit", changes)
+	}
+	checkVersion(t, m.command("coordd", "--version"))
+	output(t, m.command("install", "-D", "--owner=coordd", "/dev/null", dataFile))
+	config := m.configure("127.0.0.1:1", "127.0.0.1:2")
+	if changes := m.manage("rpm", "--reinstall", "--nodeps", file); len(changes) > 0 || read(t, m.path(configFile)) != config {
+		t.Errorf("the upgrade has run systemctl %q, or has changed the configuration", changes)
+	}
+	if changes := m.manage("rpm", "--erase", "coordd"); !slices.Equal(changes, []string{"stop coordd.service", "--no-reload disable coordd.service"}) {
+		t.Errorf("the removal has run systemctl %q", changes)
+	}
+	if m.has("/usr/bin/coordd") || read(t, m.path(configFile+".rpmsave")) != config || !m.has(dataFile) {
+		t.Error("the removal must delete the program, and keep the configuration and the data")
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// The default has each kind of system, 32-bit addresses, and a big-endian machine.
-var platforms = flag.String("platforms", "linux/arm64,linux/arm,linux/s390x,darwin/arm64,windows/amd64,freebsd/amd64",
+// The default has a big-endian machine and another Unix. make cross compiles for the platforms with more users.
+var platforms = flag.String("platforms", "linux/s390x,freebsd/amd64",
 	"platforms for which TestPlatforms checks the source")
 
 // TestPlatforms checks the types of the program and the client for each platform. That finds missing
