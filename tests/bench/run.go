@@ -64,19 +64,17 @@ func (r *run) all(ctx context.Context) error {
 
 // measureRound adds one trial of each system to the report.
 func (r *run) measureRound(ctx context.Context, rep *report, w workload, round int) error {
-	byServer := map[string]figures{}
 	for i := range rep.systems {
 		s := rep.systems[(i+round)%len(rep.systems)]
 		if s.only != nil && !slices.Contains(s.only, w.name) {
 			continue
 		}
-		f := byServer[s.server]
-		if f == nil || w.kind != ofServer {
-			var err error
-			if f, err = r.measure(ctx, w, s, round); err != nil {
-				return fmt.Errorf("%s on %s: %w", w.name, s.name, err)
-			}
-			byServer[s.server] = f
+		if w.kind == ofServer && s != rep.systems[slices.IndexFunc(rep.systems, func(o *system) bool { return o.server == s.server })] {
+			continue
+		}
+		f, err := r.measure(ctx, w, s, round)
+		if err != nil {
+			return fmt.Errorf("%s on %s: %w", w.name, s.name, err)
 		}
 		rep.results = append(rep.results, result{w.name, s.name, round, f})
 	}

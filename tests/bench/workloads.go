@@ -20,7 +20,7 @@ type kind int
 
 const (
 	plain    kind = iota
-	ofServer      // does not depend on the client, so systems with the same server share a trial
+	ofServer      // does not depend on the client, so only the first system with a server runs it
 	ofQuorum      // needs a quorum while a member is down
 )
 
