@@ -123,6 +123,7 @@ func start(t testing.TB, cfg *embed.Config) *embed.Node {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	cfg.BcryptCost = 4 // the lowest; by default, each password takes a tenth of a second
 	n, err := embed.Start(ctx, cfg)
 	if err != nil {
 		t.Fatal(err)
