@@ -80,10 +80,16 @@ The annotation has the number while the members are stopped.
 {{- $directory := dig "metadata" "annotations" "coordd/directory" .Values.data.directory $set }}
 {{- if ne $directory .Values.data.directory }}
 {{- $job := lookup "batch/v1" "Job" .Release.Namespace (print $set.metadata.name "-offline") }}
+{{- $path := printf "/var/lib/coordd/%s" .Values.data.directory }}
+{{- $named := false }}
+{{- range dig "spec" "template" "spec" "containers" list $job }}
+{{- $args := print (join " " .args) " " | replace "--data-dir " "--data-dir=" | replace "/ " " " }}
+{{- $named = or $named (contains (printf "--data-dir=%s " $path) $args) }}
+{{- end }}
 {{- if $set.spec.replicas }}
 {{- fail (printf "the members run with the data in the directory %q: set data.directory to that" $directory) }}
-{{- else if not $job }}
-{{- fail (printf "no Job shows that the new directory has data, so the members could found an empty cluster there. Keep data.directory at %q, and check the new one with --set-json 'offline.args=[\"doctor\",\"--data-dir=/var/lib/coordd/%s\"]'. Then repeat this upgrade" $directory .Values.data.directory) }}
+{{- else if not $named }}
+{{- fail (printf "no Job shows that the new directory has data, so the members could found an empty cluster there. Keep data.directory at %q, and check the new one with --set-json 'offline.args=[\"doctor\",\"--data-dir=%s\"]'. Then repeat this upgrade" $directory $path) }}
 {{- else if not (dig "status" "succeeded" 0 $job) }}
 {{- fail (printf "the Job %s has not succeeded, so the members could found an empty cluster in the new directory. Repeat it, or set data.directory to %q" $job.metadata.name $directory) }}
 {{- end }}
