@@ -36,8 +36,7 @@
 //	receiver  single bytes: 'h' for received data, at most once in ackInterval; 'p' for a ping
 //
 // This is not a gRPC stream because these messages are a part of every write. gRPC passes each
-// message through two more goroutines and takes more processor time than the WAL does
-// (docs/performance.md).
+// message through two more goroutines and takes more processor time than the WAL does.
 //
 // A sender that has nothing to send pings every pingInterval. An end that receives nothing for
 // about deadAfter closes the stream. Any received byte counts, so a message that takes minutes on a

@@ -19,9 +19,8 @@ import (
 //
 // The calls do not block, so the scheduler has nothing to do for them. But in a process that is
 // mostly idle, each call would wake the scheduler's monitor thread, which then looks every 20 µs
-// whether the call still lasts. Without that, members need some 15 to 20 % less processor time for
-// a lock that changes hands (30 paired runs with and without, medians 14, 16 and 21 %). For 64
-// clients that put, there was no gain.
+// whether the call still lasts. That costs members processor time for each call that comes alone,
+// such as those of a lock that changes hands.
 //
 // The price: when the kernel sleeps in such a call after all, for example because memory is short,
 // a garbage collection waits for it, and all goroutines with it. So this can be switched off: the

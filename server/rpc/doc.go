@@ -85,10 +85,7 @@
 //
 // # Goroutines
 //
-// gRPC runs each call in a goroutine. These calls have a second one, which ends with the call:
-// Watch and LeaseKeepAlive to receive requests, and Snapshot to read the data file. Batch has a receiver and
-// workers (batch.go). One goroutine
-// checks for a lost leader while there are streams with "hasleader". Stop of a server from
+// gRPC runs each call in a goroutine. docs/architecture.md lists the others. Stop of a server from
 // NewServer returns when the goroutines of all calls have ended.
 //
 // # Stopping
