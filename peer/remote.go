@@ -60,6 +60,9 @@ func (r *remote) stop() {
 	r.dropBulkLocked()
 }
 
+// errNewURLs ends a stream so that the next one uses other URLs.
+var errNewURLs = errors.New("the member's peer URLs have changed")
+
 func (r *remote) setURLs(urls []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,7 +72,7 @@ func (r *remote) setURLs(urls []string) {
 	r.urls = urls
 	r.dropBulkLocked()
 	if r.endStream != nil {
-		r.endStream(errors.New("the member's peer URLs have changed"))
+		r.endStream(errNewURLs)
 	}
 }
 
@@ -84,7 +87,9 @@ func (r *remote) run() {
 		r.queue.setOpen(true)
 		opened, lost, err := r.stream(try)
 		lost += r.queue.setOpen(false)
-		if time.Since(begin) < time.Minute { // otherwise the URL was right and the connection broke
+		if opened && errors.Is(err, errNewURLs) {
+			try = 0 // the old URL may still work, and be among those that the member has told
+		} else if time.Since(begin) < time.Minute { // otherwise the URL was right and the connection broke
 			try++
 		}
 		if r.ctx.Err() != nil {

@@ -174,6 +174,28 @@ func TestURLs(t *testing.T) {
 	}
 }
 
+// A new URL is used at once, although the old one works and the member still names it. It may be one with TLS.
+func TestNewURLComesFirst(t *testing.T) {
+	a := newEnd(t, 1, "")
+	var old atomic.Value
+	b := newEnd(t, 2, "", func(c *Config) { c.URLs = func() []string { return []string{old.Load().(string)} } })
+	old.Store(b.url())
+	a.knows(b)
+	b.knows(a)
+	a.connected(b)
+	b.connected(a)
+	for range 5 {
+		moved := newEnd(t, 2, "")
+		a.knows(moved)
+		poll(t, "delivered to the new URL", func() bool {
+			a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
+			moved.mu.Lock()
+			defer moved.mu.Unlock()
+			return len(moved.got) > 0
+		})
+	}
+}
+
 // Members of another cluster, and a member at the wrong address, are refused. Both ends log this
 // once.
 func TestStrangersAreRefused(t *testing.T) {
