@@ -266,12 +266,12 @@ client-transport-security:
 }
 
 func TestNotes(t *testing.T) {
-	l, err := load(t, []string{"--max-txn-ops=9"}, []string{"ETCD_NO_SUCH=x", "ETCD_NAME=n", "ETCD_VERIFY=all", "COORDD_VERIFY=all", "ETCD_DISCOVERY_PASSWORD="})
+	l, err := load(t, []string{"--max-txn-ops=9", "--config", "file"}, []string{"ETCD_NO_SUCH=x", "ETCD_NAME=n", "ETCD_VERIFY=all", "COORDD_VERIFY=all", "ETCD_DISCOVERY_PASSWORD="})
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := fmt.Sprint(l.Notes)
-	for _, want := range []string{"unrecognized environment variable", "ETCD_NO_SUCH", "recognized and used", "ETCD_NAME", "'data-dir' was empty; using default", "n.etcd"} {
+	for _, want := range []string{"unrecognized environment variable", "ETCD_NO_SUCH", "recognized and used", "ETCD_NAME", "'data-dir' was empty; using default", "n.etcd", "use --config-file"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in %s", want, got)
 		}
@@ -280,14 +280,14 @@ func TestNotes(t *testing.T) {
 		t.Errorf("there are notes about known variables: %s", got)
 	}
 	file := filepath.Join(t.TempDir(), "conf.yaml")
-	if err := os.WriteFile(file, []byte("name: a\nno-such: {x: 1}\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("name: a\nno-such: {x: 1}\ngrpc-keepalive-timeout: 20\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if l, err = load(t, []string{"--config-file", file, "--max-txn-ops=9"}, []string{"ETCD_NAME=n"}); err != nil {
 		t.Fatal(err)
 	}
 	got = fmt.Sprint(l.Notes)
-	for _, want := range []string{"--max-txn-ops", "ETCD_NAME", "no-such", "loaded configuration from a file"} {
+	for _, want := range []string{"--max-txn-ops", "ETCD_NAME", "no-such", "loaded configuration from a file", "grpc-keepalive-timeout is 20 nanoseconds"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in %s", want, got)
 		}

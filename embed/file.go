@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"go.uber.org/zap"
@@ -176,10 +177,20 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 			if err := s.value.setFile(data); err != nil {
 				return fmt.Errorf("%s: %w", key, err)
 			}
+			if n, isNumber := data.(json.Number); isNumber && s.value.kind == kindDuration {
+				l.checkNanoseconds(key, n)
+			}
 			l.given[s.flag] = true
 		}
 	}
 	return nil
+}
+
+// checkNanoseconds warns of a duration whose number is so small that the user has probably meant another unit.
+func (l *loader) checkNanoseconds(key string, n json.Number) {
+	if d, err := n.Int64(); err == nil && d > 0 && time.Duration(d) < time.Millisecond {
+		l.note(zap.WarnLevel, fmt.Sprintf("%s is %d nanoseconds: write a unit, as in %[2]ds or %[2]dms", key, d), zap.String("config-file", l.file))
+	}
 }
 
 // isBlock reports whether there are settings whose keys have the prefix.

@@ -155,6 +155,9 @@ func (l *loader) parse(args []string) error {
 		return fmt.Errorf("%q is not a valid flag: flags begin with --, and boolean flags need an equals sign before the value", fs.Arg(0))
 	}
 	fs.Visit(func(f *flag.Flag) { l.given[f.Name] = true })
+	if l.given["config"] {
+		l.note(zap.WarnLevel, "--config is ignored, as in etcd: to read a file with settings, use --config-file")
+	}
 	return nil
 }
 

@@ -216,13 +216,19 @@ func (o TLSOptions) restricts() bool {
 func (c *Config) tlsWarnings() []string {
 	var all []string
 	for _, l := range []struct {
-		prefix string
-		o      TLSOptions
-		urls   []string
+		prefix           string
+		o                TLSOptions
+		urls, advertised []string
 	}{
-		{"--", c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs)},
-		{"--peer-", c.PeerTLS, c.ListenPeerURLs},
+		{"--", c.ClientTLS, slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs), c.AdvertiseClientURLs},
+		{"--peer-", c.PeerTLS, c.ListenPeerURLs, c.AdvertisePeerURLs},
 	} {
+		onlyTLS := len(l.urls) > 0 && !slices.ContainsFunc(l.urls, func(u string) bool { return !isSecure(u) })
+		for _, u := range l.advertised {
+			if onlyTLS && !isSecure(u) {
+				all = append(all, fmt.Sprintf("this member advertises %s, but listens only with TLS: advertise https, unless a proxy adds TLS", u))
+			}
+		}
 		if l.o.Auto && l.o.CertFile != "" {
 			all = append(all, fmt.Sprintf("%[1]sauto-tls has no effect, because %[1]scert-file is set", l.prefix))
 		}

@@ -50,6 +50,7 @@ func TestTLSSettings(t *testing.T) {
 		"--auto-tls" + https:                            "",
 		"--auto-tls" + http:                             "http://127.0.0.1:1 has no TLS",
 		"--auto-tls --cert-file x --key-file y" + https: "--auto-tls has no effect",
+		"--peer-auto-tls --listen-peer-urls https://127.0.0.1:1 --initial-advertise-peer-urls http://127.0.0.1:1": "advertises http://127.0.0.1:1, but listens only with TLS",
 	} {
 		l, err := load(t, strings.Fields(args), nil)
 		if err != nil {

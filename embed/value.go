@@ -247,7 +247,7 @@ func split(s string) []string {
 func checkURL(raw string) error {
 	u, err := url.Parse(raw)
 	if err != nil {
-		return fmt.Errorf("%q is not a URL: write it as http://host:port", raw)
+		return fmt.Errorf("%q is not a URL: write it as http://host:port or https://host:port", raw)
 	}
 	switch u.Scheme {
 	case "http", "https":
