@@ -114,10 +114,16 @@ func TestKeysFillDisk(t *testing.T) {
 	const parts = 20
 	cfg := NewTestConfig(testmount.Small(t, 64<<20))
 	n := ready(t, start(t, cfg))
-	fillDisk(t, []*Node{n}, func(w, i int) string { return fmt.Sprintf("k/%d/%d/%01000d", i%parts, w, i) }, 1)
-	st, err := n.Client().Status(testContext(t), "")
-	if err != nil || !strings.Contains(fmt.Sprint(st.Errors), "is full: make room there, at least") {
-		t.Errorf("the status does not name the need: %v, %v", st, err)
+	// Space can return just after the first refusal, for example when the WAL releases a segment. The alarm ends then.
+	for round, begin := 0, time.Now(); ; round++ {
+		fillDisk(t, []*Node{n}, func(w, i int) string { return fmt.Sprintf("k/%d/%d/%d/%01000d", i%parts, round, w, i) }, 1)
+		st, err := n.Client().Status(testContext(t), "")
+		wantNoError(t, err, "status")
+		if strings.Contains(fmt.Sprint(st.Errors), "is full: make room there, at least") {
+			break
+		} else if round > 10 && time.Since(begin) > 2*time.Minute {
+			t.Fatalf("the status does not name the need: %v", st)
+		}
 	}
 	wantNoError(t, n.Close(), "close")
 	c := ready(t, start(t, cfg)).Client()
