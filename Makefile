@@ -19,7 +19,7 @@
 #   make mutations   check that the simulation or a test finds deliberate bugs. This takes five minutes or
 #                    more. ONLY is a pattern for the names of the bugs.
 #   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
-#                    docs/performance.md. This takes about 12 minutes. BENCH has other flags, such as -help.
+#                    docs/performance.md. This takes about 10 minutes. BENCH has other flags, such as -help.
 #   make gen         generate the code in api/ again (tools/)
 
 SHELL       := bash
