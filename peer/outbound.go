@@ -118,12 +118,12 @@ func responseError(err error) error {
 
 // stream opens a stream to one of the URLs and sends messages until it breaks. lost is the number
 // of messages that were taken from the queue and certainly not delivered.
-func (r *remote) stream(try int) (opened bool, lost int, err error) {
+func (r *remote) stream() (opened bool, lost int, err error) {
 	ctx, endStream := context.WithCancelCause(r.ctx)
 	defer endStream(nil)
 	r.mu.Lock()
-	url := r.addressLocked(try)
-	r.endStream = endStream
+	url := r.addressLocked(r.try)
+	r.endStream, r.moved = endStream, false
 	r.mu.Unlock()
 	defer func() {
 		if cause := context.Cause(ctx); cause != nil {
@@ -140,7 +140,7 @@ func (r *remote) stream(try int) (opened bool, lost int, err error) {
 		s.ended <- r.readAnswers(s)
 		_ = s.conn.Close() // ends a blocked write
 	})
-	r.callAt(try)
+	r.callAtStream()
 	r.setActive(time.Now())
 	defer r.setActive(time.Time{})
 	r.t.logOnce(r.id, outward, "", nil)

@@ -27,6 +27,8 @@ type remote struct {
 	mu        sync.Mutex              // guards the fields below
 	urls      []string                // as SetMembers has given them; empty for a stranger
 	told      []string                // as the member itself has given them; tried after urls
+	try       int                     // index of the URL for streams, modulo the number of URLs
+	moved     bool                    // urls have changed since the last stream has chosen one
 	endStream context.CancelCauseFunc // closes the latest stream; nil before the first
 	active    time.Time               // when the present stream was opened, or zero
 	failure   error                   // why the last stream has failed or could not be opened
@@ -60,19 +62,18 @@ func (r *remote) stop() {
 	r.dropBulkLocked()
 }
 
-// errNewURLs ends a stream so that the next one uses other URLs.
-var errNewURLs = errors.New("the member's peer URLs have changed")
-
+// setURLs makes streams and calls begin again with the first URL. The old one may still work, and be among those that
+// the member has told.
 func (r *remote) setURLs(urls []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if slices.Equal(r.urls, urls) {
 		return
 	}
-	r.urls = urls
+	r.urls, r.try, r.bulkAt, r.moved = urls, 0, 0, true
 	r.dropBulkLocked()
 	if r.endStream != nil {
-		r.endStream(errNewURLs)
+		r.endStream(errors.New("the member's peer URLs have changed"))
 	}
 }
 
@@ -80,22 +81,20 @@ func (r *remote) setURLs(urls []string) {
 func (r *remote) run() {
 	limiter := rate.NewLimiter(redialRate, redialBurst)
 	hasty := hastyTries // number of hasty tries since the last stream
-	for try, pause := 0, time.Duration(0); r.wait(pause); {
+	for pause := time.Duration(0); r.wait(pause); {
 		begin := time.Now()
 		// Messages queued during a try are kept until it has failed, so the first votes in a new
 		// cluster are not lost.
 		r.queue.setOpen(true)
-		opened, lost, err := r.stream(try)
+		opened, lost, err := r.stream()
 		lost += r.queue.setOpen(false)
-		if opened && errors.Is(err, errNewURLs) {
-			try = 0 // the old URL may still work, and be among those that the member has told
-		} else if time.Since(begin) < time.Minute { // otherwise the URL was right and the connection broke
-			try++
-		}
 		if r.ctx.Err() != nil {
 			return
 		}
 		r.mu.Lock()
+		if !r.moved && time.Since(begin) < time.Minute { // later, the URL was right and the connection broke
+			r.try++
+		}
 		r.failure = err
 		r.mu.Unlock()
 		r.t.logOnce(r.id, outward, "cannot reach another member", err)
@@ -124,14 +123,14 @@ func (r *remote) wait(pause time.Duration) bool {
 	return r.ctx.Err() == nil
 }
 
-// callAt makes calls use the URL at which a stream was opened. Another member may answer at the others.
-func (r *remote) callAt(try int) {
+// callAtStream makes calls use the URL at which a stream was opened. Another member may answer at the others.
+func (r *remote) callAtStream() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bulkURL != r.addressLocked(try) {
+	if r.bulkURL != r.addressLocked(r.try) {
 		r.dropBulkLocked()
 	}
-	r.bulkAt = try
+	r.bulkAt = r.try
 }
 
 func (r *remote) setActive(since time.Time) {

@@ -184,8 +184,17 @@ func TestNewURLComesFirst(t *testing.T) {
 	b.knows(a)
 	a.connected(b)
 	b.connected(a)
-	for range 5 {
+	for round := range 4 {
 		moved := newEnd(t, 2, "")
+		if round%2 == 1 { // the URL changes while the sender waits for an answer
+			silent, err := net.Listen("tcp", "127.0.0.1:0")
+			must(t, err)
+			defer silent.Close()
+			must(t, a.tr.Update(2, []string{"http://" + silent.Addr().String()}))
+			conn, err := silent.Accept()
+			must(t, err)
+			defer conn.Close()
+		}
 		a.knows(moved)
 		poll(t, "delivered to the new URL", func() bool {
 			a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
