@@ -172,7 +172,7 @@ func backups(s *site) {
 	s.refused(restore[1], `run with the data in the directory "data"`)
 	s.refused(strings.Replace(restore[0], s.file, "missing.db", 1)+" --set hook.timeoutSeconds=1", "post-upgrade hooks failed")
 	s.refused(restore[1], "store-offline has not succeeded")
-	s.run(restore[0])
+	s.run(restore[0] + " --set data.directory=restore") // a typing error, while the members are stopped
 	s.refused(strings.Replace(restore[1], "=restored", "=restore", 1), "no Job shows that the new directory has data")
 	s.run("kubectl delete job store-offline") // as Kubernetes does after a while
 	s.refused(restore[1], `'offline.args=["doctor","--data-dir=/var/lib/coordd/restored"]'`)

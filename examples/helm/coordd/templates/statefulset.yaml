@@ -5,6 +5,11 @@
 {{- $domain := include "coordd.domain" . }}
 {{- $clients := include "coordd.scheme" .Values.tls.clients }}
 {{- $peers := include "coordd.scheme" .Values.tls.peers }}
+{{- /* Stopped members keep their directory, so that coordd.checkOffline sees a new one before they start. */}}
+{{- $directory := .Values.data.directory }}
+{{- if .Values.offline.args }}
+{{- $directory = dig "metadata" "annotations" "coordd/directory" $directory (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- end }}
 {{- $retention := .Values.compaction.retention -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -13,7 +18,7 @@ metadata:
   annotations:
     coordd/members: {{ int .Values.replicas | quote }}
     coordd/peer-scheme: {{ $peers }}
-    coordd/directory: {{ quote .Values.data.directory }}
+    coordd/directory: {{ quote $directory }}
 spec:
   replicas: {{ if .Values.offline.args }}0{{ else }}{{ int .Values.replicas }}{{ end }}
   serviceName: {{ $name }}-members
