@@ -2,7 +2,7 @@ package server
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -53,7 +53,7 @@ func TestRequestsInLull(t *testing.T) {
 							want, at = errs.ErrTimeout, time.Now().Add(timeout)
 						}
 						_, err := p.propose(ctx, &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}, false)
-						if late := time.Since(at); late != 0 || !errors.Is(err, want) && err.Error() != want.Error() {
+						if late := time.Since(at); late != 0 || fmt.Sprint(err) != want.Error() {
 							t.Errorf("%s after %v: %v, %v late, want %v", event, after, err, late, want)
 						}
 					}()

@@ -42,8 +42,12 @@ func installed(t *testing.T) (machine, unit) {
 	needsRoot(t, "apt", "dpkg", "setpriv", "systemd-analyze", "strace")
 	m, file := prepared(t, ".deb")
 	must(t, os.Symlink(file, m.path("/run/coordd.deb")))
-	// Without sources, apt downloads nothing.
-	m.write("/etc/apt/apt.conf.d/99test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";`, 0o644)
+	// Without sources, apt downloads nothing. Hooks of this system, such as needrestart, must not run.
+	m.write("/etc/apt/apt.conf.d/zz-test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";
+#clear DPkg::Pre-Invoke;
+#clear DPkg::Pre-Install-Pkgs;
+#clear DPkg::Post-Invoke;
+`, 0o644)
 	if changes := m.manage("sh", "-ec", "cd /run; "+documented(t, "apt install")); len(changes) > 0 {
 		t.Errorf("the installation has run systemctl %q", changes)
 	}
@@ -115,7 +119,7 @@ func TestRPM(t *testing.T) {
 	output(t, m.command("install", "-D", "--owner=coordd", "/dev/null", dataFile))
 	config := m.configure("127.0.0.1:1", "127.0.0.1:2")
 	if changes := m.manage("rpm", "--reinstall", "--nodeps", file); len(changes) > 0 || read(t, m.path(configFile)) != config {
-		t.Errorf("the upgrade has run systemctl %q, or has changed the configuration", changes)
+		t.Errorf("the reinstallation has run systemctl %q, or has changed the configuration", changes)
 	}
 	if changes := m.manage("rpm", "--erase", "coordd"); !slices.Equal(changes, []string{"stop coordd.service", "--no-reload disable coordd.service"}) {
 		t.Errorf("the removal has run systemctl %q", changes)
