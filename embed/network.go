@@ -12,9 +12,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// pipeBytes is the size of the buffer for each direction of an in-memory connection. Each dial allocates both buffers,
-// and a member that the others refuse dials many times a second.
-const pipeBytes = 32 << 10
+// pipeBytes is the size of the buffer for each direction of an in-memory connection.
+const pipeBytes = 256 << 10
 
 // Network is an in-memory network between the nodes of a program. It needs no sockets:
 //
