@@ -185,7 +185,7 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 	}
 	s.last++
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
-	s.alarm.Watch(c)
+	s.alarm.Add(c)
 	if len(s.queue) == 1 {
 		s.notify()
 	}

@@ -31,8 +31,8 @@ func NewAlarm[C Call](lock sync.Locker, calls map[uint64]C) *Alarm[C] {
 	return &Alarm[C]{lock: lock, calls: calls}
 }
 
-// Watch lets a call of the map expire at its deadline.
-func (a *Alarm[C]) Watch(c C) {
+// Add lets a call of the map expire at its deadline.
+func (a *Alarm[C]) Add(c C) {
 	t := c.Due()
 	if t.IsZero() || !a.at.IsZero() && !t.Before(a.at) {
 		return
@@ -60,7 +60,7 @@ func (a *Alarm[C]) ring() {
 	now := time.Now()
 	for _, c := range a.calls {
 		if due := c.Due(); due.After(now) {
-			a.Watch(c)
+			a.Add(c)
 		} else if !due.IsZero() {
 			c.Expire()
 		}

@@ -180,7 +180,7 @@ func (b *batchStream) start(ctx context.Context, c *coorddpb.BatchCall) error {
 	call := &batchCall{message: c, values: withWrite(ctx, c.GetWrite()), done: make(chan struct{})}
 	if us := c.GetTimeoutUs(); us > 0 && us < math.MaxInt64/int64(time.Microsecond) {
 		call.deadline = time.Now().Add(time.Duration(us) * time.Microsecond)
-		b.alarm.Watch(call)
+		b.alarm.Add(call)
 	}
 	b.running[c.GetId()] = call
 	select {
