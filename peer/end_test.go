@@ -177,6 +177,17 @@ func (e *end) connected(o *end) {
 	poll(e.t, "connected", func() bool { return !e.tr.ActiveSince(o.id).IsZero() })
 }
 
+// reaches sends heartbeats until one has arrived at o.
+func (e *end) reaches(o *end) {
+	e.t.Helper()
+	poll(e.t, "delivered to "+o.url(), func() bool {
+		e.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, e.id, o.id, 0)})
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		return len(o.got) > 0
+	})
+}
+
 // poll waits for a condition that nothing signals.
 func poll(t *testing.T, what string, ok func() bool) {
 	t.Helper()

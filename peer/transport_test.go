@@ -153,12 +153,7 @@ func TestURLs(t *testing.T) {
 	if err := a.tr.SetMembers(map[uint64][]string{2: {moved.url()}, 1: {a.url()}}); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, "delivered to the new place", func() bool {
-		a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
-		moved.mu.Lock()
-		defer moved.mu.Unlock()
-		return len(moved.got) > 0
-	})
+	a.reaches(moved)
 	if err := a.tr.SetMembers(map[uint64][]string{1: {a.url()}}); err != nil {
 		t.Fatal(err)
 	}
@@ -196,12 +191,7 @@ func TestNewURLComesFirst(t *testing.T) {
 			defer conn.Close()
 		}
 		a.knows(moved)
-		poll(t, "delivered to the new URL", func() bool {
-			a.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 0)})
-			moved.mu.Lock()
-			defer moved.mu.Unlock()
-			return len(moved.got) > 0
-		})
+		a.reaches(moved)
 	}
 }
 
