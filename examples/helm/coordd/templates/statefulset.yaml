@@ -5,7 +5,7 @@
 {{- $domain := include "coordd.domain" . }}
 {{- $clients := include "coordd.scheme" .Values.tls.clients }}
 {{- $peers := include "coordd.scheme" .Values.tls.peers }}
-{{- /* Stopped members keep their directory, so that coordd.checkOffline sees a new one before they start. */}}
+{{- /* While members are stopped, the annotation keeps their last directory, so that coordd.checkOffline sees a change. */}}
 {{- $directory := .Values.data.directory }}
 {{- if .Values.offline.args }}
 {{- $directory = dig "metadata" "annotations" "coordd/directory" $directory (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
