@@ -175,6 +175,10 @@ func stm(t *testing.T, s testCluster) {
 		var wait sync.WaitGroup
 		for w := range 3 {
 			c := s.Etcd(t, w)
+			if level == concurrency.RepeatableReads {
+				// At this level, all reads are serializable. A linearizable one waits until the member has the keys.
+				must(c.Get(ctx, name(0)))(t)
+			}
 			wait.Go(func() {
 				for n := range 8 {
 					from, to := name(n%3), name((n+w+1)%3)
@@ -189,7 +193,7 @@ func stm(t *testing.T, s testCluster) {
 						return nil
 					}, concurrency.WithIsolation(level), concurrency.WithAbortContext(ctx))
 					if err != nil {
-						t.Error(err)
+						t.Errorf("isolation %d: %v", level, err)
 					}
 				}
 			})
