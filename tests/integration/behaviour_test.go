@@ -58,6 +58,15 @@ func TestBehaviour(t *testing.T) {
 // key returns a key that no other case uses.
 func key(t *testing.T, name string) string { return t.Name() + "/" + name }
 
+// catchUp waits until each member has a leader, and has applied all that was acknowledged. Without it, a member may
+// rightly answer serializable reads and watches from an older state.
+func catchUp(t *testing.T, s testCluster) {
+	t.Helper()
+	for i := range s.Size() {
+		must(s.Etcd(t, i).Get(limited(t), "k"))(t)
+	}
+}
+
 // limited returns the context of the test with a time limit that only a hanging call reaches.
 func limited(t *testing.T) context.Context {
 	t.Helper()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,7 @@ type writer struct {
 	name  string
 	acked []int
 	next  int
+	count atomic.Int64 // the length of acked, for other goroutines
 }
 
 // run writes until ctx ends.
@@ -31,10 +33,23 @@ func (w *writer) run(ctx context.Context, kv clientv3.KV) {
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
 		if _, err := kv.Put(short, w.key(w.next), fmt.Sprint(w.next)); err == nil {
 			w.acked = append(w.acked, w.next)
+			w.count.Add(1)
 		}
 		cancel()
 		w.next++
 	}
+}
+
+// await waits until n more writes were acknowledged.
+func (w *writer) await(t *testing.T, n int64) {
+	t.Helper()
+	want := w.count.Load() + n
+	cluster.Eventually(t, cluster.StartLimit, func() error {
+		if have := w.count.Load(); have < want {
+			return fmt.Errorf("%d writes of %s were acknowledged, want %d", have, w.name, want)
+		}
+		return nil
+	})
 }
 
 func (w *writer) key(n int) string { return fmt.Sprintf("%s/%06d", w.name, n) }
@@ -64,13 +79,14 @@ func TestKillAll(t *testing.T) {
 	c := cluster.New(t, 3, shortTimeouts...)
 	writers := []*writer{{name: "a"}, {name: "b"}, {name: "c"}, {name: "d"}}
 	for round := range 5 {
-		before := 0
 		ctx, cancel := context.WithCancel(limited(t))
 		var busy sync.WaitGroup
 		for i, w := range writers {
-			before += len(w.acked)
 			kv := c.Etcd(t, i%3)
 			busy.Go(func() { w.run(ctx, kv) })
+		}
+		for _, w := range writers {
+			w.await(t, 1)
 		}
 		select { // the duration only determines how much is written
 		case <-ctx.Done():
@@ -80,15 +96,10 @@ func TestKillAll(t *testing.T) {
 		cancel()
 		busy.Wait()
 		c.Start(t)
-		after := 0
 		for _, w := range writers {
 			if err := w.check(limited(t), c.Etcd(t)); err != nil {
 				t.Errorf("round %d: %v", round, err)
 			}
-			after += len(w.acked)
-		}
-		if after == before {
-			t.Errorf("round %d: no write was acknowledged", round)
 		}
 	}
 	c.SameHash(t, 20*time.Second)
@@ -139,23 +150,27 @@ func TestWatchOverRestarts(t *testing.T) {
 	kv := c.Etcd(t)
 	busy.Go(func() { w.run(writing, kv) })
 	for _, m := range c.Members {
+		w.await(t, 4)
 		m.Kill()
 		m.Restart(t)
 		c.Leader(t)
 	}
+	w.await(t, 4)
 	stop()
 	busy.Wait()
 	all := must(c.Etcd(t).Get(ctx, "w/", clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortAscend)))(t).Kvs[1:]
-	if len(w.acked) < 10 || len(all) < len(w.acked) {
+	if len(all) < len(w.acked) {
 		t.Fatalf("%d writes were acknowledged, but %d exist", len(w.acked), len(all))
 	}
-	for n, e := range collect(t, etcd, len(all)) {
+	// The put that was cancelled may take effect later, so the watches can have more events.
+	for n, e := range collect(t, etcd, len(all))[:len(all)] {
 		if e.Kv.ModRevision != all[n].ModRevision || string(e.Kv.Key) != string(all[n].Key) {
 			t.Fatalf("etcd's client: event %d of %d is %v, want %v", n, len(all), e, all[n])
 		}
 	}
 	for n := 0; n < len(all); {
-		for _, e := range must(native.Next(ctx))(t).Events {
+		events := must(native.Next(ctx))(t).Events
+		for _, e := range events[:min(len(events), len(all)-n)] {
 			if e.Kv.ModRevision != all[n].ModRevision || string(e.Kv.Key) != string(all[n].Key) {
 				t.Fatalf("package client: event %d of %d is %v, want %v", n, len(all), e, all[n])
 			}
@@ -324,9 +339,12 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			victim.Restart(t)
 		}
 		c.SameHash(t, 30*time.Second)
-		if n := strings.Count(victim.Log(), `"applied snapshot"`); n == 0 {
-			t.Errorf("round %d: %s caught up without a snapshot", round, victim.Name)
-		}
+		cluster.Eventually(t, cluster.StartLimit, func() error {
+			if !strings.Contains(victim.Log(), `"applied snapshot"`) {
+				return fmt.Errorf("round %d: %s caught up without a snapshot", round, victim.Name)
+			}
+			return nil
+		})
 		own := (&cluster.Cluster{Members: []*cluster.Member{victim}}).Etcd(t)
 		if got := must(own.Get(ctx, "s/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count == 0 {
 			t.Errorf("round %d: %s has no keys", round, victim.Name)
@@ -404,6 +422,7 @@ func TestKillWhileFounding(t *testing.T) {
 // TestStatusWithoutMajority asks for the status of all members when most of them are down.
 func TestStatusWithoutMajority(t *testing.T) {
 	c := cluster.New(t, 3, shortTimeouts...)
+	catchUp(t, c) // with the client URLs of the others
 	for _, m := range c.Members[1:] {
 		m.Kill()
 	}

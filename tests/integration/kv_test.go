@@ -53,7 +53,7 @@ func putGetDelete(t *testing.T, s testCluster) {
 }
 
 func ranges(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t), limited(t)
+	c, ctx := s.Etcd(t, 0), limited(t) // at one member, serializable reads see the writes
 	for i := range 10 {
 		must(c.Put(ctx, key(t, fmt.Sprint(i)), strings.Repeat("x", 10-i)))(t)
 	}
@@ -421,6 +421,7 @@ func compaction(t *testing.T, s testCluster) {
 	if _, err := c.Compact(ctx, after+1000); !errors.Is(err, rpctypes.ErrFutureRev) {
 		t.Errorf("error for compacting a future revision: %v", err)
 	}
+	catchUp(t, s)
 	// Every member must still deliver the deletion at the compacted revision itself.
 	for i := range s.Size() {
 		events := collect(t, s.Etcd(t, i).Watch(ctx, k, clientv3.WithRev(del)), 2)

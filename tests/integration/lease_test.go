@@ -14,15 +14,15 @@ import (
 
 func leases(t *testing.T, s testCluster) {
 	ctx, c := limited(t), s.Etcd(t)
+	asked := time.Now()
 	short := must(c.Grant(ctx, 2))(t)
-	granted := time.Now()
 	put := must(c.Put(ctx, key(t, "k"), "v", clientv3.WithLease(short.ID)))(t)
 	ch := c.Watch(ctx, key(t, "k"), clientv3.WithRev(put.Header.Revision+1))
 	if r := must(c.TimeToLive(ctx, short.ID, clientv3.WithAttachedKeys()))(t); r.GrantedTTL != short.TTL || len(r.Keys) != 1 || string(r.Keys[0]) != key(t, "k") {
 		t.Errorf("wrong answer of TimeToLive: %v", r)
 	}
 	e := collect(t, ch, 1)[0]
-	if took, least := time.Since(granted), time.Duration(short.TTL)*time.Second; e.Type != clientv3.EventTypeDelete || took < least-50*time.Millisecond || took > least+5*time.Second {
+	if took, least := time.Since(asked), time.Duration(short.TTL)*time.Second; e.Type != clientv3.EventTypeDelete || took < least || took > least+5*time.Second {
 		t.Errorf("a lease of %v ended after %v with %v", least, took, e)
 	}
 	if r := must(c.TimeToLive(ctx, short.ID))(t); r.TTL != -1 {

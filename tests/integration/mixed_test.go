@@ -60,8 +60,8 @@ func bothClients(t *testing.T, s testCluster) {
 // it alive.
 func bothKeepAlive(t *testing.T, s testCluster) {
 	ctx, etcd, native := limited(t), s.Etcd(t), s.Native(t)
-	a := must(etcd.Grant(ctx, 2))(t)
-	b := must(native.Grant(ctx, 2))(t)
+	a := must(etcd.Grant(ctx, 4))(t)
+	b := must(native.Grant(ctx, 4))(t)
 	keeper := native.KeepAlive(ctx, client.LeaseID(a.ID))
 	defer keeper.Close()
 	kept, cancel := context.WithCancel(ctx)
@@ -172,13 +172,12 @@ func stm(t *testing.T, s testCluster) {
 		for i := range 3 {
 			must(s.Etcd(t).Put(ctx, name(i), "100"))(t)
 		}
+		if level == concurrency.RepeatableReads { // all its reads are serializable
+			catchUp(t, s)
+		}
 		var wait sync.WaitGroup
 		for w := range 3 {
 			c := s.Etcd(t, w)
-			if level == concurrency.RepeatableReads {
-				// At this level, all reads are serializable. A linearizable one waits until the member has the keys.
-				must(c.Get(ctx, name(0)))(t)
-			}
 			wait.Go(func() {
 				for n := range 8 {
 					from, to := name(n%3), name((n+w+1)%3)

@@ -96,9 +96,9 @@ func (s *secured) dial(t *testing.T, name string) net.Conn {
 	return secure
 }
 
-// health requests /health on an open connection.
+// health requests /health on an open connection. The answer does not depend on a leader.
 func health(conn net.Conn) error {
-	if _, err := fmt.Fprintf(conn, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+	if _, err := fmt.Fprintf(conn, "GET /health?serializable=true HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 		return err
 	}
 	r, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -235,11 +235,11 @@ func (s *secured) revoke(t *testing.T, ca *testcert.Authority) {
 		if read(time.Second) == nil {
 			return errors.New("a member with a revoked certificate still takes part")
 		}
+		if !strings.Contains(s.Members[0].Log()+s.Members[1].Log(), "is revoked") {
+			return errors.New("the log does not mention the revoked certificate")
+		}
 		return nil
 	})
-	if !strings.Contains(s.Members[0].Log()+s.Members[1].Log(), "is revoked") {
-		t.Error("the log does not mention the revoked certificate")
-	}
 	s.issue(t, ca, "m3")
 	if err := read(cluster.StartLimit); err != nil {
 		t.Errorf("a member with a new certificate: %v", err)

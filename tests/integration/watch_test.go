@@ -34,6 +34,7 @@ func watchChanges(t *testing.T, s testCluster) {
 	ctx := limited(t)
 	writer := s.Etcd(t)
 	k := key(t, "k")
+	catchUp(t, s) // an earlier case has moved the leader
 	var channels []clientv3.WatchChan
 	for i := range s.Size() {
 		ch := s.Etcd(t, i).Watch(clientv3.WithRequireLeader(ctx), key(t, ""), clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())

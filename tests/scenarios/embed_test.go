@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // startNode starts an embedded node that serves a URL, or none if url is empty.
@@ -61,17 +62,16 @@ func TestEmbeddedFailuresAreErrors(t *testing.T) {
 		closeNode(t, n)
 	})
 	t.Run("the same port again", func(t *testing.T) {
-		dir, url := t.TempDir(), "http://127.0.0.1:0"
-		for i := range 3 {
+		dir, url := t.TempDir(), "http://"+testport.Address(t)
+		for range 3 {
 			n := must(startNode(t, dir, url))(t)
 			if err := n.WaitReady(limited(t)); err != nil {
 				t.Fatal(err)
 			}
 			must(n.Client().Put(limited(t), "k", "v"))(t)
-			if i > 0 && n.ClientURLs()[0] != url {
+			if n.ClientURLs()[0] != url {
 				t.Errorf("the node serves %v, want %s", n.ClientURLs(), url)
 			}
-			url = n.ClientURLs()[0]
 			closeNode(t, n)
 		}
 		must(net.Listen("tcp", strings.TrimPrefix(url, "http://")))(t).Close()

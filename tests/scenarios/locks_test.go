@@ -72,7 +72,8 @@ func TestLocksOfTimedOutCalls(t *testing.T) {
 		defer cancel()
 		return services.NewLockClient(conns[member]).Lock(ctx, &lockpb.LockRequest{Name: []byte(name), Ttl: 3})
 	}
-	known := must(lock(0, "known", time.Minute))(t)
+	// Its session must outlast the pauses of a leader.
+	known := must(services.NewLockClient(conns[0]).Lock(limited(t), &lockpb.LockRequest{Name: []byte("known"), Ttl: 6}))(t)
 	var calls sync.WaitGroup
 	var timedOut atomic.Int64
 	stop := make(chan struct{})

@@ -28,19 +28,20 @@ func TestNoSpaceHealsItself(t *testing.T) {
 		_, err := c.Put(limited(t), fmt.Sprintf("fill/%03d", n), value)
 		return err
 	}
-	inUse := func() (least int64) {
-		for i, url := range cl.Endpoints() {
-			if st := must(c.Status(limited(t), url))(t); i == 0 || st.DbSizeInUse < least {
-				least = st.DbSizeInUse
-			}
-		}
-		return least
-	}
-	// Leave less space than the largest request needs.
-	for tooLargeRoom := int64(quota - 3<<19); inUse() < tooLargeRoom; {
+	// Leave less space than the largest request needs. The status shows it after the next commit to the data file.
+	const filled = quota - 3<<19
+	for n*len(value) < filled {
 		if err := put(); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for _, url := range cl.Endpoints() {
+		cluster.Eventually(t, cluster.StartLimit, func() error {
+			if used := must(c.Status(limited(t), url))(t).DbSizeInUse; used < filled {
+				return fmt.Errorf("%s uses only %d bytes", url, used)
+			}
+			return nil
+		})
 	}
 	refuseMalformed(t, c)
 	if got := must(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
