@@ -607,7 +607,10 @@ func TestTokenForms(t *testing.T) {
 			t.Errorf("%v: %v", h, err)
 		}
 	}
-	for _, bad := range []string{"x", "nothing.1", "." + token, strings.ToUpper(token)} {
+	for _, bad := range []string{"x", "nothing.1", "." + token, strings.ToUpper(token), strings.ToLower(token)} {
+		if bad == token { // its random letters can all have the same case
+			continue
+		}
 		target.WantStatus(t, "token "+bad, get(target.WithToken(ctx(t), bad), a, "k", ""), codes.Unauthenticated, badToken)
 	}
 }

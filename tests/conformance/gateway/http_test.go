@@ -38,7 +38,11 @@ func alarm(t testing.TB, m *target.Member, what pb.AlarmType, action pb.AlarmReq
 	a := m.API()
 	st, err := a.Status(target.Ctx(t, 5*time.Second), &pb.StatusRequest{})
 	target.Must(t, err)
-	_, err = a.Alarm(target.Ctx(t, 5*time.Second), &pb.AlarmRequest{Action: action, MemberID: st.Header.MemberId, Alarm: what})
+	id := st.Header.MemberId
+	if what == pb.AlarmType_NOSPACE && !target.IsEtcd() {
+		id++ // a member of coordd that has space clears its own alarm at any moment
+	}
+	_, err = a.Alarm(target.Ctx(t, 5*time.Second), &pb.AlarmRequest{Action: action, MemberID: id, Alarm: what})
 	target.Must(t, err)
 }
 

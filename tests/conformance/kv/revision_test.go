@@ -108,7 +108,7 @@ func TestKeyRevisions(t *testing.T) {
 func TestHeaders(t *testing.T) {
 	c := target.Three(t)
 	r := c.Members[0].Raw(t)
-	ml, err := r.MemberList(r.Ctx(), &pb.MemberListRequest{})
+	ml, err := r.MemberList(r.Ctx(), &pb.MemberListRequest{Linearizable: true})
 	if err != nil {
 		t.Fatal(err)
 	}

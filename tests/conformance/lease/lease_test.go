@@ -122,15 +122,16 @@ func TestExpiry(t *testing.T) {
 	s := r.Stream()
 	s.Create(&pb.WatchCreateRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKv: true, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}})
 	begin := time.Now()
-	id := r.Grant(0, minTTL)
+	const ttl = 4 // five writes must fit
+	id := r.Grant(0, ttl)
 	for _, k := range []string{"k3", "k1", "k2"} {
 		r.SetLease(k, "v", id)
 	}
 	rev := r.Set("kept", "v")
 	r.Set("k9", "v")
 	m := s.Next()
-	if d := time.Since(begin); d < minTTL*time.Second || d > (minTTL+4)*time.Second {
-		t.Errorf("a lease of %d s expired after %v", minTTL, d)
+	if d := time.Since(begin); d < ttl*time.Second || d > (ttl+4)*time.Second {
+		t.Errorf("a lease of %d s expired after %v", ttl, d)
 	}
 	if len(m.Events) != 3 {
 		t.Fatalf("events %v", m.Events)
@@ -385,7 +386,7 @@ func TestPutWithUnknownLease(t *testing.T) {
 func TestExpiryOfFormerLease(t *testing.T) {
 	t.Parallel()
 	r := target.Single(t).Raw(t)
-	id, long := r.Grant(0, minTTL), r.Grant(0, 60)
+	long, id := r.Grant(0, 60), r.Grant(0, 4)
 	for _, k := range []string{"plain", "moved", "again", "leased"} {
 		r.SetLease(k, "1", id)
 	}
@@ -393,7 +394,7 @@ func TestExpiryOfFormerLease(t *testing.T) {
 	r.SetLease("moved", "2", long)
 	r.Del("again", "")
 	r.Set("again", "2")
-	gone(t, r, id, 8*time.Second)
+	gone(t, r, id, 10*time.Second)
 	g := r.List(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("z")})
 	if target.Keys(g.Kvs) != "again moved plain" {
 		t.Errorf("left: %v", g.Kvs)

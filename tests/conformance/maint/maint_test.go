@@ -475,9 +475,10 @@ func TestNoSpaceAndRecovery(t *testing.T) {
 	m, a := one(t, "--quota-backend-bytes", "3000000", "--backend-batch-interval", "10ms")
 	big := make([]byte, 100000)
 	var err error
-	for i := 0; i < 60 && err == nil; i++ {
+	target.Until(t, 20*time.Second, "a put is refused", func() bool { // the quota counts what is in the data file
 		err = put(a, "big", big)
-	}
+		return err != nil
+	})
 	target.WantStatus(t, "put over the quota", err, codes.ResourceExhausted, noSpace)
 	al, err := a.Alarm(ctx(t), &pb.AlarmRequest{})
 	if err != nil || len(al.Alarms) != 1 || al.Alarms[0].Alarm != pb.AlarmType_NOSPACE || al.Alarms[0].MemberID != st(t, a).Header.MemberId {
@@ -510,8 +511,12 @@ func TestNoSpaceAndRecovery(t *testing.T) {
 	_, err = a.Defragment(ctx(t), &pb.DefragmentRequest{})
 	target.Must(t, err)
 	al, err = a.Alarm(ctx(t), &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: st(t, a).Header.MemberId, Alarm: pb.AlarmType_NOSPACE})
-	if err != nil || len(al.Alarms) != 1 {
+	// coordd clears the alarm by itself, and may have done so already. TestAlarms checks this answer for both.
+	if err != nil || target.IsEtcd() && len(al.Alarms) != 1 {
 		t.Errorf("disarm: %v %v", al, err)
+	}
+	if al, err = a.Alarm(ctx(t), &pb.AlarmRequest{}); err != nil || len(al.Alarms) != 0 {
+		t.Errorf("alarms after the disarm: %v %v", al, err)
 	}
 	target.Must(t, put(a, "k", []byte("again")))
 	if r := m.Do("GET", "/health", ""); r.Code != 200 {

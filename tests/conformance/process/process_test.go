@@ -341,9 +341,9 @@ func TestEnvironment(t *testing.T) {
 	if err == nil {
 		t.Error("ETCD_MAX_TXN_OPS is not respected")
 	}
-	if !strings.Contains(m.Log(), "ETCD_NO_SUCH_THING") {
-		t.Error("no warning about an unknown variable")
-	}
+	target.Until(t, 5*time.Second, "a warning about an unknown variable", func() bool {
+		return strings.Contains(m.Log(), "ETCD_NO_SUCH_THING")
+	})
 }
 
 // A flag given both on the command line and in the environment is a conflict and ends the program.
@@ -386,8 +386,13 @@ func TestSeveralClientURLs(t *testing.T) {
 // The log is JSON lines with level, time, caller and message, and says when clients are served.
 func TestLogFormat(t *testing.T) {
 	m := target.Single(t)
+	var log string
+	target.Until(t, 5*time.Second, "the log says that clients are served", func() bool {
+		log = m.Log()
+		return strings.Contains(log, "ready to serve client requests") && strings.HasSuffix(log, "\n")
+	})
 	ready := false
-	s := bufio.NewScanner(strings.NewReader(m.Log()))
+	s := bufio.NewScanner(strings.NewReader(log))
 	s.Buffer(nil, 1<<20)
 	for s.Scan() {
 		var line map[string]any

@@ -90,6 +90,9 @@ func TestTransfersKeepSum(t *testing.T) {
 		})
 	}
 	readers := []*target.Raw{c.Members[0].Raw(t), c.Members[1].Raw(t), c.Members[2].Raw(t)}
+	for _, r := range readers {
+		r.Rev() // linearizable, so the member has all accounts afterwards
+	}
 	for i := 0; ctx.Err() == nil; i++ {
 		g, err := readers[i%3].Range(ctx, &pb.RangeRequest{Key: []byte("acc"), RangeEnd: []byte("acd"), Serializable: i%2 == 0})
 		if err != nil {

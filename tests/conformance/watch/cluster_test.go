@@ -273,24 +273,24 @@ func TestFromKeyNeedsPermission(t *testing.T) {
 // ones go on.
 func TestExpiredToken(t *testing.T) {
 	t.Parallel()
-	c := target.One(t, "--bcrypt-cost", "4", "--auth-token-ttl", "1")
+	c := target.One(t, "--bcrypt-cost", "4", "--auth-token-ttl", "3")
 	root := login(t, c, "u", func(cli *clientv3.Client) {
 		if _, err := cli.RoleGrantPermission(context.Background(), "u", "k", "", clientv3.PermissionType(clientv3.PermRead)); err != nil {
 			t.Fatal(err)
 		}
 	})
 	r := c.Members[0].Raw(t)
-	token, err := pb.NewAuthClient(c.Members[0].Conn()).Authenticate(r.Ctx(), &pb.AuthenticateRequest{Name: "u", Password: "pw"})
-	if err != nil {
-		t.Fatal(err)
-	}
 	cli := c.Members[0].Client(target.User("u", "pw"))
 	if _, err := cli.Get(r.Ctx(), "k"); err != nil {
 		t.Fatal(err)
 	}
+	token, err := pb.NewAuthClient(c.Members[0].Conn()).Authenticate(r.Ctx(), &pb.AuthenticateRequest{Name: "u", Password: "pw"})
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := r.Stream("token", token.Token)
 	s.Create(&pb.WatchCreateRequest{Key: k})
-	time.Sleep(2500 * time.Millisecond) // nothing else shows that a token has expired without renewing it
+	time.Sleep(4500 * time.Millisecond) // nothing else shows that a token has expired without renewing it
 	m := s.Create(&pb.WatchCreateRequest{Key: k})
 	if !m.Canceled || m.WatchId != -1 || m.CancelReason != "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token" {
 		t.Errorf("watch with an expired token: %v", m)

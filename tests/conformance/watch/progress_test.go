@@ -80,11 +80,13 @@ func TestProgressNotify(t *testing.T) {
 	id := s.Create(&pb.WatchCreateRequest{Key: k, ProgressNotify: true}).WatchId
 	last := int64(0)
 	for i := range 4 {
+		begin := time.Now()
 		rev := r.Set("other", "")
-		// The next notice may have been made before this put, a later one was not.
+		// The next notice may have been made before this put, or during it. A later one was not.
+		older := 3 + int(time.Since(begin)/(200*time.Millisecond))
 		for n := 0; last < rev; n++ {
 			m := s.Next()
-			if !isNotice(m) || m.WatchId != id || m.Header.Revision < last || n > 3 {
+			if !isNotice(m) || m.WatchId != id || m.Header.Revision < last || n > older {
 				t.Fatalf("round %d: %v after revision %d", i, m, last)
 			}
 			last = m.Header.Revision
@@ -108,7 +110,7 @@ func TestProgressNotifyOrder(t *testing.T) {
 			for n := 0; ctx.Err() == nil; n++ {
 				w.Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i)})
 				if n%20 == 0 {
-					time.Sleep(150 * time.Millisecond) // a pause in which notices are due
+					time.Sleep(250 * time.Millisecond) // a pause that contains a whole interval
 				}
 			}
 		})
@@ -119,7 +121,7 @@ func TestProgressNotifyOrder(t *testing.T) {
 		s.SendCreate(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i%3), ProgressNotify: true, StartRevision: int64(i % 2)})
 	}
 	told, notices := map[int64]int64{}, 0
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+	for begin := time.Now(); time.Since(begin) < 3*time.Second || notices == 0 && time.Since(begin) < 20*time.Second; {
 		m := s.Next()
 		if m.Created {
 			continue
