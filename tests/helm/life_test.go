@@ -208,6 +208,7 @@ func rollback(s *site) {
 	logged := len(s.log("store-1"))
 	s.run("helm rollback store 2")
 	s.awaitLog("store-1", logged, "permanently removed")
+	s.insist(s.t, http.MethodGet, s.path("pods/store-2"), "", nil) // it may be created later than store-1
 	for _, name := range []string{"store-1", "store-2"} {
 		s.run("kubectl delete pvc data-"+name, "kubectl delete pod "+name)
 	}
@@ -225,7 +226,9 @@ func plain(s *site) {
 	secure := upgrade + "--set tls.peers.enabled=true,tls.peers.secret=own,tls.clients.enabled=true,tls.clients.secret=own,tls.clients.requireCertificate=false"
 	stop := `--set-json 'offline.args=["version"]'`
 	s.refused(secure, stop)
-	s.run(secure+" "+stop, upgrade+"--set-json 'offline.args=[]'")
+	s.run(secure + " " + stop)
+	s.awaitNoMembers()
+	s.run(upgrade + "--set-json 'offline.args=[]'")
 	cluster.Eventually(s.t, patience, func() error {
 		if now := s.continues(first, 3); strings.Contains(fmt.Sprint(now), "http://") {
 			return fmt.Errorf("a member has its old URL: %+v", now)

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -258,7 +259,7 @@ func values(r *clientv3.GetResponse) map[string]string {
 // TestImportCluster imports a cluster of three members that is killed while clients write. Everything that was
 // acknowledged before is there, if the data of a majority is given.
 func TestImportCluster(t *testing.T) {
-	members := startEtcd(t, 3, nil)
+	members := startEtcd(t, 3, func(cfg *embed.Config) { cfg.ElectionMs = 3000 }) // an election would end the writer
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var written atomic.Int64 // number of acknowledged writes
