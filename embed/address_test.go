@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/testport"
 )
 
 // Members have names with unusual characters, and peer URLs with IPv4, IPv6 and sockets. One after the other
@@ -21,7 +23,7 @@ func TestMembersMove(t *testing.T) {
 			c.AdvertisePeerURLs = c.ListenPeerURLs
 			return
 		}
-		ln, err := net.Listen("tcp", []string{"127.0.0.1:0", "[::1]:0"}[kind])
+		ln, err := net.Listen("tcp", net.JoinHostPort([]string{"127.0.0.1", "::1"}[kind], fmt.Sprint(testport.Reserve(t, 1))))
 		if err != nil && kind == 1 {
 			t.Skipf("this machine has no IPv6: %v", err)
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
@@ -42,8 +41,7 @@ func TestWriteWithLargeAnswer(t *testing.T) {
 		t.Errorf("refused writes were applied: revision %d, was %d", now, before)
 	}
 
-	free := make(chan struct{})
-	go func() { _ = n.applier.Do(context.Background(), func(*apply.Machine) error { <-free; return nil }) }() // fails after the end only
+	free := holdApplyLoop(t, n)
 	result := make(chan error, 2)
 	propose := func(f func() error) { // returns when the proposal is committed
 		commit := n.raft.Status().Commit
@@ -57,7 +55,7 @@ func TestWriteWithLargeAnswer(t *testing.T) {
 		return err
 	})
 	propose(func() error { _, err := n.Txn(limited(1_000_000), txn); return err })
-	close(free)
+	free()
 	if err := errors.Join(<-result, <-result); !errors.Is(err, errs.ErrAppliedResponseTooLarge) {
 		t.Errorf("the answer grew after the transaction was proposed: %v", err)
 	}

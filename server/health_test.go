@@ -195,7 +195,7 @@ func TestAnswersOfNewMember(t *testing.T) {
 	for _, learner := range []bool{false, true} {
 		c := newCluster(t, 2)
 		c.cfgs[0].InitialCluster, c.cfgs[1].NewCluster = "m1="+c.cfgs[0].PeerURLs[0], false
-		c.cfgs[0].ElectionTicks = 100 // the leader promotes twice in this time
+		c.cfgs[0].ElectionTicks = 20 // the leader promotes twice in this time
 		c.ready(c.start(0))
 		if _, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[1].PeerURLs, learner); err != nil {
 			t.Fatal(err)

@@ -61,6 +61,7 @@ func TestLeaseThroughEveryMember(t *testing.T) {
 			t.Fatal("the lease does not end")
 		}
 	}
+	holdApplyLoop(t, n)() // the table of leases changes before the keys are published
 	if got, err := n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, func([]byte) error { return nil }); err != nil || got.Count != 0 {
 		t.Errorf("the lease's key is there: %v, %v", got, err)
 	}
@@ -103,7 +104,7 @@ func TestSuccessorOfAFreshLeader(t *testing.T) {
 		i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n != leader })
 		next, moved := c.nodes[i], make(chan error, 1)
 		go func() { moved <- leader.MoveLeader(within(t, testWait), next.ID()) }()
-		for next.Leader() != next.ID() {
+		for next.Leader() != next.ID() && len(moved) == 0 {
 			runtime.Gosched()
 		}
 		if next.successor(within(t, testWait)) == 0 {
@@ -148,7 +149,7 @@ func TestLeaseAnswersWaitForWhatIsCommitted(t *testing.T) {
 	case l := <-lives:
 		t.Error("answered before the end of the lease was applied")
 		lives <- l
-	case <-time.After(2 * leader.ElectionTimeout()):
+	case <-time.After(200 * time.Millisecond):
 	}
 	close(free)
 	if a, b := <-lives, <-lives; a || b {
@@ -230,9 +231,9 @@ func TestNoSpaceClearsItself(t *testing.T) {
 	if _, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision(), Physical: true}); err != nil {
 		t.Errorf("compaction under the alarm: %v", err)
 	}
-	for n.Alarmed(rpcpb.AlarmType_NOSPACE) {
+	for next := n.data.AppliedIndex() + 1; n.Alarmed(rpcpb.AlarmType_NOSPACE); next++ {
 		select {
-		case <-n.data.Applied().Wait(n.data.AppliedIndex() + 1):
+		case <-n.data.Applied().Wait(next):
 		case <-within(t, testWait).Done():
 			t.Fatal("the alarm stays")
 		}

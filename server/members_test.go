@@ -242,7 +242,14 @@ func TestConcurrentChanges(t *testing.T) {
 func TestStrictChanges(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3).run()
+	stopped := c.nodes[2].ID()
 	c.stop(2)
+	c.eventually("notice the stop", func() error {
+		if c.nodes[0].connected(stopped) {
+			return errors.New("still connected")
+		}
+		return nil
+	})
 	add := func(n *Node) error {
 		_, _, err := n.MemberAdd(t.Context(), []string{"http://127.0.0.1:1"}, false)
 		return err

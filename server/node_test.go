@@ -34,7 +34,8 @@ type cluster struct {
 	served *transport.ServerTLS
 }
 
-// newCluster returns a cluster of n members that are not started yet.
+// newCluster returns a cluster of n members that are not started yet. Their election timeout of 500 ms outlasts a
+// slow fsync, during which a leader sends no heartbeats.
 func newCluster(t *testing.T, n int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, nodes: make([]*Node, n)}
@@ -51,7 +52,7 @@ func newCluster(t *testing.T, n int) *cluster {
 		c.cfgs = append(c.cfgs, Config{
 			Name: name, DataDir: filepath.Join(dir, name), ClusterToken: "test", NewCluster: true,
 			PeerURLs: []string{url}, ClientURLs: []string{"http://127.0.0.1:1"},
-			Tick: 10 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
+			Tick: 50 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
 			PeerListeners: []net.Listener{ln}, Logger: zaptest.NewLogger(t).Named(name),
 		})
 	}

@@ -30,7 +30,7 @@ func plainAndSecure(t *testing.T, test func(t *testing.T, c *cluster)) {
 			t.Parallel()
 			c := newCluster(t, 3)
 			for i := range c.cfgs {
-				c.cfgs[i].SegmentBytes, c.cfgs[i].Tick = 64<<10, 20*time.Millisecond
+				c.cfgs[i].SegmentBytes = 64 << 10
 			}
 			if name == "secure" {
 				c.secure()
