@@ -126,6 +126,13 @@ func TestCluster(t *testing.T) {
 			_, err := c.MemberPromote(s.ctx, id)
 			return err
 		})
+		cluster.Eventually(t, limit, func() error { // it refuses logins until it has applied its promotion
+			st, err := c.Status(s.ctx, learner.ClientURL)
+			if err == nil && st.IsLearner {
+				return fmt.Errorf("%s is still a learner", learner.Name)
+			}
+			return err
+		})
 		s.want("2", all...)
 		s.etcdFails(m)
 		s.etcdFails(m, "--wal-dir=")
