@@ -75,7 +75,7 @@ The annotation has the number while the members are stopped.
 {{- if and $set (not .Values.offline.args) }}
 {{- $scheme := include "coordd.scheme" .Values.tls.peers }}
 {{- if and $set.spec.replicas (ne $scheme (dig "metadata" "annotations" "coordd/peer-scheme" $scheme $set)) }}
-{{- fail "members with and without TLS cannot reach each other, so tls.peers.enabled cannot change pod by pod. Stop all members with this upgrade, by adding --set-json 'offline.args=[\"version\"]', and start them with another one" }}
+{{- fail "members with and without TLS cannot reach each other, so tls.peers.enabled cannot change pod by pod. Stop all members with this upgrade, by adding --set-json 'offline.args=[\"version\"]', and start them with another one when their pods are gone" }}
 {{- end }}
 {{- $directory := dig "metadata" "annotations" "coordd/directory" .Values.data.directory $set }}
 {{- if ne $directory .Values.data.directory }}
