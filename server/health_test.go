@@ -214,7 +214,7 @@ func stuckCluster(t *testing.T) (*cluster, *[3]stuckDisk) {
 	for i := range c.cfgs {
 		plan := &vfs.Plan{}
 		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { disks[i].pass("WAL") }})
-		c.cfgs[i].FS, c.cfgs[i].tuning.stall = vfs.WithFaults(vfs.OS(), plan), 300*time.Millisecond
+		c.cfgs[i].FS, c.cfgs[i].tuning.stall = vfs.WithFaults(vfs.OS(), plan), time.Second
 		c.cfgs[i].CommitBy = func(write func() error) error { disks[i].pass("data file"); return write() }
 		t.Cleanup(disks[i].free)
 	}

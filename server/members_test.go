@@ -243,6 +243,14 @@ func TestStrictChanges(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3).run()
 	stopped := c.nodes[2].ID()
+	c.eventually("count all as healthy", func() error { // or every change is refused anyway
+		for _, n := range c.nodes[1:] {
+			if since := c.nodes[0].transport.ActiveSince(n.ID()); since.IsZero() || time.Since(since) < settledElections*n.ElectionTimeout() {
+				return errors.New("a connection is too young")
+			}
+		}
+		return nil
+	})
 	c.stop(2)
 	c.eventually("notice the stop", func() error {
 		if c.nodes[0].connected(stopped) {

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/coordd/coordd/tests/cluster"
@@ -15,9 +16,14 @@ func TestMain(m *testing.M) { cluster.Main(m) }
 // names are the names of etcd's programs for users.
 var names = []string{"etcdctl", "etcdutl"}
 
+// building serializes the builds of etcd's programs. A program cannot start while a second build writes its file.
+var building sync.Mutex
+
 // etcdPrograms returns a directory with etcdctl and etcdutl.
 func etcdPrograms(t *testing.T) string {
 	t.Helper()
+	building.Lock()
+	defer building.Unlock()
 	dir := t.TempDir()
 	for _, name := range names {
 		out, err := exec.Command("go", "tool", "-n", name).Output() // builds it if necessary

@@ -44,7 +44,7 @@ func oneMachine(t *testing.T, s section) {
 		"go install", fmt.Sprintf(`rm bin/coordd && GOBIN="$PWD/bin" go -C %q install`, repository),
 		"coordd cluster", fmt.Sprintf("coordd cluster --base-port %d", port),
 		"make test", fmt.Sprintf("grep -q ^test: %q/Makefile", repository), // it would run this test
-		"coordd status", "until coordd status || test $? = 2; do sleep 0.1; done", // a busy machine needs attention
+		"coordd status", "coordd status || coordd status || test $? = 2", // a busy machine answers late, or needs attention
 	)
 	x.follow(s.blocks...)
 }

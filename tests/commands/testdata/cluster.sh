@@ -78,9 +78,9 @@ etcdctl downgrade validate 3.6 -w json
 etcdctl downgrade validate 3.1
 etcdctl downgrade validate x
 etcdctl downgrade validate
-etcdctl downgrade cancel | cut -d, -f1 # the version changes a little later
+etcdctl downgrade cancel
 etcdctl downgrade enable 3.6
-etcdctl downgrade cancel | cut -d, -f1 # the version changes a little later
+etcdctl downgrade cancel
 etcdctl move-leader xyz
 etcdctl move-leader
 plain etcdctl move-leader 1 --endpoints $ALL

@@ -475,7 +475,11 @@ func TestNoSpaceAndRecovery(t *testing.T) {
 	m, a := one(t, "--quota-backend-bytes", "3000000", "--backend-batch-interval", "10ms")
 	big := make([]byte, 100000)
 	var err error
+	puts := 0
 	target.Until(t, 20*time.Second, "a put is refused", func() bool { // the quota counts what is in the data file
+		if puts++; puts > 60 { // twice the quota must be enough
+			big = nil
+		}
 		err = put(a, "big", big)
 		return err != nil
 	})
