@@ -162,17 +162,22 @@ func TestWatchOverRestarts(t *testing.T) {
 	if len(all) < len(w.acked) {
 		t.Fatalf("%d writes were acknowledged, but %d exist", len(w.acked), len(all))
 	}
-	// The put that was cancelled may take effect later, so the watches can have more events.
-	for n, e := range collect(t, etcd, len(all))[:len(all)] {
-		if e.Kv.ModRevision != all[n].ModRevision || string(e.Kv.Key) != string(all[n].Key) {
-			t.Fatalf("etcd's client: event %d of %d is %v, want %v", n, len(all), e, all[n])
+	// right reports whether this is event n. The put that was cancelled may take effect after all others.
+	right := func(n int, key []byte, revision int64) bool {
+		if n < len(all) {
+			return revision == all[n].ModRevision && string(key) == string(all[n].Key)
+		}
+		return revision > all[len(all)-1].ModRevision
+	}
+	for n, e := range collect(t, etcd, len(all)) {
+		if !right(n, e.Kv.Key, e.Kv.ModRevision) {
+			t.Fatalf("etcd's client: event %d is %v, but the keys are %v", n, e, all)
 		}
 	}
 	for n := 0; n < len(all); {
-		events := must(native.Next(ctx))(t).Events
-		for _, e := range events[:min(len(events), len(all)-n)] {
-			if e.Kv.ModRevision != all[n].ModRevision || string(e.Kv.Key) != string(all[n].Key) {
-				t.Fatalf("package client: event %d of %d is %v, want %v", n, len(all), e, all[n])
+		for _, e := range must(native.Next(ctx))(t).Events {
+			if !right(n, e.Kv.Key, e.Kv.ModRevision) {
+				t.Fatalf("package client: event %d is %v, but the keys are %v", n, e, all)
 			}
 			n++
 		}
