@@ -61,7 +61,9 @@ func TestLeaseThroughEveryMember(t *testing.T) {
 			t.Fatal("the lease does not end")
 		}
 	}
-	holdApplyLoop(t, n)() // the table of leases changes before the keys are published
+	if err := n.LinearizableWait(t.Context()); err != nil { // the table of leases changes before the keys are published
+		t.Fatal(err)
+	}
 	if got, err := n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, func([]byte) error { return nil }); err != nil || got.Count != 0 {
 		t.Errorf("the lease's key is there: %v, %v", got, err)
 	}
