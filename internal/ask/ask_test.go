@@ -1,0 +1,100 @@
+package ask
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/pkg/transport"
+)
+
+// after answers with d after that time.
+func after(ctx context.Context, d time.Duration) (time.Duration, error) {
+	select {
+	case <-time.After(d):
+		return d, nil
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+func TestAll(t *testing.T) {
+	type answer = Answer[time.Duration, time.Duration]
+	const s = time.Second
+	for name, c := range map[string]struct {
+		limit, caller, takes time.Duration
+		want                 []answer
+	}{
+		"nobody":              {9 * s, time.Hour, 0, nil},
+		"all answer":          {9 * s, time.Hour, 3 * s, []answer{{3 * s, 3 * s, nil}, {s, s, nil}, {2 * s, 2 * s, nil}}},
+		"one is silent":       {9 * s, time.Hour, 9 * s, []answer{{time.Minute, 0, context.DeadlineExceeded}, {s, s, nil}}},
+		"the caller gives up": {9 * s, 2 * s, 2 * s, []answer{{3 * s, 0, context.DeadlineExceeded}, {s, s, nil}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), c.caller)
+				defer cancel()
+				var to []time.Duration
+				for _, a := range c.want {
+					to = append(to, a.To)
+				}
+				begin := time.Now()
+				if got := All(ctx, c.limit, to, after); !slices.Equal(got, c.want) || time.Since(begin) != c.takes {
+					t.Errorf("got %v after %v, want %v after %v", got, time.Since(begin), c.want, c.takes)
+				}
+			})
+		})
+	}
+}
+
+// A port connects to Address.Dial, and still asks after it has stopped answering.
+func TestPort(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	relay := transport.NewRelay(ln)
+	defer relay.Close()
+	found := func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+		return &peerpb.FoundResponse{ClusterId: 7}, nil
+	}
+	defer (&Port{Listeners: []*transport.Relay{relay}}).Answer(found)()
+
+	var p Port
+	check := func() {
+		t.Helper()
+		r, err := p.Found(t.Context(), Address{URL: "http://name.invalid:1", Dial: ln.Addr().String()}, &peerpb.FoundRequest{})
+		if r.GetClusterId() != 7 {
+			t.Fatalf("got %v, %v", r, err)
+		}
+	}
+	stop := p.Answer(found)
+	check()
+	if err := stop(); err != nil {
+		t.Fatal(err)
+	}
+	check()
+}
+
+func TestReplaceInfo(t *testing.T) {
+	request, failure := &peerpb.InfoRequest{Confirmed: true}, errors.New("lost")
+	for to, want := range map[Address]string{
+		{URL: "http://a:1"}:                        "http://a:1",
+		{URL: "https://all:1", Dial: "[::1]:2380"}: "https://[::1]:2380",
+	} {
+		n := ReplaceInfo(nil, func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+			if url != want || Request(ctx) != request {
+				t.Errorf("%v: got %s and the request %v", to, url, Request(ctx))
+			}
+			return nil, failure
+		})
+		if _, err := n.Info(t.Context(), to, request); !errors.Is(err, failure) {
+			t.Errorf("%v: got the error %v", to, err)
+		}
+	}
+}

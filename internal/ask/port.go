@@ -1,0 +1,57 @@
+package ask
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
+)
+
+// Port is the real [Network]. The zero value asks over TCP without TLS, and cannot be called.
+type Port struct {
+	Dialing   peer.Dialing
+	Listeners []*transport.Relay // on which Answer serves
+
+	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
+}
+
+func (p *Port) dialing(to Address) peer.Dialing {
+	d := p.Dialing
+	d.Address = to.Dial
+	return d
+}
+
+// Info implements [Network].
+func (p *Port) Info(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	return peer.FetchInfo(ctx, to.URL, r, p.dialing(to))
+}
+
+// Found implements [Network].
+func (p *Port) Found(ctx context.Context, to Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	if q := p.questions.Load(); q != nil {
+		return q.Found(ctx, to.URL, r, p.dialing(to))
+	}
+	return peer.Found(ctx, to.URL, r, p.dialing(to))
+}
+
+// Join implements [Network].
+func (p *Port) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+	return peer.Join(ctx, url, r, p.Dialing)
+}
+
+// Answer implements [Network].
+func (p *Port) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
+	lobby := peer.NewLobby(found)
+	for _, ln := range p.Listeners {
+		lobby.Serve(ln.Turn())
+	}
+	questions := new(peer.Questions)
+	p.questions.Store(questions)
+	return func() error {
+		p.questions.Store(nil)
+		questions.Close()
+		return lobby.Close()
+	}
+}
