@@ -33,6 +33,7 @@ var layers = []layer{
 	{"internal/ownurls", 4, "the entry of a new member in the list of members"},
 	{"raftnode", 4, "Raft over wal and snap, without interpreting entries"},
 	{"peer", 4, "transport of messages and snapshots, without interpreting them"},
+	{"internal/ask", 4, "questions to other members by their addresses, and to many at once"},
 	{"internal/standing", 4, "the decision which cluster is the real one, over what a member knows and hears"},
 	{"apply", 5, "the only package that imports both mvcc and lease"},
 	{"datadir", 5, "the files of a member, and how they are created"},
@@ -83,6 +84,7 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
+	{from: []string{"internal/ask"}, to: []string{"peer"}, exact: true, why: "the real network makes its calls with package peer"},
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
 	{from: []string{"snapshot"}, to: []string{"apply", "datadir"}, exact: true, why: "a snapshot is read as a machine, and restored to a data directory"},
 	{from: []string{"recovery"}, to: []string{"apply", "datadir"}, exact: true, why: "the entries of a stopped member are applied, and a new member begins with the result"},
