@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/memberpb"
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/member"
 )
@@ -78,24 +75,17 @@ func (v *Versions) raise(ctx context.Context) error {
 // common asks the other members, and returns the highest level that all members accept. The error
 // names each member that accepts none above the current one.
 func (v *Versions) common(ctx context.Context, current member.Level) (member.Level, error) {
-	members := v.State().Members()
-	reasons, levels := make([]error, len(members)), slices.Repeat([]member.Level{v.Accepted}, len(members)+1)
-	var asking sync.WaitGroup
-	for i, m := range members {
-		if uint64(m.ID) == v.ID {
-			continue
+	level := v.Accepted
+	var reasons []error
+	for _, a := range v.askOthers(ctx) {
+		switch m := a.To; {
+		case a.Err != nil || a.Value.MemberId != uint64(m.ID):
+			reasons = append(reasons, fmt.Errorf("member %q (%v) does not answer", m.Name, m.ID))
+		case member.Level(a.Value.Level) <= current:
+			reasons = append(reasons, fmt.Errorf("member %q (%v) has an older release, or holds the level with --max-format-level", m.Name, m.ID))
+		default:
+			level = min(level, member.Level(a.Value.Level))
 		}
-		asking.Go(func() {
-			switch info, err := v.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{}); {
-			case err != nil || info.MemberId != uint64(m.ID):
-				reasons[i] = fmt.Errorf("member %q (%v) does not answer", m.Name, m.ID)
-			case member.Level(info.Level) <= current:
-				reasons[i] = fmt.Errorf("member %q (%v) has an older release, or holds the level with --max-format-level", m.Name, m.ID)
-			default:
-				levels[i] = member.Level(info.Level)
-			}
-		})
 	}
-	asking.Wait()
-	return slices.Min(levels), errors.Join(reasons...)
+	return level, errors.Join(reasons...)
 }

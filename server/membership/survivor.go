@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
 )
 
@@ -42,35 +42,33 @@ func (s *Survivor) Check(ctx context.Context) error {
 // ask asks all others at the same time. It returns the peer URLs of one that follows another leader than
 // this member, the leader, and whether most voters have answered.
 func (s *Survivor) ask(ctx context.Context) (follower string, leader uint64, majority bool) {
-	ctx, cancel := context.WithTimeout(ctx, 2*s.ElectionTimeout)
-	defer cancel()
-	var mu sync.Mutex // guards the results
-	var wg sync.WaitGroup
+	type address struct {
+		*member.Member
+		url string
+	}
+	var others []address
 	voters, answered := 0, map[member.ID]bool{}
 	for _, m := range s.Members {
 		if !m.IsLearner {
 			voters++
 		}
-		if uint64(m.ID) == s.ID {
-			continue
-		}
 		for _, url := range m.PeerURLs {
-			wg.Go(func() {
-				info, err := s.Info(ctx, url)
-				if err != nil || info.ClusterId != s.ClusterID {
-					return
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				if !m.IsLearner {
-					answered[m.ID] = true
-				}
-				if info.Leader != 0 && info.Leader != s.ID {
-					follower, leader = strings.Join(m.PeerURLs, ","), info.Leader
-				}
-			})
+			if uint64(m.ID) != s.ID {
+				others = append(others, address{m, url})
+			}
 		}
 	}
-	wg.Wait()
+	info := func(ctx context.Context, to address) (*peerpb.InfoResponse, error) { return s.Info(ctx, to.url) }
+	for _, a := range ask.All(ctx, 2*s.ElectionTimeout, others, info) {
+		if a.Err != nil || a.Value.ClusterId != s.ClusterID {
+			continue
+		}
+		if !a.To.IsLearner {
+			answered[a.To.ID] = true
+		}
+		if a.Value.Leader != 0 && a.Value.Leader != s.ID {
+			follower, leader = strings.Join(a.To.PeerURLs, ","), a.Value.Leader
+		}
+	}
 	return follower, leader, 2*len(answered) > voters
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
 )
 
@@ -75,31 +77,20 @@ func (v *Versions) next(ctx context.Context) *requestpb.InternalRaftRequest {
 	return nil
 }
 
+// askOthers asks all other members about themselves.
+func (v *Versions) askOthers(ctx context.Context) []ask.Answer[*member.Member, *peerpb.InfoResponse] {
+	others := slices.DeleteFunc(slices.Clone(v.State().Members()), func(m *member.Member) bool { return uint64(m.ID) == v.ID })
+	return ask.All(ctx, v.Timeout, others, func(ctx context.Context, m *member.Member) (*peerpb.InfoResponse, error) {
+		return v.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{})
+	})
+}
+
 // releases asks all members for their versions. all is false if one does not answer.
 func (v *Versions) releases(ctx context.Context) (oldest, newest member.Version, all bool) {
-	ctx, cancel := context.WithTimeout(ctx, v.Timeout)
-	defer cancel()
-	members := v.State().Members()
-	answers := make(chan member.Version, len(members))
-	for _, m := range members {
-		go func() { // ends with ctx; the loop below receives all answers
-			if uint64(m.ID) == v.ID {
-				answers <- v.Own
-				return
-			}
-			info, err := v.Informant.Info(ctx, uint64(m.ID), &peerpb.InfoRequest{})
-			if err != nil {
-				answers <- member.Version{}
-				return
-			}
-			release, _ := member.ParseVersion(info.Version) // zero if unknown
-			answers <- release
-		}()
-	}
 	oldest, newest, all = v.Own, v.Own, true
-	for range members {
-		switch r := <-answers; {
-		case r == member.Version{}:
+	for _, a := range v.askOthers(ctx) {
+		switch r, err := member.ParseVersion(a.Value.GetVersion()); {
+		case a.Err != nil || err != nil || r == member.Version{}:
 			all = false
 		case r.Less(oldest):
 			oldest = r

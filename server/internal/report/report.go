@@ -12,8 +12,8 @@ package report
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -23,6 +23,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
 )
 
 const (
@@ -44,30 +45,38 @@ type Peers interface {
 // Gather asks all members without a report for it, and sets the report or the reason why there is
 // none. If ctx has a near deadline, Gather waits less, so that the response arrives before it.
 func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescription) {
-	var asking sync.WaitGroup
-	for _, m := range members {
-		if m.Report == nil {
-			asking.Go(func() { ask(ctx, peers, m) })
-		}
+	missing := slices.DeleteFunc(slices.Clone(members), func(m *coorddpb.MemberDescription) bool { return m.Report != nil })
+	limit := connectedWait
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, max(time.Until(deadline)-responseTime, shortWait)).Truncate(time.Millisecond)
 	}
-	asking.Wait()
+	begin := time.Now()
+	for _, a := range ask.All(ctx, limit, missing, func(ctx context.Context, m *coorddpb.MemberDescription) (answer, error) {
+		wait := limit
+		if peers.ActiveSince(m.Member.ID).IsZero() {
+			wait = shortWait
+		}
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		card, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true})
+		if err != nil && time.Since(begin) >= wait {
+			err = fmt.Errorf("no answer within %v", wait)
+		}
+		return answer{card, begin, time.Now()}, err
+	}) {
+		describe(a.To, a.Value, a.Err)
+	}
 }
 
-func ask(ctx context.Context, peers Peers, m *coorddpb.MemberDescription) {
-	wait := connectedWait
-	if peers.ActiveSince(m.Member.ID).IsZero() {
-		wait = shortWait
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, max(time.Until(deadline)-responseTime, shortWait)).Truncate(time.Millisecond)
-	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	begin := time.Now()
-	card, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true})
-	switch {
-	case err != nil && time.Since(begin) >= wait:
-		m.Silence = fmt.Sprintf("no answer within %v", wait)
+// answer is what a member has answered between two times.
+type answer struct {
+	card       *peerpb.InfoResponse
+	begin, end time.Time
+}
+
+// describe sets the report of m, or the reason why there is none.
+func describe(m *coorddpb.MemberDescription, a answer, err error) {
+	switch card := a.card; {
 	case err != nil:
 		m.Silence = valid(status.Convert(err).Message())
 	case card.MemberId != m.Member.ID:
@@ -83,7 +92,7 @@ func ask(ctx context.Context, peers Peers, m *coorddpb.MemberDescription) {
 		m.Report = card.Report
 		// The member has read its clock at an unknown time during the call.
 		at := card.Report.UnixMs
-		m.ClockOffsetMs = at - min(max(at, begin.UnixMilli()), time.Now().UnixMilli())
+		m.ClockOffsetMs = at - min(max(at, a.begin.UnixMilli()), a.end.UnixMilli())
 	}
 }
 
