@@ -11,8 +11,10 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -148,7 +150,7 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 	}
 	find := membership.Join{
 		Name: cfg.Name, PeerURLs: cfg.PeerURLs, Configured: configured, Timeout: cfg.requestTimeout(), Pause: cfg.Tick, Logger: cfg.Logger,
-		Info: cfg.FetchInfo, Version: cfg.Version,
+		Info: cfg.info, Version: cfg.Version,
 	}
 	if cfg.OnWait != nil {
 		cfg.OnWait("it looks for the running cluster that it joins: " + cfg.InitialCluster)
@@ -158,6 +160,11 @@ func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
 		return datadir.New{}, err
 	}
 	return datadir.New{Self: member.ID(cluster.Self), Cluster: member.ID(cluster.ID), Members: cluster.Members}, nil
+}
+
+// info asks the member at a peer URL about its cluster, as a member that is starting.
+func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+	return c.network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{Version: c.Version, Level: uint32(member.MaxLevel)})
 }
 
 // reopen opens an existing member. If the WAL begins after the position of the data file, the

@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
@@ -138,7 +137,8 @@ type Config struct {
 	Logger     *zap.Logger
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
-	tuning tuning
+	tuning  tuning
+	network peerNetwork // set by Open
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
@@ -165,21 +165,6 @@ func (c Config) withDefaults() Config {
 	c.CompactionBatch = or(c.CompactionBatch, 1000)
 	c.CompactCheck = or(c.CompactCheck, time.Minute)
 	c.WarnApply = or(c.WarnApply, 100*time.Millisecond)
-	if c.NewTransport == nil {
-		c.NewTransport = func(p peer.Config) (Transport, error) {
-			t, err := peer.New(p)
-			if err != nil {
-				return nil, err // not a nil *peer.Transport in a Transport that is not nil
-			}
-			return t, nil
-		}
-	}
-	if c.FetchInfo == nil {
-		dialing, version := c.dialing(), c.Version
-		c.FetchInfo = func(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
-			return peer.FetchInfo(ctx, url, &peerpb.InfoRequest{Confirmed: standing.Confirming(ctx), Version: version, Level: uint32(member.MaxLevel)}, dialing)
-		}
-	}
 	if c.CommitBy == nil {
 		c.CommitBy = func(write func() error) error { return write() }
 	}

@@ -73,7 +73,7 @@ func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
 		return err
 	}
 	survivor := &membership.Survivor{
-		ID: s.meta.MemberID, ClusterID: s.meta.ClusterID, Members: members, Info: cfg.FetchInfo,
+		ID: s.meta.MemberID, ClusterID: s.meta.ClusterID, Members: members, Info: cfg.info,
 		ElectionTimeout: cfg.electionTimeout(), Pause: cfg.Tick,
 	}
 	if err := survivor.Check(ctx); err != nil {

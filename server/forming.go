@@ -4,88 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/server/membership"
 )
 
-// FormingNetwork carries the calls of members without data, and answers them. See package founding.
-type FormingNetwork interface {
-	// Found asks the member at an address about the founding of a cluster.
-	Found(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
-	// Join asks the leader of a cluster, which is at url, to add this member.
-	Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
-	// Answer passes calls of Found by others to found, until stop is called. It is for a member without a
-	// cluster. Otherwise, the calls go to peer.Config.Service.
-	Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error)
-}
-
-// peerPort is the FormingNetwork of a real member.
-type peerPort struct {
-	listeners []net.Listener // relays
-	dialing   peer.Dialing
-	questions *peer.Questions // of a member without a cluster, set by Answer; nil for a member with a cluster
-}
-
-func (c Config) formingNetwork() FormingNetwork {
-	if c.FormingNetwork != nil {
-		return c.FormingNetwork
-	}
-	return &peerPort{listeners: c.PeerListeners, dialing: c.dialing()}
-}
-
-// Found implements FormingNetwork.
-func (p *peerPort) Found(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-	d := p.dialing
-	d.Address = to.Dial
-	if p.questions != nil {
-		return p.questions.Found(ctx, to.URL, r, d)
-	}
-	return peer.Found(ctx, to.URL, r, d)
-}
-
-// Join implements FormingNetwork.
-func (p *peerPort) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	return peer.Join(ctx, url, r, p.dialing)
-}
-
-// Answer implements FormingNetwork.
-func (p *peerPort) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
-	lobby := peer.NewLobby(found)
-	for _, ln := range p.listeners {
-		if r, ok := ln.(*transport.Relay); ok {
-			lobby.Serve(r.Turn())
-		}
-	}
-	questions := new(peer.Questions)
-	p.questions = questions
-	return func() error {
-		questions.Close()
-		return lobby.Close()
-	}
-}
-
 // form describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
-// members on the peer listeners, which must be relays.
+// members on the peer listeners.
 func form(ctx context.Context, cfg Config) (datadir.New, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err
 	}
-	network := cfg.formingNetwork()
+	network := cfg.network
 	f, err := founding.New(founding.Config{
 		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.FS, Dir: cfg.dir().WALDir(),
-		Ask: network.Found, AskToJoin: network.Join, LookupHost: cfg.LookupHost,
+		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+			return network.Found(ctx, ask.Address(to), r)
+		},
+		AskToJoin: network.Join, LookupHost: cfg.LookupHost,
 		Pause: cfg.Tick, Timeout: 2 * cfg.electionTimeout(), JoinTimeout: 2 * cfg.requestTimeout(), OnWait: cfg.OnWait, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -104,23 +48,11 @@ func form(ctx context.Context, cfg Config) (datadir.New, error) {
 	return n, nil
 }
 
-// relays returns listeners that several servers can use one after another. They accept at once, so
-// the time in which the member loads its data counts as listening for callers.
-func relays(listeners []net.Listener) []net.Listener {
-	out := slices.Clone(listeners)
-	for i, ln := range out {
-		r := transport.NewRelay(ln)
-		r.Start()
-		out[i] = r
-	}
-	return out
-}
-
 // blank returns the id of the member without data at a peer URL.
 func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
 	defer cancel()
-	r, err := n.cfg.formingNetwork().Found(ctx, founding.Address{URL: url}, &peerpb.FoundRequest{})
+	r, err := n.cfg.network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{})
 	switch {
 	case err != nil:
 		return 0, errors.New(status.Convert(err).Message())

@@ -102,7 +102,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	cfg, disks := cfg.withDefaults().watchDisks()
 	ofEtcd := takeover.Pending(cfg.dir())
-	cfg.PeerListeners = relays(cfg.PeerListeners)
+	cfg = cfg.withNetwork()
 	m, reg := newMetrics(cfg.Registerer)
 	if ofEtcd {
 		if err := takeOver(ctx, cfg, m); err != nil {
@@ -169,7 +169,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		MayWatch: n.mayWatch, Logger: n.lg,
 	})
 	n.failover = newFailover(reg)
-	if n.transport, err = n.cfg.NewTransport(n.peerConfig()); err != nil {
+	if n.transport, err = n.cfg.network.newTransport(n.peerConfig()); err != nil {
 		return err
 	}
 	if n.keeper, err = n.newKeeper(); err != nil {

@@ -18,9 +18,9 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/founding"
@@ -57,7 +57,7 @@ func byClient(e *raftpb.Entry) bool {
 		r.Put != nil || r.Txn != nil || r.LeaseGrant != nil || r.AuthUserAdd != nil || r.AuthRoleAdd != nil
 }
 
-// newKeeper returns the part that decides whether this member may take part. n.transport must be set.
+// newKeeper returns the part that decides whether this member may take part.
 func (n *Node) newKeeper() (*standing.Keeper, error) {
 	start := n.store.start
 	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
@@ -66,10 +66,9 @@ func (n *Node) newKeeper() (*standing.Keeper, error) {
 			committed = append(committed, e)
 		}
 	}
-	_, needsListener := n.transport.(*peer.Transport)
 	return standing.New(standing.Options{
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, FS: n.cfg.FS, Dir: n.store.dir,
-		Fresh: n.fresh, OwnID: n.store.ownID, Listens: len(n.cfg.PeerListeners) > 0 || !needsListener, Committed: committed,
+		Fresh: n.fresh, OwnID: n.store.ownID, Listens: n.cfg.network.listens, Committed: committed,
 		Self: n.card, Quiet: n.quiet, Settled: n.settled, Configured: n.configured, Ask: n.ask,
 		Found: func(urls map[uint64][]string) { n.members.Found(urls) }, // n.members is set later
 		Tick:  n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
@@ -158,16 +157,10 @@ func (n *Node) configured(ctx context.Context) (all []standing.Address) {
 // ask returns the card of the member at an address.
 func (n *Node) ask(ctx context.Context, to standing.Address) (c *peerpb.InfoResponse, err error) {
 	r := &peerpb.InfoRequest{Confirmed: standing.Confirming(ctx)}
-	_, real := n.transport.(*peer.Transport)
-	switch {
-	case to.URL == "" || to.Member != n.id && n.connected(to.Member):
+	if to.URL == "" || to.Member != n.id && n.connected(to.Member) {
 		c, err = n.transport.Info(ctx, to.Member, r)
-	case real:
-		d := n.dialing()
-		d.Address = to.Dial
-		c, err = peer.FetchInfo(ctx, to.URL, r, d)
-	default:
-		c, err = n.cfg.FetchInfo(ctx, or(to.Name, to.URL))
+	} else {
+		c, err = n.cfg.network.Info(ctx, ask.Address{URL: to.URL, Dial: to.Dial}, r)
 	}
 	if err := n.noteEtcd(to.Member, c, err); err != nil {
 		return nil, err

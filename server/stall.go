@@ -2,11 +2,11 @@ package server
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/server/internal/stall"
 )
 
@@ -36,21 +36,19 @@ func (n *Node) relieve(ctx context.Context) bool {
 // servingVoter returns the answer of the first other voter that completes a linearizable read, or nil. One whose own
 // disk hangs does not, see replicatedLog.
 func (n *Node) servingVoter(ctx context.Context) *peerpb.InfoResponse {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var first atomic.Pointer[peerpb.InfoResponse]
-	var asking sync.WaitGroup
-	for _, id := range n.data.Members().ConfState().GetVoters() {
-		if id == n.id {
-			continue
+	ctx, enough := context.WithCancel(ctx)
+	defer enough()
+	others := slices.DeleteFunc(slices.Clone(n.data.Members().ConfState().GetVoters()), func(id uint64) bool { return id == n.id })
+	for _, a := range ask.All(ctx, n.cfg.requestTimeout(), others, func(ctx context.Context, id uint64) (*peerpb.InfoResponse, error) {
+		card, err := n.transport.Info(ctx, id, &peerpb.InfoRequest{Confirmed: true})
+		if err == nil {
+			enough()
 		}
-		asking.Go(func() {
-			if resp, err := n.transport.Info(ctx, id, &peerpb.InfoRequest{Confirmed: true}); err == nil {
-				first.CompareAndSwap(nil, resp)
-				cancel()
-			}
-		})
+		return card, err
+	}) {
+		if a.Err == nil {
+			return a.Value
+		}
 	}
-	asking.Wait()
-	return first.Load()
+	return nil
 }

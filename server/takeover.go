@@ -10,15 +10,14 @@ import (
 	"github.com/coordd/coordd/internal/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/transport"
 )
 
 // takeOver turns a data directory of etcd into one of coordd. Meanwhile it answers other members on the peer
-// listeners, which must be relays.
+// listeners.
 func takeOver(ctx context.Context, cfg Config, m *metrics) error {
 	network := &peer.Takeover{Dialing: cfg.dialing()}
-	for _, ln := range cfg.PeerListeners {
-		network.Listeners = append(network.Listeners, ln.(*transport.Relay).Turn())
+	for _, ln := range cfg.network.relays {
+		network.Listeners = append(network.Listeners, ln.Turn())
 	}
 	var others []string
 	listed, _ := member.ParseInitialCluster(cfg.InitialCluster, cfg.ClusterToken) // see placeLoops

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	decision "github.com/coordd/coordd/internal/standing"
+	asking "github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/peer"
 )
 
@@ -99,7 +99,7 @@ func (m *member) fetchInfo(ctx context.Context, url string) (*peerpb.InfoRespons
 	if err != nil {
 		return nil, err
 	}
-	info, err := other.cfg.Service.Info(ctx, &peerpb.InfoRequest{Confirmed: decision.Confirming(ctx)})
+	info, err := other.cfg.Service.Info(ctx, asking.Request(ctx))
 	if other.dead.Load() || !n.post(other.host, m.id, true, func(*endpoint) {}) {
 		return nil, errLost
 	}

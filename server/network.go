@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"net"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/server/founding"
+)
+
+// FormingNetwork carries the calls of members without data, and answers them. See package founding.
+type FormingNetwork interface {
+	// Found asks the member at an address about the founding of a cluster.
+	Found(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
+	// Join asks the leader of a cluster, which is at url, to add this member.
+	Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
+	// Answer passes calls of Found by others to found, until stop is called. It is for a member without a
+	// cluster. Otherwise, the calls go to peer.Config.Service.
+	Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error)
+}
+
+// peerNetwork is how a member reaches the others. Only withNetwork knows whether it is real.
+type peerNetwork struct {
+	ask.Network
+	newTransport func(peer.Config) (Transport, error)
+	relays       []*transport.Relay // the peer listeners
+	listens      bool               // other members can call this one
+}
+
+// withNetwork returns the configuration with its network. The peer listeners become relays, which
+// several servers can use one after another. They accept at once, so the time in which the member
+// loads its data counts as listening for callers.
+func (c Config) withNetwork() Config {
+	n := peerNetwork{newTransport: realTransport, listens: len(c.PeerListeners) > 0}
+	var listeners []net.Listener
+	for _, ln := range c.PeerListeners {
+		r := transport.NewRelay(ln)
+		r.Start()
+		n.relays, listeners = append(n.relays, r), append(listeners, r)
+	}
+	n.Network = &ask.Port{Dialing: c.dialing(), Listeners: n.relays}
+	if c.NewTransport != nil {
+		n.newTransport, n.listens = c.NewTransport, true
+	}
+	if c.FetchInfo != nil {
+		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)
+	}
+	if c.FormingNetwork != nil {
+		n.Network = replacedForming{c.FormingNetwork, n.Network}
+	}
+	c.PeerListeners, c.network = listeners, n
+	return c
+}
+
+func realTransport(p peer.Config) (Transport, error) {
+	t, err := peer.New(p)
+	if err != nil {
+		return nil, err // not a nil *peer.Transport in a Transport that is not nil
+	}
+	return t, nil
+}
+
+// replacedForming is an [ask.Network] with Config.FormingNetwork.
+type replacedForming struct {
+	FormingNetwork
+	rest ask.Network
+}
+
+func (n replacedForming) Found(ctx context.Context, to ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	return n.FormingNetwork.Found(ctx, founding.Address(to), r)
+}
+
+func (n replacedForming) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	return n.rest.Info(ctx, to, r)
+}
