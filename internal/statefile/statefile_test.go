@@ -1,0 +1,129 @@
+package statefile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// raw is any JSON text.
+type raw struct{ json.RawMessage }
+
+func (raw) Check() error { return nil }
+
+// word is a value that must not be empty.
+type word string
+
+var errEmpty = errors.New("it is empty")
+
+func (w word) Check() error {
+	if w == "" {
+		return errEmpty
+	}
+	return nil
+}
+
+// The files in testdata come from the encoders of released versions. The packages that own them
+// check the same with their own types.
+func TestReleasedFiles(t *testing.T) {
+	for _, name := range []string{"founding", "standing", "takeover"} {
+		from, to := filepath.Join("testdata", name), filepath.Join(t.TempDir(), name)
+		v, found, err := Read[raw](vfs.OS(), from)
+		if err != nil || !found {
+			t.Fatalf("%s: found %v: %v", name, found, err)
+		}
+		err = Write(vfs.OS(), to, v)
+		want, err1 := os.ReadFile(from)
+		got, err2 := os.ReadFile(to)
+		if err := errors.Join(err, err1, err2); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%q became %q: %v", want, got, err)
+		}
+	}
+}
+
+func TestDamage(t *testing.T) {
+	valid, err := Encode(word("value"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(data []byte, want error) {
+		t.Helper()
+		if v, err := Decode[word](data); v != "" || !errors.As(err, new(Damage)) || want != nil && !errors.Is(err, want) {
+			t.Errorf("%q: got %q, %v", data, v, err)
+		}
+	}
+	for bit := range 8 * len(valid) {
+		data := slices.Clone(valid)
+		data[bit/8] ^= 1 << (bit % 8)
+		check(data, ErrChecksum)
+	}
+	for n := range len(valid) - 1 { // the end of the line is optional
+		check(valid[:n], nil)
+	}
+	empty, _ := Encode(word(""))
+	check(empty, errEmpty)
+	number, _ := Encode(raw{[]byte("1")})
+	check(number, nil)
+}
+
+func TestUnreadableIsNotMissing(t *testing.T) {
+	disk := vfs.NewMem()
+	if _, found, err := Read[word](disk, "/f"); found || err != nil {
+		t.Fatalf("missing file: found %v: %v", found, err)
+	}
+	if err := Write(disk, "/f", word("a")); err != nil {
+		t.Fatal(err)
+	}
+	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
+		plan := new(vfs.Plan)
+		plan.Add(vfs.Fault{Op: op, Err: syscall.EIO})
+		if _, _, err := Read[word](vfs.WithFaults(disk, plan), "/f"); !errors.Is(err, syscall.EIO) || errors.As(err, new(Damage)) {
+			t.Errorf("operation %v: %v", op, err)
+		}
+	}
+}
+
+// Wherever Write fails, a power cut leaves the old or the new value. After success it leaves the new one.
+func TestPowerCut(t *testing.T) {
+	old, next := word(strings.Repeat("a", 3*vfs.SectorSize)), word(strings.Repeat("b", 2*vfs.SectorSize))
+	for after, done := 0, false; !done; after++ {
+		disk, plan := vfs.NewMem(), new(vfs.Plan)
+		if err := Write(disk, "/f", old); err != nil {
+			t.Fatal(err)
+		}
+		hits := plan.Add(vfs.Fault{Op: vfs.OpAny, After: after, Err: syscall.EIO})
+		err := Write(vfs.WithFaults(disk, plan), "/f", next)
+		if done = hits() == 0; done != (err == nil) {
+			t.Fatalf("after %d operations and %d faults: %v", after, hits(), err)
+		}
+		for seed := range uint64(50) {
+			got, _, err := Read[word](disk.Crash(rand.New(rand.NewPCG(seed, 0))), "/f")
+			if err != nil || got != next && (done || got != old) {
+				t.Fatalf("after %d operations, seed %d: got %.5q: %v", after, seed, got, err)
+			}
+		}
+	}
+}
+
+// Write refuses a value that Read could not return.
+func TestLimit(t *testing.T) {
+	disk, largest := vfs.NewMem(), word(strings.Repeat("a", maxBytes-len("00000000 \"\"\n")))
+	if err := Write(disk, "/f", largest); err != nil {
+		t.Fatal(err)
+	}
+	if err := Write(disk, "/f", largest+"a"); err == nil {
+		t.Error("a value above the limit was written")
+	}
+	if got, _, err := Read[word](disk, "/f"); got != largest {
+		t.Errorf("got %d bytes: %v", len(got), err)
+	}
+}
