@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/statefile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -20,7 +21,7 @@ import (
 
 const (
 	keptName   = "etcd"
-	tempSuffix = ".tmp"
+	tempSuffix = statefile.TempSuffix
 	// etcd parses only the beginning of fenceName, and prints all of it in its error.
 	fenceName = "ffffffffffffffff-0000000000000000.wal-taken-over-by-coordd.wal"
 )

@@ -1,9 +1,7 @@
 package founding
 
 import (
-	"encoding/json"
-	"fmt"
-	"hash/crc32"
+	"errors"
 	"slices"
 
 	"github.com/coordd/coordd/member"
@@ -57,32 +55,10 @@ type state struct {
 	Founded bool `json:"founded,omitempty"`
 }
 
-// encode returns the state as a line of JSON after its checksum.
-func (s state) encode() []byte {
-	text, err := json.Marshal(s)
-	if err != nil {
-		panic(fmt.Sprintf("founding: encoding the state: %v", err)) // it consists of numbers and strings
-	}
-	return fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(text), text)
-}
-
-// decode returns the state that encode has encoded.
-func decode(data []byte) (state, error) {
-	var s state
-	var sum uint32
-	const prefix = len("00000000 ")
-	if len(data) <= prefix {
-		return s, fmt.Errorf("founding: the state has only %d bytes", len(data))
-	}
-	text := data[prefix : len(data)-1]
-	if _, err := fmt.Sscanf(string(data[:prefix]), "%08x ", &sum); err != nil || sum != crc32.ChecksumIEEE(text) {
-		return s, fmt.Errorf("founding: the checksum of the state does not match")
-	}
-	if err := json.Unmarshal(text, &s); err != nil {
-		return s, fmt.Errorf("founding: the state cannot be read: %w", err)
-	}
+// Check implements statefile.Value.
+func (s state) Check() error {
 	if s.ID == 0 || s.Record != nil && s.Record.rank(s.ID) < 0 {
-		return s, fmt.Errorf("founding: the state contains no valid id")
+		return errors.New("founding: the state contains no valid id")
 	}
-	return s, nil
+	return nil
 }
