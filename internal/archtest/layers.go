@@ -18,6 +18,7 @@ var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/keytext", 0, "keys, values and their differences as text for a terminal"},
+	{"internal/statefile", 1, "small files with a checksum, which are replaced as a whole"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/doctor", 2, "conclusions from descriptions of a cluster"},

@@ -29,6 +29,9 @@ var exportedAnyway = map[string]string{
 	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
 	"raftnode NoCatchUp":      "tests of several packages force snapshots",
 
+	"internal/statefile Encode": "tests of the packages that own a file need its bytes",
+	"internal/statefile Decode": "tests of the packages that own a file fuzz it",
+
 	"server/internal/scrub Scrubber.Scrub": "tests of clusters scrub at a chosen moment",
 }
 

@@ -1,12 +1,8 @@
 package standing
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -14,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/statefile"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -23,9 +20,6 @@ const (
 	recordFile   = "standing"
 	overruleFile = "overrule"
 )
-
-// maxRecord is the size of the largest record that is read, in bytes.
-const maxRecord = 16 << 20
 
 // record is what a member remembers across restarts.
 type record struct {
@@ -37,67 +31,28 @@ type record struct {
 	Spans       []span              `json:"spans,omitempty"`
 }
 
-func (r record) encode() ([]byte, error) {
-	text, err := json.Marshal(r)
-	return fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(text), text), err
-}
-
-func decode(data []byte) (r record, err error) {
-	sum, text, _ := bytes.Cut(bytes.TrimSuffix(data, []byte("\n")), []byte(" "))
-	if string(sum) != fmt.Sprintf("%08x", crc32.ChecksumIEEE(text)) {
-		return r, errors.New("its checksum does not match")
-	}
-	if err := json.Unmarshal(text, &r); err != nil {
-		return r, err
-	}
+// Check implements statefile.Value.
+func (r record) Check() error {
 	if r.Rival != nil && r.Rival.Card == nil {
-		return r, errors.New("it does not describe the other cluster")
+		return errors.New("it does not describe the other cluster")
 	}
-	return r, nil
+	return nil
 }
 
 // load returns the record in a member's directory, or the zero value if there is none.
 func load(files vfs.FS, dir string) (record, error) {
 	path := filepath.Join(dir, recordFile)
-	f, err := files.Open(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return record{}, nil
-	}
-	if err != nil {
-		return record{}, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.NewSectionReader(f, 0, maxRecord))
-	if err != nil {
-		return record{}, fmt.Errorf("cannot read %s: %w", path, err)
-	}
-	r, err := decode(data)
-	if err != nil {
+	r, _, err := statefile.Read[record](files, path)
+	if errors.As(err, new(statefile.Damage)) {
 		return r, fmt.Errorf("%s is damaged: %w; it records whether another cluster has taken the place of this one, and contains no keys: "+
 			"start the other members, then rename the file and start this member again", path, err)
 	}
-	return r, nil
+	return r, err
 }
 
 // store replaces the record durably.
 func store(files vfs.FS, dir string, r record) error {
-	data, err := r.encode()
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(dir, recordFile)
-	f, err := files.Create(path + ".tmp")
-	if err == nil {
-		_, err = f.WriteSync(data, 0)
-		err = errors.Join(err, f.Close())
-	}
-	if err == nil {
-		err = errors.Join(files.Rename(path+".tmp", path), files.SyncDir(dir))
-	}
-	if err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
-	return nil
+	return statefile.Write(files, filepath.Join(dir, recordFile), r)
 }
 
 // Begin replaces the record in dir, the directory of a member that begins a new cluster or joins one. old are the
