@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -33,9 +34,19 @@ type Progress func(done, size int64)
 
 // Verify reads the file at path and compares its checksum with its data. progress may be nil.
 func Verify(path string, progress Progress) error {
-	_, err := copyData(io.Discard, path, true, progress)
+	return VerifyContext(context.Background(), path, progress)
+}
+
+// VerifyContext is like [Verify], but fails when ctx ends.
+func VerifyContext(ctx context.Context, path string, progress Progress) error {
+	_, err := copyData(discard{ctx}, path, true, progress)
 	return err
 }
+
+// discard is like io.Discard, but fails when ctx has ended.
+type discard struct{ ctx context.Context }
+
+func (d discard) Write(p []byte) (int, error) { return len(p), d.ctx.Err() }
 
 // source is an open snapshot or data file.
 type source struct {
