@@ -10,7 +10,6 @@ import (
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/schedule"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
 )
 
@@ -21,14 +20,18 @@ func (n *Node) backUp(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
+	onDataDisk := false
 	return backup.Run(ctx, backup.Options{
-		OnState: func(err error) {
-			n.reporting.lastBackup.Store(&backupAttempt{err, vfs.SameFileSystem(n.cfg.Backup.Dir, n.cfg.dir().Snap())})
-		},
-		Policy: n.cfg.Backup, Member: n.cfg.Name, Cluster: member.ID(n.clusterID), Metrics: n.metrics.backup, Logger: n.lg,
+		OnDisk:  func(shared bool) { onDataDisk = shared },
+		OnState: func(err error) { n.reporting.lastBackup.Store(&backupAttempt{err, onDataDisk}) },
+		Policy:  n.cfg.Backup, Member: n.cfg.Name, Cluster: member.ID(n.clusterID), Metrics: n.metrics.backup, Logger: n.lg,
 		Data: backup.Data{
-			Ledger: filepath.Join(n.cfg.dir().Member(), "backups.json"),
+			Ledger: filepath.Join(n.cfg.dir().Member(), "backups.json"), Dir: n.cfg.dir().Snap(),
 			Origin: n.Origin(), Index: n.data.AppliedIndex(), Revision: n.Revision(),
+		},
+		CatchUp: func(ctx context.Context) (uint64, error) {
+			err := n.reads.wait(ctx)
+			return n.data.AppliedIndex(), err
 		},
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {
 			revision := n.Revision()

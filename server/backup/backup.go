@@ -14,10 +14,24 @@
 // is founded or restored twice has the same id, and an old copy of a disk soon reaches the revisions of newer
 // files. So the ledger, a file in the data directory, lists the own files. It is lost or outdated exactly when the
 // data are. A member without a ledger takes over the files that have its origin and are not ahead of it.
+//
+// # Unconfirmed files
+//
+// A backup has all writes that the cluster had acknowledged at the time in its name. The member confirms that
+// with a quorum. If it cannot, the attempt fails. The member may be cut off, but it may also be the last one with
+// the data. So it saves them in an unconfirmed file, whose name does not end in .db. Such a file counts neither for
+// the schedule nor for the metrics, and displaces no backup. The next file of the member replaces it.
+//
+// # A disk that hangs
+//
+// No program can interrupt a system call that waits for a disk. So each use of the directory has a goroutine of its
+// own, which Run abandons if it makes no progress. At most one exists at a time. It holds nothing of the member:
+// the snapshot reaches it through a pipe, and only the goroutine of Run writes the ledger.
 package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,6 +39,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,6 +66,12 @@ type Options struct {
 	Data    Data
 	// Snapshot opens a snapshot of the member's data, and returns its revision. The caller closes it.
 	Snapshot func(ctx context.Context) (image *backend.Snapshot, revision int64, err error)
+	// CatchUp waits until the member has applied all writes that its cluster has acknowledged. It returns the
+	// applied index, also with an error. If CatchUp is nil, the data always count as current.
+	CatchUp func(ctx context.Context) (applied uint64, err error)
+	// OnDisk, if it is set, is called at the start and during each attempt. shared reports whether the directory
+	// is in the file system of Data.Dir.
+	OnDisk func(shared bool)
 	// OnState, if it is set, is called with nil at the start, and with the result of each attempt.
 	OnState func(err error)
 	Metrics Metrics
@@ -65,8 +86,9 @@ type Metrics struct {
 }
 
 const (
-	suffix     = ".db"
-	timeFormat = "20060102T150405Z"
+	suffix            = ".db"
+	unconfirmedSuffix = ".unconfirmed" // after suffix
+	timeFormat        = "20060102T150405Z"
 	// longestRetry is the longest time after which a failed attempt is repeated.
 	longestRetry = 10 * time.Minute
 )
@@ -74,65 +96,143 @@ const (
 // saver is the state of Run.
 type saver struct {
 	Options
+	disk   disk
 	ledger ledger
+	opened bool // open has succeeded
+
+	savedIndex    uint64    // applied index of the last file of this run
+	unconfirmedAt time.Time // of the last unconfirmed file of this run
 }
 
-// Run saves snapshots until ctx ends. It returns nil.
+// Run saves snapshots until ctx ends. It returns nil. If the disk of the directory hangs, one goroutine
+// outlasts Run.
 func Run(ctx context.Context, o Options) error {
 	if o.Dir == "" {
 		return nil
 	}
-	s := &saver{Options: o}
-	s.openLedger(ctx)
 	if o.OnState == nil {
 		o.OnState = func(error) {}
 	}
+	if o.OnDisk == nil {
+		o.OnDisk = func(bool) {}
+	}
+	if o.CatchUp == nil {
+		o.CatchUp = func(context.Context) (uint64, error) { return 0, nil }
+	}
+	s := &saver{Options: o, disk: disk{dir: o.Dir}}
 	o.OnState(nil)
-	for pause := s.untilNext(time.Now()); ; {
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
-		}
-		pause = o.Interval
-		begin := time.Now()
-		path, size, err := s.save(ctx, begin)
+	for ctx.Err() == nil {
+		pause, err := s.attempt(ctx)
 		o.OnState(err)
-		switch {
-		case err == nil:
-			o.Logger.Info("saved a backup", zap.String("path", path), zap.Int64("bytes", size), zap.Duration("took", time.Since(begin)))
-			pause -= time.Since(begin)
-		case ctx.Err() == nil:
+		if err != nil && ctx.Err() == nil {
 			pause = min(o.Interval, longestRetry)
 			o.Metrics.Failures.Inc()
 			o.Logger.Error("failed to save a backup; older backups remain", zap.String("directory", o.Dir), zap.Duration("retry-after", pause), zap.Error(err))
 		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
 	}
+	if s.disk.hangs() {
+		o.Logger.Error("the disk with the backups hangs; the member stops without it, but the process may remain until the disk responds",
+			zap.String("directory", o.Dir), zap.String("next-step", "check that disk; the member can be started again meanwhile"))
+	}
+	return nil
 }
 
-// untilNext returns the time until the next snapshot is due. It also sets the metrics of the newest
-// file.
-func (s *saver) untilNext(now time.Time) time.Duration {
-	files, err := s.ownFiles(now)
-	if err != nil || len(files) == 0 || files[len(files)-1].at.After(now) {
-		return 0
+// attempt saves a backup if one is due, and returns the time until the next one.
+func (s *saver) attempt(ctx context.Context) (pause time.Duration, err error) {
+	if !s.opened {
+		if pause, err = s.open(ctx); err != nil {
+			return 0, err
+		}
+		if s.opened = true; pause > 0 {
+			return pause, nil
+		}
+	}
+	begin := time.Now() // before CatchUp, so that the file has all earlier writes
+	applied, err := s.CatchUp(ctx)
+	if err != nil {
+		s.saveUnconfirmed(ctx, begin, applied)
+		return 0, fmt.Errorf("the member cannot confirm with a quorum that its data are current: %w", err)
+	}
+	path, size, err := s.save(ctx, begin, suffix)
+	if err != nil {
+		return 0, err
+	}
+	s.savedIndex = applied
+	s.Metrics.Last.Set(float64(begin.Unix()))
+	s.Metrics.Bytes.Set(float64(size))
+	s.rotate(ctx, path, begin)
+	s.Logger.Info("saved a backup", zap.String("path", path), zap.Int64("bytes", size), zap.Duration("took", time.Since(begin)))
+	return s.Interval - time.Since(begin), nil
+}
+
+// open opens the ledger, and returns the time until the next backup is due. It also sets the metrics of the newest
+// backup.
+func (s *saver) open(ctx context.Context) (time.Duration, error) {
+	files, err := s.list(ctx, time.Now())
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return 0, err
+	}
+	if err := s.openLedger(ctx, files); err != nil {
+		return 0, err
+	}
+	files = slices.DeleteFunc(files, func(f file) bool { return f.unconfirmed || !s.owns(f) })
+	if len(files) == 0 || files[len(files)-1].at.After(time.Now()) {
+		return 0, nil
 	}
 	newest := files[len(files)-1]
-	s.Metrics.Last.Set(float64(newest.at.Unix()))
-	if info, err := os.Stat(filepath.Join(s.Dir, newest.name)); err == nil {
-		s.Metrics.Bytes.Set(float64(info.Size()))
+	info, err := use(ctx, &s.disk, hangLimit, func(*operation) (os.FileInfo, error) { return os.Stat(filepath.Join(s.Dir, newest.name)) })
+	if err != nil {
+		return 0, nil // a new backup is due, and its attempt reports a bad disk
 	}
-	return newest.at.Add(s.Interval).Sub(now)
+	s.Metrics.Last.Set(float64(newest.at.Unix()))
+	s.Metrics.Bytes.Set(float64(info.Size()))
+	return time.Until(newest.at.Add(s.Interval)), s.compareDisks(ctx)
 }
 
-// save saves a snapshot, verifies it, and deletes files that are too old.
-func (s *saver) save(ctx context.Context, now time.Time) (path string, size int64, err error) {
-	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return "", 0, err
+// compareDisks calls OnDisk.
+func (s *saver) compareDisks(ctx context.Context) error {
+	shared, err := use(ctx, &s.disk, hangLimit, func(*operation) (bool, error) { return vfs.SameFileSystem(s.Dir, s.Data.Dir), nil })
+	if err == nil {
+		s.OnDisk(shared)
 	}
-	if err := s.removeParts(); err != nil {
+	return err
+}
+
+// saveUnconfirmed saves an unconfirmed file if no file has the data yet. A member that lags has new data at each
+// attempt, so it saves at most one in each interval.
+func (s *saver) saveUnconfirmed(ctx context.Context, now time.Time, applied uint64) {
+	if applied == s.savedIndex || now.Sub(s.unconfirmedAt) < s.Interval {
+		return
+	}
+	path, _, err := s.save(ctx, now, suffix+unconfirmedSuffix)
+	if err != nil {
+		if ctx.Err() == nil {
+			s.Logger.Warn("failed to save the unconfirmed data of this member", zap.Error(err))
+		}
+		return
+	}
+	s.savedIndex, s.unconfirmedAt = applied, now
+	s.rotate(ctx, path, now)
+	s.Logger.Warn("saved the data of this member, which may be outdated", zap.String("path", path),
+		zap.String("next-step", "restore this file only if no member is left, and no backup has a higher revision"))
+}
+
+// save saves and verifies a snapshot, under a name with the given ending.
+func (s *saver) save(ctx context.Context, now time.Time, ending string) (path string, size int64, err error) {
+	err = s.disk.do(ctx, func(*operation) error {
+		if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+			return err
+		}
+		return s.removeParts()
+	})
+	if err == nil {
+		err = s.compareDisks(ctx)
+	}
+	if err != nil {
 		return "", 0, err
 	}
 	image, revision, err := s.Snapshot(ctx)
@@ -140,33 +240,64 @@ func (s *saver) save(ctx context.Context, now time.Time) (path string, size int6
 		return "", 0, err
 	}
 	defer func() { _ = image.Close() }() // always returns nil
-	if err := vfs.CheckSpace(vfs.OS().Free, s.Dir, image.Size()); err != nil {
+	bytes := image.Size()
+	if err := s.disk.do(ctx, func(*operation) error { return vfs.CheckSpace(vfs.OS().Free, s.Dir, bytes) }); err != nil {
 		return "", 0, err
 	}
-	path = filepath.Join(s.Dir, fmt.Sprintf("%s%s-%d%s", s.prefix(), now.UTC().Format(timeFormat), revision, suffix))
-	if err := s.record(filepath.Base(path), now); err != nil {
+	name := fmt.Sprintf("%s%s-%d%s", s.prefix(), now.UTC().Format(timeFormat), revision, ending)
+	if err := s.record(ctx, name, now); err != nil {
 		return "", 0, err
 	}
-	err = snapshot.Write(path, func(w io.Writer) error {
-		return snapshot.WriteSum(stoppable{ctx: ctx, to: w}, image)
+	path = filepath.Join(s.Dir, name)
+	return path, bytes, s.write(ctx, path, image)
+}
+
+// write writes a snapshot to a file, which appears when it is verified. The image is not in use when write returns.
+func (s *saver) write(ctx context.Context, path string, image io.WriterTo) error {
+	r, w := io.Pipe()
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer func() { _ = r.Close() }() // always returns nil
+	sending.Go(func() { w.CloseWithError(snapshot.WriteSum(w, image)) })
+	return s.disk.do(ctx, func(op *operation) error {
+		return snapshot.WriteChecked(path, func(to io.Writer) error {
+			_, err := io.Copy(to, input{op, r})
+			return err
+		}, func(temp string) error {
+			return snapshot.VerifyContext(op.ctx, temp, func(_, _ int64) { op.progress() })
+		})
 	})
-	if err != nil {
-		return "", 0, err
+}
+
+// rotate deletes the own files that the new one at path makes unnecessary.
+func (s *saver) rotate(ctx context.Context, path string, now time.Time) {
+	files, err := s.list(ctx, now)
+	var old, backups []file
+	for _, f := range files {
+		switch {
+		case !s.owns(f):
+		case !f.unconfirmed:
+			backups = append(backups, f)
+		case f.name != filepath.Base(path):
+			old = append(old, f)
+		}
 	}
-	if err := snapshot.Verify(path, nil); err != nil {
-		_ = os.Remove(path) // the first error matters
-		return "", 0, err
+	if strings.HasSuffix(path, suffix) {
+		old = append(old, backups[:max(0, len(backups)-s.Keep)]...)
 	}
-	s.Metrics.Last.Set(float64(now.Unix()))
-	s.Metrics.Bytes.Set(float64(image.Size()))
-	files, err := s.ownFiles(now)
-	for i := 0; err == nil && i < len(files)-s.Keep; i++ {
-		err = os.Remove(filepath.Join(s.Dir, files[i].name))
+	for _, f := range old {
+		if err == nil {
+			err = s.disk.do(ctx, func(*operation) error { return os.Remove(filepath.Join(s.Dir, f.name)) })
+		}
 	}
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		s.Logger.Warn("failed to delete old backups", zap.Error(err))
 	}
-	return path, image.Size(), nil
+}
+
+// list calls files on the disk.
+func (s *saver) list(ctx context.Context, now time.Time) ([]file, error) {
+	return use(ctx, &s.disk, hangLimit, func(*operation) ([]file, error) { return s.files(now) })
 }
 
 // prefix returns the beginning of the names of this member's files. A cluster that was restored has a new
@@ -182,9 +313,10 @@ func (o *Options) prefix() string {
 
 // file is a snapshot in the directory.
 type file struct {
-	name     string
-	at       time.Time
-	revision int64
+	name        string
+	at          time.Time
+	revision    int64
+	unconfirmed bool
 }
 
 // files returns the snapshots of this member, the oldest first. A time after now is from a clock that was
@@ -218,13 +350,14 @@ func (o *Options) parse(name string) (f file, ok bool) {
 	if !ok {
 		return file{}, false
 	}
+	rest, unconfirmed := strings.CutSuffix(rest, unconfirmedSuffix)
 	text, revision, ok := strings.Cut(strings.TrimSuffix(rest, suffix), "-")
 	if !ok || !strings.HasSuffix(rest, suffix) || revision == "" || strings.Trim(revision, "0123456789") != "" {
 		return file{}, false
 	}
 	at, err := time.Parse(timeFormat, text)
 	n, tooLarge := strconv.ParseInt(revision, 10, 64)
-	return file{name, at, n}, err == nil && tooLarge == nil
+	return file{name, at, n, unconfirmed}, err == nil && tooLarge == nil
 }
 
 // removeParts deletes incomplete files of this member, which a crash has left.
@@ -245,17 +378,4 @@ func (o *Options) removeParts() error {
 		}
 	}
 	return nil
-}
-
-// stoppable is a writer that fails when ctx has ended.
-type stoppable struct {
-	ctx context.Context
-	to  io.Writer
-}
-
-func (s stoppable) Write(p []byte) (int, error) {
-	if err := s.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return s.to.Write(p)
 }

@@ -20,6 +20,7 @@ import (
 // Data describes the data of a member when it becomes ready.
 type Data struct {
 	Ledger   string // path of the ledger, in the data directory; "" = all files with the member's names are its own
+	Dir      string // directory of the data file
 	Origin   uint64 // see member.Set.Origin
 	Index    uint64 // of the last applied entry
 	Revision int64
@@ -36,38 +37,53 @@ func (s *saver) owns(f file) bool {
 	return s.Data.Ledger == "" || slices.Contains(s.ledger.Files, f.name)
 }
 
-// ownFiles is like files, but returns only the own ones.
-func (s *saver) ownFiles(now time.Time) ([]file, error) {
-	files, err := s.files(now)
-	return slices.DeleteFunc(files, func(f file) bool { return !s.owns(f) }), err
-}
-
 // openLedger reads the ledger, or creates it from the contents of the files. In doubt, a file is not listed.
-func (s *saver) openLedger(ctx context.Context) {
+func (s *saver) openLedger(ctx context.Context, files []file) error {
 	if s.Data.Ledger == "" {
-		return
+		return nil
 	}
-	files, _ := s.files(time.Now()) // save reports a directory that cannot be read
+	s.ledger = ledger{}
 	text, err := os.ReadFile(s.Data.Ledger)
+	if err == nil {
+		err = json.Unmarshal(text, &s.ledger)
+	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		for _, f := range files {
-			if ctx.Err() != nil {
-				return
-			}
-			if f.revision <= s.Data.Revision && s.Data.continues(filepath.Join(s.Dir, f.name)) {
-				s.ledger.Files = append(s.ledger.Files, f.name)
-			}
+		if err := s.adopt(ctx, files); err != nil {
+			return err
 		}
 		s.writeLedger() // at a later start, the member may have overtaken the other files
-	case err != nil, json.Unmarshal(text, &s.ledger) != nil, s.ledger.Origin != 0 && s.ledger.Origin != s.Data.Origin:
+	case err != nil:
+		s.Logger.Warn("failed to read the list of backups; keeping all earlier backups", zap.String("path", s.Data.Ledger), zap.Error(err))
+		s.ledger.Files = nil
+	case s.ledger.Origin != 0 && s.ledger.Origin != s.Data.Origin:
 		s.ledger.Files = nil
 	}
-	if others := slices.DeleteFunc(files, s.owns); len(others) > 0 {
+	if others := slices.DeleteFunc(slices.Clone(files), s.owns); len(others) > 0 {
 		s.Logger.Warn("found backups that may have data which this member lacks; keeping them",
 			zap.Int("files", len(others)), zap.String("newest", filepath.Join(s.Dir, others[len(others)-1].name)),
 			zap.String("next-step", "if the cluster has lost data, restore it from that file"))
 	}
+	return nil
+}
+
+// adopt adds the backups whose data the member continues to the ledger. An unconfirmed file is never adopted:
+// the cluster may have continued without its last writes.
+func (s *saver) adopt(ctx context.Context, files []file) error {
+	for _, f := range files {
+		if f.unconfirmed || f.revision > s.Data.Revision {
+			continue
+		}
+		// Opening a large file takes long, and shows no progress.
+		own, err := use(ctx, &s.disk, noLimit, func(*operation) (bool, error) { return s.Data.continues(filepath.Join(s.Dir, f.name)), nil })
+		if err != nil {
+			return err
+		}
+		if own {
+			s.ledger.Files = append(s.ledger.Files, f.name)
+		}
+	}
+	return nil
 }
 
 // continues reports whether the snapshot at path has the origin of d, and no later entries.
@@ -82,11 +98,11 @@ func (d Data) continues(path string) bool {
 }
 
 // record adds a file to the ledger before it is written, and drops the files that do not exist.
-func (s *saver) record(name string, now time.Time) error {
+func (s *saver) record(ctx context.Context, name string, now time.Time) error {
 	if s.Data.Ledger == "" {
 		return nil
 	}
-	files, err := s.files(now)
+	files, err := s.list(ctx, now)
 	if err != nil {
 		return err
 	}

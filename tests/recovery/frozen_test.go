@@ -1,0 +1,61 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// TestFrozenBackupDisk stops a member whose backup disk hangs. The kernel keeps its process, but another one can
+// use its ports and its data directory.
+func TestFrozenBackupDisk(t *testing.T) {
+	image, disk := filepath.Join(t.TempDir(), "image"), t.TempDir()
+	system := func(name string, args ...string) error {
+		if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", name, err, out)
+		}
+		return nil
+	}
+	_, noFreeze := exec.LookPath("fsfreeze")
+	if err := errors.Join(noFreeze, system("mkfs.ext4", "-q", image, "200M")); err != nil {
+		t.Skip("needs fsfreeze and mkfs.ext4:", err)
+	}
+	if err := system("mount", "-o", "loop", image, disk); err != nil {
+		t.Skip("needs root and loop devices:", err)
+	}
+	t.Cleanup(func() { must(0, system("umount", disk))(t) })
+	old := cluster.New(t, 1, "--backup-dir", disk, "--backup-interval", "1s").Members[0]
+	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	must(0, system("fsfreeze", "--freeze", disk))(t)
+	t.Cleanup(func() { must(0, system("fsfreeze", "--unfreeze", disk))(t) })
+	cluster.Eventually(t, limit, func() error {
+		for _, path := range must(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", old.Pid())))(t) {
+			if function, _ := os.ReadFile(path); strings.Contains(string(function), "rwsem") { // the thread may have ended
+				return nil
+			}
+		}
+		return errors.New("no thread waits for the frozen disk")
+	})
+
+	must(0, syscall.Kill(old.Pid(), syscall.SIGTERM))(t)
+	next := cluster.NewMember(t, old.Name)
+	next.Dir, next.ClientURL, next.PeerURL = old.Dir, old.ClientURL, old.PeerURL
+	cluster.Eventually(t, limit, func() error {
+		if log := old.Log(); !strings.Contains(log, "the disk with the backups hangs") {
+			return errors.New("the log does not name the disk")
+		}
+		next.Kill()
+		must(0, next.Start())(t)
+		return next.WaitReady(limit)
+	})
+	if got := must(connect(t, next.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
+		t.Error("the key is missing")
+	}
+}
