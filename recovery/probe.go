@@ -2,34 +2,77 @@ package recovery
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/peer"
 )
 
 // answerTime is the time that a member has to answer.
 const answerTime = 3 * time.Second
 
-// answers reports whether the member at a peer URL runs and may have data of the cluster. A member that
-// does not describe itself, for example because it needs a certificate, counts if it accepts a connection.
-func answers(ctx context.Context, peerURL string, cluster member.ID) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	if info, err := peer.FetchInfo(ctx, peerURL, &peerpb.InfoRequest{}, peer.Dialing{}); err == nil {
-		return member.ID(info.ClusterId) == cluster && !info.Blank && !info.Aside
+// presence is what a question to a peer URL shows about a member. Of several URLs, the highest value counts.
+type presence int
+
+const (
+	gone      presence = iota // nothing listens, or a member that cannot vote for the cluster
+	unclear                   // something listens and does not describe itself, for example because it needs TLS
+	available                 // a member with data of the cluster
+)
+
+// probe asks members of a cluster whether they run, and returns their names and addresses by presence.
+func probe(ctx context.Context, members []*member.Member, cluster member.ID) map[presence][]string {
+	var urls []string
+	for _, m := range members {
+		urls = append(urls, m.PeerURLs...)
 	}
+	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
+		return presenceAt(ctx, peerURL, cluster), nil
+	})
+	found := map[presence][]string{}
+	for _, m := range members {
+		var best ask.Answer[string, presence]
+		for _, a := range answers {
+			if slices.Contains(m.PeerURLs, a.To) && a.Value > best.Value {
+				best = a
+			}
+		}
+		if best.Value != gone {
+			found[best.Value] = append(found[best.Value], fmt.Sprintf("%s at %s", Label(m), best.To))
+		}
+	}
+	for _, names := range found {
+		slices.Sort(names)
+	}
+	return found
+}
+
+// presenceAt asks at one peer URL.
+func presenceAt(ctx context.Context, peerURL string, cluster member.ID) presence {
 	u, err := url.Parse(peerURL)
 	if err != nil {
-		return false
+		return gone
 	}
-	conn, err := (&net.Dialer{Timeout: answerTime}).Dial("tcp", u.Host)
+	network := "tcp"
+	if u.Scheme == "unix" || u.Scheme == "unixs" {
+		network, u.Host = "unix", u.Host+u.Path
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, network, u.Host)
 	if err != nil {
-		return false
+		return gone
 	}
 	_ = conn.Close() // nothing was sent
-	return true
+	info, err := new(ask.Port).Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
+	switch {
+	case err != nil:
+		return unclear
+	case member.ID(info.ClusterId) == cluster && !info.Blank && !info.Aside:
+		return available
+	}
+	return gone
 }

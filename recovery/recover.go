@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
@@ -160,32 +159,19 @@ func check(ctx context.Context, members []*source, data *data) error {
 			there = append(there, fmt.Sprintf("%s in %s", Label(m), members[i].dir))
 		}
 	}
-	there = append(there, answering(ctx, data)...)
-	if 2*len(there) <= len(data.Voters) {
-		return nil
+	running := probe(ctx, data.Absent, data.newest.cluster)
+	there = append(there, running[available]...)
+	quorum := len(data.Voters)/2 + 1
+	switch {
+	case ctx.Err() != nil: // the members had no time to answer
+		return context.Cause(ctx)
+	case len(there) >= quorum:
+		return fmt.Errorf("the cluster can have a quorum again without losing anything: start at least %d of its %d members. Available are %s",
+			quorum, len(data.Voters), strings.Join(there, ", "))
+	case len(there)+len(running[unclear]) >= quorum:
+		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: %s may have data, but this command gets no answer there, "+
+			"as with TLS or a process that hangs. If the logs there report data, start this member instead. Otherwise stop those members, and repeat the command",
+			strings.Join(running[unclear], ", "))
 	}
-	return fmt.Errorf("the cluster can have a quorum again without losing anything: start at least %d of its %d members. Available are %s",
-		len(data.Voters)/2+1, len(data.Voters), strings.Join(there, ", "))
-}
-
-// answering returns the absent voters that answer, as text.
-func answering(ctx context.Context, data *data) []string {
-	var mu sync.Mutex // guards found
-	var found []string
-	var wg sync.WaitGroup
-	for _, m := range data.Absent {
-		wg.Go(func() {
-			for _, url := range m.PeerURLs {
-				if answers(ctx, url, data.newest.cluster) {
-					mu.Lock()
-					defer mu.Unlock()
-					found = append(found, fmt.Sprintf("%s at %s", Label(m), url))
-					return
-				}
-			}
-		})
-	}
-	wg.Wait()
-	slices.Sort(found)
-	return found
+	return nil
 }

@@ -73,7 +73,7 @@ func TestSecuredRecovery(t *testing.T) {
 			last := must(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 			backup := save(t, first, s.flags...)
 			first.Kill()
-			refused(t, []string{"can have a quorum again"}, "recover", "--data-dir", first.Dir)
+			refused(t, []string{"cannot tell whether", "m2 at https://", "stop those members"}, "recover", "--data-dir", first.Dir)
 			s.Kill()
 			repair(t, first, backup)
 			first.Restart(t)

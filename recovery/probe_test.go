@@ -1,0 +1,37 @@
+package recovery
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/datadir"
+)
+
+// Members that need TLS may have lost their data. They prevent a recovery until they are stopped, but do not
+// count as available.
+func TestMembersThatDoNotAnswer(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close() //nolint:errcheck // closed below
+	url := "https://" + ln.Addr().String()
+	n, err := datadir.ParseFounder("m1", "m1=http://127.0.0.1:1,m2=http://127.0.0.2:1,m2="+url+",m3=http://127.0.0.3:1", "", []string{"http://127.0.0.1:1"})
+	c := Recovery{To: datadir.Dir{Root: t.TempDir()}}
+	if err == nil {
+		err = c.To.Restore(n, datadir.Options{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := c.Run(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "cannot tell whether") || !strings.Contains(err.Error(), url) {
+		t.Fatal(err)
+	}
+	if err := ln.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := c.Run(t.Context()); err != nil {
+		t.Error(err)
+	}
+}
