@@ -41,6 +41,7 @@ type data struct {
 	newest   *source
 	path     string
 	members  []*member.Member // of the old cluster
+	origin   uint64           // 0 for etcd
 	revision int64
 	wrong    error // the reason why the data are known to be wrong, or nil
 }

@@ -73,8 +73,12 @@ type Recovery struct {
 	To datadir.Dir
 	// From are the data directories of further stopped members. The most advanced data is used.
 	From []datadir.Dir
+	// InsteadOf, if it is set, is a stopped member of a cluster that was restored by mistake. From then has the
+	// directories from before that restore, and a majority of them is required instead of refused. The new
+	// cluster continues above the revisions of both clusters. InsteadOf may be To, and its keys are not used.
+	InsteadOf datadir.Dir
 	// PeerURLs are those of the new member. By default, they are those of the old member in To, or of the
-	// one whose data is used.
+	// one whose data is used. With InsteadOf, the first of From takes the place of the latter.
 	PeerURLs []string
 	// Force creates the new cluster even if the old one can have a quorum again.
 	Force bool
@@ -88,13 +92,28 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 		return r, self, err
 	}
 	dirs, create := c.From, c.To.RestoreWith
-	if wal.Exists(vfs.OS(), c.To.WALDir()) {
+	var mistake *restored
+	if c.InsteadOf.Root != "" {
+		if mistake, err = openRestored(c.InsteadOf.Source(), c.To); err != nil {
+			return r, self, err
+		}
+		defer func() { err = errors.Join(err, mistake.lock.Close()) }()
+	}
+	switch {
+	case mistake != nil && mistake.replaced:
+		if create = c.To.Replace; len(dirs) == 0 {
+			return r, self, errors.New("name the data directories from before the restore with --from")
+		}
+	case wal.Exists(vfs.OS(), c.To.WALDir()):
 		dirs, create = append([]datadir.Dir{c.To}, dirs...), c.To.Replace
 	}
 	if len(dirs) == 0 {
 		return r, self, errNoWAL(c.To)
 	}
 	open := func(d datadir.Dir) (*source, error) {
+		if mistake != nil && mistake.replaced && d.Member() == c.To.Member() {
+			return nil, fmt.Errorf("%s has the restored member: --from needs the directories from before the restore", d.Root)
+		}
 		if d.Root == c.To.Root { // its files will be moved
 			return openOwn(d, datadir.Dir.Lock)
 		}
@@ -107,8 +126,13 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				return n, err
 			}
 			if r = data.Report; !c.Force {
-				if err := check(ctx, members, data); err != nil {
+				if err := check(ctx, members, data, mistake); err != nil {
 					return n, fmt.Errorf("%w. To create a new cluster in spite of that, add --force", err)
+				}
+			}
+			if mistake != nil {
+				if err := mistake.overtake(data); err != nil {
+					return n, err
 				}
 			}
 			self = c.describe(members, data)
@@ -131,7 +155,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 // describe returns the entry of the old member that the new one replaces.
 func (c *Recovery) describe(members []*source, data *data) (self member.Member) {
 	old := data.newest
-	if members[0].dir == c.To.Root {
+	if members[0].dir == c.To.Root || c.InsteadOf.Root != "" {
 		old = members[0]
 	}
 	if m := data.find(old.id); m != nil {
@@ -144,13 +168,16 @@ func (c *Recovery) describe(members []*source, data *data) (self member.Member) 
 }
 
 // check returns an error if the old cluster can have a quorum again, if the data is that of a removed
-// member, or if it is known to be wrong.
-func check(ctx context.Context, members []*source, data *data) error {
+// member, or if it is known to be wrong. mistake may be nil.
+func check(ctx context.Context, members []*source, data *data, mistake *restored) error {
 	if data.find(data.newest.id) == nil {
 		return fmt.Errorf("member %s in %s was removed from its cluster, so its data is old", data.newest.id, data.newest.dir)
 	}
 	if err := cmp.Or(data.wrong, data.newest.verify(ctx)); err != nil {
 		return fmt.Errorf("%w: use the data directory of another member, or restore a backup that is older than the damage", err)
+	}
+	if mistake != nil {
+		return mistake.check(data)
 	}
 	var there []string
 	for _, m := range data.Voters {
@@ -166,7 +193,8 @@ func check(ctx context.Context, members []*source, data *data) error {
 	case ctx.Err() != nil: // the members had no time to answer
 		return context.Cause(ctx)
 	case len(there) >= quorum:
-		return fmt.Errorf("the cluster can have a quorum again without losing anything: start at least %d of its %d members. Available are %s",
+		return fmt.Errorf("the cluster can have a quorum again without losing anything: start at least %d of its %d members. Available are %s. "+
+			"If a restored cluster has served in its place, the revision would fall: name a stopped member of that cluster with --instead-of",
 			quorum, len(data.Voters), strings.Join(there, ", "))
 	case len(there)+len(running[unclear]) >= quorum:
 		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: %s may have data, but this command gets no answer there, "+

@@ -107,7 +107,7 @@ func (s *source) write(ctx context.Context, d *data) error {
 		return err
 	}
 	err = replay(ctx, m, s.entries)
-	d.members, d.revision = m.Members.Members(), m.KV.Revision()
+	d.members, d.origin, d.revision = m.Members.Members(), m.Members.Origin(), m.KV.Revision()
 	if _, diverged := m.Alarms.Diverged(uint64(s.id)); diverged {
 		d.wrong = fmt.Errorf("the data in %s differ from those of the other members (alarm CORRUPT for member %s)", s.dir, s.id)
 	}

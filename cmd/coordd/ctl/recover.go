@@ -95,19 +95,23 @@ func newRecover(s *settings) *cobra.Command {
 	var r recovery.Recovery
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Continue after more than half of the members were lost",
+		Short: "Continue after the loss of most members, or undo a restore",
 		Long: "Continues a cluster that has lost more than half of its members for good, as a new cluster of one member. The new member\n" +
 			"has all data of a stopped one, and takes its place in the data directory. The old files are kept in member.old. After\n" +
 			"that, start the member as before, and replace the others.\n\n" +
-			"If the data of further members is left, name their directories with --from. The most advanced data is used.",
-		Example: "  coordd recover --data-dir /var/lib/coordd\n  coordd recover --data-dir /var/lib/coordd --from /mnt/m2/coordd",
-		Args:    arguments(0, 0, "no arguments"),
+			"If the data of further members is left, name their directories with --from. The most advanced data is used.\n\n" +
+			"With --instead-of, the command returns to the data from before a mistaken restore. Putting the old directories back would\n" +
+			"lower the revision, and watchers would miss events. Stop the restored cluster first. Its writes are given up.",
+		Example: "  coordd recover --data-dir /var/lib/coordd\n  coordd recover --data-dir /var/lib/coordd --from /mnt/m2/coordd\n" +
+			"  coordd recover --data-dir /var/lib/coordd --instead-of /var/lib/coordd --from /safe/m1,/safe/m2",
+		Args: arguments(0, 0, "no arguments"),
 	}
 	f := c.Flags()
 	f.StringVar(&r.To.Root, "data-dir", "", "data directory of a stopped member, or a new one for the data of --from")
 	f.StringVar(&r.To.WAL, "wal-dir", "", "directory for the WAL of a new data directory (default within the data directory)")
 	from.register(f, "further stopped members, or copies of them")
 	f.StringSliceVar(&r.PeerURLs, "initial-advertise-peer-urls", nil, "URLs of the member for other members (default those that it had)")
+	f.StringVar(&r.InsteadOf.Root, "instead-of", "", "data directory of a stopped member of a cluster that was restored by mistake; may be that of --data-dir")
 	clock.register(f)
 	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -124,6 +128,9 @@ func newRecover(s *settings) *cobra.Command {
 		}
 		return s.printer(cmd).show(recoveredView(&report, self.ID, r.To.Root, func(w *lines) {
 			w.line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
+			if r.InsteadOf.Root != "" {
+				w.line("It continues above the revisions of the restored cluster in %s, and lacks the writes to that cluster", r.InsteadOf.Root)
+			}
 			if _, err := os.Stat(r.To.Old()); err == nil {
 				w.line("The old files are in %s. Delete them when everything works", r.To.Old())
 			}

@@ -1,0 +1,79 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+)
+
+// restored is a stopped member of the cluster that a mistaken restore has created, see [Recovery.InsteadOf].
+type restored struct {
+	dir      string
+	origin   uint64
+	revision int64
+	replaced bool // the new member takes its directory
+	lock     io.Closer
+}
+
+// openRestored locks the member in d, and reads its data file. The WAL is not needed: the raised revision is in
+// the data file before the member serves, and the clock of the successor covers the writes after that.
+func openRestored(d, to datadir.Dir) (_ *restored, err error) {
+	a, err := os.Stat(d.Member())
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the member of the restored cluster (--instead-of): %w", err)
+	}
+	b, err := os.Stat(to.Member())
+	r := &restored{dir: d.Root, replaced: err == nil && os.SameFile(a, b)}
+	lock := d.LockToRead
+	if r.replaced {
+		lock = d.Lock
+	}
+	if r.lock, err = lock(); err != nil {
+		return nil, err
+	}
+	m, err := apply.Open(d.Data(), apply.Options{Backend: readOnly})
+	if err != nil {
+		return nil, errors.Join(err, r.lock.Close())
+	}
+	if r.origin, r.revision = m.Members.Origin(), m.KV.Revision(); m.Members.Version() == "" {
+		err = fmt.Errorf("the member in %s has never served, so it lacks the revisions of the restored cluster: name another member with --instead-of; "+
+			"if none has served, move the old data directories back and start the members", d.Root)
+	}
+	if err := errors.Join(err, m.Close()); err != nil {
+		return nil, errors.Join(err, r.lock.Close())
+	}
+	return r, nil
+}
+
+// check returns an error if the old data may lack writes, or if the directories were mixed up.
+func (r *restored) check(d *data) error {
+	switch {
+	case r.origin != 0 && r.origin == d.origin:
+		return fmt.Errorf("%s and %s belong to the same cluster: --from needs the directories from before the restore, and --instead-of one from after it", d.From, r.dir)
+	case !d.Complete():
+		return fmt.Errorf("the other members of the old cluster may have newer writes: name the old data directories of at least %d of its %d members with --from",
+			len(d.Voters)/2+1, len(d.Voters))
+	}
+	return nil
+}
+
+// overtake raises the data to the revision of the restored member. Their successor then continues above it, even if
+// the restore has used another clock.
+func (r *restored) overtake(d *data) error {
+	if d.revision >= r.revision {
+		return nil
+	}
+	m, err := apply.Open(d.path, apply.Options{Backend: noSync})
+	if err != nil {
+		return err
+	}
+	if err = m.KV.Raise(r.revision); err == nil {
+		m.Publish()
+		err = m.Commit(true)
+	}
+	return errors.Join(err, m.Close())
+}
