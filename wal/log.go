@@ -7,6 +7,7 @@ import (
 	"io"
 	iofs "io/fs"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -129,18 +130,25 @@ type prepared struct {
 }
 
 // Exists reports whether dir contains a log. An interrupted Create leaves either
-// none or a complete, empty one.
+// none or a complete, empty one. A directory that cannot be read may contain a
+// log, so Exists returns true, and Open and Read return the reason.
 func Exists(fs vfs.FS, dir string) bool {
+	found, err := find(fs, dir)
+	return found || err != nil
+}
+
+// find is like Exists, but returns an error if dir cannot be read.
+func find(fs vfs.FS, dir string) (bool, error) {
 	names, err := fs.List(dir)
-	if err != nil {
-		return false
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		return false, fmt.Errorf("wal: cannot read directory %s: %w", dir, err)
 	}
 	for _, name := range names {
 		if _, ok := parseSegmentName(name); ok {
-			return true
+			return true, nil
 		}
 	}
-	return false
+	return false, nil
 }
 
 // Create creates an empty log in dir and opens it. It creates the directory if
@@ -156,7 +164,9 @@ func Create(fs vfs.FS, dir string, meta Metadata, opts Options) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	if Exists(fs, dir) {
+	if found, err := find(fs, dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	} else if found {
 		return nil, errors.Join(fmt.Errorf("wal: %s: %w: open it, or choose another data directory", dir, ErrExists), lock.Close())
 	}
 	l := &Log{fs: fs, dir: dir, opts: opts, lock: lock, mu: newTurn(), releaseMu: newTurn()}
