@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -74,7 +75,10 @@ func (d Dir) Make() error {
 		}
 	}
 	for _, dir := range []string{d.Snap(), d.WALDir()} {
-		if err := makeDir(vfs.OS(), dir); errors.Is(err, os.ErrPermission) && d.mayHaveMember() {
+		if _, err := os.Stat(dir); err != nil && !absent(err) && !errors.Is(err, os.ErrPermission) {
+			return fmt.Errorf("cannot read the data directory: %w; check that path and its disk", err)
+		}
+		if err := makeDir(vfs.OS(), dir); errors.Is(err, os.ErrPermission) && exists(d.Member()) {
 			return d.notOwner(err)
 		} else if err != nil {
 			return fmt.Errorf("cannot create the data directory: %w; choose another one with --data-dir, or allow this user to write there", err)
@@ -85,12 +89,6 @@ func (d Dir) Make() error {
 	}
 	// An interrupted start may have created the directories without making them durable.
 	return errors.Join(vfs.OS().SyncDir(d.Root), d.fs().SyncDir(d.Root))
-}
-
-// mayHaveMember reports whether there is a member, or this user cannot tell.
-func (d Dir) mayHaveMember() bool {
-	_, err := os.Lstat(d.Member())
-	return !errors.Is(err, os.ErrNotExist)
 }
 
 // notOwner returns the error for existing files that this user may not use.
@@ -119,11 +117,15 @@ func (d Dir) checkComplete() error {
 // directory until the last step.
 func (d Dir) interrupted() bool { return exists(filepath.Join(d.Root, newName)) }
 
-// exists reports whether there is a file or directory with this name.
+// exists reports whether there is a file or directory with this name, or this user cannot tell. In the second case,
+// the next use of the name returns the reason.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
-	return err == nil
+	return !absent(err)
 }
+
+// absent reports whether an error of Stat shows that there is no such file.
+func absent(err error) bool { return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
 
 // makeDir creates a directory with its missing parents, and makes the names of all new directories
 // durable. The WAL syncs only its own directory and the parent. A power cut could remove a higher

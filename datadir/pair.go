@@ -19,7 +19,8 @@ const pairName = "pair"
 // if there is one.
 func (d Dir) Pair(o wal.Options) error {
 	if wal.Exists(d.fs(), d.WALDir()) {
-		return nil
+		_, err := d.fs().List(d.WALDir()) // a directory that cannot be read may have no WAL
+		return err
 	}
 	text := []byte(rand.Text() + "\n")
 	for _, dir := range []string{d.Member(), d.WALDir()} {

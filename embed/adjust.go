@@ -5,6 +5,7 @@ package embed
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -101,7 +102,7 @@ func (l *loader) checkStray() error {
 		if name == "name" && l.Config.Dir == "" {
 			path, isPath = l.Config.resolved().Dir, true
 		}
-		if _, err := os.Stat(path); isPath && err != nil {
+		if _, err := os.Stat(path); isPath && errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("%s: correct the value, or create %q if you mean it", problem, path)
 		}
 		l.note(zap.WarnLevel, problem)

@@ -223,8 +223,8 @@ func (c *Config) checkCluster() error {
 	if c.discovers() {
 		return c.checkDiscovery()
 	}
-	if _, err := os.Stat(filepath.Join(c.Dir, "member")); err == nil {
-		return nil
+	if _, err := os.Stat(filepath.Join(c.Dir, "member")); !errors.Is(err, os.ErrNotExist) {
+		return nil // the start reports a directory that cannot be read
 	}
 	members, err := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken)
 	if err != nil {

@@ -94,7 +94,9 @@ func (in *inspection) readWAL(exists bool) error {
 	if !exists {
 		return otherWAL{fmt.Errorf("there is no WAL in %s", in.dir.WALDir())}
 	}
-	if err := in.dir.CheckPair(); err != nil {
+	if err := in.dir.CheckPair(); errors.As(err, new(*fs.PathError)) {
+		return err
+	} else if err != nil {
 		return otherWAL{err}
 	}
 	log, err := wal.Read(vfs.OS(), in.dir.WALDir())

@@ -3,6 +3,7 @@ package takeover
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
@@ -35,6 +36,9 @@ func (d dir) abortable(force bool) (begun bool, err error) {
 	r, err := d.load()
 	if force && errors.Is(err, errDamaged) {
 		r.Stage, err = bound, d.checkKept()
+	}
+	if _, failed := d.FS.List(d.WALDir()); err == nil && !errors.Is(failed, fs.ErrNotExist) {
+		err = failed
 	}
 	switch {
 	case err != nil:

@@ -127,7 +127,9 @@ func newSnapshotConvert(s *settings) *cobra.Command {
 
 // copySource writes the data of one snapshot, or of some data directories, to path.
 func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
-	if info, err := os.Stat(from[0].Root); err == nil && info.IsDir() {
+	if info, err := os.Stat(from[0].Root); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fileError(err)
+	} else if err == nil && info.IsDir() {
 		r, err := recovery.Export(cmd.Context(), from, path)
 		if err == nil && !r.Complete() {
 			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the other %d of %d members may have newer writes. Name the directories of a majority with --from.\n",

@@ -1,0 +1,46 @@
+package recovery
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// TestUnreadableFiles replaces parts of a member by a link to itself, which not even root can read. Each command
+// names that cause, and none reports the part as missing.
+func TestUnreadableFiles(t *testing.T) {
+	m := cluster.New(t, 1).Members[0]
+	m.Stop()
+	for _, part := range []string{"", "member", "member/wal", "member/pair", "member/snap/db"} {
+		path, away := filepath.Join(m.Dir, part), filepath.Join(t.TempDir(), "away")
+		must(0, errors.Join(os.Rename(path, away), os.Symlink(path, path)))(t)
+		commands := [][]string{
+			{"recover", "--data-dir", m.Dir, "--force"},
+			{"recover", "--from", m.Dir, "--data-dir", t.TempDir(), "--force"},
+			{"doctor", "--data-dir", m.Dir},
+			{"check", "data", m.Dir},
+			{"snapshot", "convert", m.Dir, filepath.Join(t.TempDir(), "etcd.db"), "--for-etcd=3.6"},
+			m.Args(),
+		}
+		switch part {
+		case "member/wal":
+			commands = append(commands, []string{"abort-takeover", "--data-dir", m.Dir})
+		case "member/snap/db":
+			commands = append(commands, []string{"defrag", "--data-dir", m.Dir})
+		}
+		for _, args := range commands {
+			r := cluster.Run(t, limit, args...)
+			out := strings.Join(strings.Fields(r.Stdout+r.Stderr), " ")
+			if r.Code == 0 || !strings.Contains(out, syscall.ELOOP.Error()) || strings.Contains(out, "there is no") || strings.Contains(out, "not found") {
+				t.Errorf("%q cannot be read: coordd %s: exit code %d and %s", part, strings.Join(args, " "), r.Code, out)
+			}
+		}
+		must(0, errors.Join(os.Remove(path), os.Rename(away, path)))(t)
+	}
+	m.Restart(t) // nothing has changed
+}
