@@ -44,3 +44,28 @@ func TestUnreadableFiles(t *testing.T) {
 	}
 	m.Restart(t) // nothing has changed
 }
+
+// TestDifferentSnapshots restores each member from a backup of its own.
+func TestDifferentSnapshots(t *testing.T) {
+	old, c := cluster.New(t, 1).Members[0], cluster.Prepare(t, 2)
+	a, b := c.Members[0], c.Members[1]
+	restore := func(m *cluster.Member, backup string) {
+		m.Dir = t.TempDir()
+		run(t, "snapshot", "restore", backup, "--data-dir", m.Dir, "--name", m.Name,
+			"--initial-advertise-peer-urls", m.PeerURL, "--initial-cluster", a.Name+"="+a.PeerURL+","+b.Name+"="+b.PeerURL)
+	}
+	restore(a, save(t, old))
+	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	newer := save(t, old)
+	restore(b, newer)
+	must(0, errors.Join(a.Start(), b.Start()))(t)
+	cluster.Eventually(t, limit, func() error {
+		if !strings.Contains(a.Log()+b.Log(), "were restored from different snapshots") {
+			return errors.New("no member names the cause")
+		}
+		return nil
+	})
+	c.Kill()
+	restore(a, newer)
+	c.Start(t)
+}
