@@ -189,7 +189,7 @@ func (e *exam) backups() {
 		advice := "A member saves backups only after it has become ready, so follow the other findings. If it is ready, check whether the disk of its --backup-dir hangs."
 		if b.Error != "" {
 			seen += " The last attempt has failed: " + sentence(b.Error)
-			advice = "Correct that error: usually its --backup-dir lacks space or permissions. The member tries again within ten minutes."
+			advice = "Correct that error: usually its --backup-dir lacks space or permissions, or it has no contact with a quorum. The member tries again within ten minutes."
 		}
 		e.add("backup-fails", Urgent, seen, "After the loss of the cluster, all later writes would be lost.", Step{Text: advice}, save)
 	}
