@@ -99,6 +99,8 @@ type query struct {
 	Later    bool   `json:"later"`           // whether all later revisions are undone, too
 	Base     int64  `json:"base,string"`     // field Base of the preview
 	Rights   uint64 `json:"rights,string"`   // field Rights of the preview
+
+	SkipLeased bool `json:"skipLeased"` // whether an undo leaves all keys with a lease
 }
 
 // page is a part of a list.

@@ -93,7 +93,7 @@ func (v *visit) revert(ctx context.Context, q *query, w http.ResponseWriter, dry
 	if err != nil {
 		return err
 	}
-	u.request = revert.Request{Revision: q.Revision - 1, Undo: !q.Later, DryRun: dryRun, Reserve: v.meter.take}
+	u.request = revert.Request{Revision: q.Revision - 1, Undo: !q.Later, SkipLeased: q.SkipLeased, DryRun: dryRun, Reserve: v.meter.take}
 	if q.Later {
 		u.request.Base = u.line.Base
 	} else {

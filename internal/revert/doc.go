@@ -20,6 +20,9 @@
 //   - A revert stores nothing in the cluster except the keys. To continue one, prepare it again with the
 //     same base. The keys that it has written equal the old state, so they are no conflicts.
 //   - A key is attached to its old lease. If that has ended, the key is left as it is.
+//   - A key of a lock or an election is left as it is, unless the request includes such keys. Its session
+//     would not learn of the write. It would block the queue with a restored key, or continue to work
+//     without a deleted one. A key counts as such if its old or its current version does.
 //
 // A revert is not atomic: clients see its transactions one by one.
 //

@@ -33,6 +33,8 @@ const (
 	Conflict   Action = "conflict"    // the key has changed after the base
 	LeaseEnded Action = "lease_ended" // the lease of the old version has ended
 	TooLarge   Action = "too_large"   // the cluster refuses a transaction with this key alone
+	Lock       Action = "lock"        // the key belongs to a lock or an election
+	Leased     Action = "leased"      // the key has or had a lease, and the request skips such keys
 )
 
 // Difference is a key that differs from the old state.
@@ -55,6 +57,10 @@ type Request struct {
 	// Undo limits the revert to the keys that the revision after Revision has changed. That revision is
 	// the base, so all later changes stay. Base and Snapshot must not be set.
 	Undo bool
+	// IncludeLocks also reverts the keys of locks and elections.
+	IncludeLocks bool
+	// SkipLeased leaves all keys whose old or current version has a lease.
+	SkipLeased bool
 	// DryRun makes a plan that keeps no values, and cannot be applied.
 	DryRun bool
 	// Reserve is called with the bytes of each name and lease that the plan keeps in memory. An error ends
@@ -239,18 +245,22 @@ func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue
 	if c.holds(now) {
 		return nil
 	}
+	d := Difference{Action: p.request.skipReason(old, now), Key: c.Key, Now: now, Old: old}
+	if d.Action != "" {
+		p.Counts[d.Action]++
+		return o.Found(d)
+	}
 	alive, err := p.alive(ctx, c.Lease)
 	if err != nil {
 		return err
 	}
-	d := Difference{Action: Update, Key: c.Key, Now: now, Old: old}
 	switch {
 	case !alive:
 		d.Action = LeaseEnded
 	case c.Mod > p.Base, p.changed[string(c.Key)]:
 		d.Action = Conflict
 	default:
-		if now == nil {
+		if d.Action = Update; now == nil {
 			d.Action = Create
 		} else if old == nil {
 			d.Action = Delete

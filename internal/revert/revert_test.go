@@ -352,3 +352,49 @@ func TestCompacted(t *testing.T) {
 		t.Errorf("got foreign %t, %v", foreign, err)
 	}
 }
+
+// The keys of locks are neither restored, changed nor deleted, unless the request says so.
+func TestLocksAndLeasedKeys(t *testing.T) {
+	locks := map[string]Action{"k/released/4d": Lock, "k/negative/-1f": Lock, "k/election/4d": Lock, "k/acquired/4d": Lock, "k/detached/4d": Lock}
+	all := map[string]Action{"k/record": Leased, "k/new": Leased, "k/other/4e": Leased}
+	maps.Copy(all, locks)
+	for name, test := range map[string]struct {
+		request Request
+		left    map[string]Action
+	}{
+		"default":       {Request{}, locks},
+		"skip leased":   {Request{SkipLeased: true}, all},
+		"include locks": {Request{IncludeLocks: true}, map[string]Action{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, nil)
+			for _, id := range []client.LeaseID{0x4d, -0x1f} {
+				_, err := c.other.Grant(c.ctx, 3600, client.WithLeaseID(id))
+				testnode.Must(t, err)
+			}
+			leased := client.WithLease(0x4d)
+			for _, key := range []string{"k/released/4d", "k/election/4d", "k/detached/4d", "k/record", "k/other/4e"} {
+				c.set(key, "old", leased)
+			}
+			c.set("k/negative/-1f", "old", client.WithLease(-0x1f))
+			c.set("k/plain/0", "old")
+			want, r := c.values(), test.request
+			r.Keys, r.Revision = c.keys, c.clear()
+			for _, key := range []string{"k/election/4d", "k/acquired/4d", "k/new"} {
+				c.set(key, "new", leased)
+			}
+			c.set("k/detached/4d", "new")
+			now := c.values()
+			for key := range test.left {
+				if want[key] = now[key]; want[key] == "" {
+					delete(want, key)
+				}
+			}
+			c.left = map[string]Action{}
+			p, err := Prepare(c.ctx, r, c.observer())
+			testnode.Must(t, err)
+			defer p.Close()
+			c.finish(p, want, test.left)
+		})
+	}
+}

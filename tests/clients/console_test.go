@@ -23,7 +23,7 @@ func TestConsole(t *testing.T) {
 		{"tree", consoleTree}, {"values", consoleValues}, {"edits", consoleEdits}, {"history", consoleHistory},
 		{"locks", consoleLocks}, {"leases", consoleLeases}, {"keyboard", consoleKeyboard},
 		{"refused session", consoleRefusedSession}, {"back", consoleBack}, {"long history", consoleLongHistory},
-		{"undo", consoleUndo}, {"undo many", consoleUndoMany}, {"activity", consoleActivity},
+		{"undo", consoleUndo}, {"undo many", consoleUndoMany}, {"undo locks", consoleUndoLocks}, {"activity", consoleActivity},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}

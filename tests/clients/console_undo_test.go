@@ -33,6 +33,30 @@ func consoleUndo(s *store, b *tab) {
 	s.expect("undo/other", "missing")
 }
 
+// Neither an undo nor the history of a key restores a released lock.
+func consoleUndoLocks(s *store, b *tab) {
+	id, _ := s.enqueue("svc/lock", "v")
+	lock := fmt.Sprintf("svc/lock/%x", id)
+	s.put("svc/record", "v", clientv3.WithLease(id))
+	s.put("svc/config", "v")
+	deleted, err := s.Delete(s.ctx(), "svc/", clientv3.WithPrefix())
+	s.must(deleted, err)
+	b.open("keys?prefix=svc/")
+	b.clickInRow(fmt.Sprint(deleted.Header.Revision), "Undo")
+	b.see("h3", "2 keys to create")
+	b.see(".left", "part of a lock or an election", lock)
+	b.click("label", "Leave all keys with a lease")
+	b.see(".left", "has or had a lease", "svc/record", lock)
+	b.screenshot("undo-locks")
+	b.submit("Undo 1 change")
+	for key, value := range map[string]string{"svc/config": "v", "svc/record": "missing", lock: "missing"} {
+		s.expect(key, value)
+	}
+	b.open(keyPage(lock) + "&tab=history")
+	b.see(".hint", "part of a lock or an election")
+	b.lack("button", "Restore")
+}
+
 // An undo of many keys leaves a change after its preview, and continues after a broken connection.
 func consoleUndoMany(s *store, b *tab) {
 	for first := 0; first < 300; first += 100 {

@@ -38,8 +38,8 @@ func newRevert(s *settings) *cobra.Command {
 		Long: `Makes a key or a prefix what it was at a revision, by new writes. Keys that did not exist then are deleted. The command
 shows the changes and asks first. It writes in several transactions, while the cluster serves.
 
-Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out.
-Before it writes, the command prints how to continue after an interruption.
+Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out,
+and so are the keys of locks and elections. Before it writes, the command prints how to continue after an interruption.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run",
@@ -67,6 +67,8 @@ Before it writes, the command prints how to continue after an interruption.
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev is set")
 	f.Int64Var(&r.request.Base, "unchanged-since", 0, "write only keys that have not changed after this revision, such as that of an earlier preview")
+	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
+	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert keys that end with a slash and the id of their lease; unsafe if a lock or an election uses them")
 	f.BoolVar(&r.yes, "yes", false, "write without asking")
 	f.BoolVar(&r.dryRun, "dry-run", false, "show the changes and write nothing")
 	f.IntVar(&r.report.limit, "limit", shownByDefault, "number of keys to show for each kind of change; 0 for all. It does not limit the writes")
@@ -85,6 +87,8 @@ func (r *reverting) check() error {
 		return fail(exitArguments, "--rev and --unchanged-since must be greater than 0")
 	case r.snapshot == "" && given("unchanged-since") && r.request.Base < r.request.Revision:
 		return fail(exitArguments, "--unchanged-since is before --rev, so no key could be written: set it to the revision of the preview")
+	case r.request.SkipLeased && r.request.IncludeLocks:
+		return fail(exitArguments, "--skip-leased leaves the keys that --include-locks would revert: set only one of them")
 	case r.report.limit < 0:
 		return fail(exitArguments, "--limit must not be negative")
 	case r.yes || r.dryRun:

@@ -128,3 +128,19 @@ func TestUndoOnlyInCoordd(t *testing.T) {
 		}
 	}
 }
+
+// A released lock stays free, and the command says so.
+func TestRevertLeavesLocks(t *testing.T) {
+	tl := newTool(t)
+	id := strings.Fields(tl.expect("lease grant 3600", 0))[1]
+	lock := "k/lock/" + strings.TrimLeft(id, "0")
+	for _, line := range []string{"put k/config v", "put k/record v --lease " + id, "put " + lock + " v --lease " + id, "del k/ --prefix"} {
+		tl.expect(line, 0)
+	}
+	const line = "revert k/ --prefix --rev 4 --yes"
+	tl.expect(line+" --skip-leased --include-locks", exitArguments, "only one")
+	tl.expect(line+" --skip-leased", 0, "Reverted 1 key.", "leave   k/record  (has or had a lease)", "--skip-leased --yes --unchanged-since")
+	tl.expect(line, 0, "Reverted 1 key.", "leave   "+lock, "Left out: 1 key (part of a lock or an election).")
+	tl.expect(line+" -w json", 0, `"reverted":0`, `"lock":1,"leased":0`)
+	tl.expect(line+" --include-locks", 0, "create  "+lock, "Reverted 1 key.")
+}

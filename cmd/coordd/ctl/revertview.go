@@ -36,6 +36,8 @@ type leftCounts struct {
 	Conflict   int64 `json:"conflict"`
 	LeaseEnded int64 `json:"lease_ended"`
 	TooLarge   int64 `json:"too_large"`
+	Lock       int64 `json:"lock"`
+	Leased     int64 `json:"leased"`
 }
 
 // revertedKey is a key with a change, or with the reason why it is left.
@@ -49,6 +51,8 @@ var leftBecause = map[revert.Action]string{
 	revert.Conflict:   "changed after the preview",
 	revert.LeaseEnded: "lease has ended",
 	revert.TooLarge:   "too large for a request",
+	revert.Lock:       "part of a lock or an election",
+	revert.Leased:     "has or had a lease",
 }
 
 // keyCount returns a number of keys in words.
@@ -99,7 +103,7 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 				keyCount(plan.Counts[revert.Create]), humanize.Comma(plan.Counts[revert.Update]), humanize.Comma(plan.Counts[revert.Delete]))
 		}
 		if plan.Leased > 0 {
-			w.line("The changes include %s with a lease. If a lock or an election uses such a key, its holder may change.", keyCount(plan.Leased))
+			w.line("The changes include %s with a lease. The owner of the lease may not expect that: --skip-leased leaves such keys.", keyCount(plan.Leased))
 		}
 		r.left(w, plan)
 	})
@@ -115,7 +119,7 @@ func (r *revertReport) more(w *lines) {
 
 // left adds the numbers of keys that are not written.
 func (r *revertReport) left(w *lines, plan *revert.Plan) {
-	for _, a := range []revert.Action{revert.Conflict, revert.LeaseEnded, revert.TooLarge} {
+	for _, a := range []revert.Action{revert.Conflict, revert.LeaseEnded, revert.TooLarge, revert.Lock, revert.Leased} {
 		if n := plan.Counts[a]; n > 0 {
 			w.line("Left out: %s (%s).", keyCount(n), leftBecause[a])
 		}
@@ -127,7 +131,7 @@ func (r *revertReport) result(plan *revert.Plan, finished bool) error {
 	n := plan.Counts
 	r.Revision, r.PreviewRevision, r.Reverted, r.Finished = plan.Revision, plan.Base, plan.Reverted, finished
 	r.Planned = plannedCounts{n[revert.Create], n[revert.Update], n[revert.Delete]}
-	r.Left = leftCounts{n[revert.Conflict], n[revert.LeaseEnded], n[revert.TooLarge]}
+	r.Left = leftCounts{n[revert.Conflict], n[revert.LeaseEnded], n[revert.TooLarge], n[revert.Lock], n[revert.Leased]}
 	return r.p.show(view{json: r, simple: func(w *lines) {
 		if finished && !r.DryRun && plan.Changes() > 0 {
 			r.more(w)

@@ -110,6 +110,9 @@ export function Difference({ before, after }) {
       <div class="difference" tabindex="0">${lines.map((l) => html`<div class=${kinds[l.mark]}><span>${l.mark}</span>${l.text}</div>`)}</div>`}`;
 }
 
+/** Reports whether a version belongs to a lock or an election, as in package revert. @param {Bytes} name @param {Version | null} [version] */
+const isOwnerKey = (name, version) => Boolean(version?.lease) && name.endsWith("/" + BigInt(version?.lease ?? 0).toString(16));
+
 /** @param {{name: Bytes, now: Version | null, chosen?: string, revert: false | ((to: Version) => void)}} props */
 function History({ name, now, chosen, revert }) {
   const list = useHistory(name, false, now?.revision);
@@ -126,6 +129,7 @@ function History({ name, now, chosen, revert }) {
   }, { again: list.data?.compacted });
   const { before, after } = versions.data ?? {};
   const target = after ?? before; // a deletion is reverted to the version before it
+  const differs = revert && target && target.revision !== now?.revision, lock = isOwnerKey(name, target) || isOwnerKey(name, now);
   return html`
     <${Progress} of=${list} />
     ${list.data && items.length === 0 && (list.data.searching ? html`<${More} list=${list} />`
@@ -144,9 +148,10 @@ function History({ name, now, chosen, revert }) {
           <div class="toolbar">
             <h3>Revision ${revision}</h3>
             <span class="muted">${after && `version ${after.version}, ${size(after.value.length)}`}${after && after.revision === now?.revision && ", current"}</span>
-            ${revert && target && target.revision !== now?.revision && html`
+            ${differs && !lock && html`
               <button onClick=${() => revert(target)}>${after ? "Revert to this version" : "Restore the deleted value"}</button>`}
           </div>
+          ${differs && lock && html`<p class="hint">This key is part of a lock or an election. It cannot be reverted here, because its session would not notice.</p>`}
           <${Progress} of=${versions} />
           ${versions.data && before === undefined && html`
             <p class="hint">${after === undefined ? "This version" : "The version before this one"} is compacted.</p>`}

@@ -10,7 +10,7 @@ import { Dialog, Failure, Notice, Progress, Working, html, useLoad } from "./ui.
 
 /**
  * Report is a line of the routes preview and undo, as in undo.go, with the items of all lines so far.
- * @typedef {"create" | "update" | "delete" | "conflict" | "lease_ended" | "too_large"} Action
+ * @typedef {"create" | "update" | "delete" | "conflict" | "lease_ended" | "too_large" | "lock" | "leased"} Action
  * @typedef {{key: string, action: Action}} Item
  * @typedef {{base: string, rights: string, partial?: boolean, items: Item[], counts: Partial<Record<Action, number>>,
  *   writing?: boolean, done: number, reverted: number, finished?: boolean, error?: string}} Report
@@ -20,7 +20,10 @@ import { Dialog, Failure, Notice, Progress, Working, html, useLoad } from "./ui.
 const changes = ["delete", "create", "update"];
 
 /** The reasons for leaving a key. @type {[Action, string][]} */
-const reasons = [["conflict", "changed again"], ["lease_ended", "the lease of the old version has ended"], ["too_large", "too large for a request"]];
+const reasons = [
+  ["conflict", "changed again"], ["lease_ended", "the lease of the old version has ended"], ["too_large", "too large for a request"],
+  ["lock", "part of a lock or an election"], ["leased", "has or had a lease"],
+];
 
 const modes = ["Only this revision", "This and all later ones"];
 
@@ -50,11 +53,12 @@ async function run(route, query, signal, show) {
  */
 export function Undo({ prefix, revision, wrote, close }) {
   const [mode, setMode] = useState(modes[0]);
+  const [skipLeased, setSkipLeased] = useState(false);
   const [state, setState] = useState(/** @type {{running?: boolean, accepted?: Report, report?: Report}} */ ({}));
   const stop = useMemo(() => new AbortController(), []);
   useLayoutEffect(() => () => stop.abort(), []);
-  const later = mode === modes[1], query = { key: btoa(prefix), prefix: true, revision, later };
-  const preview = useLoad(mode, (signal, /** @type {(part: Report) => void} */ show) => run("preview", query, signal, show), { once: true });
+  const later = mode === modes[1], query = { key: btoa(prefix), prefix: true, revision, later, skipLeased };
+  const preview = useLoad(`${mode} ${skipLeased}`, (signal, /** @type {(part: Report) => void} */ show) => run("preview", query, signal, show), { once: true });
   const { running, report } = state, plan = state.accepted ?? preview.data; // a login loads a preview that the user has not accepted
   async function submit() {
     setState({ running: true, accepted: plan, report });
@@ -72,7 +76,9 @@ export function Undo({ prefix, revision, wrote, close }) {
   return html`
     <${Dialog} title=${`Undo revision ${revision}`} kind="wide" action=${action} danger=${later} submit=${submit} close=${close}
       cancel=${running ? "Stop" : report ? "Close" : "Cancel"} guard=${running && "The undo stops, and the keys that it has written stay so."}>
-      ${!running && !report && html`<div><${Choice} label="Revisions" options=${modes} chosen=${mode} choose=${setMode} /></div>`}
+      ${!running && !report && html`
+        <div><${Choice} label="Revisions" options=${modes} chosen=${mode} choose=${setMode} /></div>
+        <label class="check"><input type="checkbox" checked=${skipLeased} onChange=${() => setSkipLeased(!skipLeased)} />Leave all keys with a lease</label>`}
       ${later && html`<p>This makes ${prefix ? "the folder" : "the whole store"} what it was at revision ${String(BigInt(revision) - 1n)}.
         It undoes <b>all later changes</b>, and deletes the keys that were created since.</p>`}
       ${prefix && html`<${Notice}>

@@ -1,0 +1,26 @@
+package revert
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/coordd/coordd/api/kvpb"
+)
+
+// skipReason returns the reason why r leaves a key that has the versions old and now, or "" if it
+// does not. A missing version is nil.
+func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
+	switch {
+	case !r.IncludeLocks && (isOwnerKey(old) || isOwnerKey(now)):
+		return Lock
+	case r.SkipLeased && (old.GetLease() != 0 || now.GetLease() != 0):
+		return Leased
+	}
+	return ""
+}
+
+// isOwnerKey reports whether kv has the form of a key in the queue of a lock or an election: its name
+// ends with a slash and the id of its lease in hex. Guards have this form, too.
+func isOwnerKey(kv *kvpb.KeyValue) bool {
+	return kv.GetLease() != 0 && bytes.HasSuffix(kv.Key, strconv.AppendInt([]byte("/"), kv.Lease, 16))
+}
