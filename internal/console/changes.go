@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -16,9 +17,13 @@ import (
 const (
 	// linePause is the time between two lines of a stream, if there is something new.
 	linePause = 300 * time.Millisecond
-	// beat is the time between two lines of the route changes if there are no changes. Proxies close quiet connections.
-	beat = 20 * time.Second
+	// beat is the time between two lines of the route changes if there are no changes. The page takes a silent
+	// stream for broken, and proxies close quiet connections.
+	beat = 3 * time.Second
 )
+
+// RequireLeader is the key of the metadata with which a stream ends when its member has no leader. [Config.Conn] must pass it on.
+const RequireLeader = "hasleader"
 
 // changes writes the line "true" at once, and then whenever keys of q have changed. The number of lines
 // does not depend on the rate of the changes. Lines "false" keep the connection open. After the first line,
@@ -68,7 +73,8 @@ func (v *visit) notice(ctx context.Context, sc scope, from int64, changed *atomi
 		cancel()
 		_ = sender.Wait() // it returns nil
 	}()
-	stream, err := services.NewWatchClient(v.cfg.Conn).Watch(ctx)
+	// A member that is cut off would keep the watch open, without events.
+	stream, err := services.NewWatchClient(v.cfg.Conn).Watch(metadata.AppendToOutgoingContext(ctx, RequireLeader, "true"))
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,8 @@ const (
 	callTimeout = 12 * time.Second
 	// writeTime is the time that a client has at least to read a response.
 	writeTime = 15 * time.Second
+	// lineTime is the time that a stream has, besides writeTime, for its next line.
+	lineTime = 20 * time.Second
 	// scanTime is the time after which a route returns what it has found so far.
 	scanTime = 250 * time.Millisecond
 	// giveUpTime is the time after which a route ends a list in which it has made no progress.
@@ -252,7 +254,7 @@ func (v *visit) serve(w http.ResponseWriter, r *http.Request, name string) error
 func writeLine(w http.ResponseWriter, line any) bool {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would wait for more lines
-	limitWrites(w, beat)
+	limitWrites(w, lineTime)
 	return json.NewEncoder(w).Encode(line) == nil && http.NewResponseController(w).Flush() == nil
 }
 

@@ -6,6 +6,10 @@
 // static/lib/README.md names its libraries. The page puts keys, values and names only into text nodes and
 // attributes. Its content security policy forbids inline scripts and all assignments of HTML.
 //
+// The page never shows old data as current ones. It polls the route session, which needs a quorum, and is
+// marked as out of date while that fails or is overdue. The overview and the activity need no quorum, and
+// are marked by their own polls. Every request of the page has a time limit, because a member may be frozen.
+//
 // # Routes
 //
 // The page calls routes below /console/api/ with POST. They belong to the page of the same release, and

@@ -57,6 +57,46 @@ func consoleDeadMembers(t *testing.T, browser context.Context) {
 	b.screenshot("no-quorum")
 }
 
+// No page shows old facts as present ones, at a member that is frozen and at one that has lost its quorum.
+func consoleFrozenMembers(t *testing.T, browser context.Context) {
+	c := cluster.New(t, 2, "--unsafe-no-fsync")
+	s := newStore(t, c)
+	cluster.Eventually(t, limit, func() error { _, err := s.Put(s.ctx(), "color", "blue"); return err })
+	s.enqueue("jobs/nightly", "")
+	frozen, alone := newTab(t, browser, c.Members[1].ClientURL+"/console/"), newTab(t, browser, s.console)
+	frozen.see("main", "Healthy", "2 of 2", "Works")
+	activity := newTab(t, browser, c.Members[1].ClientURL+"/console/#/activity")
+	activity.see("header", "At member")
+	alone.open(keyPage("color"))
+	alone.see(".detail", "blue", "Live")
+
+	c.Members[1].Pause()
+	frozen.see(".outdated", "out of date")
+	frozen.see(".verdict", "Unknown")
+	frozen.until(`!/Healthy|2 of 2|Works|Leader|Safe/.test(document.body.innerText)`)
+	frozen.screenshot("frozen")
+	activity.see(".outdated", "out of date")
+	alone.see(".outdated", "out of date")
+	alone.see(".detail", "Not live")
+	alone.screenshot("cut-off-key")
+	for _, page := range []string{"locks", "leases", "users"} {
+		alone.open(page)
+		alone.see("main."+page+" .outdated", "out of date")
+	}
+	alone.open("overview")
+	alone.see(".verdict", "Unavailable", c.Members[0].Name+" sees no leader")
+	alone.lack(".outdated", "")
+	alone.screenshot("cut-off")
+	alone.open(keyPage("color"))
+
+	c.Members[1].Resume()
+	frozen.see(".verdict", "Healthy")
+	alone.see(".detail", "blue", "Live")
+	for _, b := range []*tab{frozen, alone, activity} {
+		b.lack(".outdated", "")
+	}
+}
+
 // The page of the activity names the busiest prefixes, clients, watchers and locks.
 func consoleActivity(s *store, b *tab) {
 	ctx, stop := context.WithCancel(s.t.Context())

@@ -3,7 +3,7 @@
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { label, number, rounded } from "./text.js";
-import { Bar, Empty, Progress, href, html, useLoad } from "./ui.js";
+import { Bar, Empty, Outdated, Progress, href, html, useLoad } from "./ui.js";
 
 /** @import { Bytes } from "./text.js" */
 
@@ -33,10 +33,11 @@ function Busiest() {
   const member = members.find((m) => m.id === shown?.member)?.name ?? shown?.member;
   const toKeys = (/** @type {Bytes} */ name) => href("keys", name.endsWith("/") ? { prefix: name } : { key: name });
   return html`
+    <${Outdated} of=${counts} />
     <header>
       <h1>Activity</h1>
       <span class="spacer"></span>
-      <span class="muted">${shown ? `At member ${member}, counted for 2 seconds` : "Counting for 2 seconds…"}</span>
+      <span class="muted">${shown ? `${paused ? "Paused. " : ""}At member ${member}, counted for 2 seconds` : "Counting for 2 seconds…"}</span>
       ${shown && html`<button onClick=${() => setPaused(paused ? null : shown)}>${paused ? "Continue" : "Pause"}</button>`}
     </header>
     ${counts.error && html`<${Progress} of=${counts} />`}

@@ -46,6 +46,28 @@ if (/^#secret=\w{1,64}$/.test(location.hash)) {
 /** Receives the event "login" when the user has to log in. */
 export const events = new EventTarget();
 
+/** The time in milliseconds after which a call counts as lost. A member that runs ends each call earlier, see console.go. */
+const callLimit = 30_000;
+
+/** The time in milliseconds after which a silent stream of changes counts as broken. It spans several beats, see changes.go. */
+const beatLimit = 10_000;
+
+/** Returns the error of a request without a whole response. */
+const noAnswer = () => new APIError(`${location.host} does not answer`, 14);
+
+/**
+ * Waits for a step of a request, and aborts the request if that takes too long. A browser waits forever for a frozen member.
+ * @template T
+ * @param {number} limit in milliseconds @param {AbortController} request @param {Promise<T>} step
+ */
+function within(limit, request, step) {
+  const timer = setTimeout(() => request.abort(), limit);
+  return step.finally(() => clearTimeout(timer));
+}
+
+/** Returns a signal that also ends with a request. @param {AbortController} request @param {AbortSignal} [signal] */
+const either = (request, signal) => (signal ? AbortSignal.any([request.signal, signal]) : request.signal);
+
 /** The password stays in memory, to replace an expired token. */
 let password = "";
 
@@ -66,7 +88,7 @@ async function post(route, body, signal) {
   try {
     response = await fetch("api/" + route, { method: "POST", headers, body: JSON.stringify(body), signal });
   } catch {
-    throw new APIError(`${location.host} does not answer`, 14);
+    throw noAnswer();
   }
   if (response.ok) return response;
   const text = await response.text();
@@ -95,7 +117,7 @@ async function send(route, body, signal) {
   }
   if (route === "overview") return post(route, { password }, signal);
   try {
-    await (renewal ??= authenticate(loginName(), password).finally(() => (renewal = null)));
+    await (renewal ??= authenticate(loginName(), password, AbortSignal.timeout(callLimit)).finally(() => (renewal = null)));
   } catch (error) {
     if (error instanceof APIError && !error.unavailable) {
       password = "";
@@ -108,7 +130,8 @@ async function send(route, body, signal) {
 
 /** Calls a route and returns its JSON. @param {string} route @param {object} body @param {AbortSignal} [signal] @returns {Promise<any>} */
 export async function call(route, body, signal) {
-  return (await send(route, body, signal)).json();
+  const request = new AbortController();
+  return within(callLimit, request, send(route, body, either(request, signal)).then((response) => response.json().catch(() => Promise.reject(noAnswer()))));
 }
 
 /** Logs in. Without a quorum, the member only verifies the password, and a later call fetches the token. @param {string} name @param {string} secret */
@@ -118,7 +141,7 @@ export async function logIn(name, secret) {
   try {
     await authenticate(name, secret, AbortSignal.timeout(2000)).catch((error) => {
       if (error instanceof APIError && !error.unavailable) throw error;
-      return post("overview", { password: secret });
+      return post("overview", { password: secret }, AbortSignal.timeout(callLimit));
     });
     password = secret;
   } catch (error) {
@@ -133,11 +156,15 @@ export function logOut() {
   sessionStorage.removeItem("coordd-user");
 }
 
-/** Calls a route that writes lines of JSON, and iterates over them. @param {string} route @param {object} body @param {AbortSignal} signal */
-export async function* lines(route, body, signal) {
-  const reader = (await send(route, body, signal)).body?.pipeThrough(new TextDecoderStream()).getReader();
+/**
+ * Calls a route that writes lines of JSON, and iterates over them.
+ * @param {string} route @param {object} body @param {AbortSignal} signal @param {number} silence the longest time without data, in milliseconds
+ */
+export async function* lines(route, body, signal, silence = 2 * callLimit) {
+  const request = new AbortController();
+  const reader = (await within(callLimit, request, send(route, body, either(request, signal)))).body?.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ""; reader;) {
-    const { value, done } = await reader.read().catch(() => {
+    const { value, done } = await within(silence, request, reader.read()).catch(() => {
       throw new APIError(`the connection to ${location.host} has broken`, 14);
     });
     if (done) return;
@@ -152,7 +179,7 @@ export async function* lines(route, body, signal) {
  * @param {Bytes} key @param {boolean} prefix @param {AbortSignal} signal @param {() => void} changed
  */
 export async function follow(key, prefix, signal, changed) {
-  for await (const line of lines("changes", { key: btoa(key), prefix }, signal)) if (line) changed();
+  for await (const line of lines("changes", { key: btoa(key), prefix }, signal, beatLimit)) if (line) changed();
 }
 
 /** @param {any} kv @returns {Version | null} */

@@ -9,16 +9,17 @@ import { Leases } from "./leases.js";
 import { Locks } from "./locks.js";
 import { Overview } from "./overview.js";
 import { nameLabel, toBytes } from "./text.js";
-import { Dialog, Icon, href, html, useLoad } from "./ui.js";
+import { Dialog, Icon, Outdated, href, html, useLoad } from "./ui.js";
 import { Users } from "./users.js";
 
+// A page with noQuorum also works at a member that is cut off, and marks itself if it is outdated.
 const pages = [
-  { path: "overview", title: "Overview", icon: "overview", component: Overview },
+  { path: "overview", title: "Overview", icon: "overview", component: Overview, noQuorum: true },
   { path: "keys", title: "Keys", icon: "folder", component: Keys },
   { path: "locks", title: "Locks and elections", icon: "lock", component: Locks },
   { path: "leases", title: "Leases", icon: "lease", component: Leases },
   { path: "users", title: "Users and roles", icon: "user", component: Users },
-  { path: "activity", title: "Activity", icon: "activity", component: Activity },
+  { path: "activity", title: "Activity", icon: "activity", component: Activity, noQuorum: true },
 ];
 
 /** Returns the page and the parameters in the fragment of the address. */
@@ -66,7 +67,9 @@ function App() {
   const [{ page, params }, setRoute] = useState(route);
   const [user, setUser] = useState(loginName);
   const [login, setLogin] = useState(false);
-  const { data: session, error } = useLoad(user, (signal) => call("session", {}, signal), { every: 30_000, again: page });
+  // The session is a linearizable read, so each answer also shows that the member runs and has a quorum.
+  const pulse = useLoad(user, (signal) => call("session", {}, signal), { every: 2000, again: page });
+  const { data: session, error } = pulse;
   // A certificate that names no user is refused. A login cannot replace the secret of "coordd console".
   const refused = error instanceof APIError && (error.denied || /user name not found/.test(error.message)) && !/lacks the secret/.test(error.message);
   const mayLogIn = refused || session?.byCertificate;
@@ -107,7 +110,10 @@ function App() {
         <button onClick=${switchTheme}><${Icon} name="theme" />Light or dark</button>
       </footer>
     </aside>
-    <main tabindex="-1" class=${page.path}><${page.component} key=${user} session=${session} params=${params} /></main>
+    <main tabindex="-1" class=${page.path}>
+      ${!page.noQuorum && html`<${Outdated} of=${pulse} />`}
+      <${page.component} key=${user} session=${session} outdated=${pulse.outdated} params=${params} />
+    </main>
     ${login && html`<${Login} done=${loggedIn} close=${mayLogIn ? () => setLogin(false) : undefined} />`}`;
 }
 

@@ -46,14 +46,14 @@ function useChanges(key, prefix) {
 }
 
 /** @param {import("./ui.js").Props} props */
-export function Keys({ session, params }) {
+export function Keys({ session, outdated, params }) {
   const isKey = Boolean(params.key), name = params.key || params.prefix || "";
   const [typed, setTyped] = useState("");
   const [open, setOpen] = useState(() => new Set(foldersOf(name)));
   const [writes, setWrites] = useState(0);
   const [adding, setAdding] = useState(false);
   const text = useSettled(typed);
-  const { tick, live } = useChanges(name, !isKey);
+  const { tick, live: following } = useChanges(name, !isKey), live = following && !outdated;
   useLayoutEffect(() => setOpen((old) => new Set([...old, ...foldersOf(name)])), [name]);
   const wrote = () => setWrites((n) => n + 1);
   /** @type {Tree} */
@@ -165,7 +165,7 @@ function Contents({ prefix, tree }) {
 
 /** @param {{text: Bytes, tree: Tree}} props */
 function Results({ text, tree }) {
-  const list = useList("search", { text: btoa(text) }, identify, { step: 100 });
+  const list = useList("search", { text: btoa(text) }, identify, { step: 100, every: 15_000 });
   const { items = [], searching, more, total = 0 } = list.data ?? {};
   return html`
     <${Progress} of=${list} />
@@ -191,7 +191,7 @@ function FolderView({ prefix, session, again, wrote }) {
   return html`
     ${history.data?.partial && html`<${Notice}>This page shows only the keys that your roles permit you to read.<//>`}
     <div class="toolbar">
-      <h3>Recent changes</h3>
+      <h3>Recent changes${paused && " (paused)"}</h3>
       <span class="muted">${history.data && count(history.data.total, "key")}</span>
       <button onClick=${() => setPaused(paused ? null : items)}>${paused ? "Continue" : "Pause"}</button>
     </div>

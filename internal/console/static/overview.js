@@ -4,7 +4,7 @@ import { useRef } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { Plot, keep } from "./plot.js";
 import { count, duration, number, size } from "./text.js";
-import { Bar, Command, Icon, Progress, html, useLoad } from "./ui.js";
+import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./ui.js";
 
 /** @import { Series } from "./plot.js" */
 
@@ -71,15 +71,16 @@ export function Overview() {
   }, { every: 2000 });
   const { summary, revision = "", findings = [], restricted = true } = state.data ?? {};
   return html`
+    <${Outdated} of=${state} />
     <header>
       <h1>Overview</h1>
-      ${summary && html`<span class="muted">Cluster <span class="name">${summary.cluster_id}</span>, as ${summary.seen_by} sees it</span>`}
+      ${summary && html`<span class="muted">Cluster <span class="name">${summary.cluster_id}</span>, as ${summary.seen_by} ${state.outdated ? `saw it at ${clock(state.at ?? 0)}` : "sees it"}</span>`}
     </header>
     <${Progress} of=${state} />
     ${summary && html`
-      <${Condition} summary=${summary} revision=${revision} stale=${Boolean(state.error)} />
+      ${state.outdated ? html`<${Unknown} />` : html`<${Condition} summary=${summary} revision=${revision} />`}
       <${Findings} findings=${findings.filter((f) => f.severity !== "advice")} title="Problems" />
-      <${Members} members=${summary.members} />
+      <${Members} members=${summary.members} outdated=${state.outdated} serves=${summary.condition !== "unavailable"} />
       <div class="plots">
         <${Plot} title="Writes per second" unit="" series=${lines.writes.all()} />
         <${Plot} title="Mean time of an fsync" unit=" ms" series=${lines.syncs.all()} />
@@ -89,19 +90,25 @@ export function Overview() {
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
 }
 
-/** @param {{summary: Summary, revision: string, stale: boolean}} props */
-function Condition({ summary, revision, stale }) {
+/** Takes the place of an outdated condition. */
+const Unknown = () => html`
+  <section class="card condition">
+    <div class="verdict"><${Icon} name="warning" /><div><h2>Unknown</h2><p class="muted">Open the console of another member, or run <code>coordd status</code>.</p></div></div>
+  </section>`;
+
+/** @param {{summary: Summary, revision: string}} props */
+function Condition({ summary, revision }) {
   const { condition, tolerated_failures: tolerated, last_backup_age_seconds: backup } = summary;
-  const [tone, title] = stale ? ["", "Unknown"] : { healthy: ["good", "Healthy"], degraded: ["warn", "Degraded"], unavailable: ["bad", "Unavailable"] }[condition];
-  const text = stale ? "This page shows the last known state." : condition === "unavailable" ? "No leader has a quorum."
+  const [tone, title] = { healthy: ["good", "Healthy"], degraded: ["warn", "Degraded"], unavailable: ["bad", "Unavailable"] }[condition];
+  const text = condition === "unavailable" ? `${summary.seen_by} sees no leader with a quorum.`
     : tolerated > 0 ? `Tolerates the failure of ${count(tolerated, "voter")}.` : "Tolerates no failure of a voter.";
   return html`
     <section class="card condition">
       <div class="verdict ${tone}"><${Icon} name=${tone === "good" ? "check" : "warning"} /><div><h2>${title}</h2><p class="muted">${text}</p></div></div>
       <dl class="facts">
-        <div><dt>Leader</dt><dd>${summary.leader || "None"}</dd></div>
+        <div><dt>Leader</dt><dd>${summary.leader || "None known"}</dd></div>
         <div><dt>Working voters</dt><dd>${summary.working_voters} of ${summary.voters}</dd></div>
-        <div><dt>Revision</dt><dd>${revision}</dd></div>
+        <div><dt>${condition === "unavailable" ? "Last known revision" : "Revision"}</dt><dd>${revision}</dd></div>
         <div><dt>Last backup</dt><dd>${backup === null ? "None known" : `${duration(backup)} ago`}</dd></div>
         <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
       </dl>
@@ -128,17 +135,17 @@ function Findings({ findings, title }) {
     </section>`;
 }
 
-/** @param {{members: Member[]}} props */
-const Members = ({ members }) => html`
+/** The lag is unknown unless the cluster serves. @param {{members: Member[], outdated?: boolean, serves: boolean}} props */
+const Members = ({ members, outdated, serves }) => html`
   <section class="card" aria-label="Members">
     <table>
       <thead><tr><th>Member</th><th>Role</th><th>State</th><th>Lag</th><th>Space</th><th>Free disk</th><th>Release</th><th>Restart</th></tr></thead>
       <tbody>${members.map((m) => html`
         <tr key=${m.id}>
           <td title=${`Id ${m.id}`}><b>${m.name}</b> <span class="muted address">${m.client_urls[0]?.replace(/^https?:\/\//, "")}</span></td>
-          <td><span class="badge ${m.role === "leader" ? "info" : ""}">${m.role[0].toUpperCase() + m.role.slice(1)}</span></td>
-          <td>${m.trouble ? html`<span class="trouble">${m.trouble}</span>` : html`<span class="badge good dot">Works</span>`}</td>
-          <td class="digits">${m.answers ? number(m.lag_entries) : "–"}</td>
+          <td>${outdated ? "–" : html`<span class="badge ${m.role === "leader" ? "info" : ""}">${m.role[0].toUpperCase() + m.role.slice(1)}</span>`}</td>
+          <td>${outdated ? "Unknown" : m.trouble ? html`<span class="trouble">${m.trouble}</span>` : html`<span class="badge good dot">Works</span>`}</td>
+          <td class="digits">${m.answers && serves && !outdated ? number(m.lag_entries) : "–"}</td>
           <td>${m.used_bytes > 0 ? html`
             <span class="time-left">
               ${m.quota_bytes > 0 && html`<${Bar} part=${m.used_bytes / m.quota_bytes} tone=${m.used_bytes > 0.8 * m.quota_bytes ? "bad" : ""} />`}
@@ -147,7 +154,7 @@ const Members = ({ members }) => html`
           </td>
           <td class="digits">${m.disk_free_bytes > 0 ? size(m.disk_free_bytes) : "–"}</td>
           <td>${m.release || "–"}</td>
-          <td>${m.may_restart ? "Safe" : html`<span class="muted">Not safe</span>`}</td>
+          <td>${outdated ? "Unknown" : m.may_restart ? "Safe" : html`<span class="muted">Not safe</span>`}</td>
         </tr>`)}
       </tbody>
     </table>

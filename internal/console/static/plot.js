@@ -12,6 +12,9 @@ import { html } from "./ui.js";
 /** The number of seconds that a plot shows at most. */
 export const keep = 300;
 
+/** The age in seconds from which the last value of a series is no longer shown as the current one. It spans several samples. */
+const maxAge = 20;
+
 // These colors work on light and on dark.
 const colors = ["#3b82f6", "#14a88a", "#e08a1e", "#a06cf0", "#e0568c", "#7f9a2b", "#8a94a3"];
 const axis = { stroke: "#7d8797", font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
@@ -22,12 +25,12 @@ export function Plot({ title, unit, series }) {
   const box = useRef(/** @type {HTMLElement | null} */ (null));
   const plot = useRef(/** @type {InstanceType<typeof uPlot> | null} */ (null));
   const legend = useRef(/** @type {HTMLElement | null} */ (null));
-  /** Shows the values at the cursor, or the last ones. @param {InstanceType<typeof uPlot>} u */
+  /** Shows the values at the cursor, or the current ones. @param {InstanceType<typeof uPlot>} u */
   function showValues(u) {
-    const end = (u.cursor.idx ?? u.data[0].length - 1) + 1;
+    const end = (u.cursor.idx ?? u.data[0].length - 1) + 1, time = typeof u.cursor.idx === "number" ? u.data[0][u.cursor.idx] : Date.now() / 1000;
     legend.current?.querySelectorAll("b").forEach((element, i) => {
-      const value = Array.from(u.data[i + 1] ?? []).slice(0, end).findLast((v) => v !== undefined);
-      element.textContent = typeof value === "number" ? rounded(value) + unit : "–";
+      const values = Array.from(u.data[i + 1] ?? []).slice(0, end), last = values.findLastIndex((v) => v !== undefined), value = values[last];
+      element.textContent = typeof value === "number" && time - u.data[0][last] < maxAge ? rounded(value) + unit : "–";
     });
   }
   useLayoutEffect(() => {

@@ -11,7 +11,8 @@ import { duration, label, leaseHex } from "./text.js";
 
 /**
  * Props are the properties of a page. params contains the parameters in the fragment of the address.
- * @typedef {{session?: import("./api.js").Session, params: Record<string, Bytes | undefined>}} Props
+ * outdated is set while the member does not confirm that its data are current.
+ * @typedef {{session?: import("./api.js").Session, outdated?: boolean, params: Record<string, Bytes | undefined>}} Props
  */
 
 export const html = htm.bind(h);
@@ -29,6 +30,16 @@ export function whenVisible(run, signal) {
   else if (!signal.aborted) run();
 }
 
+/** Data are outdated at this age in milliseconds, if the load that replaces them has also taken minWait. */
+const maxAge = 8000, minWait = 3000;
+
+/**
+ * Loaded is the state of a load. at is the time at which the load of the data began. outdated is set if there are data, and
+ * a later load has failed or is overdue.
+ * @template T
+ * @typedef {{data?: T, at?: number, outdated?: boolean, error?: Error}} Loaded
+ */
+
 /**
  * Loads data, and keeps them while it loads them again. It does so after an error, after a login, when
  * options.again changes, and after a pause of options.every milliseconds. With options.gentle, a slow load is
@@ -38,15 +49,15 @@ export function whenVisible(run, signal) {
  * @param {string} id
  * @param {(signal: AbortSignal, show: (part: T, always?: boolean) => void) => Promise<T>} load may show parts of the first result, or with always of any
  * @param {{every?: number, gentle?: boolean, once?: boolean, again?: unknown}} [options]
- * @returns {{data?: T, error?: Error, reload: () => void}}
+ * @returns {Loaded<T> & {reload: () => void}}
  */
 export function useLoad(id, load, { every = 0, gentle = false, once = false, again } = {}) {
-  const [state, setState] = useState(/** @type {{id?: string, data?: T, error?: Error}} */ ({}));
+  const [state, setState] = useState(/** @type {Loaded<T> & {id?: string}} */ ({}));
   const latest = useRef({ load, again, run() {}, soon() {} }).current;
   latest.load = load;
   useLayoutEffect(() => {
     const stop = new AbortController(), signal = stop.signal;
-    let running = false, stale = false, complete = false, timer = 0, notBefore = 0;
+    let running = false, stale = false, complete = false, timer = 0, notBefore = 0, loadedAt = 0;
     /** @param {number} pause */
     function schedule(pause) {
       clearTimeout(timer);
@@ -57,17 +68,21 @@ export function useLoad(id, load, { every = 0, gentle = false, once = false, aga
       stale = running;
       if (running) return;
       running = true;
-      const begin = performance.now();
+      const begin = performance.now(), at = Date.now();
+      const overdue = setTimeout(() => signal.aborted || setState((old) => (old.id === id && old.at ? { ...old, outdated: true } : old)),
+        Math.max(minWait, loadedAt + maxAge - at));
       let pause = every;
       try {
         const data = await latest.load(signal, (part, always) => (complete && !always) || signal.aborted || setState({ id, data: part }));
         complete = true;
-        if (!signal.aborted) setState({ id, data });
+        loadedAt = at;
+        if (!signal.aborted) setState({ id, data, at });
       } catch (thrown) {
         const error = /** @type {Error & {denied?: boolean, needsLogin?: boolean}} */ (thrown);
         pause = error.needsLogin || once ? 0 : error.denied ? 30_000 : 2000;
-        if (!signal.aborted) setState((old) => ({ id, data: old.id === id && !error.denied ? old.data : undefined, error }));
+        if (!signal.aborted) setState((old) => (old.id === id && !error.denied ? { ...old, outdated: Boolean(old.at), error } : { id, error }));
       }
+      clearTimeout(overdue);
       running = false;
       const end = performance.now();
       notBefore = gentle ? end + Math.min(4 * (end - begin - 250), 15_000) : 0;
@@ -164,9 +179,9 @@ export const Icon = ({ name }) => html`<svg class="icon ${name}-icon" viewBox="0
 /** Returns a text with a capital letter and a full stop. @param {string} text */
 const sentence = (text) => (/^\w+[ ,:]/.test(text) ? text[0].toUpperCase() + text.slice(1) : text).replace(/([^.!?])$/, "$1.");
 
-/** Shows an error, if there is one. @param {{error?: Error & {needsLogin?: boolean}}} props */
-export const Failure = ({ error }) =>
-  error && !error.needsLogin && html`<p class="notice bad" role="alert"><${Icon} name="warning" /><span>${sentence(error.message)}</span></p>`;
+/** Shows an error, if there is one. @param {{error?: Error & {needsLogin?: boolean}, note?: string}} props */
+export const Failure = ({ error, note }) =>
+  error && !error.needsLogin && html`<p class="notice bad" role="alert"><${Icon} name="warning" /><span>${sentence(error.message)}${note && " " + note}</span></p>`;
 
 /** @param {{children: ComponentChildren}} props */
 export const Notice = ({ children }) => html`<p class="notice"><${Icon} name="info" /><span>${children}</span></p>`;
@@ -175,9 +190,22 @@ export const Notice = ({ children }) => html`<p class="notice"><${Icon} name="in
 export const NeedsLogin = ({ what }) =>
   html`<${Notice}>A client certificate is not enough to ${what}. Log in with a password, or run <code>coordd console</code>.<//>`;
 
-/** Shows the error of a load, or that it has no data yet. @param {{of: {data?: unknown, error?: Error}}} props */
+/** Returns a time of the browser's clock, with its date if that is not today. @param {number} at */
+export function clock(at) {
+  const time = new Date(at), day = time.toDateString();
+  return (day === new Date().toDateString() ? "" : day + " ") + time.toTimeString().slice(0, 8);
+}
+
+/** Marks the whole page if a load is outdated. It must be a child of main. @param {{of: Loaded<unknown>}} props */
+export const Outdated = ({ of }) => of.outdated && html`
+  <p class="notice warn outdated" role="alert"><${Icon} name="warning" /><span>
+    <b>This page is out of date.</b> ${location.host} has had no current answer since ${clock(of.at ?? 0)}.
+    The member may be down, frozen or cut off from its cluster. The page keeps trying.
+  </span></p>`;
+
+/** Shows the error of a load with the age of its data, or that it has no data yet. @param {{of: Loaded<unknown>}} props */
 export const Progress = ({ of }) =>
-  of.error ? html`<${Failure} error=${of.error} />` : of.data === undefined && html`<p class="loading" role="status">Loading…</p>`;
+  of.error ? html`<${Failure} error=${of.error} note=${of.at && `This is the state at ${clock(of.at)}.`} />` : of.data === undefined && html`<p class="loading" role="status">Loading…</p>`;
 
 /** @param {{icon: keyof typeof icons, title: string, children?: ComponentChildren}} props */
 export const Empty = ({ icon, title, children }) => html`<div class="empty"><${Icon} name=${icon} /><h3>${title}</h3><p>${children}</p></div>`;

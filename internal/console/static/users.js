@@ -41,10 +41,9 @@ export function Users({ session }) {
   const [limit, setLimit] = useState(step);
   const [form, setForm] = useState(/** @type {unknown} */ (null));
   const text = useSettled(typed);
-  // Each lookup of a user or a role is a line in the audit log, so only their revision is polled.
-  const { data: polled } = useLoad("", (signal) => call("session", {}, signal), { every: 10_000 });
+  // Each lookup of a user or a role is a line in the audit log, so they are loaded only when their revision changes.
   const all = useLoad("", async (signal) => load(await call("session", {}, signal), text, limit, signal),
-    { gentle: true, again: `${polled?.auth} ${polled?.revision} ${limit} ${text}` });
+    { gentle: true, again: `${session?.auth} ${session?.revision} ${limit} ${text}` });
   /** Returns a handler that opens a form. @type {Ask} */
   const open = (title, action, content, route, body) => () => setForm(html`
     <${Dialog} title=${title} action=${action} danger=${/^(Delete|Revoke)$/.test(action)} close=${() => setForm(null)}
