@@ -77,6 +77,23 @@ func (s *settings) describeAll(ctx context.Context, target, patience time.Durati
 	return answers, nil
 }
 
+// leaderPatience is the time for which summarize waits for an endpoint that sees a leader.
+const leaderPatience = 1500 * time.Millisecond
+
+// summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
+// endpoint that sees a leader, because the others may be cut off. For target, see describe.
+func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
+	answers, err := s.describeAll(ctx, target, leaderPatience, func(d *coorddpb.DescribeResponse) bool {
+		return doctor.Summarize(d).Condition != doctor.Unavailable
+	})
+	for _, a := range answers {
+		if a.Description != nil && (sum.Condition == "" || sum.Condition == doctor.Unavailable) {
+			sum, endpoint = doctor.Summarize(a.Description), a.Endpoint
+		}
+	}
+	return sum, endpoint, err
+}
+
 // connectionFlags returns the flags with which another command connects like this one, without
 // endpoints and secrets.
 func (s *settings) connectionFlags() (flags []string) {

@@ -11,15 +11,12 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/doctor"
 )
 
 const (
 	// exitDegraded is the exit code of status for a cluster that serves, but needs attention.
 	exitDegraded = 2
-	// statusPatience is the time for which status waits for an endpoint that sees a leader.
-	statusPatience = 1500 * time.Millisecond
 	// statusTarget is the time within which status wants a description, including the connection.
 	statusTarget = 1950 * time.Millisecond
 )
@@ -34,17 +31,9 @@ func newStatus(s *settings) *cobra.Command {
 		Example: "  coordd status\n  coordd status -w json | jq -r '.members[] | select(.may_restart).name'",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			answers, err := s.describeAll(cmd.Context(), statusTarget, statusPatience, func(d *coorddpb.DescribeResponse) bool {
-				return doctor.Summarize(d).Condition != doctor.Unavailable
-			})
+			sum, _, err := s.summarize(cmd.Context(), statusTarget)
 			if err != nil {
 				return err
-			}
-			var sum doctor.Summary
-			for _, a := range answers {
-				if a.Description != nil && (sum.Condition == "" || sum.Condition == doctor.Unavailable) {
-					sum = doctor.Summarize(a.Description)
-				}
 			}
 			v := view{json: sum, simple: func(w *lines) { writeStatus(w, sum) }, table: func() [][]string { return statusRows(sum) }}
 			if err := s.printer(cmd).show(v); err != nil {
@@ -108,7 +97,10 @@ func statusRows(s doctor.Summary) [][]string {
 	for _, m := range s.Members {
 		lag, data, free, release := "-", "-", "-", "-"
 		if m.Answers {
-			lag, release = fmt.Sprint(m.Lag), cmp.Or(m.Release, "older")
+			release = cmp.Or(m.Release, "older")
+		}
+		if m.Answers && s.Condition != doctor.Unavailable { // a member that is cut off does not know what it lacks
+			lag = fmt.Sprint(m.Lag)
 		}
 		if m.Release != "" {
 			if data = size(m.UsedBytes); m.QuotaBytes > 0 {

@@ -46,7 +46,7 @@ func newTop(s *settings) *cobra.Command {
 			return interrupted(cmd.Context(), err)
 		}
 		if out, ok := cmd.OutOrStdout().(*os.File); ok && term.IsTerminal(int(out.Fd())) && terminal(cmd) != nil && s.format == "simple" {
-			return top.Run(cmd.Context(), cmd.InOrStdin(), out, frame, *depth, m.measure)
+			return top.Run(cmd.Context(), cmd.InOrStdin(), out, frame, *depth, *interval, m.measure)
 		}
 		return s.printer(cmd).show(view{json: frame, simple: func(w *lines) { w.line("%s", top.Render(frame, topWidth, topHeight)) }})
 	}
@@ -65,12 +65,10 @@ var errOtherMember = errors.New("another member answers")
 
 // measure returns a frame. It returns an error if no member has measured anything.
 func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
-	answers, err := m.describeAll(ctx, 0, 0, func(*coorddpb.DescribeResponse) bool { return true })
+	summary, endpoint, err := m.summarize(ctx, 0)
 	if err != nil {
 		return top.Frame{}, err
 	}
-	first := answers[slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Description != nil })]
-	summary := doctor.Summarize(first.Description)
 	measurements := make([]top.Measurement, len(summary.Members))
 	limited, cancel := context.WithTimeout(ctx, m.interval+m.dialTimeout)
 	defer cancel()
@@ -81,7 +79,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 		result, endpoints := &measurements[i], member.ClientURLs
 		if result.Member = member.Name; member.Name == summary.SeenBy {
 			if own = result; !m.proxied {
-				endpoints = []string{first.Endpoint} // the advertised URL may be out of reach
+				endpoints = []string{endpoint} // the advertised URL may be out of reach
 			}
 		}
 		if !member.Answers || len(endpoints) == 0 {

@@ -3,11 +3,16 @@ package top
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	tea "charm.land/bubbletea/v2"
 	"github.com/charmbracelet/x/ansi"
 )
 
@@ -36,7 +41,7 @@ func TestKeys(t *testing.T) {
 	keys, keyboard := io.Pipe()
 	defer keyboard.Close()
 	pressed := false
-	err := Run(t.Context(), keys, new(bytes.Buffer), Frame{}, 2, func(ctx context.Context, depth int) (Frame, error) {
+	err := Run(t.Context(), keys, new(bytes.Buffer), Frame{}, 2, time.Second, func(ctx context.Context, depth int) (Frame, error) {
 		switch {
 		case !pressed:
 			pressed = true
@@ -50,4 +55,47 @@ func TestKeys(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// The screen stops calling the cluster healthy while a measurement hangs or fails, also after a pause.
+func TestOldFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		depth, results, messages := new(atomic.Int32), make(chan error), make(chan tea.Msg, 8)
+		go repeat(ctx, depth, time.Second, func(ctx context.Context, _ int) (Frame, error) {
+			select {
+			case err := <-results:
+				return Frame{Condition: "healthy", Leader: "m1"}, err
+			case <-ctx.Done():
+				return Frame{}, ctx.Err()
+			}
+		}, func(m tea.Msg) { messages <- m })
+		var model tea.Model = screen{depth: depth}
+		want := func(healthy bool, head string) {
+			t.Helper()
+			for synctest.Wait(); len(messages) > 0; {
+				model, _ = model.Update(<-messages)
+			}
+			if text := model.View().Content; strings.Contains(text, "is healthy. Leader: m1") != healthy || !strings.HasPrefix(text, head) {
+				t.Fatalf("want healthy %t and %q:\n%s", healthy, head, text)
+			}
+		}
+		old := "OLD FIGURES of " + time.Now().Format(time.TimeOnly)
+		paused := "PAUSED at " + time.Now().Format(time.TimeOnly)
+		results <- nil
+		time.Sleep(patience)
+		want(true, "q: quit")
+		time.Sleep(time.Second)
+		want(false, old+": the members have not answered")
+		results <- errors.New("refused")
+		time.Sleep(time.Minute)
+		want(false, old+": refused")
+		messages <- tea.KeyPressMsg{Code: 'p', Text: "p"}
+		want(true, paused)
+		results <- nil
+		want(true, paused)
+		messages <- tea.KeyPressMsg{Code: 'p', Text: "p"}
+		want(true, "q: quit")
+	})
 }
