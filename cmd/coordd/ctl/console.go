@@ -120,9 +120,11 @@ func (s *settings) consoleConn(bare grpc.ClientConnInterface) grpc.ClientConnInt
 	return c
 }
 
-// withToken returns a context whose metadata is only the current token.
+// withToken returns a context whose metadata is only the current token, and the demand for a leader.
 func (c *credentialedConn) withToken(ctx context.Context) context.Context {
 	md := metadata.MD{}
+	given, _ := metadata.FromOutgoingContext(ctx)
+	md.Set(console.RequireLeader, given.Get(console.RequireLeader)...)
 	if token := c.token.Load().(string); token != "" {
 		md.Set("token", token)
 	}
