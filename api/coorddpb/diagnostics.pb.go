@@ -357,9 +357,15 @@ type MemberReport struct {
 	AuthEnabled bool `protobuf:"varint,20,opt,name=auth_enabled,json=authEnabled,proto3" json:"auth_enabled,omitempty"`
 	// slow_clients has the number of watchers that are behind, by the user and the address of their
 	// client. It contains at most the eight clients with the most.
-	SlowClients   []*Tally `protobuf:"bytes,21,rep,name=slow_clients,json=slowClients,proto3" json:"slow_clients,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SlowClients []*Tally `protobuf:"bytes,21,rep,name=slow_clients,json=slowClients,proto3" json:"slow_clients,omitempty"`
+	// clients_ahead is set if clients have used revisions far ahead of the cluster in the last ten
+	// minutes.
+	ClientsAhead *ClientsAhead `protobuf:"bytes,22,opt,name=clients_ahead,json=clientsAhead,proto3" json:"clients_ahead,omitempty"`
+	// supported_format_level is the highest format level of its release. It is 0 for a release that
+	// does not report it.
+	SupportedFormatLevel uint32 `protobuf:"varint,23,opt,name=supported_format_level,json=supportedFormatLevel,proto3" json:"supported_format_level,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *MemberReport) Reset() {
@@ -539,6 +545,94 @@ func (x *MemberReport) GetSlowClients() []*Tally {
 	return nil
 }
 
+func (x *MemberReport) GetClientsAhead() *ClientsAhead {
+	if x != nil {
+		return x.ClientsAhead
+	}
+	return nil
+}
+
+func (x *MemberReport) GetSupportedFormatLevel() uint32 {
+	if x != nil {
+		return x.SupportedFormatLevel
+	}
+	return 0
+}
+
+// ClientsAhead describes the last time at which a member has found clients with revisions that the
+// cluster has not reached by far.
+type ClientsAhead struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// age_ms is the time since then.
+	AgeMs int64 `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// client_revision is the highest revision of those clients.
+	ClientRevision int64 `protobuf:"varint,2,opt,name=client_revision,json=clientRevision,proto3" json:"client_revision,omitempty"`
+	// revision is the revision that the cluster had.
+	Revision int64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	// watchers is the number of watchers that still wait for such a revision.
+	Watchers      int64 `protobuf:"varint,4,opt,name=watchers,proto3" json:"watchers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClientsAhead) Reset() {
+	*x = ClientsAhead{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClientsAhead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClientsAhead) ProtoMessage() {}
+
+func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
+func (*ClientsAhead) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ClientsAhead) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *ClientsAhead) GetClientRevision() int64 {
+	if x != nil {
+		return x.ClientRevision
+	}
+	return 0
+}
+
+func (x *ClientsAhead) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ClientsAhead) GetWatchers() int64 {
+	if x != nil {
+		return x.Watchers
+	}
+	return 0
+}
+
 // Link is the connection from one member to another.
 type Link struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -547,14 +641,17 @@ type Link struct {
 	// connected is true while the connection is open.
 	Connected bool `protobuf:"varint,2,opt,name=connected,proto3" json:"connected,omitempty"`
 	// error is the reason why the last attempt has failed, if there is no connection.
-	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// urls contains the peer URLs to which the member has open connections. It is empty for a release
+	// that does not report them.
+	Urls          []string `protobuf:"bytes,4,rep,name=urls,proto3" json:"urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +663,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +676,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -601,6 +698,13 @@ func (x *Link) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Link) GetUrls() []string {
+	if x != nil {
+		return x.Urls
+	}
+	return nil
 }
 
 // Sample contains the counters of a member at one time. Totals count from its start.
@@ -636,7 +740,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +752,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +765,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -767,7 +871,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +883,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +896,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -850,7 +954,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -862,7 +966,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -875,7 +979,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -926,7 +1030,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1042,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1055,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1000,7 +1104,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +1116,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +1129,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1117,7 +1221,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1233,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1246,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1194,7 +1298,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1310,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1323,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1263,7 +1367,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1379,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1392,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -1366,7 +1470,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1378,7 +1482,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1391,7 +1495,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -1442,7 +1546,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1558,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1571,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Tally) GetName() []byte {
@@ -1509,7 +1613,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xe4\x05\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xdc\x06\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1532,11 +1636,19 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\brefusals\x18\x12 \x03(\v2\x16.coordd.native.RefusalR\brefusals\x12*\n" +
 	"\x05setup\x18\x13 \x01(\v2\x14.coordd.native.SetupR\x05setup\x12!\n" +
 	"\fauth_enabled\x18\x14 \x01(\bR\vauthEnabled\x127\n" +
-	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\"J\n" +
+	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\x12@\n" +
+	"\rclients_ahead\x18\x16 \x01(\v2\x1b.coordd.native.ClientsAheadR\fclientsAhead\x124\n" +
+	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\"\x86\x01\n" +
+	"\fClientsAhead\x12\x15\n" +
+	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
+	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
+	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x1a\n" +
+	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"^\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\x9d\x03\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
+	"\x04urls\x18\x04 \x03(\tR\x04urls\"\x9d\x03\n" +
 	"\x06Sample\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12!\n" +
 	"\fcommit_index\x18\x02 \x01(\x04R\vcommitIndex\x12#\n" +
@@ -1629,53 +1741,55 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 	return file_coordd_native_diagnostics_proto_rawDescData
 }
 
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*DescribeRequest)(nil),      // 0: coordd.native.DescribeRequest
 	(*DescribeResponse)(nil),     // 1: coordd.native.DescribeResponse
 	(*MemberDescription)(nil),    // 2: coordd.native.MemberDescription
 	(*StoredAlarm)(nil),          // 3: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 4: coordd.native.MemberReport
-	(*Link)(nil),                 // 5: coordd.native.Link
-	(*Sample)(nil),               // 6: coordd.native.Sample
-	(*Space)(nil),                // 7: coordd.native.Space
-	(*Backups)(nil),              // 8: coordd.native.Backups
-	(*Refusal)(nil),              // 9: coordd.native.Refusal
-	(*Setup)(nil),                // 10: coordd.native.Setup
-	(*Certificate)(nil),          // 11: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 12: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 13: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 14: coordd.native.MethodActivity
-	(*Tally)(nil),                // 15: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 16: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 17: coordd.rpc.Member
+	(*ClientsAhead)(nil),         // 5: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 6: coordd.native.Link
+	(*Sample)(nil),               // 7: coordd.native.Sample
+	(*Space)(nil),                // 8: coordd.native.Space
+	(*Backups)(nil),              // 9: coordd.native.Backups
+	(*Refusal)(nil),              // 10: coordd.native.Refusal
+	(*Setup)(nil),                // 11: coordd.native.Setup
+	(*Certificate)(nil),          // 12: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 13: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 14: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 15: coordd.native.MethodActivity
+	(*Tally)(nil),                // 16: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 17: coordd.rpc.ResponseHeader
+	(*rpcpb.Member)(nil),         // 18: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	16, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	17, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	2,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	3,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	17, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	18, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	4,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	5,  // 5: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	6,  // 6: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	7,  // 7: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	8,  // 8: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	9,  // 9: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	10, // 10: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	15, // 11: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	11, // 12: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	16, // 13: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	14, // 14: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	15, // 15: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	15, // 16: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	15, // 17: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	15, // 18: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	15, // 19: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	6,  // 5: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	7,  // 6: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	8,  // 7: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	9,  // 8: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	10, // 9: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	11, // 10: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	16, // 11: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	5,  // 12: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	12, // 13: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	17, // 14: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	15, // 15: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	16, // 16: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	16, // 17: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	16, // 18: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	16, // 19: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	16, // 20: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -1689,7 +1803,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
