@@ -72,7 +72,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
-		Backups: n.backups(),
+		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(),
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
 			PeerUrls: slices.Clone(n.advertised.Load().peer), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
@@ -92,6 +92,13 @@ func (n *Node) report() *coorddpb.MemberReport {
 	}
 	report.Clean(r)
 	return r
+}
+
+// detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.
+func (n *Node) detectClientsAhead(ctx context.Context) error {
+	d := &n.Keys.ahead
+	d.Revision, d.Wait, d.Watchers, d.Logger = n.Revision, n.Keys.LinearizableWait, n.hub.Future, n.lg
+	return d.Run(ctx)
 }
 
 // links returns the connections to the other members.

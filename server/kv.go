@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
+	"github.com/coordd/coordd/server/internal/ahead"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/space"
 )
@@ -32,6 +33,7 @@ type Keys struct {
 	room     uint64 // see Config.OutcomeBytes
 
 	withdrawal *withdrawal
+	ahead      ahead.Detector // see Node.detectClientsAhead
 }
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only
@@ -58,6 +60,9 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 			return err
 		})
 	})
+	if errors.Is(err, errs.ErrFutureRev) {
+		k.ahead.Refused(r.GetRevision())
+	}
 	return res, err
 }
 
@@ -126,7 +131,11 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 	if err := k.space.Admit(ctx, check.TxnCost(r), r); err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.TxnResponse](k.write(ctx, req, later))
+	resp, err := k.write(ctx, req, later)
+	if errors.Is(err, errs.ErrFutureRev) {
+		k.ahead.RefusedTxn(r)
+	}
+	return response[*rpcpb.TxnResponse](resp, err)
 }
 
 // write replicates a write of keys, and returns its result.
@@ -157,6 +166,9 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 			return err
 		})
 	})
+	if errors.Is(err, errs.ErrFutureRev) {
+		k.ahead.RefusedTxn(r)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -167,6 +179,9 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 // rows that are no longer needed are removed from this member's data file.
 func (k *Keys) Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.CompactionResponse, error) {
 	resp, err := k.proposer.propose(ctx, &requestpb.InternalRaftRequest{Compaction: r}, false)
+	if errors.Is(err, errs.ErrFutureRev) {
+		k.ahead.Refused(r.GetRevision())
+	}
 	if r.Physical && (err == nil || errors.Is(err, errs.ErrCompacted)) {
 		if err := k.contents.loop.WaitCompacted(ctx); err != nil {
 			return nil, err
