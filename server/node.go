@@ -241,7 +241,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels, n.reporting.samples.Run,
-		n.quickElections,
+		n.quickElections, n.detectClientsAhead,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
