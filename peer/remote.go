@@ -31,6 +31,7 @@ type remote struct {
 	moved     bool                    // urls have changed since the last stream has chosen one
 	endStream context.CancelCauseFunc // closes the latest stream; nil before the first
 	active    time.Time               // when the present stream was opened, or zero
+	streamURL string                  // URL of the latest stream
 	failure   error                   // why the last stream has failed or could not be opened
 	bulk      *link                   // for snapshots and calls; nil until needed
 	bulkAt    int                     // index of its URL, modulo the number of URLs
