@@ -67,7 +67,7 @@ func (n *Node) AddToReports(add func(*coorddpb.MemberReport)) {
 func (n *Node) report() *coorddpb.MemberReport {
 	h := n.Health()
 	r := &coorddpb.MemberReport{
-		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())),
+		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
 		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
@@ -104,12 +104,16 @@ func (n *Node) detectClientsAhead(ctx context.Context) error {
 // links returns the connections to the other members.
 func (n *Node) links() (links []*coorddpb.Link) {
 	failures, _ := n.transport.(interface{ Failure(id uint64) error })
+	open, _ := n.transport.(interface{ Connections(id uint64) []string })
 	for _, m := range n.data.Members().Members() {
 		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.connected(uint64(m.ID))}
 		if !l.Connected && failures != nil {
 			if err := failures.Failure(l.To); err != nil {
 				l.Error = err.Error()
 			}
+		}
+		if open != nil {
+			l.Urls = open.Connections(l.To)
 		}
 		if l.To != n.id {
 			links = append(links, l)

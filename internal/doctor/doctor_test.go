@@ -214,3 +214,48 @@ func FuzzExamine(f *testing.F) {
 		}
 	})
 }
+
+// The findings about held levels and plain connections claim nothing about a member of an older release, or a silent one.
+func TestWithOlderRelease(t *testing.T) {
+	type described = *coorddpb.DescribeResponse
+	link := func(d described, stored ...string) {
+		d.Members[1].Member.PeerURLs, d.Members[0].Report.Links[0].Urls = stored, []string{"https://b:1", "http://b:1"}
+	}
+	for _, c := range []struct {
+		check  string
+		parts  []string
+		change func(described)
+	}{
+		{"", nil, func(described) {}},
+		{"format-level-held", []string{"level 3, because --max-format-level holds it on m1.", "supports level 4", "older release runs on m2 and m3", "Restart m1 without"},
+			func(d described) { d.Members[0].Report.SupportedFormatLevel = 4 }},
+		{"mixed-releases", nil, func(d described) { // m1 holds nothing
+			d.Members[0].Report.SupportedFormatLevel, d.Members[0].Report.MaxFormatLevel = 4, 4
+		}},
+		{"", nil, func(d described) { // the level is about to rise
+			for _, m := range d.Members {
+				m.Report.SupportedFormatLevel, m.Report.MaxFormatLevel = 4, 4
+			}
+		}},
+		{"", nil, func(d described) { link(d, "http://b:1") }},
+		{"", nil, func(d described) { d.Members[1].Member.PeerURLs = []string{"https://b:1"} }},
+		{"peers-without-tls", []string{"without TLS from m1, for example at http://b:1.", "from m2 and m3 are unknown", "Restart m1 when"},
+			func(d described) { link(d, "https://b:1") }},
+		{"peers-without-tls", []string{"member update m2 --peer-urls https://b:1"}, func(d described) { link(d, "http://b:1", "https://b:1") }},
+	} {
+		d := healthy(3)
+		for _, m := range d.Members {
+			m.Report.MaxFormatLevel = 3
+		}
+		d.FormatLevel, d.Members[0].Report.SupportedFormatLevel = 3, 3
+		c.change(d)
+		found := Examine([]Answer{{Description: d}}, nil)
+		var checks []string
+		for _, f := range found {
+			checks = append(checks, f.Check)
+		}
+		if strings.Join(checks, " ") != c.check || slices.ContainsFunc(c.parts, func(p string) bool { return !strings.Contains(fmt.Sprint(found), p) }) {
+			t.Errorf("want %q with %q, got %v", c.check, c.parts, found)
+		}
+	}
+}

@@ -66,7 +66,7 @@ var checks = []func(*exam){
 	(*exam).sides, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).progress, (*exam).voterCount,
 	(*exam).disks, (*exam).space, (*exam).history, (*exam).integrity, (*exam).backups,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
-	(*exam).certificates, (*exam).listeners, (*exam).clients, (*exam).clientsAhead,
+	(*exam).certificates, (*exam).listeners, (*exam).plainLinks, (*exam).clients, (*exam).clientsAhead,
 }
 
 // Examine returns the findings for the answers of some endpoints, the most severe first. Commands in

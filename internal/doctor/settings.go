@@ -76,6 +76,7 @@ func (e *exam) releases() {
 		}
 	}
 	if len(kinds) < 2 {
+		e.heldLevel() // otherwise the finding below names the level of each member
 		return
 	}
 	for i, kind := range kinds {
@@ -84,6 +85,26 @@ func (e *exam) releases() {
 	e.add("mixed-releases", Advice, "The members differ. "+strings.Join(kinds, "; ")+".",
 		fmt.Sprintf("That is normal during an upgrade. The cluster has format level %d, and rises only to one that all members accept.", e.FormatLevel),
 		Step{"Give all members the same release and --max-format-level, one after another (docs/upgrade.md). Before each restart, see which members may be restarted:", e.command("status")})
+}
+
+// heldLevel reports members that keep the cluster below the format level of their release. An older release does
+// not report which level it supports, so it never counts as such a member.
+func (e *exam) heldLevel() {
+	holders := e.those(func(m *member) bool {
+		return m.Report.GetMaxFormatLevel() <= e.FormatLevel && m.Report.GetSupportedFormatLevel() > e.FormatLevel
+	})
+	if len(holders) == 0 {
+		return
+	}
+	seen := fmt.Sprintf("The cluster stays at format level %d, because --max-format-level holds it on %s. The release of %s supports level %d.",
+		e.FormatLevel, names(holders), holders[0].name, holders[0].Report.SupportedFormatLevel)
+	var next []Step
+	if older := e.those(func(m *member) bool { return m.Report != nil && m.Report.SupportedFormatLevel <= e.FormatLevel }); len(older) > 0 {
+		next = append(next, Step{Text: fmt.Sprintf("Finish the upgrade first: an older release runs on %s (docs/upgrade.md).", names(older))})
+	}
+	next = append(next, e.restart(holders, "without --max-format-level, but only when you no longer need the way back, because the level never falls"))
+	e.add("format-level-held", Advice, seen,
+		"That keeps the way back to an older release open during an upgrade. The features of the higher levels are off until then (docs/upgrade.md).", next...)
 }
 
 // clocks reports members whose clocks differ.
@@ -156,6 +177,41 @@ func (e *exam) listeners() {
 			"Whoever sees the network traffic can take passwords and tokens.",
 			e.restart(plain, "with https in the client URLs, --cert-file and --key-file (docs/tls.md)"))
 	}
+}
+
+// plainLinks reports connections without TLS to members whose stored peer URLs have https.
+func (e *exam) plainLinks() {
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	plain := func(u string) bool { return strings.HasPrefix(u, "http://") }
+	var seen []string
+	var callers []*member
+	var updates []Step
+	for _, to := range e.members {
+		stored := to.Member.GetPeerURLs()
+		from := e.those(func(m *member) bool { return slices.ContainsFunc(m.link(to).GetUrls(), plain) })
+		if len(from) == 0 || !slices.ContainsFunc(stored, secure) {
+			continue
+		}
+		used := from[0].link(to).Urls
+		seen = append(seen, fmt.Sprintf("%s has the peer URL %s, but is connected without TLS from %s, for example at %s.",
+			to.name, stored[slices.IndexFunc(stored, secure)], names(from), used[slices.IndexFunc(used, plain)]))
+		callers = append(callers, from...)
+		if rest := slices.DeleteFunc(slices.Clone(stored), plain); len(rest) < len(stored) {
+			updates = append(updates, Step{"When TLS works, store only the secure URLs of " + to.name + ":",
+				e.command("member", "update", to.argument(), "--peer-urls", strings.Join(rest, ","))})
+		}
+	}
+	if len(seen) == 0 {
+		return
+	}
+	if unknown := e.those(func(m *member) bool { return m.Report.GetSupportedFormatLevel() == 0 }); len(unknown) > 0 {
+		seen = append(seen, fmt.Sprintf("The connections from %s are unknown, because of an older release or a missing answer.", names(unknown)))
+	}
+	check := Step{Text: "First check that TLS works between all members, as in step 2 of docs/enable-tls.md. If it does not, the cluster depends on the plain connections."}
+	restart := e.restart(e.those(func(m *member) bool { return slices.Contains(callers, m) }), "when TLS works, and then refuse plain connections as in step 5 of docs/enable-tls.md")
+	e.add("peers-without-tls", Advice, strings.Join(seen, " "),
+		"Whoever sees the network traffic can read all data. After a failed connection, a member tries the other addresses that it knows, and keeps the one that works.",
+		slices.Concat([]Step{check}, updates, []Step{restart})...)
 }
 
 // clients reports clients that do not keep up, or have reached a limit.

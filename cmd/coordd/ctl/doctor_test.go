@@ -247,6 +247,32 @@ func TestDoctorReleases(t *testing.T) {
 	})
 }
 
+func TestDoctorHeldLevel(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.MaxFormatLevel = 2 }
+		l.found("m1", "m2", "m3")
+		l.advised(l.findings("", "format-level-held")[0], "(Restart m1, m2 and m3 without --max-format-level)")
+		l.restart(func(*embed.Config) {})
+		l.findings("")
+	})
+}
+
+// The stored URL of m3 has https, but TLS fails. The others fall back to its plain address, and the cluster looks healthy.
+func TestDoctorPlainConnections(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.want("member update m3 --peer-urls https://m3:2380", 0)
+		l.settle()
+		l.want("status", 0, "is healthy")
+		if f := l.findings("", "peers-without-tls")[0]; !strings.HasSuffix(f.Seen, "from m1 and m2, for example at http://m3:2380.") {
+			l.t.Error(f)
+		}
+		l.want("member update m3 --peer-urls http://m3:2380", 0)
+		l.settle()
+		l.findings("")
+	})
+}
+
 func TestDoctorSpace(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) { c.QuotaBytes = 4 << 20 }
