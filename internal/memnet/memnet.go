@@ -1,0 +1,89 @@
+// Package memnet is a network in memory. It needs no sockets, so it also works in the virtual time of
+// testing/synctest.
+package memnet
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc/test/bufconn"
+)
+
+// pipeBytes is the size of the buffer for each direction of an in-memory connection.
+const pipeBytes = 256 << 10
+
+// Network connects dialers with listeners. The zero value has no listeners. Any goroutine may
+// call its methods.
+type Network struct {
+	mu        sync.Mutex
+	listeners map[string]*listener // by address
+}
+
+// Listen returns a listener for an address, which may be any text. It returns an error if there is
+// another listener for the address that is not closed.
+func (n *Network) Listen(address string) (net.Listener, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.listeners[address] != nil {
+		return nil, fmt.Errorf("listen on in-memory address %s: %w", address, syscall.EADDRINUSE)
+	}
+	ln := &listener{Listener: bufconn.Listen(pipeBytes), network: n, address: address}
+	if n.listeners == nil {
+		n.listeners = map[string]*listener{}
+	}
+	n.listeners[address] = ln
+	return ln, nil
+}
+
+// Dial connects to an address. It waits until the listener accepts the connection.
+func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
+	n.mu.Lock()
+	ln := n.listeners[address]
+	n.mu.Unlock()
+	if ln == nil {
+		return nil, fmt.Errorf("dial in-memory address %s: %w", address, syscall.ECONNREFUSED)
+	}
+	return ln.DialContext(ctx)
+}
+
+// listener is a listener of a Network.
+type listener struct {
+	*bufconn.Listener
+	network *Network
+	address string
+}
+
+// Close closes the listener and frees its address.
+func (l *listener) Close() error {
+	l.network.mu.Lock()
+	if l.network.listeners[l.address] == l {
+		delete(l.network.listeners, l.address)
+	}
+	l.network.mu.Unlock()
+	return l.Listener.Close()
+}
+
+// SetDeadline returns an error if the listener is closed, as other listeners do. It has no other effect.
+func (l *listener) SetDeadline(time.Time) error {
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	if l.network.listeners[l.address] != l {
+		return net.ErrClosed
+	}
+	return nil
+}
+
+// Addr returns the address of the listener.
+func (l *listener) Addr() net.Addr { return addr(l.address) }
+
+type addr string
+
+// Network returns "memory".
+func (addr) Network() string { return "memory" }
+
+// String returns the address.
+func (a addr) String() string { return string(a) }
