@@ -124,6 +124,10 @@ type Config struct {
 	// nil = at once.
 	CommitBy func(write func() error) error
 
+	// BeforeApply is called before each batch of committed entries is applied. Tests use it to let a
+	// member lag. nil = none.
+	BeforeApply func()
+
 	// OnWait is called with the reason why Open waits for other members, whenever it looks for them. nil = nobody is
 	// told.
 	OnWait func(reason string)

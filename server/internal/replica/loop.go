@@ -107,6 +107,9 @@ func (l *Loop) Run(ctx context.Context) error {
 // applyBatch installs the snapshot, if there is one, and applies the entries in runs, see
 // [apply.BeginsRun].
 func (l *Loop) applyBatch(b raftnode.Batch) error {
+	if l.o.BeforeApply != nil {
+		l.o.BeforeApply()
+	}
 	if b.Snapshot != nil {
 		if err := l.installSnapshot(b.Snapshot); err != nil {
 			return err

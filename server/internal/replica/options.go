@@ -29,6 +29,8 @@ type Options struct {
 	Observer Observer
 	Meter    Meter
 
+	BeforeApply func() // called before each batch; may be nil
+
 	Snaps *snap.Store // received data files
 	// Install makes the file at path the data file of the member, and opens it.
 	Install func(path string) (*apply.Machine, error)
