@@ -1,0 +1,79 @@
+package testbed
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+)
+
+// Patience is the longest time to wait for an event that must come.
+const Patience = time.Minute
+
+// The pause between two tries begins at firstPause and doubles up to longestPause.
+const firstPause, longestPause = time.Millisecond, 16 * time.Millisecond
+
+// Must fails the test if err is not nil.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Context returns a context for the calls of a test. It ends in the cleanup of the test, or after
+// [Patience].
+func Context(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// Eventually calls f until it returns nil. After [Patience], it fails the test with the last error.
+func Eventually(t testing.TB, what string, f func() error) {
+	t.Helper()
+	end := time.Now().Add(Patience)
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := f()
+		if err == nil {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("waited in vain for %s: %v", what, err)
+		}
+		time.Sleep(pause)
+	}
+}
+
+var errFalse = errors.New("the condition is false")
+
+// Until is like [Eventually], for a condition.
+func Until(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	Eventually(t, what, func() error {
+		if !ok() {
+			return errFalse
+		}
+		return nil
+	})
+}
+
+// Await returns the next value of c. It fails the test if none comes within [Patience].
+func Await[T any](t testing.TB, c <-chan T) (v T) {
+	t.Helper()
+	select {
+	case v = <-c:
+	case <-time.After(Patience):
+		t.Fatalf("waited in vain for a value of type %T", v)
+	}
+	return v
+}
+
+// Applied waits until the members have applied all writes that any member has acknowledged.
+func Applied[M interface{ LinearizableWait(context.Context) error }](t testing.TB, members ...M) {
+	t.Helper()
+	ctx := Context(t)
+	for _, m := range members {
+		Eventually(t, "a member to apply all writes", func() error { return m.LinearizableWait(ctx) })
+	}
+}
