@@ -2,6 +2,9 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/testcert"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
@@ -177,7 +181,11 @@ func TestFoundingBesideAnotherCluster(t *testing.T) {
 func (c *cluster) secure() {
 	c.t.Helper()
 	ca := testcert.New(c.t)
-	pair := ca.Issue(c.t.TempDir(), "member", "127.0.0.1")
+	hosts := []string{"127.0.0.1"}
+	for _, cfg := range c.cfgs {
+		hosts = append(hosts, cfg.Name)
+	}
+	pair := ca.Issue(c.t.TempDir(), "member", hosts...)
 	o := transport.TLSOptions{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}
 	served, err := o.Server()
 	if err != nil {
@@ -188,6 +196,17 @@ func (c *cluster) secure() {
 		c.t.Fatal(err)
 	}
 	c.served = served
+	if testbed.Virtual() {
+		cert, err1 := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
+		authority, err2 := os.ReadFile(ca.File)
+		testbed.Must(c.t, errors.Join(err1, err2))
+		trusted := x509.NewCertPool()
+		trusted.AppendCertsFromPEM(authority)
+		c.servedInMemory = &tls.Config{
+			Certificates: []tls.Certificate{cert}, ClientCAs: trusted, ClientAuth: tls.RequireAndVerifyClientCert,
+			NextProtos: []string{"h2", "http/1.1"},
+		}
+	}
 	for i := range c.cfgs {
 		cfg := &c.cfgs[i]
 		if err := cfg.PeerListeners[0].Close(); err != nil {

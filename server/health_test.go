@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -22,7 +21,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
@@ -44,15 +43,13 @@ func (c *cluster) wantAnswers(n *Node, want answers) {
 	t.Helper()
 	pages, err1 := httpapi.New(httpapi.Config{Node: n, Gatherer: prometheus.NewRegistry(), RequestTimeout: time.Second})
 	s, err2 := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
-	ln, err3 := net.Listen("tcp", testport.Address(t))
-	if err := errors.Join(err1, err2, err3); err != nil {
-		t.Fatal(err)
-	}
+	testbed.Must(t, errors.Join(err1, err2))
+	at := c.bed.Add("service")
 	defer s.Close()
 	g := s.NewServer()
 	defer g.Stop()
-	go func() { _ = g.Serve(ln) }() // ends with Stop
-	conn, err := grpc.NewClient(ln.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	go func() { _ = g.Serve(at.Listener) }() // ends with Stop
+	conn, err := grpc.NewClient("passthrough:///"+at.Address, grpc.WithContextDialer(at.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}

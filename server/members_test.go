@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,13 +13,12 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
-	"go.uber.org/zap/zaptest"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/peer"
 )
 
@@ -28,31 +26,9 @@ import (
 // the new member.
 func (c *cluster) newcomer() int {
 	c.t.Helper()
-	ln, err := net.Listen("tcp", testport.Address(c.t))
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	cfg := c.cfgs[0]
-	i := len(c.cfgs)
-	cfg.Name, cfg.PeerURLs, cfg.PeerListeners = fmt.Sprintf("m%d", i+1), []string{"http://" + ln.Addr().String()}, []net.Listener{ln}
-	cfg.DataDir, cfg.Logger = filepath.Join(filepath.Dir(cfg.DataDir), cfg.Name), zaptest.NewLogger(c.t).Named(cfg.Name)
-	cfg.NewCluster, cfg.InitialCluster = false, cfg.InitialCluster+","+cfg.Name+"="+cfg.PeerURLs[0]
-	c.cfgs, c.nodes = append(c.cfgs, cfg), append(c.nodes, nil)
-	return i
-}
-
-// eventually repeats f until it returns nil.
-func (c *cluster) eventually(what string, f func() error) {
-	c.t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	end := time.Now().Add(testWait)
-	for err := f(); err != nil; err = f() {
-		if time.Now().After(end) {
-			c.t.Fatalf("%s: %v", what, err)
-		}
-		<-tick.C
-	}
+	cfg, m := c.cfgs[0], c.bed.Add(testbed.Name(len(c.cfgs)))
+	cfg.NewCluster, cfg.InitialCluster = false, cfg.InitialCluster+","+m.Name+"="+m.URL
+	return c.add(m, filepath.Dir(cfg.DataDir), cfg)
 }
 
 // join adds a member, starts it and waits until it has a vote.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -16,60 +17,70 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
 // testWait bounds how long a test waits.
-const testWait = time.Minute
+const testWait = testbed.Patience
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cluster is the members of one test, on loopback.
+// cluster is the members of one test. In synctest.Test, they are connected in memory and apply entries
+// with random delays. Otherwise they use sockets on loopback.
 type cluster struct {
 	t     *testing.T
+	bed   *testbed.Bed
+	lag   func() // see testbed.Lag
 	cfgs  []Config
 	nodes []*Node
 	// served is the TLS of the listeners, see secure. nil = none.
 	served *transport.ServerTLS
+	// servedInMemory replaces served in virtual time, because package transport listens only on sockets.
+	servedInMemory *tls.Config
 }
 
-// newCluster returns a cluster of n members that are not started yet. Their election timeout of 500 ms outlasts a
-// slow fsync, during which a leader sends no heartbeats.
+// newCluster returns a cluster of n members that are not started yet. In real time, their election timeout of
+// 500 ms outlasts a slow fsync, during which a leader sends no heartbeats.
 func newCluster(t *testing.T, n int) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nodes: make([]*Node, n)}
-	dir := t.TempDir()
-	var initial []string
-	for i := range n {
-		name := fmt.Sprintf("m%d", i+1)
-		ln, err := net.Listen("tcp", testport.Address(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		url := "http://" + ln.Addr().String()
-		initial = append(initial, name+"="+url)
-		c.cfgs = append(c.cfgs, Config{
-			Name: name, DataDir: filepath.Join(dir, name), ClusterToken: "test", NewCluster: true,
-			PeerURLs: []string{url}, ClientURLs: []string{"http://127.0.0.1:1"},
-			Tick: 50 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
-			PeerListeners: []net.Listener{ln}, Logger: zaptest.NewLogger(t).Named(name),
+	return (&cluster{t: t, bed: testbed.New(t), lag: testbed.Lag(t)}).another(n)
+}
+
+// another is like newCluster, for a cluster in the same network as c.
+func (c *cluster) another(n int) *cluster {
+	t := c.t
+	t.Helper()
+	next := &cluster{t: t, bed: c.bed, lag: c.lag}
+	dir, members := t.TempDir(), c.bed.Cluster(n)
+	for _, m := range members {
+		next.add(m, dir, Config{
+			InitialCluster: testbed.InitialCluster(members), ClusterToken: "test", NewCluster: true,
+			ClientURLs: []string{"http://127.0.0.1:1"},
+			Tick:       50 * time.Millisecond, PreVote: true, InitialTickAdvance: true, BeforeApply: c.lag,
 		})
 	}
-	for i := range c.cfgs {
-		c.cfgs[i].InitialCluster = strings.Join(initial, ",")
-	}
 	t.Cleanup(func() {
-		for i := range c.nodes {
-			c.stop(i)
-		}
-		for _, cfg := range c.cfgs {
+		next.stopAll()
+		for _, cfg := range next.cfgs {
 			for _, ln := range cfg.PeerListeners {
-				ln.Close()
+				ln.Close() // the Bed closes only its own listeners
 			}
 		}
 	})
-	return c
+	return next
+}
+
+// add completes cfg for a member whose data directory is in dir, and returns the index of the member.
+func (c *cluster) add(m testbed.Member, dir string, cfg Config) int {
+	cfg.Name, cfg.DataDir, cfg.Logger = m.Name, filepath.Join(dir, m.Name), zaptest.NewLogger(c.t).Named(m.Name)
+	cfg.PeerURLs, cfg.PeerListeners = []string{m.URL}, []net.Listener{m.Listener}
+	if testbed.Virtual() {
+		cfg.PeerDialer = m.Dial
+		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, errors.New("no such host") }
+	}
+	c.cfgs, c.nodes = append(c.cfgs, cfg), append(c.nodes, nil)
+	return len(c.cfgs) - 1
 }
 
 // start starts member i. If it ran before, it keeps its address.
@@ -87,30 +98,40 @@ func (c *cluster) start(i int) *Node {
 // listen opens the listener of member i if it has none.
 func (c *cluster) listen(i int) {
 	c.t.Helper()
-	if c.cfgs[i].PeerListeners == nil {
-		var ln net.Listener
-		var err error
-		if c.served != nil {
-			ln, err = transport.Listen(c.t.Context(), c.cfgs[i].PeerURLs[0], transport.WithTLS(c.served))
-		} else {
-			ln, err = net.Listen("tcp", strings.TrimPrefix(c.cfgs[i].PeerURLs[0], "http://"))
-		}
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.cfgs[i].PeerListeners = []net.Listener{ln}
+	if c.cfgs[i].PeerListeners != nil {
+		return
 	}
+	url := c.cfgs[i].PeerURLs[0]
+	_, address, _ := strings.Cut(url, "://")
+	var ln net.Listener
+	switch {
+	case c.servedInMemory != nil:
+		ln = tls.NewListener(c.bed.Listen(address), c.servedInMemory)
+	case c.served != nil:
+		var err error
+		ln, err = transport.Listen(c.t.Context(), url, transport.WithTLS(c.served))
+		testbed.Must(c.t, err)
+	default:
+		ln = c.bed.Listen(address)
+	}
+	c.cfgs[i].PeerListeners = []net.Listener{ln}
+}
+
+// eventually repeats f until it returns nil.
+func (c *cluster) eventually(what string, f func() error) {
+	c.t.Helper()
+	testbed.Eventually(c.t, what, f)
 }
 
 // voters waits until the cluster has n voters.
 func (c *cluster) voters(n int) {
 	c.t.Helper()
-	for end := time.Now().Add(testWait); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
-		if len(c.nodes[0].data.Members().ConfState().Voters) == n {
-			return
+	c.eventually(fmt.Sprint(n, " voters"), func() error {
+		if cs := c.nodes[0].data.Members().ConfState(); len(cs.Voters) != n {
+			return fmt.Errorf("the members are %v", cs)
 		}
-	}
-	c.t.Fatalf("the members are %v", c.nodes[0].data.Members().ConfState())
+		return nil
+	})
 }
 
 // run starts all members and waits until they are ready.
@@ -257,6 +278,7 @@ func TestThreeNodesAgree(t *testing.T) {
 		}
 	}
 }
+
 func decodeRow(t *testing.T, row []byte) *kvpb.KeyValue {
 	t.Helper()
 	kv := new(kvpb.KeyValue)
