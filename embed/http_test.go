@@ -27,7 +27,7 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 }
 
 func (l *pipeListener) Close() error   { close(l.closed); return nil }
-func (l *pipeListener) Addr() net.Addr { return memoryAddr("test") }
+func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Net: "memory", Name: "test"} }
 
 // Slow clients lose their connection. A response may take any time.
 func TestSlowHTTPClients(t *testing.T) {

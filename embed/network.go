@@ -10,6 +10,9 @@ import (
 	"github.com/coordd/coordd/internal/memnet"
 )
 
+// pipeBytes is the size of the buffer for each direction of a connection from Node.Dialer.
+const pipeBytes = 256 << 10
+
 // Network is an in-memory network between the nodes of a program. It needs no sockets:
 //
 //	network := embed.NewNetwork()
