@@ -31,7 +31,7 @@ type reporting struct {
 // most a second for the others. It does not check the rights of the caller.
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
-		Header: n.Header(0), Origin: n.origin.get(), FormatLevel: uint32(n.FormatLevel()),
+		Header: n.Header(0), Origin: n.origin.Get(), FormatLevel: uint32(n.FormatLevel()),
 	}
 	for _, m := range n.data.Members().Members() {
 		described := &coorddpb.MemberDescription{

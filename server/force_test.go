@@ -141,7 +141,7 @@ func TestForceCutShort(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2).run()
 	put(t, c.nodes[0], "k", "v")
-	origin := c.nodes[0].origin.get()
+	origin := c.nodes[0].origin.Get()
 	c.stopAll()
 	old := c.cfgs[0]
 	for after, done := 0, false; !done; after++ {
@@ -163,7 +163,7 @@ func TestForceCutShort(t *testing.T) {
 		plan.Clear()
 		if after%2 == 0 {
 			c.cfgs[0].ForceNewCluster = false
-			if c.start(0).origin.get() == origin {
+			if c.start(0).origin.Get() == origin {
 				c.ready(c.start(1))
 			}
 			c.ready(c.nodes[0])

@@ -9,44 +9,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/server/membership"
 )
-
-// form describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
-// members on the peer listeners.
-func form(ctx context.Context, cfg Config) (datadir.New, error) {
-	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
-	if err != nil {
-		return datadir.New{}, err
-	}
-	network := cfg.network
-	f, err := founding.New(founding.Config{
-		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.FS, Dir: cfg.dir().WALDir(),
-		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-			return network.Found(ctx, ask.Address(to), r)
-		},
-		AskToJoin: network.Join, LookupHost: cfg.LookupHost,
-		Pause: cfg.Tick, Timeout: 2 * cfg.electionTimeout(), JoinTimeout: 2 * cfg.requestTimeout(), OnWait: cfg.OnWait, Logger: cfg.Logger,
-	})
-	if err != nil {
-		return datadir.New{}, err
-	}
-	stop := network.Answer(f.Found)
-	cluster, err := f.Run(ctx)
-	if err := errors.Join(err, stop()); err != nil {
-		return datadir.New{}, err
-	}
-	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
-	if cluster.Founder {
-		n = datadir.Founder(cluster.Self, cluster.Members)
-	}
-	n.Cluster = cluster.Cluster
-	return n, nil
-}
 
 // blank returns the id of the member without data at a peer URL.
 func (n *Node) blank(ctx context.Context, url string) (uint64, error) {

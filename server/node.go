@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
@@ -24,6 +23,7 @@ import (
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
@@ -51,7 +51,7 @@ type Node struct {
 	metrics   *metrics
 	data      *replica.State
 
-	store     *storage
+	store     *boot.Storage
 	raft      *raftnode.Node
 	transport Transport
 	hub       *watch.Hub
@@ -101,15 +101,9 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	cfg, disks := cfg.withDefaults().watchDisks()
-	ofEtcd := takeover.Pending(cfg.dir())
 	cfg = cfg.withNetwork()
 	m, reg := newMetrics(cfg.Registerer)
-	if ofEtcd {
-		if err := takeOver(ctx, cfg, m); err != nil {
-			return nil, err
-		}
-	}
-	store, err := openStorage(ctx, cfg, m)
+	store, err := boot.Open(ctx, cfg.bootConfig(m))
 	if err != nil {
 		return nil, err
 	}
@@ -126,13 +120,13 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
+func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *Node {
 	now := time.Now()
 	n := &Node{
-		cfg: cfg, lg: cfg.Logger, id: store.meta.MemberID, clusterID: store.meta.ClusterID,
+		cfg: cfg, lg: cfg.Logger, id: store.Meta.MemberID, clusterID: store.Meta.ClusterID,
 		started: now, metrics: m, store: store,
-		ids:  idutil.New(uint16(store.meta.MemberID), now),
-		data: replica.NewState(store.machine, store.meta.MemberID), waits: wait.New[apply.Result](),
+		ids:  idutil.New(uint16(store.Meta.MemberID), now),
+		data: replica.NewState(store.Machine, store.Meta.MemberID), waits: wait.New[apply.Result](),
 		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
@@ -148,7 +142,7 @@ func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
 	}
 	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Logger: n.lg}
 	n.snapshots = &snapshots{
-		data: n.data, files: store.snaps, saved: m.disk.snapSave,
+		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
 		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
 		pace:   newPacer(cfg.SnapshotRate), scrub: n.scrubber,
@@ -157,14 +151,14 @@ func newNode(cfg Config, store *storage, m *metrics, disks *stall.Guard) *Node {
 	n.snapshots.pace.hurried = func() bool { return n.raft.Hurried() }
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
 	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
-	n.proposer.advance(appliedTerm{term: store.machine.Position().Term})
+	n.proposer.advance(appliedTerm{term: store.Machine.Position().Term})
 	n.noteRemoval()
 	return n
 }
 
 // assemble creates the parts that use each other.
 func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
-	n.hub = watch.New(n.store.machine.KV, watch.Options{
+	n.hub = watch.New(n.store.Machine.KV, watch.Options{
 		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + 512<<10,
 		MayWatch: n.mayWatch, Logger: n.lg,
 	})
@@ -180,14 +174,14 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	}
 	if n.access, err = access.New(access.Options{
 		Member: accessMember{n}, Tokens: n.cfg.AuthToken, TokenTTL: n.cfg.AuthTokenTTL, BcryptCost: n.cfg.BcryptCost,
-		CertUsers: n.cfg.CertUsers, Replayed: n.store.start.Index + uint64(len(n.store.start.Entries)), Logger: n.lg,
+		CertUsers: n.cfg.CertUsers, Replayed: n.store.Start.Index + uint64(len(n.store.Start.Entries)), Logger: n.lg,
 	}); err != nil {
 		return err
 	}
 	n.raft, err = raftnode.New(raftnode.Config{
 		ID: n.id, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: 1,
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
-		Log: n.store.log, Start: n.store.start,
+		Log: n.store.Log, Start: n.store.Start,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.keeper.Commit, Floor: n.keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 	})
@@ -195,7 +189,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		return err
 	}
 	n.proposer.raft = n.raft
-	n.store.start.Entries = nil
+	n.store.Start.Entries = nil
 	n.reads = &readIndexer{
 		raft: n.raft, ids: n.ids, leadership: n.leadership, applied: n.data.Applied(),
 		timeout: n.cfg.requestTimeout(), ending: n.ending, withdrawal: n.withdrawal,
@@ -298,8 +292,8 @@ func (n *Node) closeParts() error {
 		n.hub.Close()
 	}
 	errs = append(errs, n.data.Close())
-	n.store.machine = nil // n.data has closed it
-	return errors.Join(append(errs, n.store.close())...)
+	n.store.Machine = nil // n.data has closed it
+	return errors.Join(append(errs, n.store.Close())...)
 }
 
 // Close stops the node and returns when all goroutines have ended. If this member is the leader, it

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -132,7 +133,7 @@ func TestOriginInTheWAL(t *testing.T) {
 	put(t, n, "k", "v")
 	cfg := c.cfgs[0]
 	cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
-	if s := opened(t, cfg); s.machine.Members.Origin() != 0 { // as it was before the first entry
+	if s := opened(t, cfg); s.Machine.Members.Origin() != 0 { // as it was before the first entry
 		t.Fatal("a new data file has an origin, so this test shows nothing")
 	}
 	log := cfg.dir().WALDir()
@@ -141,10 +142,10 @@ func TestOriginInTheWAL(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := opened(t, cfg)
-	if applied := s.machine.Members.Origin(); applied != 0 {
+	if applied := s.Machine.Members.Origin(); applied != 0 {
 		t.Fatalf("the data file has the origin %x, so this test shows nothing", applied)
 	}
-	if got, want := newOrigin(replica.NewState(s.machine, s.meta.MemberID), s).get(), n.data.Members().Origin(); got != want || got == 0 {
+	if got, want := boot.NewOrigin(replica.NewState(s.Machine, s.Meta.MemberID), s).Get(), n.data.Members().Origin(); got != want || got == 0 {
 		t.Errorf("the origin is %x, want %x", got, want)
 	}
 }
@@ -167,7 +168,7 @@ func TestOriginOfNewCluster(t *testing.T) {
 			return os.CopyFS(cfg.DataDir, os.DirFS(c.cfgs[i].DataDir))
 		})
 		s := opened(t, cfg)
-		if got, want := s.machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
+		if got, want := s.Machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
 			t.Errorf("member %d: the origin is %x, want %x", i, got, want)
 		}
 	}
@@ -179,14 +180,14 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)
 	s := opened(t, c.cfgs[0])
-	p := replica.NewState(s.machine, s.meta.MemberID)
-	o, applied := newOrigin(p, s), p.AppliedIndex()
-	if o.get() != 0 {
+	p := replica.NewState(s.Machine, s.Meta.MemberID)
+	o, applied := boot.NewOrigin(p, s), p.AppliedIndex()
+	if o.Get() != 0 {
 		t.Fatal("a new member has an origin, so this test shows nothing")
 	}
 	types := func(committed uint64) (left []raftpb.MessageType) {
 		reject := true
-		for _, m := range o.withoutBlindVotes([]*raftpb.Message{
+		for _, m := range o.WithoutBlindVotes([]*raftpb.Message{
 			{Type: raftpb.MsgAppResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum(), Reject: &reject},
 		}, committed) {
 			left = append(left, m.GetType())
@@ -207,15 +208,15 @@ func TestNoVoteBeforeOrigin(t *testing.T) {
 
 // opened opens the storage of a member that does not run. It is closed before the function returns, but its state in
 // memory can be read.
-func opened(t *testing.T, cfg Config) *storage {
+func opened(t *testing.T, cfg Config) *boot.Storage {
 	t.Helper()
 	cfg = cfg.withDefaults()
 	m, _ := newMetrics(cfg.Registerer)
-	s, err := openStorage(t.Context(), cfg, m)
+	s, err := boot.Open(t.Context(), cfg.bootConfig(m))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	return s

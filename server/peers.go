@@ -53,7 +53,7 @@ func (n *Node) peerConfig() peer.Config {
 		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.keeper.Admit(from)) }, // both are set later
 		URLs:    n.peerURLs,
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
-		Origin:  n.origin.get,
+		Origin:  n.origin.Get,
 		Called:  func(urls []string, accepted, verified bool) { n.keeper.Called(urls, accepted, verified) },
 		Level:   n.FormatLevel,
 		Gone:    n.reportGone,

@@ -24,13 +24,14 @@ import (
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/founding"
+	"github.com/coordd/coordd/server/internal/boot"
 )
 
 // place is what a member knows about its place in the cluster. This file connects package standing with the member.
 type place struct {
 	fresh         bool // at the start, the WAL had no entries and at most a vote
 	written       bool // at the start, the WAL had changes by clients
-	origin        origin
+	origin        boot.Origin
 	keeper        *standing.Keeper
 	ofEtcd        sync.Map      // ids of the members whose last answer showed data of etcd
 	readyRevision atomic.Int64  // the revision when this member became ready, or 0
@@ -43,7 +44,7 @@ type place struct {
 // newPlace returns the place of n at its start. n.store and n.data must be set.
 func newPlace(n *Node) *place {
 	p := &place{
-		fresh: n.store.start.Fresh(), written: slices.ContainsFunc(n.store.start.Entries, byClient), origin: newOrigin(n.data, n.store),
+		fresh: n.store.Start.Fresh(), written: slices.ContainsFunc(n.store.Start.Entries, byClient), origin: boot.NewOrigin(n.data, n.store),
 		gone: make(chan struct{}), readvertised: make(chan struct{}, 1),
 	}
 	p.advertised.Store(newAddresses(n.cfg.PeerURLs, n.cfg.ClientURLs))
@@ -59,7 +60,7 @@ func byClient(e *raftpb.Entry) bool {
 
 // newKeeper returns the part that decides whether this member may take part.
 func (n *Node) newKeeper() (*standing.Keeper, error) {
-	start := n.store.start
+	start := n.store.Start
 	committed := []*raftpb.Entry{{Index: &start.Index, Term: &start.Term}}
 	for _, e := range start.Entries {
 		if e.GetIndex() <= max(start.Applied, start.HardState.GetCommit()) {
@@ -67,8 +68,8 @@ func (n *Node) newKeeper() (*standing.Keeper, error) {
 		}
 	}
 	return standing.New(standing.Options{
-		Name: n.cfg.Name, DataDir: n.cfg.DataDir, FS: n.cfg.FS, Dir: n.store.dir,
-		Fresh: n.fresh, OwnID: n.store.ownID, Listens: n.cfg.network.listens, Committed: committed,
+		Name: n.cfg.Name, DataDir: n.cfg.DataDir, FS: n.cfg.FS, Dir: n.store.Dir,
+		Fresh: n.fresh, OwnID: n.store.OwnID, Listens: n.cfg.network.listens, Committed: committed,
 		Self: n.card, Quiet: n.quiet, Settled: n.settled, Configured: n.configured, Ask: n.ask,
 		Found: func(urls map[uint64][]string) { n.members.Found(urls) }, // n.members is set later
 		Tick:  n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
@@ -105,7 +106,7 @@ func (n *Node) placeLoops() []func(context.Context) error {
 func (n *Node) card() *peerpb.InfoResponse {
 	st, set, ready := n.raft.Status(), n.data.Members(), n.readyRevision.Load()
 	c := &peerpb.InfoResponse{
-		ClusterId: n.clusterID, MemberId: n.id, Origin: n.origin.get(), PeerUrls: n.advertised.Load().peer,
+		ClusterId: n.clusterID, MemberId: n.id, Origin: n.origin.Get(), PeerUrls: n.advertised.Load().peer,
 		Version: n.cfg.Version, ClusterVersion: n.ClusterVersion(),
 		AppliedIndex: n.data.AppliedIndex(), Revision: n.Revision(), Changes: set.Changes(),
 		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex, Served: ready != 0,

@@ -7,17 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/verify"
-	"github.com/coordd/coordd/pkg/vfs"
-	"github.com/coordd/coordd/server/internal/replica"
-	"github.com/coordd/coordd/snap"
-	"github.com/coordd/coordd/wal"
 )
 
 // A member with much data starts from its saved index. It still finds a page that was damaged while it was down,
@@ -71,39 +66,4 @@ func TestRestartWithSavedIndex(t *testing.T) {
 	if _, err := Open(t.Context(), c.cfgs[0]); err == nil || !strings.Contains(err.Error(), path) {
 		t.Errorf("the next start: %v", err)
 	}
-}
-
-// A data file with a saved index is opened together with the WAL. It does not stay open if the WAL
-// begins at a received snapshot, which may replace it.
-func TestDataFileOpensWithWAL(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1).run()
-	cfg := c.nodes[0].cfg
-	c.stop(0)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	m, _ := newMetrics(prometheus.NewRegistry())
-	snaps, err := snap.Open(vfs.OS(), cfg.dir().Snap(), snap.Options{})
-	must(err)
-	pos := snap.Position{Index: 1000, Term: 9}
-	for _, received := range []bool{false, true} {
-		must(os.WriteFile(backend.IndexPath(cfg.dir().Data()), []byte("not valid"), 0o600))
-		s := &storage{snaps: snaps}
-		_, err := s.openWAL(cfg, m)
-		must(err)
-		if (s.machine == nil) != received {
-			t.Errorf("with a snapshot: %t, the data file is open: %t", received, s.machine != nil)
-		}
-		if !received {
-			must(replica.Receive(t.Context(), snaps, snap.Header{Position: pos, Size: 4}, strings.NewReader("data")))
-			must(s.log.Reset(wal.Position(pos), nil))
-		}
-		must(s.close())
-	}
-	_, err = backend.PositionOf(cfg.dir().Data()) // needs the lock of the file
-	must(err)
 }

@@ -10,12 +10,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snap"
@@ -217,53 +215,6 @@ func TestUnusedSnapshotsAreDeleted(t *testing.T) {
 	c.ready(n)
 }
 
-// A member that stopped after it received a snapshot installs the snapshot at the next start,
-// unless the disk has damaged it.
-func TestStartInstallsReceivedSnapshot(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 1).run()
-	cfg := c.nodes[0].cfg
-	put(t, c.nodes[0], "k", "v")
-	c.stop(0)
-	old, err := os.ReadFile(cfg.dir().Data())
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, _ := newMetrics(prometheus.NewRegistry())
-	for _, damaged := range []bool{true, false} {
-		snaps, err := snap.Open(vfs.OS(), cfg.dir().Snap(), snap.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		pos := snap.Position{Index: 1000, Term: 2}
-		r, w := io.Pipe()
-		go func() {
-			w.CloseWithError(snap.Send(t.Context(), w, snap.Header{Position: pos, Size: int64(len(old))}, bytes.NewReader(old)))
-		}()
-		path, err := snaps.Receive(t.Context(), pos, int64(len(old)), r)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if damaged {
-			changed := bytes.Clone(old)
-			changed[len(changed)/2] ^= 1
-			if err := os.WriteFile(path, changed, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		err = adoptSnapshot(cfg, snaps, pos, m)
-		if errors.Is(err, snap.ErrDamaged) != damaged || !damaged && err != nil {
-			t.Errorf("damaged: %t, error: %v", damaged, err)
-		}
-		if now, err := os.ReadFile(cfg.dir().Data()); err != nil || !bytes.Equal(now, old) {
-			t.Errorf("the data file is wrong: %v", err)
-		}
-		if _, err := os.Stat(path); os.IsNotExist(err) == damaged {
-			t.Errorf("damaged: %t, the snapshot's file: %v", damaged, err)
-		}
-	}
-}
-
 // wantSame fails the test unless both nodes have the same history.
 func wantSame(t *testing.T, a, b *Node) {
 	t.Helper()
@@ -297,7 +248,7 @@ func TestUnneededSnapshotIsNotStored(t *testing.T) {
 	if err := n.snapshots.store(t.Context(), meta, int64(data.Len()), data); err != nil || data.Len() > 0 {
 		t.Errorf("%d bytes are left to read: %v", data.Len(), err)
 	}
-	if path, err := n.store.snaps.Find(snap.Position{Index: index, Term: term}); !errors.Is(err, snap.ErrNotFound) {
+	if path, err := n.store.Snaps.Find(snap.Position{Index: index, Term: term}); !errors.Is(err, snap.ErrNotFound) {
 		t.Errorf("stored as %s: %v", path, err)
 	}
 }

@@ -1,6 +1,7 @@
-package server
+package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ const forcedFile = "forced-new-cluster"
 
 // errForceEmpty is the error for Config.ForceNewCluster without data.
 func errForceEmpty(cfg Config) error {
-	return fmt.Errorf("data directory %s contains no member that --force-new-cluster (Config.ForceNewCluster) could turn into a new cluster; correct --data-dir, or start without this flag", cfg.DataDir)
+	return fmt.Errorf("data directory %s contains no member that --force-new-cluster (Config.ForceNewCluster) could turn into a new cluster; correct --data-dir, or start without this flag", cfg.Dir.Root)
 }
 
 // forceNewCluster turns the member into a cluster of its own if the configuration asks for it, see
@@ -37,16 +38,16 @@ func errForceEmpty(cfg Config) error {
 // It appends to the WAL what a leader would append to remove the other members, and marks the whole log
 // as committed. That is one record, so after a crash either all of it has happened or nothing. The
 // entries that this member did not know to be committed are kept: the cluster may have acknowledged them.
-func (s *storage) forceNewCluster(ctx context.Context, cfg Config) error {
-	file := filepath.Join(s.dir, forcedFile)
-	_, err := cfg.FS.Stat(file)
+func (s *Storage) forceNewCluster(ctx context.Context, cfg Config) error {
+	file := filepath.Join(s.Dir, forcedFile)
+	_, err := cfg.Dir.FS.Stat(file)
 	switch {
 	case err != nil && !errors.Is(err, iofs.ErrNotExist):
 		return fmt.Errorf("cannot read %s: %w", file, err)
 	case !cfg.ForceNewCluster && err != nil:
 		return nil
 	case !cfg.ForceNewCluster:
-		return errors.Join(cfg.FS.Remove(file), cfg.FS.SyncDir(s.dir))
+		return errors.Join(cfg.Dir.FS.Remove(file), cfg.Dir.FS.SyncDir(s.Dir))
 	case err == nil:
 		cfg.Logger.Warn("--force-new-cluster has no effect: it was used for an earlier start, and keeps the members that were added since; remove it from the configuration; it can be used again after a start without it")
 		return nil
@@ -54,62 +55,62 @@ func (s *storage) forceNewCluster(ctx context.Context, cfg Config) error {
 	if err := s.removeOthers(ctx, cfg); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
-	f, err := cfg.FS.Create(file)
+	f, err := cfg.Dir.FS.Create(file)
 	if err != nil {
 		return fmt.Errorf("cannot create %s: %w", file, err)
 	}
-	return errors.Join(f.Close(), cfg.FS.SyncDir(s.dir))
+	return errors.Join(f.Close(), cfg.Dir.FS.SyncDir(s.Dir))
 }
 
 // removeOthers removes all other members.
-func (s *storage) removeOthers(ctx context.Context, cfg Config) error {
-	if s.start.Applied == 0 {
+func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
+	if s.Start.Applied == 0 {
 		return fmt.Errorf("member %s has not received the data of its cluster yet; use the data directory of another member, or a snapshot", cfg.Name)
 	}
-	rest := s.start.Entries[s.start.Applied-s.start.Index:]
-	members := s.machine.MembersAfter(rest)
-	changes, err := loneChanges(members, member.ID(s.meta.MemberID), cfg.PeerURLs)
+	rest := s.Start.Entries[s.Start.Applied-s.Start.Index:]
+	members := s.Machine.MembersAfter(rest)
+	changes, err := loneChanges(members, member.ID(s.Meta.MemberID), cfg.PeerURLs)
 	if err != nil || len(changes) == 0 {
 		return err
 	}
 	survivor := &membership.Survivor{
-		ID: s.meta.MemberID, ClusterID: s.meta.ClusterID, Members: members, Info: cfg.info,
-		ElectionTimeout: cfg.electionTimeout(), Pause: cfg.Tick,
+		ID: s.Meta.MemberID, ClusterID: s.Meta.ClusterID, Members: members, Info: cfg.info,
+		ElectionTimeout: cfg.ElectionTimeout, Pause: cfg.Tick,
 	}
 	if err := survivor.Check(ctx); err != nil {
 		return fmt.Errorf("%w; start this member without the flag to join them, or stop all other members first", err)
 	}
-	revision := apply.FirstRevision(s.machine.Members.Level(), s.machine.KV.Revision()+int64(len(rest)), time.Now())
-	entries, err := forcedEntries(changes, len(members) > 1, revision, or(s.machine.Members.Version(), cfg.release().Release()))
+	revision := apply.FirstRevision(s.Machine.Members.Level(), s.Machine.KV.Revision()+int64(len(rest)), time.Now())
+	entries, err := forcedEntries(changes, len(members) > 1, revision, cmp.Or(s.Machine.Members.Version(), cfg.Release))
 	if err != nil {
 		return err
 	}
-	origin := s.machine.OriginAfter(rest)
+	origin := s.Machine.OriginAfter(rest)
 	if len(members) > 1 {
-		if err := standing.Begin(cfg.FS, s.dir, origin, members, cfg.PeerURLs); err != nil {
+		if err := standing.Begin(cfg.Dir.FS, s.Dir, origin, members, cfg.PeerURLs); err != nil {
 			return err
 		}
 	}
-	term, last := s.start.HardState.GetTerm()+1, s.start.Index+uint64(len(s.start.Entries))
+	term, last := s.Start.HardState.GetTerm()+1, s.Start.Index+uint64(len(s.Start.Entries))
 	for _, e := range entries {
 		last++
 		e.Term, e.Index = new(term), new(last)
 	}
 	hard := &raftpb.HardState{Term: &term, Vote: new(uint64(0)), Commit: &last}
-	if err := s.log.Append(hard, entries, true); err != nil {
+	if err := s.Log.Append(hard, entries, true); err != nil {
 		return err
 	}
 	// The entries must be applied before other members can call this one: they may still count it as a member.
-	if err := s.machine.Replay(append(rest, entries...)); err != nil {
+	if err := s.Machine.Replay(append(rest, entries...)); err != nil {
 		return err
 	}
-	if len(members) > 1 && s.machine.Members.Origin() == origin {
+	if len(members) > 1 && s.Machine.Members.Origin() == origin {
 		return errors.New("the other members were removed, but the revision could not be raised; run coordd recover --force before you start this member again")
 	}
-	s.start.Entries, s.start.HardState = append(s.start.Entries, entries...), hard
-	s.start.Applied, s.start.ConfState = last, s.machine.Members.ConfState()
+	s.Start.Entries, s.Start.HardState = append(s.Start.Entries, entries...), hard
+	s.Start.Applied, s.Start.ConfState = last, s.Machine.Members.ConfState()
 	cfg.Logger.Warn("turned this member into a cluster of its own; never start the other members with their old data again",
-		zap.Stringer("local-member-id", member.ID(s.meta.MemberID)), zap.Int("removed-members", len(members)-1), zap.Uint64("commit-index", last))
+		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Int("removed-members", len(members)-1), zap.Uint64("commit-index", last))
 	return nil
 }
 

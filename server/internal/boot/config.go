@@ -1,0 +1,51 @@
+package boot
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/transport"
+	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
+)
+
+// Config describes the start of a member. All fields but OnWait must have their final values.
+// Those without a comment are as in server.Config.
+type Config struct {
+	Dir datadir.Dir // with its FS
+
+	Name            string
+	PeerURLs        []string
+	InitialCluster  string
+	ClusterToken    string
+	NewCluster      bool
+	Join            []string
+	Expect          int
+	ForceNewCluster bool
+	TakeoverWithout []string
+
+	Version string
+	Release string // the version of a cluster that this member begins
+
+	Network    ask.Network
+	Dialing    peer.Dialing       // for a takeover
+	Listeners  []*transport.Relay // for a takeover
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+
+	Tick            time.Duration
+	ElectionTimeout time.Duration
+	RequestTimeout  time.Duration // the time that a request may wait for the cluster
+
+	WAL   wal.Options
+	Snaps snap.Options
+	Data  func(member uint64) apply.Options // returns the options for the data file of a member
+
+	OnWait func(reason string)
+	Logger *zap.Logger
+}

@@ -1,0 +1,100 @@
+package boot
+
+import (
+	"context"
+	"errors"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/founding"
+	"github.com/coordd/coordd/server/membership"
+	"github.com/coordd/coordd/wal"
+)
+
+// create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
+// this start is interrupted, the next one calls create again.
+func (s *Storage) create(ctx context.Context, cfg Config) (err error) {
+	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
+	if err := cfg.Dir.CheckUnused(); err != nil {
+		return err
+	}
+	var n datadir.New
+	switch {
+	case len(cfg.Join) > 0:
+		n, err = form(ctx, cfg)
+	case cfg.NewCluster:
+		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
+	default:
+		n, err = joiner(ctx, cfg)
+	}
+	if err != nil {
+		return err
+	}
+	s.Start, s.Meta = n.Start, wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
+	if s.Log, err = cfg.Dir.Create(n, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL}); err != nil {
+		return err
+	}
+	s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(uint64(n.Self)))
+	return err
+}
+
+// joiner describes a new member of a running cluster. Its log is empty, so the leader sends it a
+// snapshot. The data file contains only the members of the cluster, with which this member connects.
+func joiner(ctx context.Context, cfg Config) (datadir.New, error) {
+	configured, err := member.ParseInitialCluster(cfg.InitialCluster, cfg.ClusterToken)
+	if err != nil {
+		return datadir.New{}, err
+	}
+	find := membership.Join{
+		Name: cfg.Name, PeerURLs: cfg.PeerURLs, Configured: configured, Timeout: cfg.RequestTimeout, Pause: cfg.Tick, Logger: cfg.Logger,
+		Info: cfg.info, Version: cfg.Version,
+	}
+	if cfg.OnWait != nil {
+		cfg.OnWait("it looks for the running cluster that it joins: " + cfg.InitialCluster)
+	}
+	cluster, err := find.Find(ctx)
+	if err != nil {
+		return datadir.New{}, err
+	}
+	return datadir.New{Self: member.ID(cluster.Self), Cluster: member.ID(cluster.ID), Members: cluster.Members}, nil
+}
+
+// info asks the member at a peer URL about its cluster, as a member that is starting.
+func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, error) {
+	return c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{Version: c.Version, Level: uint32(member.MaxLevel)})
+}
+
+// form describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
+// members on the peer listeners.
+func form(ctx context.Context, cfg Config) (datadir.New, error) {
+	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
+	if err != nil {
+		return datadir.New{}, err
+	}
+	network := cfg.Network
+	f, err := founding.New(founding.Config{
+		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(),
+		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+			return network.Found(ctx, ask.Address(to), r)
+		},
+		AskToJoin: network.Join, LookupHost: cfg.LookupHost,
+		Pause: cfg.Tick, Timeout: 2 * cfg.ElectionTimeout, JoinTimeout: 2 * cfg.RequestTimeout, OnWait: cfg.OnWait, Logger: cfg.Logger,
+	})
+	if err != nil {
+		return datadir.New{}, err
+	}
+	stop := network.Answer(f.Found)
+	cluster, err := f.Run(ctx)
+	if err := errors.Join(err, stop()); err != nil {
+		return datadir.New{}, err
+	}
+	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
+	if cluster.Founder {
+		n = datadir.Founder(cluster.Self, cluster.Members)
+	}
+	n.Cluster = cluster.Cluster
+	return n, nil
+}

@@ -1,0 +1,209 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/founding"
+	"github.com/coordd/coordd/snap"
+	"github.com/coordd/coordd/wal"
+)
+
+// Storage is everything that a member has on disk. It is opened in this order: the lock of the data
+// directory, the received snapshots, and then the WAL and the data file.
+type Storage struct {
+	Dir     string // DataDir/member
+	Snaps   *snap.Store
+	Machine *apply.Machine // a caller that closes it must set it to nil
+	Log     *wal.Log
+	Start   raftnode.Start
+	Meta    wal.Metadata
+	OwnID   bool // the id was made for this directory, see founding.MadeFor
+
+	lock io.Closer
+}
+
+// Open takes over a data directory of etcd if there is one, and opens the data directory.
+func Open(ctx context.Context, cfg Config) (*Storage, error) {
+	if takeover.Pending(cfg.Dir) {
+		if err := takeOver(ctx, cfg); err != nil {
+			return nil, err
+		}
+	}
+	return openStorage(ctx, cfg)
+}
+
+// openStorage opens the data directory. If the directory has no WAL, openStorage creates a member
+// there: a founding member of a new cluster, or one that joins a running cluster. After an error,
+// nothing stays open.
+func openStorage(ctx context.Context, cfg Config) (_ *Storage, err error) {
+	s := &Storage{Dir: cfg.Dir.Member()}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, s.Close())
+		}
+	}()
+	if cfg.ForceNewCluster && !wal.Exists(cfg.Dir.FS, cfg.Dir.WALDir()) {
+		return nil, errForceEmpty(cfg)
+	}
+	if err := cfg.Dir.Make(); err != nil {
+		return nil, err
+	}
+	if s.lock, err = cfg.Dir.Lock(); err != nil {
+		return nil, err
+	}
+	if err := cfg.Dir.Clean(); err != nil {
+		return nil, err
+	}
+	if s.Snaps, err = snap.Open(vfs.OS(), cfg.Dir.Snap(), cfg.Snaps); err != nil {
+		return nil, err
+	}
+	if wal.Exists(cfg.Dir.FS, cfg.Dir.WALDir()) {
+		err = s.reopen(cfg)
+	} else {
+		err = s.create(ctx, cfg)
+	}
+	if err == nil {
+		err = s.forceNewCluster(ctx, cfg)
+	}
+	if err != nil {
+		return s, err
+	}
+	s.OwnID = founding.MadeFor(cfg.Dir.FS, cfg.Dir.WALDir(), s.Meta.MemberID)
+	// The data file is open, so the snapshots that were received before are not needed any more.
+	return s, s.Snaps.Purge(func(uint64) bool { return false })
+}
+
+// reopen opens an existing member. If the WAL begins after the position of the data file, the
+// member has stopped between storing a leader's snapshot and installing it. Then reopen installs
+// the snapshot first.
+func (s *Storage) reopen(cfg Config) (err error) {
+	if err := cfg.Dir.CheckPair(); err != nil {
+		return err
+	}
+	rec, err := s.openWAL(cfg)
+	if err != nil {
+		return err
+	}
+	s.Meta = rec.Meta
+	if info, err := os.Stat(cfg.Dir.Data()); rec.Start.Index <= 1 && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) {
+		return fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory", cfg.Dir.Data(), cfg.Dir.WALDir())
+	}
+	if s.Machine == nil {
+		if err := adoptSnapshot(cfg, s.Snaps, snap.Position(rec.Start)); err != nil {
+			return err
+		}
+		if s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(s.Meta.MemberID)); err != nil {
+			return err
+		}
+	}
+	if err := member.CheckVersion(cfg.Version, s.Machine.Members.Version()); err != nil {
+		return fmt.Errorf("data directory %s: %w", cfg.Dir.Root, err)
+	}
+	pos := s.Machine.Position()
+	if pos.Index < rec.Start.Index {
+		return fmt.Errorf("data file %s is too old: it ends at entry %d, and the WAL in %s begins after entry %d. "+
+			"The disk has lost writes, or the file is a copy; remove this member and add it again with an empty data directory",
+			cfg.Dir.Data(), pos.Index, cfg.Dir.WALDir(), rec.Start.Index)
+	}
+	if rec.Start.Index == 0 && len(rec.Entries) == 0 && pos.Index == 1 { // the first start was interrupted
+		s.Start = raftnode.Bootstrap(s.Machine.Members.ConfState().Voters)
+		return datadir.Begin(s.Log, s.Start)
+	}
+	s.Start = raftnode.Start{
+		Index: rec.Start.Index, Term: rec.Start.Term, Entries: rec.Entries, HardState: rec.HardState,
+		ConfState: s.Machine.Members.ConfState(), Applied: pos.Index,
+	}
+	if pos.Index == 0 { // the member has joined and has no snapshot yet, so it has no configuration
+		s.Start.ConfState = nil
+	}
+	cfg.Logger.Info("restarting local member",
+		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Stringer("cluster-id", member.ID(s.Meta.ClusterID)),
+		zap.Uint64("data-index", pos.Index), zap.Uint64("commit-index", rec.HardState.GetCommit()), zap.Int64("torn-bytes", rec.TornBytes))
+	return nil
+}
+
+// openWAL opens the WAL. Meanwhile it opens a data file with a saved index, because both take long.
+// It leaves s.Machine nil for other data files, and if a snapshot of the leader may replace the file.
+func (s *Storage) openWAL(cfg Config) (rec *wal.Recovered, err error) {
+	var data errgroup.Group
+	o, path := cfg.WAL, cfg.Dir.Data()
+	if hasBytes(path) && hasBytes(backend.IndexPath(path)) {
+		o.OnMetadata = func(meta wal.Metadata) {
+			data.Go(func() (err error) {
+				s.Machine, err = apply.Open(path, cfg.Data(meta.MemberID))
+				return err
+			})
+		}
+	}
+	s.Log, rec, err = wal.Open(cfg.Dir.FS, cfg.Dir.WALDir(), o)
+	dataErr := data.Wait()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := s.Snaps.Find(snap.Position(rec.Start)); errors.Is(err, snap.ErrNotFound) {
+		return rec, dataErr
+	}
+	if s.Machine != nil {
+		err, s.Machine = s.Machine.Close(), nil
+	}
+	return rec, err
+}
+
+// hasBytes reports whether a file exists and is not empty.
+func hasBytes(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() > 0
+}
+
+// adoptSnapshot replaces the data file by the snapshot of the leader at pos, if there is one and
+// the data file is older.
+func adoptSnapshot(cfg Config, snaps *snap.Store, pos snap.Position) error {
+	path, err := snaps.Find(pos)
+	if errors.Is(err, snap.ErrNotFound) {
+		return nil // apply.Open and raftnode check that the data file fits the WAL
+	}
+	if err != nil {
+		return err
+	}
+	at, err := backend.PositionOf(cfg.Dir.Data())
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if err == nil && at.Index >= pos.Index {
+		return snaps.Remove(pos.Index)
+	}
+	if err := snaps.Verify(context.Background(), pos); err != nil { // the disk may have damaged it since
+		return err
+	}
+	cfg.Logger.Info("Recovering from snapshot backend", zap.String("path", path), zap.Uint64("index", pos.Index))
+	return cfg.Dir.Install(path)
+}
+
+// Close closes everything that is open, in reverse order.
+func (s *Storage) Close() error {
+	var errs []error
+	if s.Log != nil {
+		errs = append(errs, s.Log.Close())
+	}
+	if s.Machine != nil {
+		errs = append(errs, s.Machine.Close())
+	}
+	if s.lock != nil {
+		errs = append(errs, s.lock.Close())
+	}
+	return errors.Join(errs...)
+}
