@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"strconv"
 
 	"github.com/coordd/coordd/apply"
@@ -15,6 +16,20 @@ import (
 // dir returns the names of the member's files.
 func (c Config) dir() datadir.Dir {
 	return datadir.Dir{Root: c.DataDir, WAL: c.WALDir, FS: c.FS}
+}
+
+// openStorage opens the data directory, or creates a member there.
+func openStorage(ctx context.Context, cfg Config, m *metrics) (*boot.Storage, error) {
+	start := cfg.bootConfig(m)
+	facts, err := boot.Inspect(start.Dir)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := boot.Choose(facts, start)
+	if err != nil {
+		return nil, err
+	}
+	return boot.Run(ctx, start, plan)
 }
 
 // bootConfig returns the configuration for the start of the member.

@@ -5,8 +5,9 @@
 //
 // Each part is a type that owns its state, and declares what it needs of the others:
 //
-//	storage              opens the data directory, or creates a member there (bootstrap.go). It can turn
-//	                     a member into a cluster of its own (force.go)
+//	boot.Storage         opens the data directory, or creates a member there (bootstrap.go). It can turn
+//	                     a member into a cluster of its own
+//	peerNetwork          reaches other members by their addresses (network.go)
 //	proposer             replicates requests and returns their results (propose.go)
 //	replica.Loop         applies committed entries, and installs or replaces the data (replica.go)
 //	replica.State        lets the other parts read the data
@@ -54,7 +55,7 @@
 //
 // # New members
 //
-// With Config.Join, a member without data first finds or founds its cluster (forming.go). Meanwhile it
+// With Config.Join, a member without data first finds or founds its cluster (package boot). Meanwhile it
 // answers only the questions of others in the same state.
 //
 // A member without data may be new, or it may have lost its files. In the second case it must not

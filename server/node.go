@@ -103,7 +103,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg, disks := cfg.withDefaults().watchDisks()
 	cfg = cfg.withNetwork()
 	m, reg := newMetrics(cfg.Registerer)
-	store, err := boot.Open(ctx, cfg.bootConfig(m))
+	store, err := openStorage(ctx, cfg, m)
 	if err != nil {
 		return nil, err
 	}

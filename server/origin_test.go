@@ -212,7 +212,7 @@ func opened(t *testing.T, cfg Config) *boot.Storage {
 	t.Helper()
 	cfg = cfg.withDefaults()
 	m, _ := newMetrics(cfg.Registerer)
-	s, err := boot.Open(t.Context(), cfg.bootConfig(m))
+	s, err := openStorage(t.Context(), cfg, m)
 	if err != nil {
 		t.Fatal(err)
 	}

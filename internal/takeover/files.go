@@ -21,6 +21,7 @@ import (
 
 const (
 	keptName   = "etcd"
+	recordName = "takeover"
 	tempSuffix = statefile.TempSuffix
 	// etcd parses only the beginning of fenceName, and prints all of it in its error.
 	fenceName = "ffffffffffffffff-0000000000000000.wal-taken-over-by-coordd.wal"
@@ -43,7 +44,7 @@ func newDir(d datadir.Dir) dir {
 	return dir{d}
 }
 
-func (d dir) record() string { return filepath.Join(d.Member(), "takeover") }
+func (d dir) record() string { return filepath.Join(d.Member(), recordName) }
 func (d dir) copy() string   { return filepath.Join(d.Snap(), "takeover.db") }
 
 // kept returns the folders for etcd's files.
@@ -59,13 +60,31 @@ func (d dir) fences() []string {
 // Pending reports whether d has a member of etcd, or an incomplete takeover. Then [Run] must precede any other use.
 func Pending(d datadir.Dir) bool {
 	d.FS = vfs.OS()
-	begun, _ := dir{d}.has(dir{d}.record()) // the start of the member reports a directory that cannot be read
+	begun, _ := dir{d}.has(dir{d}.record()) // the next use reports a directory that cannot be read
 	return begun || dir{d}.hasEtcdWAL() && !wal.Exists(d.FS, d.WALDir())
 }
 
+// Traces reports whether d has the record of a takeover, and whether it has a WAL of etcd. Unlike [Pending], it
+// returns an error if it cannot tell.
+func Traces(d datadir.Dir) (record, etcdWAL bool, err error) {
+	d.FS = vfs.OS()
+	names, err := d.List(d.Member())
+	if err != nil {
+		return false, false, err
+	}
+	etcdWAL, err = dir{d}.findEtcdWAL()
+	return slices.Contains(names, recordName), etcdWAL, err
+}
+
+func (d dir) findEtcdWAL() (bool, error) {
+	names, err := d.List(d.WALDir())
+	return slices.ContainsFunc(names, etcdSegment.MatchString), err
+}
+
+// hasEtcdWAL is findEtcdWAL for callers that report a directory that cannot be read in another way.
 func (d dir) hasEtcdWAL() bool {
-	names, _ := d.FS.List(d.WALDir()) // none after an error
-	return slices.ContainsFunc(names, etcdSegment.MatchString)
+	found, _ := d.findEtcdWAL()
+	return found
 }
 
 func (d dir) has(path string) (bool, error) {
@@ -99,9 +118,13 @@ func (d dir) checkPlaces() error {
 		return fmt.Errorf("%s has a WAL of etcd, but %s is missing: use the --data-dir that etcd had", d.WAL, d.Data())
 	}
 	inside := newDir(datadir.Dir{Root: d.Root})
+	second, err := inside.findEtcdWAL()
+	if err != nil {
+		return err
+	}
 	a, err1 := os.Stat(inside.WALDir())
 	b, err2 := os.Stat(d.WAL)
-	if err1 == nil && err2 == nil && !os.SameFile(a, b) && inside.hasEtcdWAL() {
+	if err1 == nil && err2 == nil && !os.SameFile(a, b) && second {
 		return fmt.Errorf("both %s and %s have a WAL of etcd: if a snapshot was restored without --wal-dir, move both directories to a safe place "+
 			"and restore it with that flag; otherwise move the outdated WAL away", d.WAL, inside.WALDir())
 	}

@@ -35,9 +35,17 @@ func store(files vfs.FS, dir string, s state) error {
 	return nil
 }
 
-// MadeFor reports whether the id of a member was made for its WAL directory. Then the member has never
+// StoredID returns the id that was made for a WAL directory, or 0 if there is none. A member with this id has never
 // taken part in its cluster with other files.
-func MadeFor(files vfs.FS, dir string, id uint64) bool {
+func StoredID(files vfs.FS, dir string) (member.ID, error) {
 	s, err := load(files, dir)
-	return err == nil && s.ID == member.ID(id) && id != 0
+	return s.ID, err
+}
+
+// MadeFor reports whether the id of a member was made for its WAL directory.
+//
+// Deprecated: Use [StoredID], which returns an error for a file that cannot be read.
+func MadeFor(files vfs.FS, dir string, id uint64) bool {
+	stored, err := StoredID(files, dir)
+	return err == nil && stored == member.ID(id) && id != 0
 }

@@ -3,6 +3,7 @@ package boot
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/apply"
@@ -16,19 +17,21 @@ import (
 
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
 // this start is interrupted, the next one calls create again.
-func (s *Storage) create(ctx context.Context, cfg Config) (err error) {
+func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error) {
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
 	if err := cfg.Dir.CheckUnused(); err != nil {
 		return err
 	}
 	var n datadir.New
-	switch {
-	case len(cfg.Join) > 0:
-		n, err = form(ctx, cfg)
-	case cfg.NewCluster:
+	switch how {
+	case form:
+		n, err = former(ctx, cfg)
+	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
-	default:
+	case join:
 		n, err = joiner(ctx, cfg)
+	default:
+		err = fmt.Errorf("boot: unknown action %q", how)
 	}
 	if err != nil {
 		return err
@@ -67,9 +70,9 @@ func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, err
 	return c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{Version: c.Version, Level: uint32(member.MaxLevel)})
 }
 
-// form describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
+// former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
 // members on the peer listeners.
-func form(ctx context.Context, cfg Config) (datadir.New, error) {
+func former(ctx context.Context, cfg Config) (datadir.New, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err

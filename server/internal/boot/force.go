@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	iofs "io/fs"
 	"path/filepath"
 	"slices"
 	"time"
@@ -27,31 +26,26 @@ import (
 // it may remain in a service's configuration, and does not remove members that were added since.
 const forcedFile = "forced-new-cluster"
 
-// errForceEmpty is the error for Config.ForceNewCluster without data.
-func errForceEmpty(cfg Config) error {
-	return fmt.Errorf("data directory %s contains no member that --force-new-cluster (Config.ForceNewCluster) could turn into a new cluster; correct --data-dir, or start without this flag", cfg.Dir.Root)
+// force carries out the part of a plan that is about Config.ForceNewCluster.
+func (s *Storage) force(ctx context.Context, cfg Config, how Force) error {
+	file := filepath.Join(s.Dir, forcedFile)
+	switch how {
+	case forceNow:
+		return s.forceNewCluster(ctx, cfg, file)
+	case forceRearm:
+		return errors.Join(cfg.Dir.FS.Remove(file), cfg.Dir.FS.SyncDir(s.Dir))
+	case forceIgnore:
+		cfg.Logger.Warn("--force-new-cluster has no effect: it was used for an earlier start, and keeps the members that were added since; remove it from the configuration; it can be used again after a start without it")
+	}
+	return nil
 }
 
-// forceNewCluster turns the member into a cluster of its own if the configuration asks for it, see
-// forcedFile.
+// forceNewCluster turns the member into a cluster of its own, and creates file, see forcedFile.
 //
 // It appends to the WAL what a leader would append to remove the other members, and marks the whole log
 // as committed. That is one record, so after a crash either all of it has happened or nothing. The
 // entries that this member did not know to be committed are kept: the cluster may have acknowledged them.
-func (s *Storage) forceNewCluster(ctx context.Context, cfg Config) error {
-	file := filepath.Join(s.Dir, forcedFile)
-	_, err := cfg.Dir.FS.Stat(file)
-	switch {
-	case err != nil && !errors.Is(err, iofs.ErrNotExist):
-		return fmt.Errorf("cannot read %s: %w", file, err)
-	case !cfg.ForceNewCluster && err != nil:
-		return nil
-	case !cfg.ForceNewCluster:
-		return errors.Join(cfg.Dir.FS.Remove(file), cfg.Dir.FS.SyncDir(s.Dir))
-	case err == nil:
-		cfg.Logger.Warn("--force-new-cluster has no effect: it was used for an earlier start, and keeps the members that were added since; remove it from the configuration; it can be used again after a start without it")
-		return nil
-	}
+func (s *Storage) forceNewCluster(ctx context.Context, cfg Config, file string) error {
 	if err := s.removeOthers(ctx, cfg); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}

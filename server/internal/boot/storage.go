@@ -12,12 +12,9 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
@@ -31,60 +28,9 @@ type Storage struct {
 	Log     *wal.Log
 	Start   raftnode.Start
 	Meta    wal.Metadata
-	OwnID   bool // the id was made for this directory, see founding.MadeFor
+	OwnID   bool // the WAL has no entries, and the id was made for it, see founding.StoredID
 
 	lock io.Closer
-}
-
-// Open takes over a data directory of etcd if there is one, and opens the data directory.
-func Open(ctx context.Context, cfg Config) (*Storage, error) {
-	if takeover.Pending(cfg.Dir) {
-		if err := takeOver(ctx, cfg); err != nil {
-			return nil, err
-		}
-	}
-	return openStorage(ctx, cfg)
-}
-
-// openStorage opens the data directory. If the directory has no WAL, openStorage creates a member
-// there: a founding member of a new cluster, or one that joins a running cluster. After an error,
-// nothing stays open.
-func openStorage(ctx context.Context, cfg Config) (_ *Storage, err error) {
-	s := &Storage{Dir: cfg.Dir.Member()}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, s.Close())
-		}
-	}()
-	if cfg.ForceNewCluster && !wal.Exists(cfg.Dir.FS, cfg.Dir.WALDir()) {
-		return nil, errForceEmpty(cfg)
-	}
-	if err := cfg.Dir.Make(); err != nil {
-		return nil, err
-	}
-	if s.lock, err = cfg.Dir.Lock(); err != nil {
-		return nil, err
-	}
-	if err := cfg.Dir.Clean(); err != nil {
-		return nil, err
-	}
-	if s.Snaps, err = snap.Open(vfs.OS(), cfg.Dir.Snap(), cfg.Snaps); err != nil {
-		return nil, err
-	}
-	if wal.Exists(cfg.Dir.FS, cfg.Dir.WALDir()) {
-		err = s.reopen(cfg)
-	} else {
-		err = s.create(ctx, cfg)
-	}
-	if err == nil {
-		err = s.forceNewCluster(ctx, cfg)
-	}
-	if err != nil {
-		return s, err
-	}
-	s.OwnID = founding.MadeFor(cfg.Dir.FS, cfg.Dir.WALDir(), s.Meta.MemberID)
-	// The data file is open, so the snapshots that were received before are not needed any more.
-	return s, s.Snaps.Purge(func(uint64) bool { return false })
 }
 
 // reopen opens an existing member. If the WAL begins after the position of the data file, the

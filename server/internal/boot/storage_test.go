@@ -39,10 +39,23 @@ func founder(t *testing.T) Config {
 	}
 }
 
+// start takes all steps of a start.
+func start(t *testing.T, cfg Config) (*Storage, error) {
+	facts, err := Inspect(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	p, err := Choose(facts, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return Run(t.Context(), cfg, p)
+}
+
 // startOnce opens the storage, and closes it.
 func startOnce(t *testing.T, cfg Config) *Storage {
 	t.Helper()
-	s, err := Open(t.Context(), cfg)
+	s, err := start(t, cfg)
 	must(t, err)
 	must(t, s.Close())
 	return s

@@ -8,9 +8,9 @@ import (
 	"github.com/coordd/coordd/peer"
 )
 
-// takeOver turns a data directory of etcd into one of coordd. Meanwhile it answers other members on the peer
+// takeOverEtcd turns a data directory of etcd into one of coordd. Meanwhile it answers other members on the peer
 // listeners.
-func takeOver(ctx context.Context, cfg Config) error {
+func takeOverEtcd(ctx context.Context, cfg Config) error {
 	network := &peer.Takeover{Dialing: cfg.Dialing}
 	for _, ln := range cfg.Listeners {
 		network.Listeners = append(network.Listeners, ln.Turn())

@@ -1,0 +1,40 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/wal"
+)
+
+// List returns the names in one of the member's directories on FS. A missing directory has none. A
+// directory that cannot be read is an error.
+func (d Dir) List(dir string) ([]string, error) {
+	names, err := d.fs().List(dir)
+	switch {
+	case err == nil:
+		return names, nil
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return nil, nil
+	case errors.Is(err, fs.ErrPermission):
+		return nil, d.notOwner(err)
+	}
+	return nil, fmt.Errorf("cannot read directory %s: %w; check its disk, and keep its files", dir, err)
+}
+
+// HasWAL reports whether there is a WAL of coordd. It returns an error if it cannot tell.
+func (d Dir) HasWAL() (bool, error) {
+	names, err := d.List(d.WALDir())
+	return err == nil && wal.Exists(listed{d.fs(), names}, d.WALDir()), err
+}
+
+// listed is a file system whose List returns names that were read before, and so cannot fail.
+type listed struct {
+	vfs.FS
+	names []string
+}
+
+func (l listed) List(string) ([]string, error) { return l.names, nil }
