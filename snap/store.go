@@ -54,7 +54,8 @@ type Store struct {
 }
 
 // Open opens the store in dir, and creates the directory if it is missing. The
-// parent should be durable. Open removes nothing, see Purge.
+// parent should be durable. Open removes nothing, see Purge. It makes the names in dir
+// durable, since a killed process may have renamed a file without doing so.
 func Open(fs vfs.FS, dir string, opts Options) (*Store, error) {
 	s := &Store{fs: fs, dir: dir, opts: opts, inUse: make(map[uint64]struct{})}
 	err := fs.MkdirAll(dir)
@@ -63,6 +64,9 @@ func Open(fs vfs.FS, dir string, opts Options) (*Store, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("snap: create directory %s: %w", dir, err)
+	}
+	if err := s.syncDir(dir); err != nil {
+		return nil, fmt.Errorf("snap: sync directory %s: %w", dir, err)
 	}
 	return s, nil
 }

@@ -195,12 +195,15 @@ func TestOwnID(t *testing.T) {
 
 // alone is a network in which all addresses lead to this member.
 type alone struct {
-	ask.Network // nil, since the member calls nothing else
+	ask.Network        // nil, since the member calls nothing else
+	answering   func() // called when the member begins to answer others; may be nil
 	found       func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)
 }
 
 func (a *alone) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) func() error {
-	a.found = found
+	if a.found = found; a.answering != nil {
+		a.answering()
+	}
 	return func() error { return nil }
 }
 

@@ -53,6 +53,11 @@ func (s *Storage) claim(cfg Config, p Plan) (err error) {
 
 // open opens or creates the member in the locked directory.
 func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
+	if !cfg.WAL.UnsafeNoSync {
+		if err := settle(cfg.Dir, vfs.OS()); err != nil {
+			return err
+		}
+	}
 	if s.Snaps, err = snap.Open(vfs.OS(), cfg.Dir.Snap(), cfg.Snaps); err != nil {
 		return err
 	}
