@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // Embedded is a cluster of nodes in the process of the test. It uses no sockets.
@@ -20,27 +21,15 @@ type Embedded struct{ Nodes []*embed.Node }
 // Embed starts embedded nodes and waits until all are ready. They end with the test.
 func Embed(t testing.TB, size int) *Embedded {
 	t.Helper()
-	e, network := &Embedded{}, embed.NewNetwork()
-	var initial []string
-	for i := range size {
-		initial = append(initial, fmt.Sprintf("m%d=http://m%d:2380", i+1, i+1))
-	}
-	for i := range size {
+	e, members := &Embedded{}, testbed.InMemory(t).Cluster(size)
+	for _, m := range members {
 		cfg := embed.NewTestConfig(t.TempDir())
 		// Short timeouts cause elections on a busy machine.
 		cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
-		cfg.Name = fmt.Sprintf("m%d", i+1)
-		cfg.AdvertisePeerURLs = []string{"http://" + cfg.Name + ":2380"}
-		cfg.InitialCluster, cfg.PeerDialer = strings.Join(initial, ","), network.Dial
-		ln, err := network.Listen(cfg.Name + ":2380")
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.PeerListeners = []net.Listener{ln}
+		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
+		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(members)
 		node, err := embed.Start(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testbed.Must(t, err)
 		t.Cleanup(func() {
 			if err := node.Close(); err != nil {
 				t.Errorf("cannot close %s: %v", cfg.Name, err)
@@ -51,9 +40,7 @@ func Embed(t testing.TB, size int) *Embedded {
 	ctx, cancel := context.WithTimeout(t.Context(), StartLimit)
 	defer cancel()
 	for _, n := range e.Nodes {
-		if err := n.WaitReady(ctx); err != nil {
-			t.Fatal(err)
-		}
+		testbed.Must(t, n.WaitReady(ctx))
 	}
 	return e
 }
@@ -85,7 +72,7 @@ func (e *Embedded) Endpoints(nodes ...int) []string {
 	var all []string
 	for i := range e.Nodes {
 		if len(nodes) == 0 || slices.Contains(nodes, i) {
-			all = append(all, fmt.Sprintf("http://m%d:2379", i+1))
+			all = append(all, "http://"+testbed.Name(i)+":2379")
 		}
 	}
 	return all
@@ -93,7 +80,7 @@ func (e *Embedded) Endpoints(nodes ...int) []string {
 
 func (e *Embedded) dial(ctx context.Context, address string) (net.Conn, error) {
 	for i, n := range e.Nodes {
-		if address == fmt.Sprintf("m%d:2379", i+1) {
+		if address == testbed.Name(i)+":2379" {
 			return n.Dialer()(ctx, address)
 		}
 	}
