@@ -14,35 +14,26 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
-
-// timeout is long enough for everything that a test waits for, also on a busy machine.
-const timeout = time.Minute
 
 // Must fails the test if err is not nil.
 func Must(t testing.TB, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testbed.Must(t, err)
 }
 
 // Context returns a context for the calls of a test. It ends with the test, or after one minute.
-func Context(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	t.Cleanup(cancel)
-	return ctx
-}
+func Context(t testing.TB) context.Context { return testbed.Context(t) }
 
 // Start starts a cluster of one node and waits until it is ready. The node stops at the end of the
 // test.
 func Start(t testing.TB) *embed.Node {
 	t.Helper()
 	n := start(t, embed.NewTestConfig(t.TempDir()))
-	await(t, n)
+	Must(t, n.WaitReady(Context(t)))
 	return n
 }
 
@@ -67,7 +58,7 @@ func (e *Examples) Run() int {
 	defer os.RemoveAll(dir)
 	cfg := embed.NewTestConfig(dir)
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), testbed.Patience)
 	defer cancel()
 	n, err := embed.Start(ctx, cfg)
 	if err == nil {
@@ -82,7 +73,7 @@ func (e *Examples) Run() int {
 }
 
 // Dial is a function that opens a connection to a node.
-type Dial func(ctx context.Context, address string) (net.Conn, error)
+type Dial = testbed.Dial
 
 // Cluster starts a cluster and waits until all nodes are ready. They stop at the end of the test.
 // Their names are those of [Name], and their peer addresses are name:2380. Each node connects to
@@ -90,27 +81,23 @@ type Dial func(ctx context.Context, address string) (net.Conn, error)
 // memory.
 func Cluster(t testing.TB, size int, links func(name string, dial Dial) Dial) []*embed.Node {
 	t.Helper()
-	network := embed.NewNetwork()
-	var initial []string
+	bed := testbed.InMemory(t)
+	var members []testbed.Member
 	for i := range size {
-		initial = append(initial, fmt.Sprintf("%s=http://%[1]s:2380", Name(i)))
+		members = append(members, bed.Add(Name(i)))
 	}
 	var nodes []*embed.Node
-	for i := range size {
-		ln, err := network.Listen(Name(i) + ":2380")
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, m := range members {
 		cfg := embed.NewTestConfig(t.TempDir())
 		// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
 		// virtual clock.
 		cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
-		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = Name(i), []net.Listener{ln}, links(Name(i), network.Dial)
-		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{"http://" + Name(i) + ":2380"}, strings.Join(initial, ",")
+		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, links(m.Name, m.Dial)
+		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(members)
 		nodes = append(nodes, start(t, cfg))
 	}
 	for _, n := range nodes {
-		await(t, n)
+		Must(t, n.WaitReady(Context(t)))
 	}
 	return nodes
 }
@@ -121,13 +108,11 @@ func Name(i int) string { return fmt.Sprintf("m%d", i) }
 // start starts a node that stops at the end of the test.
 func start(t testing.TB, cfg *embed.Config) *embed.Node {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
 	cfg.BcryptCost = 4 // the lowest; by default, each password takes a tenth of a second
+	ctx, cancel := context.WithTimeout(context.Background(), testbed.Patience)
+	defer cancel()
 	n, err := embed.Start(ctx, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() {
 		// A member that the test has removed from its cluster ends with an error.
 		if err := n.Close(); err != nil && !strings.Contains(err.Error(), "permanently removed") {
@@ -135,14 +120,4 @@ func start(t testing.TB, cfg *embed.Config) *embed.Node {
 		}
 	})
 	return n
-}
-
-// await waits until a node is ready.
-func await(t testing.TB, n *embed.Node) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	if err := n.WaitReady(ctx); err != nil {
-		t.Fatal(err)
-	}
 }
