@@ -5,10 +5,12 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/electionpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/mvcc/query"
 )
 
@@ -44,7 +46,7 @@ func (m *member) observe(name string) <-chan LeaderChange {
 	}()
 	m.t.Cleanup(func() {
 		cancel()
-		if err := await(m.t, done); !errors.Is(err, context.Canceled) {
+		if err := testbed.Await(m.t, done); !errors.Is(err, context.Canceled) {
 			m.t.Errorf("observe: %v", err)
 		}
 	})
@@ -55,142 +57,150 @@ func (m *member) observe(name string) <-chan LeaderChange {
 // same prefix.
 func TestNamesBelowAName(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	news := m.observe("svc")
-	if n := await(t, news); n.Leader != nil {
-		t.Fatalf("%+v, want that nobody leads", n)
-	}
-	below := m.campaign("svc/a", "below", m.lease(600))
-	if _, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("svc")}); !errors.Is(err, errs.ErrElectionNoLeader) {
-		t.Errorf("who leads svc, when only svc/a has a leader: %v", err)
-	}
-	above := m.campaign("svc", "above", m.lease(600)) // must not wait
-	if n := await(t, news); string(n.Leader.GetValue()) != "above" {
-		t.Errorf("observed %+v", n)
-	}
-	for name, want := range map[string]string{"svc": "above", "svc/a": "below"} {
-		if r, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte(name)}); err != nil || string(r.GetKv().GetValue()) != want {
-			t.Errorf("%s is led by %v, want %s: %v", name, r, want, err)
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		news := m.observe("svc")
+		if n := testbed.Await(t, news); n.Leader != nil {
+			t.Fatalf("%+v, want that nobody leads", n)
 		}
-		if kvs := m.keys(name); len(kvs) != 1 {
-			t.Errorf("the queue of %s is %v", name, kvs)
+		below := m.campaign("svc/a", "below", m.lease(600))
+		if _, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("svc")}); !errors.Is(err, errs.ErrElectionNoLeader) {
+			t.Errorf("who leads svc, when only svc/a has a leader: %v", err)
 		}
-	}
-	for _, l := range []*electionpb.LeaderKey{below, above} {
-		if err := m.resign(l); err != nil {
-			t.Error(err)
+		above := m.campaign("svc", "above", m.lease(600)) // must not wait
+		if n := testbed.Await(t, news); string(n.Leader.GetValue()) != "above" {
+			t.Errorf("observed %+v", n)
 		}
-	}
-	if n := await(t, news); n.Leader != nil {
-		t.Errorf("observed %+v after all have resigned", n)
-	}
+		for name, want := range map[string]string{"svc": "above", "svc/a": "below"} {
+			if r, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte(name)}); err != nil || string(r.GetKv().GetValue()) != want {
+				t.Errorf("%s is led by %v, want %s: %v", name, r, want, err)
+			}
+			if kvs := m.keys(name); len(kvs) != 1 {
+				t.Errorf("the queue of %s is %v", name, kvs)
+			}
+		}
+		for _, l := range []*electionpb.LeaderKey{below, above} {
+			if err := m.resign(l); err != nil {
+				t.Error(err)
+			}
+		}
+		if n := testbed.Await(t, news); n.Leader != nil {
+			t.Errorf("observed %+v after all have resigned", n)
+		}
+	})
 }
 
 // Any other key in a queue counts as an owner key, because etcd's clients count it too.
 func TestForeignKeyCounts(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	if _, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: []byte("l/their-own"), Lease: m.lease(600)}); err != nil {
-		t.Fatal(err)
-	}
-	r := ask1("l", m.lease(600))
-	r.Try = true
-	if resp, err := m.Lock(bg(t), Connection{}, r); err != nil || resp.GetAcquired() {
-		t.Errorf("%v %v", resp, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		if _, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: []byte("l/their-own"), Lease: m.lease(600)}); err != nil {
+			t.Fatal(err)
+		}
+		r := ask1("l", m.lease(600))
+		r.Try = true
+		if resp, err := m.Lock(bg(t), Connection{}, r); err != nil || resp.GetAcquired() {
+			t.Errorf("%v %v", resp, err)
+		}
+	})
 }
 
 func TestElection(t *testing.T) {
 	t.Parallel()
-	ms := cluster(t, 3)
-	m := ms[0]
-	if _, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("e")}); !errors.Is(err, errs.ErrElectionNoLeader) {
-		t.Errorf("leader of nothing: %v", err)
-	}
-	news := ms[2].observe("e")
-	if n := await(t, news); n.Leader != nil || n.Elected {
-		t.Fatalf("%+v, want that nobody leads", n)
-	}
-	want := func(value string, elected bool) {
-		t.Helper()
-		if n := await(t, news); string(n.Leader.GetValue()) != value || n.Elected != elected || n.Leader == nil || n.Revision < n.Leader.GetModRevision() {
-			t.Fatalf("%+v, want %s", n, value)
+	synctest.Test(t, func(t *testing.T) {
+		ms := cluster(t, 3)
+		m := ms[0]
+		if _, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("e")}); !errors.Is(err, errs.ErrElectionNoLeader) {
+			t.Errorf("leader of nothing: %v", err)
 		}
-	}
-	id := m.lease(600)
-	a := m.campaign("e", "a1", id)
-	want("a1", true)
-	if err := ms[1].proclaim1(a, "a2"); err != nil {
-		t.Fatal(err)
-	}
-	want("a2", false)
-	if again := ms[1].campaign("e", "a3", id); again.GetRev() != a.GetRev() {
-		t.Errorf("%v then %v", a, again)
-	}
-	want("a3", false)
-	won := make(chan *electionpb.LeaderKey, 1)
-	go func() { won <- ms[1].campaign("e", "b", ms[1].lease(600)) }()
-	m.untilQueue("e", 2)
-	try, err := m.Campaign(bg(t), Connection{}, &electionpb.CampaignRequest{Name: []byte("e"), Try: true})
-	if err != nil || try.GetLeader() != nil {
-		t.Errorf("try: %v %v", try, err)
-	}
-	if err := m.resign(a); err != nil {
-		t.Fatal(err)
-	}
-	want("b", true)
-	b := await(t, won)
-	for _, err := range []error{m.proclaim1(a, "late"), m.proclaim1(&electionpb.LeaderKey{Key: a.GetKey()}, "forged"), m.proclaim1(&electionpb.LeaderKey{Key: b.GetKey(), Rev: b.GetRev(), Lease: 7}, "x")} {
-		if !errors.Is(err, errs.ErrElectionNotLeader) {
-			t.Errorf("proclaim of one who does not lead: %v", err)
+		news := ms[2].observe("e")
+		if n := testbed.Await(t, news); n.Leader != nil || n.Elected {
+			t.Fatalf("%+v, want that nobody leads", n)
 		}
-	}
-	if err := m.resign(a); err != nil {
-		t.Errorf("late resign: %v", err)
-	}
-	if err := errors.Join(m.resign(nil)); !errors.Is(err, errs.ErrElectionLeaderMissing) {
-		t.Errorf("no field: %v", err)
-	}
-	l, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("e")})
-	if err != nil || string(l.GetKv().GetValue()) != "b" {
-		t.Errorf("%v %v", l, err)
-	}
-	m.revoke(b.GetLease())
-	if n := await(t, news); n.Leader != nil {
-		t.Fatalf("%+v, want that nobody leads", n)
-	}
+		want := func(value string, elected bool) {
+			t.Helper()
+			if n := testbed.Await(t, news); string(n.Leader.GetValue()) != value || n.Elected != elected || n.Leader == nil || n.Revision < n.Leader.GetModRevision() {
+				t.Fatalf("%+v, want %s", n, value)
+			}
+		}
+		id := m.lease(600)
+		a := m.campaign("e", "a1", id)
+		want("a1", true)
+		if err := ms[1].proclaim1(a, "a2"); err != nil {
+			t.Fatal(err)
+		}
+		want("a2", false)
+		if again := ms[1].campaign("e", "a3", id); again.GetRev() != a.GetRev() {
+			t.Errorf("%v then %v", a, again)
+		}
+		want("a3", false)
+		won := make(chan *electionpb.LeaderKey, 1)
+		go func() { won <- ms[1].campaign("e", "b", ms[1].lease(600)) }()
+		m.untilQueue("e", 2)
+		try, err := m.Campaign(bg(t), Connection{}, &electionpb.CampaignRequest{Name: []byte("e"), Try: true})
+		if err != nil || try.GetLeader() != nil {
+			t.Errorf("try: %v %v", try, err)
+		}
+		if err := m.resign(a); err != nil {
+			t.Fatal(err)
+		}
+		want("b", true)
+		b := testbed.Await(t, won)
+		for _, err := range []error{m.proclaim1(a, "late"), m.proclaim1(&electionpb.LeaderKey{Key: a.GetKey()}, "forged"), m.proclaim1(&electionpb.LeaderKey{Key: b.GetKey(), Rev: b.GetRev(), Lease: 7}, "x")} {
+			if !errors.Is(err, errs.ErrElectionNotLeader) {
+				t.Errorf("proclaim of one who does not lead: %v", err)
+			}
+		}
+		if err := m.resign(a); err != nil {
+			t.Errorf("late resign: %v", err)
+		}
+		if err := errors.Join(m.resign(nil)); !errors.Is(err, errs.ErrElectionLeaderMissing) {
+			t.Errorf("no field: %v", err)
+		}
+		l, err := m.Leader(bg(t), &electionpb.LeaderRequest{Name: []byte("e")})
+		if err != nil || string(l.GetKv().GetValue()) != "b" {
+			t.Errorf("%v %v", l, err)
+		}
+		m.revoke(b.GetLease())
+		if n := testbed.Await(t, news); n.Leader != nil {
+			t.Fatalf("%+v, want that nobody leads", n)
+		}
+	})
 }
 
 // An observer gets each change of the leader in order, and the last report is the current leader.
 func TestObserveFastChanges(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	news := m.observe("e")
-	await(t, news)
-	const rounds = 40
-	for range rounds {
-		l1, l2 := m.lease(600), m.lease(600)
-		a := m.campaign("e", "a", l1)
-		won := make(chan *electionpb.LeaderKey, 1)
-		go func() { won <- m.campaign("e", "b", l2) }()
-		m.untilQueue("e", 2)
-		m.revoke(l1)
-		_ = a
-		if err := m.resign(await(t, won)); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		news := m.observe("e")
+		testbed.Await(t, news)
+		const rounds = 40
+		for range rounds {
+			l1, l2 := m.lease(600), m.lease(600)
+			a := m.campaign("e", "a", l1)
+			won := make(chan *electionpb.LeaderKey, 1)
+			go func() { won <- m.campaign("e", "b", l2) }()
+			m.untilQueue("e", 2)
+			m.revoke(l1)
+			_ = a
+			if err := m.resign(testbed.Await(t, won)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	last := int64(0)
-	for i := range 3 * rounds {
-		n := await(t, news)
-		if n.Revision <= last {
-			t.Fatalf("news of %d after %d", n.Revision, last)
+		last := int64(0)
+		for i := range 3 * rounds {
+			n := testbed.Await(t, news)
+			if n.Revision <= last {
+				t.Fatalf("news of %d after %d", n.Revision, last)
+			}
+			last = n.Revision
+			if value := []string{"a", "b", ""}[i%3]; string(n.Leader.GetValue()) != value || (n.Leader == nil) != (value == "") {
+				t.Fatalf("news %d: %+v, want %q", i, n, value)
+			}
 		}
-		last = n.Revision
-		if value := []string{"a", "b", ""}[i%3]; string(n.Leader.GetValue()) != value || (n.Leader == nil) != (value == "") {
-			t.Fatalf("news %d: %+v, want %q", i, n, value)
-		}
-	}
+	})
 }
 
 // gated is a store that delays the result of its next linearizable read until the test opens the
@@ -215,70 +225,74 @@ func (g *gated) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func([]b
 // only leaders are reported.
 func TestObserveDelayed(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	g := &gated{Store: m.node, read: make(chan struct{}), open: make(chan struct{})}
-	m.Service = New(Options{Store: g, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
-	g.next.Store(true)
-	news := m.observe("e")
-	await(t, g.read)
-	first := m.campaign("e", "1", m.lease(600))
-	won := make(chan *electionpb.LeaderKey, 1)
-	id := m.lease(600)
-	go func() { won <- m.campaign("e", "2", id) }()
-	m.untilQueue("e", 2)
-	if err := m.resign(first); err != nil {
-		t.Fatal(err)
-	}
-	second := await(t, won)
-	m.settle()
-	close(g.open)
-	for _, want := range []string{"", "1", "2"} {
-		if n := await(t, news); string(n.Leader.GetValue()) != want || (n.Leader == nil) != (want == "") {
-			t.Fatalf("%+v, want %q", n, want)
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		g := &gated{Store: m.node, read: make(chan struct{}), open: make(chan struct{})}
+		m.Service = New(Options{Store: g, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
+		g.next.Store(true)
+		news := m.observe("e")
+		testbed.Await(t, g.read)
+		first := m.campaign("e", "1", m.lease(600))
+		won := make(chan *electionpb.LeaderKey, 1)
+		id := m.lease(600)
+		go func() { won <- m.campaign("e", "2", id) }()
+		m.untilQueue("e", 2)
+		if err := m.resign(first); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if err := m.resign(second); err != nil {
-		t.Fatal(err)
-	}
-	if n := await(t, news); n.Leader != nil {
-		t.Errorf("%+v, want that nobody leads", n)
-	}
+		second := testbed.Await(t, won)
+		m.settle()
+		close(g.open)
+		for _, want := range []string{"", "1", "2"} {
+			if n := testbed.Await(t, news); string(n.Leader.GetValue()) != want || (n.Leader == nil) != (want == "") {
+				t.Fatalf("%+v, want %q", n, want)
+			}
+		}
+		if err := m.resign(second); err != nil {
+			t.Fatal(err)
+		}
+		if n := testbed.Await(t, news); n.Leader != nil {
+			t.Errorf("%+v, want that nobody leads", n)
+		}
+	})
 }
 
 // Without a lease, a candidate and a leader lose their key when their connection ends.
 func TestCampaignOfConnection(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	type ended struct {
-		r   *electionpb.CampaignResponse
-		err error
-	}
-	stand := func(value string) (<-chan ended, context.CancelFunc) {
-		conn, hangUp := context.WithCancel(context.Background())
-		t.Cleanup(hangUp)
-		c := make(chan ended, 1)
-		go func() {
-			r, err := m.Campaign(bg(t), Connection{Alive: conn}, &electionpb.CampaignRequest{Name: []byte("e"), Value: []byte(value), Ttl: 600})
-			c <- ended{r, err}
-		}()
-		return c, hangUp
-	}
-	leads, leave := stand("a")
-	if e := await(t, leads); e.err != nil || e.r.GetLeader().GetLease() == 0 || e.r.GetRemainingTtlMs() <= 0 {
-		t.Fatalf("%+v", e)
-	}
-	waits, quit := stand("b")
-	m.untilQueue("e", 2)
-	last, _ := stand("c")
-	m.untilQueue("e", 3)
-	quit()
-	if e := await(t, waits); !errors.Is(e.err, errs.ErrSessionExpired) {
-		t.Errorf("a candidate without its connection: %+v", e)
-	}
-	leave()
-	if e := await(t, last); e.err != nil {
-		t.Error(e.err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		type ended struct {
+			r   *electionpb.CampaignResponse
+			err error
+		}
+		stand := func(value string) (<-chan ended, context.CancelFunc) {
+			conn, hangUp := context.WithCancel(context.Background())
+			t.Cleanup(hangUp)
+			c := make(chan ended, 1)
+			go func() {
+				r, err := m.Campaign(bg(t), Connection{Alive: conn}, &electionpb.CampaignRequest{Name: []byte("e"), Value: []byte(value), Ttl: 600})
+				c <- ended{r, err}
+			}()
+			return c, hangUp
+		}
+		leads, leave := stand("a")
+		if e := testbed.Await(t, leads); e.err != nil || e.r.GetLeader().GetLease() == 0 || e.r.GetRemainingTtlMs() <= 0 {
+			t.Fatalf("%+v", e)
+		}
+		waits, quit := stand("b")
+		m.untilQueue("e", 2)
+		last, _ := stand("c")
+		m.untilQueue("e", 3)
+		quit()
+		if e := testbed.Await(t, waits); !errors.Is(e.err, errs.ErrSessionExpired) {
+			t.Errorf("a candidate without its connection: %+v", e)
+		}
+		leave()
+		if e := testbed.Await(t, last); e.err != nil {
+			t.Error(e.err)
+		}
+	})
 }
 
 // A slow observer misses changes, but not the latest one.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // manyWaiters is the number of waiters in TestManyWaiters.
@@ -59,7 +60,7 @@ func TestManyWaiters(t *testing.T) {
 			got <- outcome{r, err}
 		})
 		if i%1000 == 999 || i == n-1 { // more concurrent requests would be refused
-			until(t, "all to wait", func() bool { return waiting() == i+1 || len(got) > 0 })
+			testbed.Until(t, "all to wait", func() bool { return waiting() == i+1 || len(got) > 0 })
 		}
 	}
 	if len(got) > 0 {
@@ -78,7 +79,7 @@ func TestManyWaiters(t *testing.T) {
 		if _, err := m.Unlock(bg(t), &lockpb.UnlockRequest{Key: held.Key}); err != nil {
 			t.Fatal(err)
 		}
-		o := await(t, got)
+		o := testbed.Await(t, got)
 		if o.err != nil {
 			t.Fatal(o.err)
 		}

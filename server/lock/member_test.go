@@ -5,35 +5,34 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
-	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testbed"
 	levels "github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
 )
-
-// patience is the longest time to wait for an event that must come.
-const patience = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // member is a real node with a lock service.
 type member struct {
 	*Service
-	t    testing.TB
-	node *server.Node
-	net  *network
+	t       testing.TB
+	node    *server.Node
+	name    string
+	bed     *testbed.Bed
+	metrics prometheus.Gatherer
 }
 
-// cluster starts n members in this process.
+// cluster starts n members in this process. In synctest.Test, they are connected in memory and apply
+// entries with random delays. Otherwise they use sockets on loopback.
 func cluster(t testing.TB, n int) []*member {
 	t.Helper()
 	return clusterWith(t, n, func(*server.Config) {})
@@ -42,45 +41,29 @@ func cluster(t testing.TB, n int) []*member {
 // clusterWith is like cluster, with a function that changes the configurations.
 func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 	t.Helper()
-	w := &network{away: map[uint64]bool{}, installed: map[uint64]int{}}
-	dir := t.TempDir()
-	var cfgs []server.Config
-	var initial []string
-	for i := range n {
-		ln, err := net.Listen("tcp", testport.Address(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		name := fmt.Sprintf("m%d", i+1)
-		url := "http://" + ln.Addr().String()
-		initial = append(initial, name+"="+url)
-		cfgs = append(cfgs, server.Config{
-			Name: name, DataDir: filepath.Join(dir, name), ClusterToken: "test", NewCluster: true,
-			PeerURLs: []string{url}, ClientURLs: []string{"http://127.0.0.1:1"},
-			Tick: 20 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
-			PeerListeners: []net.Listener{ln}, Logger: zap.NewNop(), NewTransport: w.transport,
-		})
-		tune(&cfgs[i])
-	}
+	bed, lag, dir := testbed.New(t), testbed.Lag(t), t.TempDir()
+	places := bed.Cluster(n)
 	var members []*member
-	for _, cfg := range cfgs {
-		cfg.InitialCluster = strings.Join(initial, ",")
-		node, err := server.Open(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
+	for _, at := range places {
+		metrics := prometheus.NewRegistry()
+		cfg := server.Config{
+			Name: at.Name, DataDir: filepath.Join(dir, at.Name),
+			InitialCluster: testbed.InitialCluster(places), ClusterToken: "test", NewCluster: true,
+			PeerURLs: []string{at.URL}, ClientURLs: []string{"http://127.0.0.1:1"},
+			Tick: 20 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
+			PeerListeners: []net.Listener{at.Listener}, PeerDialer: at.Dial, BeforeApply: lag, Registerer: metrics,
 		}
-		m := &member{New(Options{Store: node, Leases: node.Leases(), Hub: node.Hub()}), t, node, w}
+		tune(&cfg)
+		node, err := server.Open(t.Context(), cfg)
+		testbed.Must(t, err)
+		m := &member{New(Options{Store: node, Leases: node.Leases(), Hub: node.Hub()}), t, node, at.Name, bed, metrics}
 		members = append(members, m)
 		t.Cleanup(m.close)
 	}
 	for _, m := range members {
-		select {
-		case <-m.node.Ready():
-		case <-time.After(patience):
-			t.Fatal("a member is not ready")
-		}
+		testbed.Await(t, m.node.Ready())
 		// These are the last entries of the start. They must not disturb tests that count entries.
-		until(t, "the level and the version", func() bool { return m.node.FormatLevel() == levels.MaxLevel && m.node.ClusterVersion() != "" })
+		testbed.Until(t, "the level and the version", func() bool { return m.node.FormatLevel() == levels.MaxLevel && m.node.ClusterVersion() != "" })
 	}
 	return members
 }
@@ -88,7 +71,7 @@ func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 // leading waits until all members agree on the leader, and returns it and the others.
 func leading(t testing.TB, ms []*member) (leader *member, rest []*member) {
 	t.Helper()
-	until(t, "a leader", func() bool {
+	testbed.Until(t, "a leader", func() bool {
 		leader, rest = nil, nil
 		for _, m := range ms {
 			if id := m.node.Leader(); id != ms[0].node.Leader() {
@@ -114,10 +97,21 @@ func (m *member) close() {
 }
 
 // bg returns a context for calls that must not fail.
-func bg(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	t.Cleanup(cancel)
-	return ctx
+func bg(t testing.TB) context.Context { return testbed.Context(t) }
+
+// snapshots returns the number of snapshots that the member has received.
+func (m *member) snapshots() (count float64) {
+	m.t.Helper()
+	families, err := m.metrics.Gather()
+	testbed.Must(m.t, err)
+	for _, f := range families {
+		if f.GetName() == "etcd_network_snapshot_receive_success" {
+			for _, series := range f.GetMetric() {
+				count += series.GetCounter().GetValue()
+			}
+		}
+	}
+	return count
 }
 
 func (m *member) lease(ttl int64) int64 {
@@ -168,17 +162,6 @@ func (m *member) later(ctx context.Context, r *lockpb.LockRequest) <-chan outcom
 	return c
 }
 
-func await[T any](t testing.TB, c <-chan T) T {
-	t.Helper()
-	select {
-	case v := <-c:
-		return v
-	case <-time.After(patience):
-		t.Fatal("nothing came")
-		panic("unreachable")
-	}
-}
-
 // silent checks that nothing was received after all earlier writes have been processed.
 func silent[T any](t testing.TB, m *member, c <-chan T) {
 	t.Helper()
@@ -197,7 +180,7 @@ func (m *member) settle() {
 		m.t.Fatal(err)
 	}
 	rev := m.node.Revision()
-	until(m.t, "the copies to catch up", func() bool {
+	testbed.Until(m.t, "the copies to catch up", func() bool {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for name, l := range m.copies {
@@ -208,18 +191,6 @@ func (m *member) settle() {
 		}
 		return true
 	})
-}
-
-// until waits for a condition.
-func until(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
 }
 
 // throughout checks that a condition stays true for a time.
@@ -250,7 +221,7 @@ func (m *member) keys(name string) []*kvpb.KeyValue {
 
 func (m *member) untilQueue(name string, n int) {
 	m.t.Helper()
-	until(m.t, fmt.Sprintf("%d keys of %s", n, name), func() bool { return len(m.keys(name)) == n })
+	testbed.Until(m.t, fmt.Sprintf("%d keys of %s", n, name), func() bool { return len(m.keys(name)) == n })
 }
 
 func (m *member) put(key, value string) {

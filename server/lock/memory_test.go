@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -16,51 +17,53 @@ import (
 // TestLargeQueues checks that callers cannot fill the memory by using data of any size as a queue, and that
 // other queues keep working.
 func TestLargeQueues(t *testing.T) {
-	m := cluster(t, 1)[0]
-	put := func(key string) {
-		if _, err := m.node.Put(byMember, &rpcpb.PutRequest{Key: []byte(key), Value: make([]byte, 1<<20)}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		m := cluster(t, 1)[0]
+		put := func(key string) {
+			if _, err := m.node.Put(byMember, &rpcpb.PutRequest{Key: []byte(key), Value: make([]byte, 1<<20)}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	observe := func(name string, ready chan<- struct{}) error {
-		return m.Observe(t.Context(), []byte(name), func(LeaderChange) error { ready <- struct{}{}; return nil })
-	}
-	for i := range 63 {
-		put(fmt.Sprintf("a/b/c/d/%d", i))
-	}
-	ended, ready := make(chan error, 4), make(chan struct{}, 100)
-	fit := 0
-	for _, name := range []string{"a", "a/b", "a/b/c", "a/b/c/d"} { // all contain the same data
-		go func() { ended <- observe(name, ready) }()
-		select {
-		case <-ready:
-			fit++
-		case err := <-ended:
-			if !errors.Is(err, errs.ErrResponseTooLarge) {
+		observe := func(name string, ready chan<- struct{}) error {
+			return m.Observe(t.Context(), []byte(name), func(LeaderChange) error { ready <- struct{}{}; return nil })
+		}
+		for i := range 63 {
+			put(fmt.Sprintf("a/b/c/d/%d", i))
+		}
+		ended, ready := make(chan error, 4), make(chan struct{}, 100)
+		fit := 0
+		for _, name := range []string{"a", "a/b", "a/b/c", "a/b/c/d"} { // all contain the same data
+			go func() { ended <- observe(name, ready) }()
+			select {
+			case <-ready:
+				fit++
+			case err := <-ended:
+				if !errors.Is(err, errs.ErrResponseTooLarge) {
+					t.Errorf("got %v", err)
+				}
+			}
+		}
+		if fit != 2 {
+			t.Errorf("%d copies fit into the memory", fit)
+		}
+		m.lockAndUnlock("other")
+		put("a/b/c/d/more")
+		put("a/b/c/d/even more")
+		for range fit { // the queue has grown too large
+			if err := <-ended; !errors.Is(err, errs.ErrResponseTooLarge) {
 				t.Errorf("got %v", err)
 			}
 		}
-	}
-	if fit != 2 {
-		t.Errorf("%d copies fit into the memory", fit)
-	}
-	m.lockAndUnlock("other")
-	put("a/b/c/d/more")
-	put("a/b/c/d/even more")
-	for range fit { // the queue has grown too large
-		if err := <-ended; !errors.Is(err, errs.ErrResponseTooLarge) {
-			t.Errorf("got %v", err)
+		if _, err := m.List(t.Context(), &coorddpb.ListLocksRequest{Name: []byte("a")}); !errors.Is(err, errs.ErrResponseTooLarge) {
+			t.Errorf("List: %v", err)
 		}
-	}
-	if _, err := m.List(t.Context(), &coorddpb.ListLocksRequest{Name: []byte("a")}); !errors.Is(err, errs.ErrResponseTooLarge) {
-		t.Errorf("List: %v", err)
-	}
-	m.lockAndUnlock("other")
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.copied != 0 || m.memory.Load() != 0 {
-		t.Errorf("%d and %d bytes are still counted", m.copied, m.memory.Load())
-	}
+		m.lockAndUnlock("other")
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.copied != 0 || m.memory.Load() != 0 {
+			t.Errorf("%d and %d bytes are still counted", m.copied, m.memory.Load())
+		}
+	})
 }
 
 // lockAndUnlock uses a lock for which another caller waits, so that there is a copy of its queue.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
@@ -11,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // change changes users or roles as the member itself.
@@ -46,66 +48,70 @@ func (m *member) as(user string) context.Context {
 // that the value of the owner key names, and other users can write that value.
 func TestForgedGuard(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	victim := m.lease(600)
-	m.enableAuth()
-	if _, err := m.node.Put(m.as(auth.Root), &rpcpb.PutRequest{Key: []byte("secret"), Lease: victim}); err != nil {
-		t.Fatal(err)
-	}
-	held, err := m.Lock(m.as(auth.Root), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	forged := mode{guard: victim}
-	if _, err := m.node.Put(m.as("u"), &rpcpb.PutRequest{Key: held.GetKey(), Value: forged.value(), IgnoreLease: true}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Unlock(m.as(auth.Root), &lockpb.UnlockRequest{Key: held.GetKey()}); err != nil {
-		t.Fatal(err)
-	}
-	resp, err := m.node.Leases().LeaseTimeToLive(m.as(auth.Root), &rpcpb.LeaseTimeToLiveRequest{ID: victim, Keys: true})
-	if err != nil || len(resp.GetKeys()) != 1 {
-		t.Errorf("the lease of another user: got %v, %v", resp, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		victim := m.lease(600)
+		m.enableAuth()
+		if _, err := m.node.Put(m.as(auth.Root), &rpcpb.PutRequest{Key: []byte("secret"), Lease: victim}); err != nil {
+			t.Fatal(err)
+		}
+		held, err := m.Lock(m.as(auth.Root), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		forged := mode{guard: victim}
+		if _, err := m.node.Put(m.as("u"), &rpcpb.PutRequest{Key: held.GetKey(), Value: forged.value(), IgnoreLease: true}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Unlock(m.as(auth.Root), &lockpb.UnlockRequest{Key: held.GetKey()}); err != nil {
+			t.Fatal(err)
+		}
+		resp, err := m.node.Leases().LeaseTimeToLive(m.as(auth.Root), &rpcpb.LeaseTimeToLiveRequest{ID: victim, Keys: true})
+		if err != nil || len(resp.GetKeys()) != 1 {
+			t.Errorf("the lease of another user: got %v, %v", resp, err)
+		}
+	})
 }
 
 // TestRevokedSession checks that a session ends when its user may not write the key any more, although its
 // connection is alive. A session from before authentication was enabled stays.
 func TestRevokedSession(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	early := m.mustLock(&lockpb.LockRequest{Name: []byte("early"), Ttl: 2})
-	m.enableAuth()
-	held, err := m.Lock(m.as("u"), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q"), Ttl: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
-	waiting := make(chan error, 1)
-	go func() {
-		_, err := m.Lock(m.as("u"), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q"), Ttl: 2})
-		waiting <- err
-	}()
-	until(t, "a waiter", func() bool {
-		kvs, _, err := m.readQueue(byMember, []byte("q"), true)
-		return err == nil && len(kvs) == 2
-	})
-	m.change(&requestpb.InternalRaftRequest{AuthUserChangePassword: &rpcpb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: "y"}})
-	m.mu.Lock()
-	session := m.sessions[held.GetLease()]
-	m.mu.Unlock()
-	if _, err := m.leases.LeaseRenew(session.caller, session.id); err != nil {
-		t.Errorf("renewal after a change of the password: %v", err)
-	}
-	m.change(&requestpb.InternalRaftRequest{AuthUserRevokeRole: &rpcpb.AuthUserRevokeRoleRequest{Name: "u", Role: "u"}})
-	if err := <-waiting; !errors.Is(err, errs.ErrAuthOldRevision) { // then clients log in and wait again
-		t.Errorf("the waiter got %v, want %v", err, errs.ErrAuthOldRevision)
-	}
-	until(t, "the session to end", func() bool {
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		early := m.mustLock(&lockpb.LockRequest{Name: []byte("early"), Ttl: 2})
+		m.enableAuth()
+		held, err := m.Lock(m.as("u"), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q"), Ttl: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		waiting := make(chan error, 1)
+		go func() {
+			_, err := m.Lock(m.as("u"), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q"), Ttl: 2})
+			waiting <- err
+		}()
+		testbed.Until(t, "a waiter", func() bool {
+			kvs, _, err := m.readQueue(byMember, []byte("q"), true)
+			return err == nil && len(kvs) == 2
+		})
+		m.change(&requestpb.InternalRaftRequest{AuthUserChangePassword: &rpcpb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: "y"}})
 		m.mu.Lock()
-		defer m.mu.Unlock()
-		return m.sessions[held.GetLease()] == nil
+		session := m.sessions[held.GetLease()]
+		m.mu.Unlock()
+		if _, err := m.leases.LeaseRenew(session.caller, session.id); err != nil {
+			t.Errorf("renewal after a change of the password: %v", err)
+		}
+		m.change(&requestpb.InternalRaftRequest{AuthUserRevokeRole: &rpcpb.AuthUserRevokeRoleRequest{Name: "u", Role: "u"}})
+		if err := <-waiting; !errors.Is(err, errs.ErrAuthOldRevision) { // then clients log in and wait again
+			t.Errorf("the waiter got %v, want %v", err, errs.ErrAuthOldRevision)
+		}
+		testbed.Until(t, "the session to end", func() bool {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.sessions[held.GetLease()] == nil
+		})
+		if kv, _, err := m.get(byMember, early.GetKey(), true); err != nil || kv == nil {
+			t.Errorf("the earlier lock: got %v, %v", kv, err)
+		}
 	})
-	if kv, _, err := m.get(byMember, early.GetKey(), true); err != nil || kv == nil {
-		t.Errorf("the earlier lock: got %v, %v", kv, err)
-	}
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 // refusing is the store of a member whose disk can hang.
@@ -27,24 +29,26 @@ func (s *refusing) Txn(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnResp
 // A member whose disk hangs sends its waiters away, and deletes their keys later. Holders keep their lock delay.
 func TestWithdrawnMember(t *testing.T) {
 	t.Parallel()
-	m := one(t)
-	store := &refusing{Store: m.node}
-	m.Service = New(Options{Store: store, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
-	const delay = 2 * time.Second
-	holder := m.lease(600)
-	m.mustLock(&lockpb.LockRequest{Name: []byte("l"), Lease: holder, LockDelayMs: delay.Milliseconds()})
-	waiter := m.later(bg(t), ask1("l", m.lease(600)))
-	m.untilQueue("l", 3)
-	store.hangs.Store(true)
-	m.node.Hub().Suspend(true)
-	if o := await(t, waiter); !errs.IsRefusal(o.err) {
-		t.Fatalf("the waiter got %v", o.err)
-	}
-	store.hangs.Store(false)
-	m.node.Hub().Suspend(false)
-	begin := time.Now()
-	m.revoke(holder)
-	if m.mustLock(ask1("l", m.lease(600))); time.Since(begin) < delay {
-		t.Errorf("the next holder came after %v", time.Since(begin))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		store := &refusing{Store: m.node}
+		m.Service = New(Options{Store: store, Leases: m.node.Leases(), Hub: m.node.Hub()}) // the other service was not used
+		const delay = 2 * time.Second
+		holder := m.lease(600)
+		m.mustLock(&lockpb.LockRequest{Name: []byte("l"), Lease: holder, LockDelayMs: delay.Milliseconds()})
+		waiter := m.later(bg(t), ask1("l", m.lease(600)))
+		m.untilQueue("l", 3)
+		store.hangs.Store(true)
+		m.node.Hub().Suspend(true)
+		if o := testbed.Await(t, waiter); !errs.IsRefusal(o.err) {
+			t.Fatalf("the waiter got %v", o.err)
+		}
+		store.hangs.Store(false)
+		m.node.Hub().Suspend(false)
+		begin := time.Now()
+		m.revoke(holder)
+		if m.mustLock(ask1("l", m.lease(600))); time.Since(begin) < delay {
+			t.Errorf("the next holder came after %v", time.Since(begin))
+		}
+	})
 }
