@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
@@ -11,55 +12,57 @@ import (
 // One commit removes a bounded number of compacted rows, even if the disk is slower than the apply loop.
 func TestCommitsOfCompactionAreSmall(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	const batch, rows = 10, 500
-	blocked := make(chan chan struct{}, 1) // contains a channel that the next commit waits for
-	c.cfgs[0].CompactionBatch = batch
-	c.cfgs[0].CommitBy = func(write func() error) error {
-		select {
-		case disk := <-blocked:
-			<-disk
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		const batch, rows = 10, 500
+		blocked := make(chan chan struct{}, 1) // contains a channel that the next commit waits for
+		c.cfgs[0].CompactionBatch = batch
+		c.cfgs[0].CommitBy = func(write func() error) error {
+			select {
+			case disk := <-blocked:
+				<-disk
+			default:
+			}
+			return write()
 		}
-		return write()
-	}
-	n := c.run().nodes[0]
-	for range rows {
+		n := c.run().nodes[0]
+		for range rows {
+			put(t, n, "k", "v")
+		}
+		disk := make(chan struct{})
+		blocked <- disk
 		put(t, n, "k", "v")
-	}
-	disk := make(chan struct{})
-	blocked <- disk
-	put(t, n, "k", "v")
-	if _, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision()}); err != nil {
-		t.Fatal(err)
-	}
-	removing := func() (rows int) {
-		t.Helper()
-		err := n.applier.Do(within(t, testWait), func(m *apply.Machine) error {
-			rows = m.Backend.Removing()
-			return nil
-		})
-		if err != nil {
+		if _, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision()}); err != nil {
 			t.Fatal(err)
 		}
-		return rows
-	}
-	c.eventually("the next commit removes as much as it may", func() error {
-		if removing() < stepsPerCommit*batch {
-			return errors.New("less")
+		removing := func() (rows int) {
+			t.Helper()
+			err := n.applier.Do(within(t, testWait), func(m *apply.Machine) error {
+				rows = m.Backend.Removing()
+				return nil
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return rows
 		}
-		return nil
+		c.eventually("the next commit removes as much as it may", func() error {
+			if removing() < stepsPerCommit*batch {
+				return errors.New("less")
+			}
+			return nil
+		})
+		for range 20 {
+			put(t, n, "k", "v") // each batch could do a step
+		}
+		if got := removing(); got > (stepsPerCommit+1)*batch {
+			t.Errorf("one commit removes %d rows", got)
+		}
+		close(disk)
+		if err := n.applier.WaitCompacted(within(t, testWait)); err != nil {
+			t.Fatal(err)
+		}
 	})
-	for range 20 {
-		put(t, n, "k", "v") // each batch could do a step
-	}
-	if got := removing(); got > (stepsPerCommit+1)*batch {
-		t.Errorf("one commit removes %d rows", got)
-	}
-	close(disk)
-	if err := n.applier.WaitCompacted(within(t, testWait)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // stepsPerCommit is the number of steps of a compaction whose rows one commit may remove.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -100,106 +101,116 @@ func (c *cluster) tryPut(n *Node) func() {
 // A member with a hanging disk describes the cluster, and so do the others.
 func TestDescribeHangingDisk(t *testing.T) {
 	t.Parallel()
-	for _, disk := range []string{"WAL", "data file"} {
-		c, disks := stuckCluster(t)
-		writeUntil(t, c.nodes[0], disks[0].stick(disk))
-		c.finds(c.nodes[0], "disk-hangs", true)
-		c.finds(c.nodes[1], "disk-hangs", true)
-		disks[0].free()
-		c.finds(c.nodes[0], "disk-hangs", false)
-		c.stopAll()
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, disk := range []string{"WAL", "data file"} {
+			c, disks := stuckCluster(t)
+			writeUntil(t, c.nodes[0], disks[0].stick(disk))
+			c.finds(c.nodes[0], "disk-hangs", true)
+			c.finds(c.nodes[1], "disk-hangs", true)
+			disks[0].free()
+			c.finds(c.nodes[0], "disk-hangs", false)
+			c.stopAll()
+		}
+	})
 }
 
 // The WAL moves to a faster disk.
 func TestDescribeSlowDisk(t *testing.T) {
 	t.Parallel()
-	c, plan := newCluster(t, 1), &vfs.Plan{}
-	var slow atomic.Bool
-	dir := c.cfgs[0].DataDir
-	plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(_ vfs.Op, path string) {
-		if slow.Load() && strings.HasPrefix(path, dir) {
-			<-time.After(150 * time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		c, plan := newCluster(t, 1), &vfs.Plan{}
+		var slow atomic.Bool
+		dir := c.cfgs[0].DataDir
+		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(_ vfs.Op, path string) {
+			if slow.Load() && strings.HasPrefix(path, dir) {
+				<-time.After(150 * time.Millisecond)
+			}
+		}})
+		c.cfgs[0].FS, c.cfgs[0].tuning.sample = vfs.WithFaults(vfs.OS(), plan), time.Hour
+		afterWrites := func(n *Node) []doctor.Finding {
+			first := n.sample()
+			for range 5 {
+				put(t, n, "k", "v")
+			}
+			d := n.Describe(t.Context())
+			first.AgeMs = 30_000
+			d.Members[0].Report.Samples = slices.Insert(d.Members[0].Report.Samples, 0, first)
+			return slices.DeleteFunc(doctor.Examine([]doctor.Answer{{Description: d}}, nil), func(f doctor.Finding) bool { return f.Check != "disk-slow" })
 		}
-	}})
-	c.cfgs[0].FS, c.cfgs[0].tuning.sample = vfs.WithFaults(vfs.OS(), plan), time.Hour
-	afterWrites := func(n *Node) []doctor.Finding {
-		first := n.sample()
-		for range 5 {
-			put(t, n, "k", "v")
+		n := c.run().nodes[0]
+		slow.Store(true)
+		old := c.cfgs[0].dir().WALDir()
+		if found := afterWrites(n); len(found) != 1 || !strings.Contains(fmt.Sprint(found), "move "+old+" with all its files") {
+			t.Fatalf("%+v", found)
 		}
-		d := n.Describe(t.Context())
-		first.AgeMs = 30_000
-		d.Members[0].Report.Samples = slices.Insert(d.Members[0].Report.Samples, 0, first)
-		return slices.DeleteFunc(doctor.Examine([]doctor.Answer{{Description: d}}, nil), func(f doctor.Finding) bool { return f.Check != "disk-slow" })
-	}
-	n := c.run().nodes[0]
-	slow.Store(true)
-	old := c.cfgs[0].dir().WALDir()
-	if found := afterWrites(n); len(found) != 1 || !strings.Contains(fmt.Sprint(found), "move "+old+" with all its files") {
-		t.Fatalf("%+v", found)
-	}
-	c.stop(0)
-	c.cfgs[0].WALDir = filepath.Join(t.TempDir(), "wal")
-	if err := os.Rename(old, c.cfgs[0].WALDir); err != nil {
-		t.Fatal(err)
-	}
-	n = c.run().nodes[0]
-	if get(t, n, "k", false) != "v" {
-		t.Error("the writes are lost")
-	}
-	c.eventually("fast writes", func() error { // the real disk may be busy
-		if found := afterWrites(n); len(found) > 0 {
-			return fmt.Errorf("%+v", found)
+		c.stop(0)
+		c.cfgs[0].WALDir = filepath.Join(t.TempDir(), "wal")
+		if err := os.Rename(old, c.cfgs[0].WALDir); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		n = c.run().nodes[0]
+		if get(t, n, "k", false) != "v" {
+			t.Error("the writes are lost")
+		}
+		c.eventually("fast writes", func() error { // the real disk may be busy
+			if found := afterWrites(n); len(found) > 0 {
+				return fmt.Errorf("%+v", found)
+			}
+			return nil
+		})
 	})
 }
 
 // A restart ends an apply loop that is stuck.
 func TestDescribeStuckApplyLoop(t *testing.T) {
 	t.Parallel()
-	c := sampled(newCluster(t, 3)).run()
-	free := holdApplyLoop(t, c.nodes[0])
-	defer free()
-	c.finds(c.nodes[0], "apply-stuck", true, c.tryPut(c.nodes[1]))
-	ending := c.nodes[0].Ending()
-	go func() { <-ending; free() }() // as the end of a process does
-	c.stop(0)
-	c.start(0)
-	c.recovers("apply-stuck")
+	synctest.Test(t, func(t *testing.T) {
+		c := sampled(newCluster(t, 3)).run()
+		free := holdApplyLoop(t, c.nodes[0])
+		defer free()
+		c.finds(c.nodes[0], "apply-stuck", true, c.tryPut(c.nodes[1]))
+		ending := c.nodes[0].Ending()
+		go func() { <-ending; free() }() // as the end of a process does
+		c.stop(0)
+		c.start(0)
+		c.recovers("apply-stuck")
+	})
 }
 
 // The members get a higher --max-snapshot-rate.
 func TestDescribeStuckTransfer(t *testing.T) {
 	t.Parallel()
-	c, away := behind(t)
-	n := sampled(c).start(away)
-	c.finds(n, "transfer-stuck", true) // after the first megabyte, the next one waits for 16 s
-	for i := range c.cfgs {
-		if i != away {
-			c.stop(i)
-			c.cfgs[i].SnapshotRate = 0
-			c.start(i)
+	synctest.Test(t, func(t *testing.T) {
+		c, away := behind(t)
+		n := sampled(c).start(away)
+		c.finds(n, "transfer-stuck", true) // after the first megabyte, the next one waits for 16 s
+		for i := range c.cfgs {
+			if i != away {
+				c.stop(i)
+				c.cfgs[i].SnapshotRate = 0
+				c.start(i)
+			}
 		}
-	}
-	c.recovers("transfer-stuck")
+		c.recovers("transfer-stuck")
+	})
 }
 
 // A member has no clock of its own in a test, so its reports get the wrong time.
 func TestDescribeClocks(t *testing.T) {
 	t.Parallel()
-	c := sampled(newCluster(t, 3)).run()
-	var skew atomic.Int64
-	c.nodes[1].AddToReports(func(r *coorddpb.MemberReport) { r.UnixMs += skew.Load() })
-	for ms, want := range map[int64]string{time.Hour.Milliseconds(): "60 minutes ahead of", -time.Hour.Milliseconds(): "60 minutes behind"} {
-		skew.Store(ms)
-		if f := c.finds(c.nodes[0], "clocks-differ", true); f.Seen != "The clock of m2 is "+want+" that of m1." {
-			t.Error(f.Seen)
+	synctest.Test(t, func(t *testing.T) {
+		c := sampled(newCluster(t, 3)).run()
+		var skew atomic.Int64
+		c.nodes[1].AddToReports(func(r *coorddpb.MemberReport) { r.UnixMs += skew.Load() })
+		for ms, want := range map[int64]string{time.Hour.Milliseconds(): "60 minutes ahead of", -time.Hour.Milliseconds(): "60 minutes behind"} {
+			skew.Store(ms)
+			if f := c.finds(c.nodes[0], "clocks-differ", true); f.Seen != "The clock of m2 is "+want+" that of m1." {
+				t.Error(f.Seen)
+			}
 		}
-	}
-	skew.Store(0)
-	c.recovers("clocks-differ")
+		skew.Store(0)
+		c.recovers("clocks-differ")
+	})
 }
 
 // dropsProposals is a transport that loses the proposals of its member. It loses its campaigns, too, since a leader
@@ -215,23 +226,25 @@ func (d dropsProposals) Send(msgs []*raftpb.Message) {
 // A member follows the leader, but cannot store its client URLs in the cluster.
 func TestDescribeMemberNotReady(t *testing.T) {
 	t.Parallel()
-	c := sampled(newCluster(t, 3)).run()
-	c.stop(2)
-	put(t, c.nodes[0], "k", "v")
-	working := c.cfgs[2]
-	c.cfgs[2].ClientURLs = []string{"http://127.0.0.1:2"}
-	c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {
-		t, err := peer.New(p)
-		return dropsProposals{t}, err
-	}
-	c.start(2)
-	if f := c.finds(c.nodes[0], "member-not-ready", true); !strings.HasPrefix(f.Seen, "m3 has run for") {
-		t.Error(f.Seen)
-	}
-	c.stop(2)
-	c.cfgs[2] = working
-	c.start(2)
-	c.recovers("member-not-ready")
+	synctest.Test(t, func(t *testing.T) {
+		c := sampled(newCluster(t, 3)).run()
+		c.stop(2)
+		put(t, c.nodes[0], "k", "v")
+		working := c.cfgs[2]
+		c.cfgs[2].ClientURLs = []string{"http://127.0.0.1:2"}
+		c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {
+			t, err := peer.New(p)
+			return dropsProposals{t}, err
+		}
+		c.start(2)
+		if f := c.finds(c.nodes[0], "member-not-ready", true); !strings.HasPrefix(f.Seen, "m3 has run for") {
+			t.Error(f.Seen)
+		}
+		c.stop(2)
+		c.cfgs[2] = working
+		c.start(2)
+		c.recovers("member-not-ready")
+	})
 }
 
 // A member with a certificate of another authority runs. The advice of both sides is to correct the files, which needs no
@@ -275,30 +288,32 @@ func TestDescribeRefusedCertificate(t *testing.T) {
 // The time at which a client has saved its snapshot moves back by three days.
 func TestDescribeOldSnapshot(t *testing.T) {
 	t.Parallel()
-	c := sampled(newCluster(t, 1)).run()
-	n := c.nodes[0]
-	maintenance := services.NewMaintenanceClient(connect(t, n))
-	save := func() {
-		stream, err := maintenance.Snapshot(t.Context(), new(rpcpb.SnapshotRequest))
-		for err == nil {
-			_, err = stream.Recv()
+	synctest.Test(t, func(t *testing.T) {
+		c := sampled(newCluster(t, 1)).run()
+		n := c.nodes[0]
+		maintenance := services.NewMaintenanceClient(connect(t, n))
+		save := func() {
+			stream, err := maintenance.Snapshot(t.Context(), new(rpcpb.SnapshotRequest))
+			for err == nil {
+				_, err = stream.Recv()
+			}
+			if !errors.Is(err, io.EOF) {
+				t.Fatal(err)
+			}
 		}
-		if !errors.Is(err, io.EOF) {
-			t.Fatal(err)
+		save()
+		c.recovers("no-backup")
+		first := n.report().Backups.SentUnixMs
+		n.AddToReports(func(r *coorddpb.MemberReport) {
+			if r.Backups.SentUnixMs == first {
+				r.Backups.SentUnixMs -= 72 * time.Hour.Milliseconds()
+			}
+		})
+		if f := c.finds(n, "no-backup", true); !strings.HasSuffix(f.Seen, "is 3 days old.") {
+			t.Error(f.Seen)
 		}
-	}
-	save()
-	c.recovers("no-backup")
-	first := n.report().Backups.SentUnixMs
-	n.AddToReports(func(r *coorddpb.MemberReport) {
-		if r.Backups.SentUnixMs == first {
-			r.Backups.SentUnixMs -= 72 * time.Hour.Milliseconds()
-		}
+		c.finds(n, "no-backup", false, save)
 	})
-	if f := c.finds(n, "no-backup", true); !strings.HasSuffix(f.Seen, "is 3 days old.") {
-		t.Error(f.Seen)
-	}
-	c.finds(n, "no-backup", false, save)
 }
 
 // connect returns a connection to the services of a member.
@@ -316,23 +331,25 @@ func connect(t *testing.T, n *Node) grpc.ClientConnInterface {
 // A member that does not know yet that authentication is on must not pass on what the others report.
 func TestDescribeBeforeUsersArrive(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	n, other := c.nodes[0], c.nodes[1]
-	conn := connect(t, n)
-	defer holdApplyLoop(t, n)()
-	for _, r := range []*requestpb.InternalRaftRequest{
-		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "root", Options: &authpb.UserAddOptions{NoPassword: true}}},
-		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
-		{AuthEnable: &rpcpb.AuthEnableRequest{}},
-	} {
-		_ = patiently(func() error { _, err := other.ChangeUsers(t.Context(), r); return err }) // a repetition fails
-	}
-	c.eventually("a refusal", func() error {
-		d, err := services.NewDiagnosticsClient(conn).Describe(t.Context(), new(coorddpb.DescribeRequest))
-		if status.Code(err) != codes.Unavailable {
-			return fmt.Errorf("%v, %w", d, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		n, other := c.nodes[0], c.nodes[1]
+		conn := connect(t, n)
+		defer holdApplyLoop(t, n)()
+		for _, r := range []*requestpb.InternalRaftRequest{
+			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "root", Options: &authpb.UserAddOptions{NoPassword: true}}},
+			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
+			{AuthEnable: &rpcpb.AuthEnableRequest{}},
+		} {
+			_ = patiently(func() error { _, err := other.ChangeUsers(t.Context(), r); return err }) // a repetition fails
 		}
-		return nil
+		c.eventually("a refusal", func() error {
+			d, err := services.NewDiagnosticsClient(conn).Describe(t.Context(), new(coorddpb.DescribeRequest))
+			if status.Code(err) != codes.Unavailable {
+				return fmt.Errorf("%v, %w", d, err)
+			}
+			return nil
+		})
 	})
 }
 

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/membership"
@@ -57,148 +58,146 @@ func (c *cluster) form(members ...int) {
 // place again, whether it is the leader or not. So do members one after another, until all are replaced.
 func TestFormAndReplace(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 3)
-	c.form(0, 1, 2)
-	put(t, c.nodes[0], "k", "v")
-	for i := range c.nodes {
-		c.stop(i)
-		c.wipe(i)
-		c.form(i)
-		list, err := c.nodes[i].MemberList(t.Context(), true)
-		if err != nil || len(list) != 3 {
-			t.Fatalf("%v, %v", list, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 3)
+		c.form(0, 1, 2)
+		put(t, c.nodes[0], "k", "v")
+		for i := range c.nodes {
+			c.stop(i)
+			c.wipe(i)
+			c.form(i)
+			list, err := c.nodes[i].MemberList(t.Context(), true)
+			if err != nil || len(list) != 3 {
+				t.Fatalf("%v, %v", list, err)
+			}
+			if got := get(t, c.nodes[i], "k", false); got != "v" {
+				t.Fatalf("m%d reads %q", i+1, got)
+			}
+			c.voters(3)
 		}
-		if got := get(t, c.nodes[i], "k", false); got != "v" {
-			t.Fatalf("m%d reads %q", i+1, got)
+		for i := range c.nodes { // a restart ignores the settings
+			c.stop(i)
+			c.cfgs[i].Join = []string{"dns://nowhere:1"}
 		}
-		c.voters(3)
-	}
-	for i := range c.nodes { // a restart ignores the settings
-		c.stop(i)
-		c.cfgs[i].Join = []string{"dns://nowhere:1"}
-	}
-	c.form(0, 1, 2)
-	put(t, c.nodes[0], "k", "w")
+		c.form(0, 1, 2)
+		put(t, c.nodes[0], "k", "w")
+	})
 }
 
 // Members find each other by a DNS name. At first it does not exist, and then it has only some of the
 // addresses.
 func TestFormByDNS(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 3)
-	_, port, err := net.SplitHostPort(c.cfgs[0].PeerListeners[0].Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ips := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
-	for i := range c.cfgs {
-		cfg := &c.cfgs[i]
-		if i > 0 {
-			_ = cfg.PeerListeners[0].Close()
-			ln, err := net.Listen("tcp", net.JoinHostPort(ips[i], port))
-			if err != nil {
-				t.Skipf("this system has only one loopback address: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 3)
+		const port = "2380"
+		ips := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+		for i := range c.cfgs {
+			cfg := &c.cfgs[i]
+			cfg.PeerListeners = nil
+			cfg.PeerURLs = []string{"http://" + net.JoinHostPort(ips[i], port)}
+			cfg.Join = []string{"dns://store.test:" + port}
+			calls := 0
+			cfg.LookupHost = func(_ context.Context, host string) ([]string, error) {
+				calls++
+				if host != "store.test" || calls < 3 {
+					return nil, errors.New("no such host")
+				}
+				return ips[:min(3, calls-3+i)], nil
 			}
-			cfg.PeerListeners = []net.Listener{ln}
 		}
-		cfg.PeerURLs = []string{"http://" + net.JoinHostPort(ips[i], port)}
-		cfg.Join = []string{"dns://store.test:" + port}
-		calls := 0
-		cfg.LookupHost = func(_ context.Context, host string) ([]string, error) {
-			calls++
-			if host != "store.test" || calls < 3 {
-				return nil, errors.New("no such host")
-			}
-			return ips[:min(3, calls-3+i)], nil
-		}
-	}
-	c.form(0, 1, 2)
-	put(t, c.nodes[0], "k", "v")
+		c.form(0, 1, 2)
+		put(t, c.nodes[0], "k", "v")
+	})
 }
 
 // No member without data can take the place of a healthy one, of one that is only down, or of one whose
 // address belongs to somebody else.
 func TestAdmission(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 3)
-	c.form(0, 1, 2)
-	put(t, c.nodes[0], "k", "v")
-	const other, down, id = 1, 2, 0x12345
-	refused := func(id uint64, url, want string) {
-		t.Helper()
-		for end := time.Now().Add(testWait); time.Now().Before(end); <-time.After(time.Millisecond) { // until a leader answers
-			for _, n := range c.nodes {
-				if n == nil {
-					continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 3)
+		c.form(0, 1, 2)
+		put(t, c.nodes[0], "k", "v")
+		const other, down, id = 1, 2, 0x12345
+		refused := func(id uint64, url, want string) {
+			t.Helper()
+			testbed.Until(t, "the answer of a leader", func() bool {
+				for _, n := range c.nodes {
+					if n == nil {
+						continue
+					}
+					_, err := n.Members.changes.Admit(t.Context(), id, []string{url})
+					if errors.Is(err, errs.ErrNotLeader) {
+						continue
+					}
+					if err == nil || !strings.Contains(err.Error(), want) {
+						t.Errorf("%s: got %v, want %q", url, err, want)
+					}
+					return true
 				}
-				_, err := n.Members.changes.Admit(t.Context(), id, []string{url})
-				if errors.Is(err, errs.ErrNotLeader) {
-					continue
-				}
-				if err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("%s: got %v, want %q", url, err, want)
-				}
-				return
+				return false
+			})
+		}
+		lobby := func(i int, id uint64) *peer.Lobby {
+			c.listen(i)
+			l := peer.NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+				return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: id, PeerUrls: c.cfgs[i].PeerURLs}}, nil
+			})
+			l.Serve(c.cfgs[i].PeerListeners[0])
+			return l
+		}
+		url := c.cfgs[down].PeerURLs[0]
+		refused(id, url, "belongs to cluster")
+		refused(c.nodes[other].ID(), url, membership.ErrTaken.Error())
+		refused(c.nodes[other].ID()&0xffff, url, membership.ErrTaken.Error())
+		refused(0, url, membership.ErrTaken.Error())
+		refused(id, "nonsense", "URL")
+		c.stop(down)
+		refused(id, url, "cannot be reached")
+		l := lobby(down, id+1)
+		refused(id, url, "another member answers")
+		if err := l.Close(); err != nil {
+			t.Error(err)
+		}
+		c.cfgs[down].PeerListeners = nil
+		if list, err := c.nodes[0].MemberList(t.Context(), true); err != nil || len(list) != 3 || !lists(list, url) {
+			t.Errorf("%v, %v", list, err)
+		}
+		c.ready(c.start(down)) // it was only down
+		c.stop(other)
+		c.cfgs[other].Join = nil
+		c.ready(c.start(other))
+		for _, n := range c.nodes {
+			if _, err := (peerService{n}).Join(t.Context(), &peerpb.JoinRequest{Id: id, PeerUrls: []string{"http://127.0.0.1:1"}}); err == nil {
+				t.Error("admitted a member that cannot be reached")
+			} else if n == c.nodes[other] && !strings.Contains(err.Error(), "coordd member add") {
+				t.Errorf("started without --join: %v", err)
 			}
 		}
-		t.Fatal("no leader")
-	}
-	lobby := func(i int, id uint64) *peer.Lobby {
-		c.listen(i)
-		l := peer.NewLobby(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-			return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: id, PeerUrls: c.cfgs[i].PeerURLs}}, nil
-		})
-		l.Serve(c.cfgs[i].PeerListeners[0])
-		return l
-	}
-	url := c.cfgs[down].PeerURLs[0]
-	refused(id, url, "belongs to cluster")
-	refused(c.nodes[other].ID(), url, membership.ErrTaken.Error())
-	refused(c.nodes[other].ID()&0xffff, url, membership.ErrTaken.Error())
-	refused(0, url, membership.ErrTaken.Error())
-	refused(id, "nonsense", "URL")
-	c.stop(down)
-	refused(id, url, "cannot be reached")
-	l := lobby(down, id+1)
-	refused(id, url, "another member answers")
-	if err := l.Close(); err != nil {
-		t.Error(err)
-	}
-	c.cfgs[down].PeerListeners = nil
-	if list, err := c.nodes[0].MemberList(t.Context(), true); err != nil || len(list) != 3 || !lists(list, url) {
-		t.Errorf("%v, %v", list, err)
-	}
-	c.ready(c.start(down)) // it was only down
-	c.stop(other)
-	c.cfgs[other].Join = nil
-	c.ready(c.start(other))
-	for _, n := range c.nodes {
-		if _, err := (peerService{n}).Join(t.Context(), &peerpb.JoinRequest{Id: id, PeerUrls: []string{"http://127.0.0.1:1"}}); err == nil {
-			t.Error("admitted a member that cannot be reached")
-		} else if n == c.nodes[other] && !strings.Contains(err.Error(), "coordd member add") {
-			t.Errorf("started without --join: %v", err)
-		}
-	}
+	})
 }
 
 // A member that was added without a vote gets none when it finds its cluster, nor when it has lost its files.
 func TestLearnerIsReplacedByLearner(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 1)
-	c.form(0)
-	i := c.newcomer()
-	if _, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[i].PeerURLs, true); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		c.form(i)
-		m := c.nodes[0].data.Members().Get(member.ID(c.nodes[i].ID()))
-		if m == nil || !m.IsLearner || m.AutoPromote {
-			t.Errorf("the new member is %+v", m)
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 1)
+		c.form(0)
+		i := c.newcomer()
+		if _, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[i].PeerURLs, true); err != nil {
+			t.Fatal(err)
 		}
-		c.stop(i)
-		c.wipe(i)
-	}
+		for range 2 {
+			c.form(i)
+			m := c.nodes[0].data.Members().Get(member.ID(c.nodes[i].ID()))
+			if m == nil || !m.IsLearner || m.AutoPromote {
+				t.Errorf("the new member is %+v", m)
+			}
+			c.stop(i)
+			c.wipe(i)
+		}
+	})
 }
 
 // lists reports whether a member has this peer URL.
@@ -209,23 +208,25 @@ func lists(members []*rpcpb.Member, url string) bool {
 // A member that waits for others ends when its context does.
 func TestFormingEnds(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 3)
-	ctx, cancel := context.WithCancel(t.Context())
-	asked := make(chan struct{}, 1)
-	c.cfgs[0].Join = []string{"dns://store.test:1"}
-	c.cfgs[0].LookupHost = func(context.Context, string) ([]string, error) {
-		select {
-		case asked <- struct{}{}:
-		default:
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 3)
+		ctx, cancel := context.WithCancel(t.Context())
+		asked := make(chan struct{}, 1)
+		c.cfgs[0].Join = []string{"dns://store.test:1"}
+		c.cfgs[0].LookupHost = func(context.Context, string) ([]string, error) {
+			select {
+			case asked <- struct{}{}:
+			default:
+			}
+			return nil, errors.New("no such host")
 		}
-		return nil, errors.New("no such host")
-	}
-	go func() { // ends with the question
-		<-asked
-		cancel()
-	}()
-	if _, err := Open(ctx, c.cfgs[0]); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
-	}
-	c.cfgs[0].PeerListeners = nil
+		go func() { // ends with the question
+			<-asked
+			cancel()
+		}()
+		if _, err := Open(ctx, c.cfgs[0]); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+		c.cfgs[0].PeerListeners = nil
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -66,115 +67,125 @@ func (c *cluster) waiting(i int) {
 // leader or only another member knows it. The cluster continues with the others.
 func TestWipedMemberTakesNoPart(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	put(t, c.nodes[0], "k", "v")
-	c.stop(2)
-	c.wipe(2)
-	c.refused(2)
-	c.refused(2)
-	put(t, c.nodes[0], "k", "w")
-	c.stop(0) // who is left knows, and has no leader
-	c.refused(2)
-	c.ready(c.start(0))
-	if got := get(t, c.nodes[1], "k", false); got != "w" {
-		t.Errorf("read %q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		put(t, c.nodes[0], "k", "v")
+		c.stop(2)
+		c.wipe(2)
+		c.refused(2)
+		c.refused(2)
+		put(t, c.nodes[0], "k", "w")
+		c.stop(0) // who is left knows, and has no leader
+		c.refused(2)
+		c.ready(c.start(0))
+		if got := get(t, c.nodes[1], "k", false); got != "w" {
+			t.Errorf("read %q", got)
+		}
+	})
 }
 
 // If all others in its configuration were replaced, such a member learns from those that call it what has happened.
 func TestWipedMemberWithOldConfiguration(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 2).run()
-	c.join()
-	i := c.join()
-	c.eventually("remove", func() error {
-		_, err := c.nodes[i].MemberRemove(t.Context(), c.nodes[0].ID())
-		return err
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2).run()
+		c.join()
+		i := c.join()
+		c.eventually("remove", func() error {
+			_, err := c.nodes[i].MemberRemove(t.Context(), c.nodes[0].ID())
+			return err
+		})
+		c.ended(0)
+		c.stop(1)
+		c.wipe(1)
+		c.refused(1)
+		put(t, c.nodes[i], "k", "v")
 	})
-	c.ended(0)
-	c.stop(1)
-	c.wipe(1)
-	c.refused(1)
-	put(t, c.nodes[i], "k", "v")
 }
 
 // A new cluster starts with a majority of its members. A late member takes part when a leader
 // confirms that it is new. Without a leader, it waits.
 func TestLateFounder(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	c.start(0)
-	c.waiting(0)
-	c.start(1)
-	c.ready(c.nodes[0])
-	c.ready(c.nodes[1])
-	put(t, c.nodes[0], "k", "v")
-	c.stop(1)
-	c.start(2)
-	c.waiting(2)
-	c.start(1)
-	c.ready(c.nodes[1])
-	c.ready(c.nodes[2])
-	if got := get(t, c.nodes[2], "k", false); got != "v" {
-		t.Errorf("read %q", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(0)
+		c.waiting(0)
+		c.start(1)
+		c.ready(c.nodes[0])
+		c.ready(c.nodes[1])
+		put(t, c.nodes[0], "k", "v")
+		c.stop(1)
+		c.start(2)
+		c.waiting(2)
+		c.start(1)
+		c.ready(c.nodes[1])
+		c.ready(c.nodes[2])
+		if got := get(t, c.nodes[2], "k", false); got != "v" {
+			t.Errorf("read %q", got)
+		}
+	})
 }
 
 // A founding member that stops before it has stored anything can start again.
 func TestFounderStartedAgain(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	c.start(0)
-	c.waiting(0)
-	c.stop(0)
-	c.run()
-	for i := range c.nodes {
-		c.stop(i)
-	}
-	c.run()
-	put(t, c.nodes[0], "k", "v")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.start(0)
+		c.waiting(0)
+		c.stop(0)
+		c.run()
+		for i := range c.nodes {
+			c.stop(i)
+		}
+		c.run()
+		put(t, c.nodes[0], "k", "v")
+	})
 }
 
 // TestFoundingBesideAnotherCluster starts one member alone. Two new members that list it as the third must not
 // found a second cluster, and the first member logs that they have tried.
 func TestFoundingBesideAnotherCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	logged, logs := observer.New(zap.WarnLevel)
-	c.cfgs[0].InitialCluster = "m1=" + c.cfgs[0].PeerURLs[0]
-	c.cfgs[0].Logger = zap.New(logged)
-	old := c.start(0)
-	c.ready(old)
-	put(t, old, "k", "v")
-	c.start(1)
-	c.start(2)
-	for i, n := range c.nodes[1:] {
-		select {
-		case <-n.Done():
-		case <-n.Ready():
-			t.Fatal("there are two clusters")
-		case <-time.After(testWait):
-			t.Fatal("the new member does not end")
-		}
-		err := n.Close()
-		ids := []string{member.ID(old.ClusterID()).String(), member.ID(n.ClusterID()).String()}
-		for _, part := range append(ids, c.cfgs[0].PeerURLs[0], "InitialCluster") {
-			if err == nil || !strings.Contains(err.Error(), part) {
-				t.Errorf("the error does not contain %s: %v", part, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		logged, logs := observer.New(zap.WarnLevel)
+		c.cfgs[0].InitialCluster = "m1=" + c.cfgs[0].PeerURLs[0]
+		c.cfgs[0].Logger = zap.New(logged)
+		old := c.start(0)
+		c.ready(old)
+		put(t, old, "k", "v")
+		c.start(1)
+		c.start(2)
+		for i, n := range c.nodes[1:] {
+			select {
+			case <-n.Done():
+			case <-n.Ready():
+				t.Fatal("there are two clusters")
+			case <-time.After(testWait):
+				t.Fatal("the new member does not end")
 			}
-		}
-		text := ""
-		for _, e := range logs.All() {
-			text += fmt.Sprintln(e.Message, e.ContextMap())
-		}
-		for _, id := range ids {
-			if !strings.Contains(text, id) {
-				t.Errorf("the log of the running member does not contain %s:\n%s", id, text)
+			err := n.Close()
+			ids := []string{member.ID(old.ClusterID()).String(), member.ID(n.ClusterID()).String()}
+			for _, part := range append(ids, c.cfgs[0].PeerURLs[0], "InitialCluster") {
+				if err == nil || !strings.Contains(err.Error(), part) {
+					t.Errorf("the error does not contain %s: %v", part, err)
+				}
 			}
+			text := ""
+			for _, e := range logs.All() {
+				text += fmt.Sprintln(e.Message, e.ContextMap())
+			}
+			for _, id := range ids {
+				if !strings.Contains(text, id) {
+					t.Errorf("the log of the running member does not contain %s:\n%s", id, text)
+				}
+			}
+			c.nodes[i+1], c.cfgs[i+1].PeerListeners = nil, nil
 		}
-		c.nodes[i+1], c.cfgs[i+1].PeerListeners = nil, nil
-	}
-	put(t, old, "k", "w")
+		put(t, old, "k", "w")
+	})
 }
 
 // secure makes the members use TLS with certificates on both sides.
@@ -204,7 +215,7 @@ func (c *cluster) secure() {
 		trusted.AppendCertsFromPEM(authority)
 		c.servedInMemory = &tls.Config{
 			Certificates: []tls.Certificate{cert}, ClientCAs: trusted, ClientAuth: tls.RequireAndVerifyClientCert,
-			NextProtos: []string{"h2", "http/1.1"},
+			NextProtos: []string{"http/1.1", "h2"}, // in the order that transport.Split needs
 		}
 	}
 	for i := range c.cfgs {
@@ -232,53 +243,55 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 		"created without an address": {listed: true, first: "http://in-process:2380"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 3)
-			if !x.listed {
-				c.secure()
-			}
-			all, urls := c.cfgs[0].InitialCluster, c.cfgs[0].PeerURLs
-			if x.first != "" {
-				c.cfgs[0].PeerURLs = []string{x.first}
-			}
-			c.cfgs[0].InitialCluster = "m1=" + c.cfgs[0].PeerURLs[0]
-			c.ready(c.start(0))
-			c.cfgs[0].PeerURLs = urls
-			put(t, c.nodes[0], "k", "v")
-			c.stop(0)
-			for i := 1; i < 3; i++ {
-				c.start(i)
-			}
-			for _, n := range c.nodes[1:] {
-				c.ready(n)
-			}
-			put(t, c.nodes[1], "k", "other")
-			tick := c.cfgs[0].Tick
-			c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
-			if x.listed {
-				c.cfgs[0].InitialCluster = all
-			}
-			for range 2 { // at each start
-				old := c.start(0)
-				c.aside(0, member.ID(old.ClusterID()).String(), member.ID(c.nodes[1].ClusterID()).String())
-				select {
-				case <-old.Ready():
-					if x.listed {
-						t.Error("the member was ready before it stood aside")
-					}
-				default:
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3)
+				if !x.listed {
+					c.secure()
 				}
+				all, urls := c.cfgs[0].InitialCluster, c.cfgs[0].PeerURLs
+				if x.first != "" {
+					c.cfgs[0].PeerURLs = []string{x.first}
+				}
+				c.cfgs[0].InitialCluster = "m1=" + c.cfgs[0].PeerURLs[0]
+				c.ready(c.start(0))
+				c.cfgs[0].PeerURLs = urls
+				put(t, c.nodes[0], "k", "v")
 				c.stop(0)
-			}
-			put(t, c.nodes[1], "k", "w")
-			c.cfgs[0].Tick = tick
-			// Without the other cluster, an operator lets the member continue with its data.
-			c.stop(1)
-			c.stop(2)
-			c.overrule(0)
-			c.ready(c.start(0))
-			if got := get(t, c.nodes[0], "k", false); got != "v" {
-				t.Errorf("read %q", got)
-			}
+				for i := 1; i < 3; i++ {
+					c.start(i)
+				}
+				for _, n := range c.nodes[1:] {
+					c.ready(n)
+				}
+				put(t, c.nodes[1], "k", "other")
+				tick := c.cfgs[0].Tick
+				c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
+				if x.listed {
+					c.cfgs[0].InitialCluster = all
+				}
+				for range 2 { // at each start
+					old := c.start(0)
+					c.aside(0, member.ID(old.ClusterID()).String(), member.ID(c.nodes[1].ClusterID()).String())
+					select {
+					case <-old.Ready():
+						if x.listed {
+							t.Error("the member was ready before it stood aside")
+						}
+					default:
+					}
+					c.stop(0)
+				}
+				put(t, c.nodes[1], "k", "w")
+				c.cfgs[0].Tick = tick
+				// Without the other cluster, an operator lets the member continue with its data.
+				c.stop(1)
+				c.stop(2)
+				c.overrule(0)
+				c.ready(c.start(0))
+				if got := get(t, c.nodes[0], "k", false); got != "v" {
+					t.Errorf("read %q", got)
+				}
+			})
 		})
 	}
 }
@@ -287,68 +300,70 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 // That must not stop a member that is alone in its cluster.
 func TestClaimWithoutCertificate(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	logged, logs := observer.New(zap.WarnLevel)
-	c.cfgs[0].Logger = zap.New(logged)
-	c.foundAlone()
-	c.stop(0)
-	c.start(1)
-	c.ready(c.start(2))
-	put(t, c.nodes[2], "k", "v")
-	n := c.start(0)
-	for end := time.Now().Add(testWait); logs.FilterMessageSnippet("this member continues").Len() == 0; <-time.After(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("it logs no warning: %v", logs.All())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		logged, logs := observer.New(zap.WarnLevel)
+		c.cfgs[0].Logger = zap.New(logged)
+		c.foundAlone()
+		c.stop(0)
+		c.start(1)
+		c.ready(c.start(2))
+		put(t, c.nodes[2], "k", "v")
+		n := c.start(0)
+		testbed.Until(t, "a warning", func() bool { return logs.FilterMessageSnippet("this member continues").Len() > 0 })
+		select {
+		case <-n.Done():
+			t.Errorf("the member has stopped: %v", n.Err())
+		case <-time.After(5 * n.ElectionTimeout()):
 		}
-	}
-	select {
-	case <-n.Done():
-		t.Errorf("the member has stopped: %v", n.Err())
-	case <-time.After(5 * n.ElectionTimeout()):
-	}
-	put(t, n, "k", "v")
+		put(t, n, "k", "v")
+	})
 }
 
 // A cluster continues, and its members can restart, while members of another cluster call them.
 func TestStrangersDoNotStopCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	put(t, c.nodes[0], "k", "v")
-	// The strangers list a member of the cluster, which is down while they create their own.
-	strangers := newCluster(t, 3)
-	ln := strangers.cfgs[0].PeerListeners[0]
-	strangers.cfgs[0].PeerListeners = nil
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for i := range strangers.cfgs {
-		cfg := &strangers.cfgs[i]
-		cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, strangers.cfgs[0].PeerURLs[0], c.cfgs[0].PeerURLs[0])
-	}
-	c.stop(0)
-	for i := 1; i < 3; i++ {
-		strangers.start(i)
-	}
-	strangers.ready(strangers.nodes[1])
-	strangers.ready(strangers.nodes[2])
-	for i := range c.nodes {
-		c.stop(i)
-		c.ready(c.start(i))
-	}
-	put(t, c.nodes[0], "k", "w")
-	put(t, strangers.nodes[1], "k", "x")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		put(t, c.nodes[0], "k", "v")
+		// The strangers list a member of the cluster, which is down while they create their own.
+		strangers := c.another(3)
+		ln := strangers.cfgs[0].PeerListeners[0]
+		strangers.cfgs[0].PeerListeners = nil
+		if err := ln.Close(); err != nil {
+			t.Fatal(err)
+		}
+		for i := range strangers.cfgs {
+			cfg := &strangers.cfgs[i]
+			cfg.InitialCluster = strings.ReplaceAll(cfg.InitialCluster, strangers.cfgs[0].PeerURLs[0], c.cfgs[0].PeerURLs[0])
+		}
+		c.stop(0)
+		for i := 1; i < 3; i++ {
+			strangers.start(i)
+		}
+		strangers.ready(strangers.nodes[1])
+		strangers.ready(strangers.nodes[2])
+		for i := range c.nodes {
+			c.stop(i)
+			c.ready(c.start(i))
+		}
+		put(t, c.nodes[0], "k", "w")
+		put(t, strangers.nodes[1], "k", "x")
+	})
 }
 
 // A member ignores its own answer if the URLs of its peers lead to itself.
 func TestFounderThatFindsItself(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	own := strings.TrimPrefix(c.cfgs[0].PeerURLs[0], "http://")
-	c.cfgs[0].PeerDialer = func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", own)
-	}
-	c.start(0)
-	c.waiting(0)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		own, dial := strings.TrimPrefix(c.cfgs[0].PeerURLs[0], "http://"), c.cfgs[0].PeerDialer
+		c.cfgs[0].PeerDialer = func(ctx context.Context, _ string) (net.Conn, error) {
+			return dial(ctx, own)
+		}
+		c.start(0)
+		c.waiting(0)
+	})
 }
 
 // deaf is a Raft that ignores append messages until hears is set.
@@ -367,32 +382,28 @@ func (d deaf) Step(msgs []*raftpb.Message) {
 // A member is published only when its own log has entries, even if it knows the leader before that.
 func TestPublishedMeansStored(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	var hears atomic.Bool
-	c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {
-		p.Raft = deaf{p.Raft, &hears}
-		return peer.New(p)
-	}
-	c.start(0)
-	c.start(1)
-	c.ready(c.nodes[0])
-	c.ready(c.nodes[1])
-	late := c.start(2)
-	for changed := late.leadership.changed(); late.Leader() == 0; changed = late.leadership.changed() {
-		select {
-		case <-changed:
-		case <-time.After(testWait):
-			t.Fatal("it hears of no leader")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		var hears atomic.Bool
+		c.cfgs[2].NewTransport = func(p peer.Config) (Transport, error) {
+			p.Raft = deaf{p.Raft, &hears}
+			return peer.New(p)
 		}
-	}
-	select {
-	case <-late.Ready():
-		t.Error("it is ready with nothing in its log")
-	case <-time.After(5 * late.ElectionTimeout()):
-	}
-	if m := c.nodes[0].members.Get(late.ID()); m.Name != "" {
-		t.Errorf("it is known as %s and has nothing in its log", m.Name)
-	}
-	hears.Store(true)
-	c.ready(late)
+		c.start(0)
+		c.start(1)
+		c.ready(c.nodes[0])
+		c.ready(c.nodes[1])
+		late := c.start(2)
+		testbed.Until(t, "a leader", func() bool { return late.Leader() != 0 })
+		select {
+		case <-late.Ready():
+			t.Error("it is ready with nothing in its log")
+		case <-time.After(5 * late.ElectionTimeout()):
+		}
+		if m := c.nodes[0].members.Get(late.ID()); m.Name != "" {
+			t.Errorf("it is known as %s and has nothing in its log", m.Name)
+		}
+		hears.Store(true)
+		c.ready(late)
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -95,114 +96,124 @@ func wantAlarm(t *testing.T, n *Node, typ rpcpb.AlarmType) {
 // A member may stand aside before and after it was ready. Then no path leads to its data.
 func TestAnswersAside(t *testing.T) {
 	t.Parallel()
-	const reason = "another cluster serves"
-	c := newCluster(t, 1)
-	var aside atomic.Value
-	aside.Store(reason)
-	c.cfgs[0].tuning.standing = func() (string, string) { return aside.Load().(string), "" }
-	n, ctx := c.start(0), within(t, testWait)
-	c.wantAnswers(n, answers{reason: reason})
-	if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_stands_aside") != 1 {
-		t.Error("the metrics do not show it")
-	}
-	aside.Store("")
-	c.ready(n)
-	id := grant(t, n, 600)
-	stream := n.Hub().Open(watch.StreamOptions{})
-	defer stream.Close()
-
-	aside.Store(reason)
-	second := func(_ any, err error) error { return err }
-	for name, err := range map[string]error{
-		"Range":      second(n.Range(ctx, &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, nil)),
-		"Txn":        second(n.Txn(ctx, &rpcpb.TxnRequest{})),
-		"Put":        second(n.Put(ctx, putRequest("k", "v"))),
-		"Snapshot":   second(n.Snapshot(ctx)),
-		"Grant":      second(n.Leases().LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{TTL: 5})),
-		"Renew":      second(n.Leases().LeaseRenew(ctx, id)),
-		"TimeToLive": second(n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: id})),
-		"Leases":     second(n.Leases().LeaseLeases(ctx)),
-	} {
-		if !errs.IsRefusal(err) || !strings.Contains(err.Error(), reason) {
-			t.Errorf("%s: %v", name, err)
+	synctest.Test(t, func(t *testing.T) {
+		const reason = "another cluster serves"
+		c := newCluster(t, 1)
+		var aside atomic.Value
+		aside.Store(reason)
+		c.cfgs[0].tuning.standing = func() (string, string) { return aside.Load().(string), "" }
+		n, ctx := c.start(0), within(t, testWait)
+		c.wantAnswers(n, answers{reason: reason})
+		if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_stands_aside") != 1 {
+			t.Error("the metrics do not show it")
 		}
-	}
-	if _, err := stream.Next(ctx); !errors.Is(err, watch.ErrHubClosed) {
-		t.Errorf("a watch: %v", err)
-	}
-	c.wantAnswers(n, answers{reason: reason})
-	aside.Store("")
-	c.wantAnswers(n, fine)
+		aside.Store("")
+		c.ready(n)
+		id := grant(t, n, 600)
+		stream := n.Hub().Open(watch.StreamOptions{})
+		defer stream.Close()
+
+		aside.Store(reason)
+		second := func(_ any, err error) error { return err }
+		for name, err := range map[string]error{
+			"Range":      second(n.Range(ctx, &rpcpb.RangeRequest{Key: []byte("k"), Serializable: true}, nil)),
+			"Txn":        second(n.Txn(ctx, &rpcpb.TxnRequest{})),
+			"Put":        second(n.Put(ctx, putRequest("k", "v"))),
+			"Snapshot":   second(n.Snapshot(ctx)),
+			"Grant":      second(n.Leases().LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{TTL: 5})),
+			"Renew":      second(n.Leases().LeaseRenew(ctx, id)),
+			"TimeToLive": second(n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: id})),
+			"Leases":     second(n.Leases().LeaseLeases(ctx)),
+		} {
+			if !errs.IsRefusal(err) || !strings.Contains(err.Error(), reason) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if _, err := stream.Next(ctx); !errors.Is(err, watch.ErrHubClosed) {
+			t.Errorf("a watch: %v", err)
+		}
+		c.wantAnswers(n, answers{reason: reason})
+		aside.Store("")
+		c.wantAnswers(n, fine)
+	})
 }
 
 // The alarm SPLIT is local, and the member continues to serve.
 func TestAnswersSplit(t *testing.T) {
 	t.Parallel()
-	c, reg := newCluster(t, 1), prometheus.NewRegistry()
-	c.cfgs[0].Registerer = reg
-	c.cfgs[0].tuning.standing = func() (string, string) { return "", "two clusters" }
-	n := c.run().nodes[0]
-	put(t, n, "k", "v")
-	c.wantAnswers(n, answers{ready: true, reads: true, reason: "alarm:SPLIT (two clusters)"})
-	for _, action := range []rpcpb.AlarmRequest_AlarmAction{rpcpb.AlarmRequest_ACTIVATE, rpcpb.AlarmRequest_DEACTIVATE} {
-		if _, err := n.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: action, MemberID: n.id, Alarm: rpcpb.AlarmType_SPLIT}); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		c, reg := newCluster(t, 1), prometheus.NewRegistry()
+		c.cfgs[0].Registerer = reg
+		c.cfgs[0].tuning.standing = func() (string, string) { return "", "two clusters" }
+		n := c.run().nodes[0]
+		put(t, n, "k", "v")
+		c.wantAnswers(n, answers{ready: true, reads: true, reason: "alarm:SPLIT (two clusters)"})
+		for _, action := range []rpcpb.AlarmRequest_AlarmAction{rpcpb.AlarmRequest_ACTIVATE, rpcpb.AlarmRequest_DEACTIVATE} {
+			if _, err := n.Alarm(t.Context(), &rpcpb.AlarmRequest{Action: action, MemberID: n.id, Alarm: rpcpb.AlarmType_SPLIT}); err != nil {
+				t.Error(err)
+			}
+			wantAlarm(t, n, rpcpb.AlarmType_SPLIT)
 		}
-		wantAlarm(t, n, rpcpb.AlarmType_SPLIT)
-	}
-	if got := gathered(t, reg, "etcd_debugging_server_alarms"); got != 1 {
-		t.Errorf("the metrics show %v alarms", got)
-	}
+		if got := gathered(t, reg, "etcd_debugging_server_alarms"); got != 1 {
+			t.Errorf("the metrics show %v alarms", got)
+		}
+	})
 }
 
 // A single member finds damage at its next scrub. It serves what it has, and is not healthy.
 func TestAnswersDamagedAlone(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	const often = 10 * time.Millisecond
-	c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
-	n := c.run().nodes[0]
-	put(t, n, "k", strings.Repeat("some value", 500))
-	if err := n.applier.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	changeFile(t, n.data.File().Path(), "some value", "same value")
-	c.wantAnswers(n, answers{reads: true, reason: "restore the cluster"})
-	wantAlarm(t, n, rpcpb.AlarmType_CORRUPT)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		const often = 10 * time.Millisecond
+		c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
+		n := c.run().nodes[0]
+		put(t, n, "k", strings.Repeat("some value", 500))
+		if err := n.applier.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		changeFile(t, n.data.File().Path(), "some value", "same value")
+		c.wantAnswers(n, answers{reads: true, reason: "restore the cluster"})
+		wantAlarm(t, n, rpcpb.AlarmType_CORRUPT)
+	})
 }
 
 // Members answer during a repair, without a leader, and after a start without a quorum.
 func TestAnswersWithoutService(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	c.cfgs[2].tuning.repair = time.Hour
-	n := c.run().nodes[2]
-	n.data.Suspect(&replica.Damage{File: n.data.File(), Err: backend.ErrChanged})
-	c.wantAnswers(n, answers{reason: "being replaced"})
-	c.stop(2)
-	c.stop(1)
-	c.wantAnswers(c.nodes[0], answers{reads: true, reason: "no leader"})
-	c.stop(0)
-	c.wantAnswers(c.start(0), answers{reason: errs.NotReady})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.cfgs[2].tuning.repair = time.Hour
+		n := c.run().nodes[2]
+		n.data.Suspect(&replica.Damage{File: n.data.File(), Err: backend.ErrChanged})
+		c.wantAnswers(n, answers{reason: "being replaced"})
+		c.stop(2)
+		c.stop(1)
+		c.wantAnswers(c.nodes[0], answers{reads: true, reason: "no leader"})
+		c.stop(0)
+		c.wantAnswers(c.start(0), answers{reason: errs.NotReady})
+	})
 }
 
 // A new voter is ready when it has its vote. A learner answers health checks.
 func TestAnswersOfNewMember(t *testing.T) {
 	t.Parallel()
-	for _, learner := range []bool{false, true} {
-		c := newCluster(t, 2)
-		c.cfgs[0].InitialCluster, c.cfgs[1].NewCluster = "m1="+c.cfgs[0].PeerURLs[0], false
-		c.cfgs[0].ElectionTicks = 20 // the leader promotes twice in this time
-		c.ready(c.start(0))
-		if _, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[1].PeerURLs, learner); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, learner := range []bool{false, true} {
+			c := newCluster(t, 2)
+			c.cfgs[0].InitialCluster, c.cfgs[1].NewCluster = "m1="+c.cfgs[0].PeerURLs[0], false
+			c.cfgs[0].ElectionTicks = 20 // the leader promotes twice in this time
+			c.ready(c.start(0))
+			if _, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[1].PeerURLs, learner); err != nil {
+				t.Fatal(err)
+			}
+			n := c.start(1)
+			if c.ready(n); n.IsLearner() != learner {
+				t.Errorf("added as a learner: %v, ready as one: %v", learner, n.IsLearner())
+			}
+			c.wantAnswers(n, answers{ready: !learner, healthy: true, reads: true})
 		}
-		n := c.start(1)
-		if c.ready(n); n.IsLearner() != learner {
-			t.Errorf("added as a learner: %v, ready as one: %v", learner, n.IsLearner())
-		}
-		c.wantAnswers(n, answers{ready: !learner, healthy: true, reads: true})
-	}
+	})
 }
 
 // stuckCluster starts three members whose disks "WAL" and "data file" can hang.
@@ -235,37 +246,39 @@ func TestHangingDisk(t *testing.T) {
 	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
-			c, disks := stuckCluster(t)
-			n := c.leader()
-			i := slices.Index(c.nodes, n)
-			writeUntil(t, n, disks[i].stick(disk))
-			if disk == "WAL" { // Raft cannot see this request, so the client may repeat it
-				for err := error(nil); err == nil; { // the first write that hangs may be one in the background
-					_, err = n.Put(within(t, 100*time.Millisecond), putRequest("k", "v"))
+			synctest.Test(t, func(t *testing.T) {
+				c, disks := stuckCluster(t)
+				n := c.leader()
+				i := slices.Index(c.nodes, n)
+				writeUntil(t, n, disks[i].stick(disk))
+				if disk == "WAL" { // Raft cannot see this request, so the client may repeat it
+					for err := error(nil); err == nil; { // the first write that hangs may be one in the background
+						_, err = n.Put(within(t, 100*time.Millisecond), putRequest("k", "v"))
+					}
+					_, err := n.Put(t.Context(), putRequest("refused", "v"))
+					if !errs.IsRefusal(err) {
+						t.Errorf("a waiting write: %v", err)
+					}
 				}
-				_, err := n.Put(t.Context(), putRequest("refused", "v"))
-				if !errs.IsRefusal(err) {
-					t.Errorf("a waiting write: %v", err)
+				c.wantAnswers(n, answers{reason: "the disk with the " + disk})
+				c.eventually("another leader", func() error {
+					if n.Status().Leader != 0 || c.leader() == n {
+						return errors.New("still leads")
+					}
+					return nil
+				})
+				if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_disk_hangs") != 1 {
+					t.Error("the metrics do not show it")
 				}
-			}
-			c.wantAnswers(n, answers{reason: "the disk with the " + disk})
-			c.eventually("another leader", func() error {
-				if n.Status().Leader != 0 || c.leader() == n {
-					return errors.New("still leads")
-				}
-				return nil
-			})
-			if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_disk_hangs") != 1 {
-				t.Error("the metrics do not show it")
-			}
-			disks[i].free()
-			c.wantAnswers(n, fine)
-			c.eventually("a read", func() error {
-				res, err := n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("refused"), CountOnly: true}, nil)
-				if res.Count > 0 {
-					t.Error("a refused write was applied")
-				}
-				return err
+				disks[i].free()
+				c.wantAnswers(n, fine)
+				c.eventually("a read", func() error {
+					res, err := n.Range(t.Context(), &rpcpb.RangeRequest{Key: []byte("refused"), CountOnly: true}, nil)
+					if res.Count > 0 {
+						t.Error("a refused write was applied")
+					}
+					return err
+				})
 			})
 		})
 	}
@@ -276,15 +289,17 @@ func TestAllDisksHang(t *testing.T) {
 	t.Parallel()
 	for _, disk := range []string{"WAL", "data file"} {
 		t.Run(disk, func(t *testing.T) {
-			c, disks := stuckCluster(t)
-			n, first := c.leader(), (<-chan struct{})(nil)
-			for i := range disks {
-				if reached := disks[i].stick(disk); c.nodes[i] == n {
-					first = reached
+			synctest.Test(t, func(t *testing.T) {
+				c, disks := stuckCluster(t)
+				n, first := c.leader(), (<-chan struct{})(nil)
+				for i := range disks {
+					if reached := disks[i].stick(disk); c.nodes[i] == n {
+						first = reached
+					}
 				}
-			}
-			writeUntil(t, n, first)
-			c.wantAnswers(n, answers{reads: true, reason: "the disk with the " + disk})
+				writeUntil(t, n, first)
+				c.wantAnswers(n, answers{reads: true, reason: "the disk with the " + disk})
+			})
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -238,45 +239,49 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 func TestSingleNodeKeepsWhatItAcknowledged(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1).run()
-	for i := range 50 {
-		put(t, c.nodes[0], fmt.Sprint("k", i), fmt.Sprint(i))
-	}
-	c.stop(0)
-	n := c.start(0)
-	c.ready(n)
-	for i := range 50 {
-		if got := get(t, n, fmt.Sprint("k", i), false); got != fmt.Sprint(i) {
-			t.Fatalf("k%d = %q after a restart", i, got)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1).run()
+		for i := range 50 {
+			put(t, c.nodes[0], fmt.Sprint("k", i), fmt.Sprint(i))
 		}
-	}
-	if rev := put(t, n, "k", "v"); rev != 52 {
-		t.Errorf("revision %d after 51 puts, want 52", rev)
-	}
+		c.stop(0)
+		n := c.start(0)
+		c.ready(n)
+		for i := range 50 {
+			if got := get(t, n, fmt.Sprint("k", i), false); got != fmt.Sprint(i) {
+				t.Fatalf("k%d = %q after a restart", i, got)
+			}
+		}
+		if rev := put(t, n, "k", "v"); rev != 52 {
+			t.Errorf("revision %d after 51 puts, want 52", rev)
+		}
+	})
 }
 
 func TestThreeNodesAgree(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	for i := range 30 {
-		put(t, c.nodes[i%3], fmt.Sprint("k", i), fmt.Sprint(i))
-		if got := get(t, c.nodes[(i+1)%3], fmt.Sprint("k", i), false); got != fmt.Sprint(i) {
-			t.Fatalf("k%d = %q at another member", i, got)
-		}
-	}
-	leader := c.leader()
-	for i, n := range c.nodes {
-		if n == leader {
-			c.stop(i)
-			rest := c.nodes[(i+1)%3]
-			put(t, rest, "after", "1")
-			back := c.start(i)
-			c.ready(back)
-			if got := get(t, back, "after", false); got != "1" {
-				t.Errorf("the member that was away reads %q", got)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		for i := range 30 {
+			put(t, c.nodes[i%3], fmt.Sprint("k", i), fmt.Sprint(i))
+			if got := get(t, c.nodes[(i+1)%3], fmt.Sprint("k", i), false); got != fmt.Sprint(i) {
+				t.Fatalf("k%d = %q at another member", i, got)
 			}
 		}
-	}
+		leader := c.leader()
+		for i, n := range c.nodes {
+			if n == leader {
+				c.stop(i)
+				rest := c.nodes[(i+1)%3]
+				put(t, rest, "after", "1")
+				back := c.start(i)
+				c.ready(back)
+				if got := get(t, back, "after", false); got != "1" {
+					t.Errorf("the member that was away reads %q", got)
+				}
+			}
+		}
+	})
 }
 
 func decodeRow(t *testing.T, row []byte) *kvpb.KeyValue {

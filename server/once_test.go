@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -14,31 +15,35 @@ import (
 // Members of older releases would stop at an entry with an id.
 func TestNoIDsBelowLevel(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.cfgs[0].MaxFormatLevel = member.OriginLevel
-	n := c.run().nodes[0]
-	if offer := n.BeginWrites(); offer.Origin != 0 {
-		t.Errorf("offer %v", offer)
-	}
-	for id, want := range map[outcome.ID]error{{Key: "a"}: errs.ErrIdempotencyKeyUnsupported, {Write: new(coorddpb.WriteID)}: errs.ErrOutcomeDropped} {
-		if _, err := n.Put(outcome.NewContext(t.Context(), id), putRequest("k", "v")); !errors.Is(err, want) {
-			t.Errorf("got %v, want %v", err, want)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.cfgs[0].MaxFormatLevel = member.OriginLevel
+		n := c.run().nodes[0]
+		if offer := n.BeginWrites(); offer.Origin != 0 {
+			t.Errorf("offer %v", offer)
 		}
-	}
+		for id, want := range map[outcome.ID]error{{Key: "a"}: errs.ErrIdempotencyKeyUnsupported, {Write: new(coorddpb.WriteID)}: errs.ErrOutcomeDropped} {
+			if _, err := n.Put(outcome.NewContext(t.Context(), id), putRequest("k", "v")); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+	})
 }
 
 // An id takes nothing from the size that a request may have.
 func TestLargestRequestWithID(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.cfgs[0].MaxRequestBytes = 1000
-	n := c.run().nodes[0]
-	c.raised(n)
-	r := &rpcpb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
-	for _, err := n.Put(t.Context(), r); errors.Is(err, errs.ErrRequestTooLarge); _, err = n.Put(t.Context(), r) {
-		r.Value = r.Value[1:]
-	}
-	if _, err := n.Put(outcome.NewContext(t.Context(), outcome.ID{Key: "a"}), r); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.cfgs[0].MaxRequestBytes = 1000
+		n := c.run().nodes[0]
+		c.raised(n)
+		r := &rpcpb.PutRequest{Key: []byte("k"), Value: make([]byte, 1000)}
+		for _, err := n.Put(t.Context(), r); errors.Is(err, errs.ErrRequestTooLarge); _, err = n.Put(t.Context(), r) {
+			r.Value = r.Value[1:]
+		}
+		if _, err := n.Put(outcome.NewContext(t.Context(), outcome.ID{Key: "a"}), r); err != nil {
+			t.Error(err)
+		}
+	})
 }

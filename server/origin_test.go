@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -27,35 +28,39 @@ import (
 func TestFoundedTwice(t *testing.T) {
 	t.Parallel()
 	t.Run("empty", func(t *testing.T) {
-		testFoundedTwice(t, newCluster(t, 3), func(int) {})
+		synctest.Test(t, func(t *testing.T) {
+			testFoundedTwice(t, newCluster(t, 3), func(int) {})
+		})
 	})
 	t.Run("restored", func(t *testing.T) {
-		c := newCluster(t, 3).run()
-		put(t, c.nodes[0], "old", "v")
-		file := filepath.Join(t.TempDir(), "backup.db")
-		image, err := c.nodes[0].Contents.Snapshot(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(snapshot.Write(file, func(w io.Writer) error { return snapshot.WriteSum(w, image) }), image.Close()); err != nil {
-			t.Fatal(err)
-		}
-		for i := range c.nodes {
-			c.stop(i)
-			c.wipe(i)
-		}
-		testFoundedTwice(t, c, func(i int) {
-			_, err := snapshot.Restore(snapshot.Restoring{
-				Path: file, Dir: datadir.Dir{Root: c.cfgs[i].DataDir}, Name: c.cfgs[i].Name,
-				PeerURLs: c.cfgs[i].PeerURLs, Cluster: c.cfgs[i].InitialCluster, Token: "t",
-			})
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3).run()
+			put(t, c.nodes[0], "old", "v")
+			file := filepath.Join(t.TempDir(), "backup.db")
+			image, err := c.nodes[0].Contents.Snapshot(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
+			if err := errors.Join(snapshot.Write(file, func(w io.Writer) error { return snapshot.WriteSum(w, image) }), image.Close()); err != nil {
+				t.Fatal(err)
+			}
+			for i := range c.nodes {
+				c.stop(i)
+				c.wipe(i)
+			}
+			testFoundedTwice(t, c, func(i int) {
+				_, err := snapshot.Restore(snapshot.Restoring{
+					Path: file, Dir: datadir.Dir{Root: c.cfgs[i].DataDir}, Name: c.cfgs[i].Name,
+					PeerURLs: c.cfgs[i].PeerURLs, Cluster: c.cfgs[i].InitialCluster, Token: "t",
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			})
+			if got := get(t, c.nodes[1], "old", false); got != "v" {
+				t.Errorf("read %q from the backup", got)
+			}
 		})
-		if got := get(t, c.nodes[1], "old", false); got != "v" {
-			t.Errorf("read %q from the backup", got)
-		}
 	})
 }
 
@@ -96,7 +101,7 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 	if late.ClusterID() != c.nodes[0].ClusterID() {
 		t.Fatal("the clusters have different ids, so this test shows nothing")
 	}
-	for end := time.Now().Add(testWait); ; <-time.After(10 * time.Millisecond) {
+	c.eventually("the late member to name the two clusters", func() error {
 		var text strings.Builder
 		for _, e := range logs.All() {
 			fmt.Fprintln(&text, e.Message, e.ContextMap())
@@ -104,13 +109,11 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 		if s := text.String(); strings.Contains(s, "coordd member remove") &&
 			strings.Contains(s, fmt.Sprintf("%x", c.nodes[0].data.Members().Origin())) &&
 			strings.Contains(s, fmt.Sprintf("%x", late.data.Members().Origin())) {
-			break
+			return nil
 		}
-		if time.Now().After(end) {
-			t.Fatalf("the late member does not name the two clusters:\n%s", text.String())
-		}
-	}
-	<-time.After(5 * late.ElectionTimeout()) // it may try to be elected
+		return errors.New(text.String())
+	})
+	time.Sleep(5 * late.ElectionTimeout()) // it may try to be elected
 	put(t, c.nodes[1], "l", "w")
 	for _, n := range c.nodes[:2] {
 		if got := get(t, n, "k", false); got != "second" {
@@ -127,83 +130,89 @@ func testFoundedTwice(t *testing.T, c *cluster, create func(i int)) {
 // After a crash, a member knows its origin before it has applied the entry with it.
 func TestOriginInTheWAL(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.cfgs[0].SegmentBytes = 1 << 20
-	n := c.run().nodes[0]
-	put(t, n, "k", "v")
-	cfg := c.cfgs[0]
-	cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
-	if s := opened(t, cfg); s.Machine.Members.Origin() != 0 { // as it was before the first entry
-		t.Fatal("a new data file has an origin, so this test shows nothing")
-	}
-	log := cfg.dir().WALDir()
-	if err := errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(c.cfgs[0].dir().WALDir())),
-		os.Remove(filepath.Join(log, "pair")), os.Remove(filepath.Join(cfg.dir().Member(), "pair"))); err != nil {
-		t.Fatal(err)
-	}
-	s := opened(t, cfg)
-	if applied := s.Machine.Members.Origin(); applied != 0 {
-		t.Fatalf("the data file has the origin %x, so this test shows nothing", applied)
-	}
-	if got, want := boot.NewOrigin(replica.NewState(s.Machine, s.Meta.MemberID), s).Get(), n.data.Members().Origin(); got != want || got == 0 {
-		t.Errorf("the origin is %x, want %x", got, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.cfgs[0].SegmentBytes = 1 << 20
+		n := c.run().nodes[0]
+		put(t, n, "k", "v")
+		cfg := c.cfgs[0]
+		cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
+		if s := opened(t, cfg); s.Machine.Members.Origin() != 0 { // as it was before the first entry
+			t.Fatal("a new data file has an origin, so this test shows nothing")
+		}
+		log := cfg.dir().WALDir()
+		if err := errors.Join(os.RemoveAll(log), os.CopyFS(log, os.DirFS(c.cfgs[0].dir().WALDir())),
+			os.Remove(filepath.Join(log, "pair")), os.Remove(filepath.Join(cfg.dir().Member(), "pair"))); err != nil {
+			t.Fatal(err)
+		}
+		s := opened(t, cfg)
+		if applied := s.Machine.Members.Origin(); applied != 0 {
+			t.Fatalf("the data file has the origin %x, so this test shows nothing", applied)
+		}
+		if got, want := boot.NewOrigin(replica.NewState(s.Machine, s.Meta.MemberID), s).Get(), n.data.Members().Origin(); got != want || got == 0 {
+			t.Errorf("the origin is %x, want %x", got, want)
+		}
+	})
 }
 
 // A member that was ready knows its origin after a crash, also if that was the first thing that happened.
 func TestOriginOfNewCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	for i := range c.cfgs {
-		c.cfgs[i].BatchInterval, c.cfgs[i].SegmentBytes = time.Hour, 1<<20
-	}
-	for i := range c.cfgs {
-		c.start(i)
-	}
-	for i, n := range c.nodes {
-		c.ready(n)
-		cfg := c.cfgs[i]
-		c.eventually("copy", func() error { // the member may rename a temporary file meanwhile
-			cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
-			return os.CopyFS(cfg.DataDir, os.DirFS(c.cfgs[i].DataDir))
-		})
-		s := opened(t, cfg)
-		if got, want := s.Machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
-			t.Errorf("member %d: the origin is %x, want %x", i, got, want)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for i := range c.cfgs {
+			c.cfgs[i].BatchInterval, c.cfgs[i].SegmentBytes = time.Hour, 1<<20
 		}
-	}
+		for i := range c.cfgs {
+			c.start(i)
+		}
+		for i, n := range c.nodes {
+			c.ready(n)
+			cfg := c.cfgs[i]
+			c.eventually("copy", func() error { // the member may rename a temporary file meanwhile
+				cfg.DataDir = filepath.Join(t.TempDir(), "crashed")
+				return os.CopyFS(cfg.DataDir, os.DirFS(c.cfgs[i].DataDir))
+			})
+			s := opened(t, cfg)
+			if got, want := s.Machine.Members.Origin(), n.data.Members().Origin(); got != want || got == 0 {
+				t.Errorf("member %d: the origin is %x, want %x", i, got, want)
+			}
+		}
+	})
 }
 
 // A member that has still to apply the entry with its origin votes for nobody. The frame with the vote would
 // have the origin 0, which every cluster accepts.
 func TestNoVoteBeforeOrigin(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	s := opened(t, c.cfgs[0])
-	p := replica.NewState(s.Machine, s.Meta.MemberID)
-	o, applied := boot.NewOrigin(p, s), p.AppliedIndex()
-	if o.Get() != 0 {
-		t.Fatal("a new member has an origin, so this test shows nothing")
-	}
-	types := func(committed uint64) (left []raftpb.MessageType) {
-		reject := true
-		for _, m := range o.WithoutBlindVotes([]*raftpb.Message{
-			{Type: raftpb.MsgAppResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum(), Reject: &reject},
-		}, committed) {
-			left = append(left, m.GetType())
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		s := opened(t, c.cfgs[0])
+		p := replica.NewState(s.Machine, s.Meta.MemberID)
+		o, applied := boot.NewOrigin(p, s), p.AppliedIndex()
+		if o.Get() != 0 {
+			t.Fatal("a new member has an origin, so this test shows nothing")
 		}
-		return left
-	}
-	if got := types(applied); len(got) != 3 {
-		t.Errorf("a member without data sends %v", got)
-	}
-	if got := types(applied + 1); !slices.Equal(got, []raftpb.MessageType{raftpb.MsgAppResp, raftpb.MsgVoteResp}) {
-		t.Errorf("a member that does not know its origin sends %v", got)
-	}
-	p.Members().SetOrigin(7)
-	if got := types(applied + 1); len(got) != 3 {
-		t.Errorf("a member that knows its origin sends %v", got)
-	}
+		types := func(committed uint64) (left []raftpb.MessageType) {
+			reject := true
+			for _, m := range o.WithoutBlindVotes([]*raftpb.Message{
+				{Type: raftpb.MsgAppResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum()}, {Type: raftpb.MsgVoteResp.Enum(), Reject: &reject},
+			}, committed) {
+				left = append(left, m.GetType())
+			}
+			return left
+		}
+		if got := types(applied); len(got) != 3 {
+			t.Errorf("a member without data sends %v", got)
+		}
+		if got := types(applied + 1); !slices.Equal(got, []raftpb.MessageType{raftpb.MsgAppResp, raftpb.MsgVoteResp}) {
+			t.Errorf("a member that does not know its origin sends %v", got)
+		}
+		p.Members().SetOrigin(7)
+		if got := types(applied + 1); len(got) != 3 {
+			t.Errorf("a member that knows its origin sends %v", got)
+		}
+	})
 }
 
 // opened opens the storage of a member that does not run. It is closed before the function returns, but its state in

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/api/requestpb"
@@ -28,14 +29,16 @@ func plainAndSecure(t *testing.T, test func(t *testing.T, c *cluster)) {
 	for _, name := range []string{"plain", "secure"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 3)
-			for i := range c.cfgs {
-				c.cfgs[i].SegmentBytes = 64 << 10
-			}
-			if name == "secure" {
-				c.secure()
-			}
-			test(t, c)
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3)
+				for i := range c.cfgs {
+					c.cfgs[i].SegmentBytes = 64 << 10
+				}
+				if name == "secure" {
+					c.secure()
+				}
+				test(t, c)
+			})
 		})
 	}
 }
@@ -208,13 +211,15 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 // The leader still counts entries as stored that an old copy of a follower lacks.
 func TestOldCopyOfFollowerCatchesUp(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	back := c.copyDisk(2)
-	c.eventually("move the leader", func() error { return c.leader().MoveLeader(t.Context(), c.nodes[0].ID()) })
-	c.write(2, "k")
-	back()
-	c.ready(c.start(2))
-	c.has(2, "k")
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		back := c.copyDisk(2)
+		c.eventually("move the leader", func() error { return c.leader().MoveLeader(t.Context(), c.nodes[0].ID()) })
+		c.write(2, "k")
+		back()
+		c.ready(c.start(2))
+		c.has(2, "k")
+	})
 }
 
 // An old copy and a member that lags elect a leader without acknowledged writes. The member that has them keeps them,
@@ -328,74 +333,80 @@ func TestOldMembersYieldToSuccessor(t *testing.T) {
 // An operator restores one member after another. The first yields to the old cluster only as long as that has a quorum.
 func TestRestoreMemberByMember(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	c.write(0, "old")
-	file := c.backup()
-	for i := range 2 {
-		c.stop(i)
-		if err := c.restore(i, file, c.cfgs[i].InitialCluster); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.write(0, "old")
+		file := c.backup()
+		for i := range 2 {
+			c.stop(i)
+			if err := c.restore(i, file, c.cfgs[i].InitialCluster); err != nil {
+				t.Fatal(err)
+			}
+			if c.start(i); i == 0 {
+				c.aside(0)
+				c.write(1, "k")
+			}
 		}
-		if c.start(i); i == 0 {
-			c.aside(0)
-			c.write(1, "k")
-		}
-	}
-	c.ready(c.nodes[0])
-	c.has(0, "old")
-	c.aside(2, "to take its place")
+		c.ready(c.nodes[0])
+		c.has(0, "old")
+		c.aside(2, "to take its place")
+	})
 }
 
 // If both sides serve, both raise the alarm until one is stopped. A restored copy elsewhere is no rival.
 func TestAlarmWhileBothServe(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	c.write(0, "old")
-	elsewhere := newCluster(t, 1)
-	if err := errors.Join(elsewhere.restore(0, c.backup(), elsewhere.cfgs[0].InitialCluster), successors()["recover"](c, func() { c.stop(0) })); err != nil {
-		t.Fatal(err)
-	}
-	elsewhere.run()
-	c.write(1, "k")
-	c.cfgs[0].Tick = 100 * time.Millisecond
-	c.start(0)
-	c.aside(0)
-	c.overrule(0)
-	alarm := func(want bool, nodes ...*Node) {
-		t.Helper()
-		c.eventually("alarm", func() error {
-			for _, n := range nodes {
-				if reason := n.splitReason(); strings.Contains(reason, "two clusters serve") != want {
-					return fmt.Errorf("%s has the alarm %q", n.cfg.Name, reason)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.write(0, "old")
+		elsewhere := c.another(1)
+		if err := errors.Join(elsewhere.restore(0, c.backup(), elsewhere.cfgs[0].InitialCluster), successors()["recover"](c, func() { c.stop(0) })); err != nil {
+			t.Fatal(err)
+		}
+		elsewhere.run()
+		c.write(1, "k")
+		c.cfgs[0].Tick = 100 * time.Millisecond
+		c.start(0)
+		c.aside(0)
+		c.overrule(0)
+		alarm := func(want bool, nodes ...*Node) {
+			t.Helper()
+			c.eventually("alarm", func() error {
+				for _, n := range nodes {
+					if reason := n.splitReason(); strings.Contains(reason, "two clusters serve") != want {
+						return fmt.Errorf("%s has the alarm %q", n.cfg.Name, reason)
+					}
 				}
-			}
-			return nil
-		})
-	}
-	alarm(true, c.nodes...)
-	c.write(0, "a")
-	c.write(1, "b")
-	c.stop(0)
-	alarm(false, c.nodes[1], c.nodes[2], elsewhere.nodes[0])
+				return nil
+			})
+		}
+		alarm(true, c.nodes...)
+		c.write(0, "a")
+		c.write(1, "b")
+		c.stop(0)
+		alarm(false, c.nodes[1], c.nodes[2], elsewhere.nodes[0])
+	})
 }
 
 func TestForgottenWALDirectory(t *testing.T) {
 	t.Parallel()
-	c := newForming(t, 3)
-	c.cfgs[2].WALDir = t.TempDir()
-	c.form(0, 1, 2)
-	c.write(2, "k")
-	c.stop(2)
-	c.listen(2)
-	cfg := c.cfgs[2]
-	cfg.WALDir, c.cfgs[2].PeerListeners = "", nil
-	if got := openErr(t, cfg); !strings.Contains(got, "--wal-dir") {
-		t.Errorf("the error is %q", got)
-	}
-	c.form(2)
-	if c.has(2, "k"); c.nodes[2].data.Members().Changes() != 0 {
-		t.Error("the members have changed")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newForming(t, 3)
+		c.cfgs[2].WALDir = t.TempDir()
+		c.form(0, 1, 2)
+		c.write(2, "k")
+		c.stop(2)
+		c.listen(2)
+		cfg := c.cfgs[2]
+		cfg.WALDir, c.cfgs[2].PeerListeners = "", nil
+		if got := openErr(t, cfg); !strings.Contains(got, "--wal-dir") {
+			t.Errorf("the error is %q", got)
+		}
+		c.form(2)
+		if c.has(2, "k"); c.nodes[2].data.Members().Changes() != 0 {
+			t.Error("the members have changed")
+		}
+	})
 }
 
 // All members return at new addresses, and then at those of each other.
@@ -405,7 +416,7 @@ func TestChangedAddresses(t *testing.T) {
 		c.run().write(0, "k")
 		var urls []string
 		scheme, _, _ := strings.Cut(c.cfgs[0].PeerURLs[0], ":")
-		for _, cfg := range newCluster(t, 3).cfgs {
+		for _, cfg := range c.another(3).cfgs {
 			urls = append(urls, strings.Replace(cfg.PeerURLs[0], "http", scheme, 1))
 			cfg.PeerListeners[0].Close()
 		}
@@ -430,21 +441,23 @@ func TestChangedAddresses(t *testing.T) {
 // A copy of a running member at another address does not take its place.
 func TestCopyBesideOriginal(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3).run()
-	c.stop(2)
-	i := c.newcomer()
-	if err := os.CopyFS(c.cfgs[i].DataDir, os.DirFS(c.cfgs[2].DataDir)); err != nil {
-		t.Fatal(err)
-	}
-	c.ready(c.start(2))
-	c.start(i)
-	c.eventually("wait", func() error {
-		if reason := c.nodes[i].Waiting(); !strings.Contains(reason, "already runs at "+c.cfgs[2].PeerURLs[0]) {
-			return fmt.Errorf("the reason is %q", reason)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.stop(2)
+		i := c.newcomer()
+		if err := os.CopyFS(c.cfgs[i].DataDir, os.DirFS(c.cfgs[2].DataDir)); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		c.ready(c.start(2))
+		c.start(i)
+		c.eventually("wait", func() error {
+			if reason := c.nodes[i].Waiting(); !strings.Contains(reason, "already runs at "+c.cfgs[2].PeerURLs[0]) {
+				return fmt.Errorf("the reason is %q", reason)
+			}
+			return nil
+		})
+		c.write(2, "k")
 	})
-	c.write(2, "k")
 }
 
 // Two operators recover the same cluster on two of its machines.
@@ -470,28 +483,31 @@ func TestSecondSuccessorStandsAside(t *testing.T) {
 // An operator has stored the address of a NAT, which works only for the other members. The member keeps it.
 func TestAddressBehindNAT(t *testing.T) {
 	t.Parallel()
-	const outside = "localhost:1"
-	c := newCluster(t, 3)
-	inside := c.cfgs[2].PeerListeners[0].Addr().String()
-	for i := range c.cfgs {
-		c.cfgs[i].PeerDialer = func(ctx context.Context, address string) (net.Conn, error) {
-			if address == outside {
-				if address = inside; i == 2 {
-					return nil, errors.New("no route")
+	synctest.Test(t, func(t *testing.T) {
+		const outside = "localhost:1"
+		c := newCluster(t, 3)
+		inside := c.cfgs[2].PeerListeners[0].Addr().String()
+		for i := range c.cfgs {
+			dial := c.cfgs[i].PeerDialer
+			c.cfgs[i].PeerDialer = func(ctx context.Context, address string) (net.Conn, error) {
+				if address == outside {
+					if address = inside; i == 2 {
+						return nil, errors.New("no route")
+					}
 				}
+				return dial(ctx, address)
 			}
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		}
-	}
-	n, want := c.run().nodes[2], []string{"http://" + outside}
-	c.eventually("update", func() error {
-		_, err := n.MemberUpdate(t.Context(), n.ID(), want)
-		return err
+		n, want := c.run().nodes[2], []string{"http://" + outside}
+		c.eventually("update", func() error {
+			_, err := n.MemberUpdate(t.Context(), n.ID(), want)
+			return err
+		})
+		for i := range c.nodes {
+			c.write(i, "k")
+		}
+		if err := n.storePeerURLs(t.Context(), c.cfgs[2].PeerURLs); err != nil || !slices.Equal(n.members.Get(n.ID()).PeerURLs, want) {
+			t.Errorf("the stored URLs are %v: %v", n.members.Get(n.ID()).PeerURLs, err)
+		}
 	})
-	for i := range c.nodes {
-		c.write(i, "k")
-	}
-	if err := n.storePeerURLs(t.Context(), c.cfgs[2].PeerURLs); err != nil || !slices.Equal(n.members.Get(n.ID()).PeerURLs, want) {
-		t.Errorf("the stored URLs are %v: %v", n.members.Get(n.ID()).PeerURLs, err)
-	}
 }

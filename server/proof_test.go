@@ -2,6 +2,7 @@ package server
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -13,23 +14,25 @@ import (
 // rows. A window that agrees proves nothing about earlier rows.
 func TestRepairNeedsComparedRows(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, 1).run().nodes[0]
-	put(t, n, "k", "1")
-	s := n.dataSource()
-	for _, test := range []struct {
-		agreed, proven uint64
-		want           codes.Code
-	}{{2, 1, codes.Unavailable}, {1, 2, codes.Unavailable}, {2, 2, codes.OK}} {
-		s.Agreed = func() uint64 { return test.agreed }
-		s.Proven = func() uint64 { return test.proven }
-		file, err := s.Open(t.Context(), &peerpb.DataRequest{Applied: 1, Agreed: 2})
-		if status.Code(err) != test.want {
-			t.Errorf("%+v: %v", test, err)
-		}
-		if err == nil {
-			if err := file.Close(); err != nil {
-				t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t, 1).run().nodes[0]
+		put(t, n, "k", "1")
+		s := n.dataSource()
+		for _, test := range []struct {
+			agreed, proven uint64
+			want           codes.Code
+		}{{2, 1, codes.Unavailable}, {1, 2, codes.Unavailable}, {2, 2, codes.OK}} {
+			s.Agreed = func() uint64 { return test.agreed }
+			s.Proven = func() uint64 { return test.proven }
+			file, err := s.Open(t.Context(), &peerpb.DataRequest{Applied: 1, Agreed: 2})
+			if status.Code(err) != test.want {
+				t.Errorf("%+v: %v", test, err)
+			}
+			if err == nil {
+				if err := file.Close(); err != nil {
+					t.Error(err)
+				}
 			}
 		}
-	}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,36 +24,38 @@ import (
 // Two members that use the same request ids get their own results.
 func TestMembersWithEqualRequestIDs(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3)
-	token, first, second := tokenOfCollision(t, c.cfgs)
-	for i := range c.cfgs {
-		c.cfgs[i].ClusterToken = token
-	}
-	c.run()
-	a, b := c.nodes[first], c.nodes[second]
-	if a.id == b.id || uint16(a.id) != uint16(b.id) {
-		t.Fatalf("the members' ids are %x and %x", a.id, b.id)
-	}
-	start := time.Now()
-	a.ids, b.ids = idutil.New(uint16(a.id), start), idutil.New(uint16(b.id), start)
-	for range 300 {
-		var wg sync.WaitGroup
-		for _, n := range []*Node{a, b} {
-			wg.Go(func() {
-				key := fmt.Appendf(nil, "%x", n.id)
-				r, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: key, Value: []byte("v"), PrevKv: true})
-				if err != nil {
-					t.Errorf("put at %x: %v", n.id, err)
-				} else if r.PrevKv != nil && string(r.PrevKv.Key) != string(key) {
-					t.Errorf("the put of %s was answered with key %s", key, r.PrevKv.Key)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		token, first, second := tokenOfCollision(t, c.cfgs)
+		for i := range c.cfgs {
+			c.cfgs[i].ClusterToken = token
 		}
-		wg.Wait()
-		if t.Failed() {
-			return
+		c.run()
+		a, b := c.nodes[first], c.nodes[second]
+		if a.id == b.id || uint16(a.id) != uint16(b.id) {
+			t.Fatalf("the members' ids are %x and %x", a.id, b.id)
 		}
-	}
+		start := time.Now()
+		a.ids, b.ids = idutil.New(uint16(a.id), start), idutil.New(uint16(b.id), start)
+		for range 300 {
+			var wg sync.WaitGroup
+			for _, n := range []*Node{a, b} {
+				wg.Go(func() {
+					key := fmt.Appendf(nil, "%x", n.id)
+					r, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: key, Value: []byte("v"), PrevKv: true})
+					if err != nil {
+						t.Errorf("put at %x: %v", n.id, err)
+					} else if r.PrevKv != nil && string(r.PrevKv.Key) != string(key) {
+						t.Errorf("the put of %s was answered with key %s", key, r.PrevKv.Key)
+					}
+				})
+			}
+			wg.Wait()
+			if t.Failed() {
+				return
+			}
+		}
+	})
 }
 
 // tokenOfCollision returns a cluster token with which the ids of two members have equal low 16

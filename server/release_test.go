@@ -2,15 +2,17 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -41,33 +43,32 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 		{"revoke of no lease", 400, 50, 50, false, &requestpb.InternalRaftRequest{LeaseRevoke: &rpcpb.LeaseRevokeRequest{ID: 7}}, errs.ErrLeaseNotFound},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := newCluster(t, 1)
-			c.cfgs[0].SnapshotCount, c.cfgs[0].CatchUpEntries = tc.count, raftnode.NoCatchUp
-			c.cfgs[0].SegmentBytes, c.cfgs[0].UnsafeNoFsync = 64<<10, true
-			n := c.run().nodes[0]
-			if tc.alarm {
-				if err := raiseNoSpace(t.Context(), n, 77); err != nil { // a member would clear its own alarm
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 1)
+				c.cfgs[0].SnapshotCount, c.cfgs[0].CatchUpEntries = tc.count, raftnode.NoCatchUp
+				c.cfgs[0].SegmentBytes, c.cfgs[0].UnsafeNoFsync = 64<<10, true
+				n := c.run().nodes[0]
+				if tc.alarm {
+					if err := raiseNoSpace(t.Context(), n, 77); err != nil { // a member would clear its own alarm
+						t.Fatal(err)
+					}
+				}
+				if err := n.applier.Flush(t.Context()); err != nil { // nothing is left that would be committed in time
 					t.Fatal(err)
 				}
-			}
-			if err := n.applier.Flush(t.Context()); err != nil { // nothing is left that would be committed in time
-				t.Fatal(err)
-			}
-			for range tc.entries {
-				if _, err := n.propose(t.Context(), tc.request); !errors.Is(err, tc.err) {
-					t.Fatal(err)
+				for range tc.entries {
+					if _, err := n.propose(t.Context(), tc.request); !errors.Is(err, tc.err) {
+						t.Fatal(err)
+					}
 				}
-			}
-			released := func() bool {
-				return n.data.File().Position().Index+tc.behind >= n.data.AppliedIndex() && segments(t, n) <= int(tc.behind)+4
-			}
-			ctx := within(t, testWait)
-			for !released() {
-				if err := n.applier.Do(ctx, func(*apply.Machine) error { return nil }); err != nil {
-					t.Fatalf("the data file is at entry %d of %d, and the WAL has %d segments",
-						n.data.File().Position().Index, n.data.AppliedIndex(), segments(t, n))
-				}
-			}
+				testbed.Eventually(t, "the release of the WAL", func() error {
+					file, applied, count := n.data.File().Position().Index, n.data.AppliedIndex(), segments(t, n)
+					if file+tc.behind < applied || count > int(tc.behind)+4 {
+						return fmt.Errorf("the data file is at entry %d of %d, and the WAL has %d segments", file, applied, count)
+					}
+					return nil
+				})
+			})
 		})
 	}
 }
@@ -75,61 +76,63 @@ func TestIdleEntriesReleaseWAL(t *testing.T) {
 // The apply loop does not wait for the disk while background jobs do.
 func TestApplyLoopNeverWaitsForDisk(t *testing.T) {
 	t.Parallel()
-	disk := &stuckDisk{}
-	plan := &vfs.Plan{}
-	plan.Add(vfs.Fault{Op: vfs.OpRemove, Path: "*.wal", Hook: func(vfs.Op, string) { disk.pass("delete a WAL segment") }})
-	c := newCluster(t, 1)
-	cfg := &c.cfgs[0]
-	cfg.SnapshotCount, cfg.CatchUpEntries, cfg.SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
-	cfg.FS = vfs.WithFaults(vfs.OS(), plan)
-	cfg.CommitBy = func(write func() error) error { disk.pass("commit"); return write() }
-	n := c.run().nodes[0]
-	defer disk.free()
-	ctx := within(t, testWait)
-	putMany := func(count int) {
-		t.Helper()
-		for range count {
-			if _, err := n.Put(ctx, &rpcpb.PutRequest{Key: []byte("k"), Value: make([]byte, 4<<10)}); err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		disk := &stuckDisk{}
+		plan := &vfs.Plan{}
+		plan.Add(vfs.Fault{Op: vfs.OpRemove, Path: "*.wal", Hook: func(vfs.Op, string) { disk.pass("delete a WAL segment") }})
+		c := newCluster(t, 1)
+		cfg := &c.cfgs[0]
+		cfg.SnapshotCount, cfg.CatchUpEntries, cfg.SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
+		cfg.FS = vfs.WithFaults(vfs.OS(), plan)
+		cfg.CommitBy = func(write func() error) error { disk.pass("commit"); return write() }
+		n := c.run().nodes[0]
+		defer disk.free()
+		ctx := within(t, testWait)
+		putMany := func(count int) {
+			t.Helper()
+			for range count {
+				if _, err := n.Put(ctx, &rpcpb.PutRequest{Key: []byte("k"), Value: make([]byte, 4<<10)}); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
-	}
-	for _, tc := range []struct {
-		stuck string
-		do    func() error
-	}{
-		{"delete a WAL segment", func() error { return nil }},
-		{"commit", func() error { _, _, err := n.Hash(ctx); return err }},
-		{"commit", func() error {
-			s, err := n.Snapshot(ctx)
-			if err == nil {
-				err = s.Close()
-			}
-			return err
-		}},
-		{"commit", func() error {
-			_, err := n.Compact(ctx, &rpcpb.CompactionRequest{Revision: n.Revision(), Physical: true})
-			return err
-		}},
-	} {
-		reached := disk.stick(tc.stuck)
-		putMany(1)
-		done := make(chan error, 1)
-		go func() { done <- tc.do() }()
-		for waiting := true; waiting; {
+		for _, tc := range []struct {
+			stuck string
+			do    func() error
+		}{
+			{"delete a WAL segment", func() error { return nil }},
+			{"commit", func() error { _, _, err := n.Hash(ctx); return err }},
+			{"commit", func() error {
+				s, err := n.Snapshot(ctx)
+				if err == nil {
+					err = s.Close()
+				}
+				return err
+			}},
+			{"commit", func() error {
+				_, err := n.Compact(ctx, &rpcpb.CompactionRequest{Revision: n.Revision(), Physical: true})
+				return err
+			}},
+		} {
+			reached := disk.stick(tc.stuck)
 			putMany(1)
-			select {
-			case <-reached:
-				waiting = false
-			default:
+			done := make(chan error, 1)
+			go func() { done <- tc.do() }()
+			for waiting := true; waiting; {
+				putMany(1)
+				select {
+				case <-reached:
+					waiting = false
+				default:
+				}
+			}
+			putMany(50)
+			disk.free()
+			if err := <-done; err != nil {
+				t.Errorf("after a disk that was stuck at %q: %v", tc.stuck, err)
 			}
 		}
-		putMany(50)
-		disk.free()
-		if err := <-done; err != nil {
-			t.Errorf("after a disk that was stuck at %q: %v", tc.stuck, err)
-		}
-	}
+	})
 }
 
 // stuckDisk blocks one kind of operation.

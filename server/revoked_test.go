@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/api/authpb"
@@ -157,40 +158,42 @@ func (c *rightsTest) kept(key string, round int64) {
 // revoked, and that nothing is written that it sends after that.
 func TestRevokedRights(t *testing.T) {
 	t.Parallel()
-	c := &rightsTest{cluster: newCluster(t, 3).run(), calls: make(chan struct{}), done: make(chan struct{})}
-	for _, r := range []*requestpb.InternalRaftRequest{
-		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
-		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},
-		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "u", HashedPassword: "x"}},
-		{AuthRoleAdd: &rpcpb.AuthRoleAddRequest{Name: "r"}},
-		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "u", Role: "r"}},
-		{AuthEnable: &rpcpb.AuthEnableRequest{}},
-	} {
-		c.change(r)
-	}
-	c.grant()
-	c.user = &auth.Caller{User: "u", Revision: 100}
-	var all sync.WaitGroup
-	for _, n := range c.nodes {
-		c.observe(&all, n)
-	}
-	for round := int64(1); round <= 40 && !t.Failed(); round++ {
-		c.change(&requestpb.InternalRaftRequest{AuthRoleRevokePermission: &rpcpb.AuthRoleRevokePermissionRequest{Role: "r", Key: []byte("s/"), RangeEnd: []byte("s0")}})
-		for _, key := range []string{"s/written", "s/secret"} {
-			if _, err := c.any().Put(auth.AsMember(t.Context()), &rpcpb.PutRequest{Key: []byte(key), Value: fmt.Append(nil, "secret ", round)}); err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := &rightsTest{cluster: newCluster(t, 3).run(), calls: make(chan struct{}), done: make(chan struct{})}
+		for _, r := range []*requestpb.InternalRaftRequest{
+			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
+			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},
+			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "u", HashedPassword: "x"}},
+			{AuthRoleAdd: &rpcpb.AuthRoleAddRequest{Name: "r"}},
+			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "u", Role: "r"}},
+			{AuthEnable: &rpcpb.AuthEnableRequest{}},
+		} {
+			c.change(r)
+		}
+		c.grant()
+		c.user = &auth.Caller{User: "u", Revision: 100}
+		var all sync.WaitGroup
+		for _, n := range c.nodes {
+			c.observe(&all, n)
+		}
+		for round := int64(1); round <= 40 && !t.Failed(); round++ {
+			c.change(&requestpb.InternalRaftRequest{AuthRoleRevokePermission: &rpcpb.AuthRoleRevokePermissionRequest{Role: "r", Key: []byte("s/"), RangeEnd: []byte("s0")}})
+			for _, key := range []string{"s/written", "s/secret"} {
+				if _, err := c.any().Put(auth.AsMember(t.Context()), &rpcpb.PutRequest{Key: []byte(key), Value: fmt.Append(nil, "secret ", round)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range rand.IntN(30) {
+				<-c.calls
+			}
+			c.kept("s/written", round)
+			c.granted.Store(round)
+			c.grant()
+			for seen := c.reads.Load(); c.reads.Load() == seen; {
+				<-c.calls
 			}
 		}
-		for range rand.IntN(30) {
-			<-c.calls
-		}
-		c.kept("s/written", round)
-		c.granted.Store(round)
-		c.grant()
-		for seen := c.reads.Load(); c.reads.Load() == seen; {
-			<-c.calls
-		}
-	}
-	close(c.done)
-	all.Wait()
+		close(c.done)
+		all.Wait()
+	})
 }

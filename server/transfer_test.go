@@ -146,47 +146,49 @@ func TestSnapshotCutShort(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // mostly waits
-			c, away := behind(t)
-			reg := prometheus.NewRegistry()
-			c.cfgs[away].Registerer = reg
-			var installing atomic.Bool
-			c.cfgs[away].CommitBy = func(commit func() error) error {
-				if gathered(t, reg, "etcd_server_snapshot_apply_in_progress_total") == 1 {
-					installing.Store(true)
+			synctest.Test(t, func(t *testing.T) {
+				c, away := behind(t)
+				reg := prometheus.NewRegistry()
+				c.cfgs[away].Registerer = reg
+				var installing atomic.Bool
+				c.cfgs[away].CommitBy = func(commit func() error) error {
+					if gathered(t, reg, "etcd_server_snapshot_apply_in_progress_total") == 1 {
+						installing.Store(true)
+					}
+					return commit()
 				}
-				return commit()
-			}
-			n := c.start(away)
-			c.cfgs[away].Registerer, c.cfgs[away].CommitBy = nil, nil // a member that is started again has other metrics
-			first := n
-			c.arrives(n)
-			c.eventually("the status and the metrics show the snapshot", func() error { // the leader may change, and the next one begins again
-				text, got := strings.Join(n.Status().Errors, "\n"), gathered(t, reg, "etcd_network_snapshot_receive_inflights_total")
-				if !strings.Contains(text, "receiving a snapshot") || got != 1 {
-					return fmt.Errorf("%v snapshots, %q", got, text)
+				n := c.start(away)
+				c.cfgs[away].Registerer, c.cfgs[away].CommitBy = nil, nil // a member that is started again has other metrics
+				first := n
+				c.arrives(n)
+				c.eventually("the status and the metrics show the snapshot", func() error { // the leader may change, and the next one begins again
+					text, got := strings.Join(n.Status().Errors, "\n"), gathered(t, reg, "etcd_network_snapshot_receive_inflights_total")
+					if !strings.Contains(text, "receiving a snapshot") || got != 1 {
+						return fmt.Errorf("%v snapshots, %q", got, text)
+					}
+					return nil
+				})
+				cut(c, away)
+				c.hasten()
+				n = c.nodes[away]
+				c.ready(n)
+				wantSame(t, c.leader(), n)
+				c.eventually("the status does not show the snapshot any more", func() error {
+					if text := strings.Join(n.Status().Errors, "\n"); strings.Contains(text, "snapshot") {
+						return errors.New(text)
+					}
+					return nil
+				})
+				if n != first {
+					return // reg has the metrics of the first one
 				}
-				return nil
+				if !installing.Load() {
+					t.Error("the metrics did not show that the snapshot was installed")
+				}
+				if gathered(t, reg, "etcd_network_snapshot_receive_failures") == 0 {
+					t.Error("the transfer that was cut short is not counted")
+				}
 			})
-			cut(c, away)
-			c.hasten()
-			n = c.nodes[away]
-			c.ready(n)
-			wantSame(t, c.leader(), n)
-			c.eventually("the status does not show the snapshot any more", func() error {
-				if text := strings.Join(n.Status().Errors, "\n"); strings.Contains(text, "snapshot") {
-					return errors.New(text)
-				}
-				return nil
-			})
-			if n != first {
-				return // reg has the metrics of the first one
-			}
-			if !installing.Load() {
-				t.Error("the metrics did not show that the snapshot was installed")
-			}
-			if gathered(t, reg, "etcd_network_snapshot_receive_failures") == 0 {
-				t.Error("the transfer that was cut short is not counted")
-			}
 		})
 	}
 }
@@ -203,29 +205,31 @@ func (d fullDisk) Free(string) (int64, error) { return d.free, nil }
 // for the WAL.
 func TestNoSpaceForSnapshot(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1).run()
-	n := c.nodes[0]
-	const size = 1 << 30
-	files, err := snap.Open(fullDisk{vfs.OS(), size}, t.TempDir(), snap.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.snapshots.files = files
-	at, err := n.snapshots.latest()
-	if err != nil {
-		t.Fatal(err)
-	}
-	index := at.GetMetadata().GetIndex() + 1000
-	at.Metadata.Index = &index
-	data := bytes.NewReader(make([]byte, size>>10))
-	err = n.snapshots.store(t.Context(), at.Metadata, size, data)
-	if err == nil || !strings.Contains(err.Error(), "make room on the disk") {
-		t.Errorf("the error is %v", err)
-	}
-	if read := size>>10 - data.Len(); read > 512<<10 {
-		t.Errorf("%d bytes were read", read)
-	}
-	if n.snapshots.arriving.Load() != nil {
-		t.Error("the snapshot still seems to arrive")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1).run()
+		n := c.nodes[0]
+		const size = 1 << 30
+		files, err := snap.Open(fullDisk{vfs.OS(), size}, t.TempDir(), snap.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.snapshots.files = files
+		at, err := n.snapshots.latest()
+		if err != nil {
+			t.Fatal(err)
+		}
+		index := at.GetMetadata().GetIndex() + 1000
+		at.Metadata.Index = &index
+		data := bytes.NewReader(make([]byte, size>>10))
+		err = n.snapshots.store(t.Context(), at.Metadata, size, data)
+		if err == nil || !strings.Contains(err.Error(), "make room on the disk") {
+			t.Errorf("the error is %v", err)
+		}
+		if read := size>>10 - data.Len(); read > 512<<10 {
+			t.Errorf("%d bytes were read", read)
+		}
+		if n.snapshots.arriving.Load() != nil {
+			t.Error("the snapshot still seems to arrive")
+		}
+	})
 }
