@@ -26,8 +26,8 @@ const (
 	// have come within that time.
 	batchIdle  = time.Second
 	batchAfter = 8
-	// batchBytes is the size from which a message takes no further call.
-	batchBytes = 256 << 10
+	// callBytes bounds what a call adds to its stream besides its request and its token.
+	callBytes = 128
 )
 
 // batcher sends the small calls of an endpoint in batches (package internal/batch), while there are many. Until its
@@ -66,14 +66,16 @@ func (c *Client) runBatches(e *endpoint) {
 	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(c.ctx, apiVersionKey, apiVersion))
 	defer cancel()
 	stream, err := services.NewCallsClient(e.conn).Batch(ctx)
+	var first *coorddpb.BatchResponse
 	if err == nil {
 		patience := time.AfterFunc(c.opts.dialTimeout, cancel) // a proxy may hold back the messages of a stream
-		_, err = stream.Recv()
+		first, err = stream.Recv()
 		patience.Stop()
 	}
 	b := &e.batcher
 	s := &batchStream{of: b, stream: stream, wake: make(chan struct{}, 1), open: map[uint64]*batchCall{}}
 	s.alarm = batch.NewAlarm(&s.mu, s.open)
+	s.smallAnswers, s.proxied = first.GetSmallAnswers(), err == nil && proxied(stream)
 	b.mu.Lock()
 	b.opening, b.calls, b.since = false, 0, time.Now()
 	switch status.Code(err) {
@@ -85,11 +87,27 @@ func (c *Client) runBatches(e *endpoint) {
 		b.since = b.since.Add(offerAge)
 	}
 	b.mu.Unlock()
-	if err == nil {
-		c.start(func() { s.send(ctx) }) // if the client is closed, ctx has ended
-		s.end(s.receive())
+	if err != nil {
+		return
 	}
+	c.start(func() { s.send(ctx) }) // if the client is closed, ctx has ended
+	if err = s.receive(); cut(err) {
+		b.mu.Lock()
+		b.since = time.Now().Add(offerAge)
+		b.mu.Unlock()
+	}
+	s.end(err)
 }
+
+// proxied reports whether an open stream has headers that HTTP proxies add, and members do not.
+func proxied(stream services.Calls_BatchClient) bool {
+	md, _ := stream.Header() // has arrived with the first message
+	return len(md["server"])+len(md["via"])+len(md["date"]) > 0
+}
+
+// cut reports whether a stream has failed for a reason that plain calls may not have, such as a limit of a proxy for
+// the bytes or the duration of a call.
+func cut(err error) bool { return !errors.Is(err, io.EOF) && status.Code(err) != codes.Unavailable }
 
 // batchStream is a stream of batches. It has a goroutine that sends, and one that receives.
 type batchStream struct {
@@ -97,8 +115,12 @@ type batchStream struct {
 	stream services.Calls_BatchClient
 	wake   chan struct{} // holds a token if the sender has something to do
 
+	smallAnswers bool // the member keeps large responses out of the stream
+	proxied      bool // the stream ends after batch.StreamBytes
+
 	mu       sync.Mutex // guards the fields below, and batchCall.sent
 	last     uint64     // id of the last call
+	bytes    int        // upper bound of what all calls so far add to the stream
 	open     map[uint64]*batchCall
 	queue    []*batchCall
 	canceled []uint64
@@ -113,7 +135,7 @@ type batchCall struct {
 	sent  bool
 	until time.Time // limit of the attempt, or zero
 	done  chan bool // gets true when answer or err is set, and false when until has passed
-	// answer is that of the member. err is that of the stream. Both are nil if the call has not run.
+	// answer is that of the member. err is that of the stream. Both are nil if the call has changed nothing.
 	answer *coorddpb.BatchAnswer
 	err    error
 }
@@ -132,8 +154,12 @@ func (c *batchCall) Due() time.Time { return c.until }
 // Expire implements batch.Call.
 func (c *batchCall) Expire() { c.wake(false) }
 
-// errNotBatched means that a call has not run, and must be sent as a plain one.
-var errNotBatched = errors.New("client: the call is not part of a batch")
+var (
+	// errNotBatched means that a call has changed nothing, and must be sent as a plain one.
+	errNotBatched = errors.New("client: the call is not part of a batch")
+	// errCut means that a call may have run, and must be sent again as a plain one.
+	errCut = errors.New("client: the stream of batched calls was cut")
+)
 
 // invoke sends a call and waits for its answer. sent is false if the call certainly has not run.
 func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent bool, err error) {
@@ -163,7 +189,7 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 	switch code := codes.Code(c.answer.GetCode()); {
 	case c.err != nil:
 		return true, c.err
-	case c.answer == nil:
+	case c.answer == nil, c.answer.GetTooLarge():
 		return false, errNotBatched
 	case code == codes.Unavailable:
 		s.retire() // the member may have asked for a new connection, which a load balancer leads elsewhere
@@ -186,6 +212,9 @@ func (s *batchStream) enqueue(c *batchCall) bool {
 	s.last++
 	c.Id, s.open[s.last], s.queue = s.last, c, append(s.queue, c)
 	s.alarm.Add(c)
+	if s.bytes += len(c.Request) + len(c.token) + callBytes; s.proxied && s.bytes >= batch.StreamBytes {
+		s.retireLocked()
+	}
 	if len(s.queue) == 1 {
 		s.notify()
 	}
@@ -215,10 +244,14 @@ func (s *batchStream) notify() {
 
 // retire lets the stream end when its calls are answered.
 func (s *batchStream) retire() {
-	s.of.stream.CompareAndSwap(s, nil)
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.retireLocked()
+}
+
+func (s *batchStream) retireLocked() {
+	s.of.stream.CompareAndSwap(s, nil)
 	s.retired = true
-	s.mu.Unlock()
 	s.notify()
 }
 
@@ -257,10 +290,10 @@ func (s *batchStream) take() (m *coorddpb.BatchRequest, open int, retired bool) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) > 0 || len(s.canceled) > 0 {
-		m = &coorddpb.BatchRequest{Canceled: s.canceled, Calls: make([]*coorddpb.BatchCall, 0, len(s.queue))}
+		m = &coorddpb.BatchRequest{SmallAnswers: true, Canceled: s.canceled, Calls: make([]*coorddpb.BatchCall, 0, len(s.queue))}
 		size := 0
 		for _, c := range s.queue {
-			if len(m.Calls) > 0 && (c.token != m.Token || size >= batchBytes) {
+			if len(m.Calls) > 0 && (c.token != m.Token || size >= batch.MessageBytes) {
 				break
 			}
 			m.Token, m.Calls, c.sent = c.token, append(m.Calls, &c.BatchCall), true
@@ -299,8 +332,12 @@ func (s *batchStream) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.open {
-		if c.sent && !errors.Is(err, io.EOF) {
-			// Whatever the code of the stream, it says nothing about this call.
+		switch {
+		case !c.sent, errors.Is(err, io.EOF):
+		case cut(err):
+			c.err = errCut
+		default:
+			// The text of the error says nothing about this call.
 			c.err = status.Error(codes.Unavailable, "the stream of batched calls has ended: "+describe(err))
 		}
 		c.wake(true)

@@ -24,6 +24,8 @@ type Client struct {
 	route  route
 	dials  bool // it opens its connections itself
 
+	largeReads largeReads
+
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
 	wg   sync.WaitGroup // all goroutines of the client

@@ -56,9 +56,14 @@
 //
 // While the client has many small reads and writes of keys, it sends them to each member in batches, which takes less
 // processor time on both sides. No call waits for a batch to fill, or for another call. Such writes go to the
-// leader, and such reads go to the endpoints in turns of 256. Calls are plain ones with
-// [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for responses, with gRPC metadata in
-// their context, and at servers without batches.
+// leader, and such reads go to the endpoints in turns of 256. [WithoutBatches] turns batches off.
+//
+// These calls are always plain ones: requests above 16 KiB, reads of ranges, and writes that return pairs. A read whose
+// response exceeds 16 KiB is sent again as a plain call. Reads then stay plain until none has been that large
+// for 10 s. If a proxy cuts the stream, the client sends its calls again as plain ones in the same attempt.
+//
+// Calls are also plain ones with [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for
+// responses, with gRPC metadata in their context, and at servers without batches.
 //
 // # Errors
 //

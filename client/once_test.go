@@ -183,8 +183,12 @@ func (l *lossy) count(c *client.Client, prefix string) {
 	for w := range writers {
 		wg.Go(func() {
 			for i := range int64(each) {
-				resp, err := c.Put(deadline(l.t, 10*time.Minute), fmt.Sprint(w), "v", client.WithPrevKV())
-				if err != nil || resp.PrevKv.GetVersion() != i {
+				var opts []client.PutOption
+				if w%2 == 0 { // the other writers use batches
+					opts = append(opts, client.WithPrevKV())
+				}
+				resp, err := c.Put(deadline(l.t, 10*time.Minute), fmt.Sprint(w), "v", opts...)
+				if err != nil || opts != nil && resp.PrevKv.GetVersion() != i {
 					l.t.Errorf("put %d: %v, %v", i, resp, err)
 					return
 				}

@@ -47,6 +47,7 @@ type options struct {
 	autoSync         time.Duration
 	dialer           func(ctx context.Context, network, address string) (net.Conn, error)
 	dialOptions      []grpc.DialOption
+	noBatches        bool
 	log              *zap.Logger
 	// permanent is the function of WithPermanentErrors, or nil.
 	permanent func(endpoint string, err error) error
@@ -219,6 +220,13 @@ func WithPermanentErrors(permanent func(endpoint string, err error) error) Optio
 // the client sets.
 func WithGRPC(opts ...grpc.DialOption) Option {
 	return func(o *options) error { o.dialOptions = append(o.dialOptions, opts...); return nil }
+}
+
+// WithoutBatches makes each call a gRPC call of its own. By default a busy client sends its small reads and writes over
+// one stream to each member, which takes less processor time. Use the option if a proxy must see each call, for example
+// to count or balance them. Writes still run exactly once.
+func WithoutBatches() Option {
+	return func(o *options) error { o.noBatches = true; return nil }
 }
 
 // WithLogger sets the logger for messages about endpoints and streams, such as a warning while no endpoint

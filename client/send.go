@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -18,11 +20,24 @@ func (c *Client) send(l *limit, e *endpoint, k call, req, resp any) attempt {
 	if k.write != nil {
 		id = k.write.id
 	}
-	if k.batchable && (k.idempotent || id != nil) { // so a stream that fails leaves no outcome unknown
-		if a := c.sendBatched(l, e, k, id, req, resp); a.err != errNotBatched {
-			return a
-		}
+	if !k.batchable || !k.idempotent && id == nil { // so a stream that fails leaves no outcome unknown
+		return c.sendAlone(l, e, k, id, req, resp)
 	}
+	a := c.sendBatched(l, e, k, id, req, resp)
+	if a.err != errNotBatched && a.err != errCut {
+		return a
+	}
+	if a.err == errCut && id != nil && k.write.doubt == nil {
+		k.write.doubt = &CallError{Method: k.method, Endpoint: e.name, Err: errCut}
+	}
+	if a = c.sendAlone(l, e, k, id, req, resp); a.err == nil && k.idempotent && resp.(message).SizeVT() > batch.SmallBytes {
+		c.largeReads.note()
+	}
+	return a
+}
+
+// sendAlone sends a call that is not part of a batch.
+func (c *Client) sendAlone(l *limit, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
 	out, err := c.outgoing(l.context(), k)
 	if err != nil {
 		return attempt{err: err}
@@ -53,10 +68,13 @@ func sendPlain(ctx context.Context, e *endpoint, method string, s *stamp, req, r
 	return attempt{err: err, sent: !e.setsPeer || p.Addr != nil, identified: s.uses.Load() == 1}
 }
 
-// sendBatched sends a call as part of a batch. Its error is errNotBatched if that is not possible now.
+// sendBatched sends a call as part of a batch. Its error is errNotBatched or errCut if the call must be a plain one.
 func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID, req, resp any) attempt {
+	if k.idempotent && c.largeReads.recent() {
+		return attempt{err: errNotBatched}
+	}
 	s := c.batchStream(e)
-	if s == nil {
+	if s == nil || !s.smallAnswers && pairs(req) > 0 {
 		return attempt{err: errNotBatched}
 	}
 	method, _ := batch.MethodOf(k.method)
@@ -84,12 +102,12 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 // calls only.
 func (c *Client) batchable(ctx context.Context, k call, req any) bool {
 	o := &c.opts
-	if _, ok := batch.MethodOf(k.method); !ok || k.bare || k.stream != nil || !c.dials ||
-		len(o.dialOptions) > 0 || o.maxSend < 2*batchBytes || o.maxReceive != DefaultMaxReceiveBytes {
+	if _, ok := batch.MethodOf(k.method); !ok || k.bare || k.stream != nil || !c.dials || o.noBatches ||
+		len(o.dialOptions) > 0 || o.maxSend < minSendBytes || o.maxReceive != DefaultMaxReceiveBytes {
 		return false
 	}
 	_, own := metadata.FromOutgoingContext(ctx)
-	return !own && small(req)
+	return !own && small(req, k.idempotent)
 }
 
 // message is a request of the service KV.
@@ -98,16 +116,38 @@ type message interface {
 	MarshalVT() ([]byte, error)
 }
 
-// A small call has a request of at most smallBytes, and at most smallPairs in its response. So it does not delay the
-// other calls of its stream.
 const (
-	smallBytes = 16 << 10
+	// minSendBytes is the lowest limit for requests with which a client uses batches.
+	minSendBytes = 512 << 10
+	// smallPairs is the maximum number of pairs that a read in a batch may ask for.
 	smallPairs = 4
+	// largeAge is the time after a large response in which reads are plain calls.
+	largeAge = 10 * time.Second
 )
 
-func small(req any) bool {
+// small reports whether a call cannot delay the other calls of a stream. A pair may have any size. A read can be
+// repeated if its response is too large, but the pairs of a write may be gone by then.
+func small(req any, read bool) bool {
 	m, ok := req.(message)
-	return ok && m.SizeVT() <= smallBytes && pairs(req) <= smallPairs
+	if !ok || m.SizeVT() > batch.SmallBytes {
+		return false
+	}
+	n := pairs(req)
+	return n == 0 || read && n <= smallPairs
+}
+
+// largeReads remembers that a read which looked small had a large response. In a batch, further such reads would each
+// have to be sent twice.
+type largeReads struct{ last atomic.Pointer[time.Time] }
+
+func (r *largeReads) note() {
+	now := time.Now()
+	r.last.Store(&now)
+}
+
+func (r *largeReads) recent() bool {
+	last := r.last.Load()
+	return last != nil && time.Since(*last) < largeAge
 }
 
 // pairs returns the largest number of pairs in the response to a request, or more than smallPairs if there is no limit.

@@ -257,8 +257,14 @@ type BatchRequest struct {
 	// token is the token of all calls in this message, or empty.
 	Token string       `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	Calls []*BatchCall `protobuf:"bytes,2,rep,name=calls,proto3" json:"calls,omitempty"`
-	// canceled has the ids of earlier calls whose callers have given up. They are still answered.
-	Canceled      []uint64 `protobuf:"varint,3,rep,packed,name=canceled,proto3" json:"canceled,omitempty"`
+	// canceled has the ids of earlier calls whose callers have given up. They are still answered,
+	// perhaps with the code Canceled although they have run.
+	Canceled []uint64 `protobuf:"varint,3,rep,packed,name=canceled,proto3" json:"canceled,omitempty"`
+	// small_answers means that the client understands BatchAnswer.too_large, and limits the bytes
+	// of the stream itself if a proxy needs that. It applies from this message on. Without it, the
+	// member ends the stream after 512 KiB of requests, or if large responses pile up. If a stream
+	// ends without an error, its calls without an answer have changed nothing, and can be sent again.
+	SmallAnswers  bool `protobuf:"varint,4,opt,name=small_answers,json=smallAnswers,proto3" json:"small_answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,6 +318,13 @@ func (x *BatchRequest) GetCanceled() []uint64 {
 		return x.Canceled
 	}
 	return nil
+}
+
+func (x *BatchRequest) GetSmallAnswers() bool {
+	if x != nil {
+		return x.SmallAnswers
+	}
+	return false
 }
 
 // BatchCall is a call of the service KV.
@@ -406,8 +419,10 @@ func (x *BatchCall) GetWrite() *WriteID {
 
 // BatchResponse has the answers to calls, in any order. The first message of a stream has none.
 type BatchResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Answers       []*BatchAnswer         `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Answers []*BatchAnswer         `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
+	// small_answers is set in the first message if the member understands BatchRequest.small_answers.
+	SmallAnswers  bool `protobuf:"varint,2,opt,name=small_answers,json=smallAnswers,proto3" json:"small_answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +464,13 @@ func (x *BatchResponse) GetAnswers() []*BatchAnswer {
 	return nil
 }
 
+func (x *BatchResponse) GetSmallAnswers() bool {
+	if x != nil {
+		return x.SmallAnswers
+	}
+	return false
+}
+
 // BatchAnswer is the answer to a BatchCall.
 type BatchAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -457,7 +479,10 @@ type BatchAnswer struct {
 	Code  uint32 `protobuf:"varint,2,opt,name=code,proto3" json:"code,omitempty"`
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// response is the encoded response of the method, if code is 0.
-	Response      []byte `protobuf:"bytes,4,opt,name=response,proto3" json:"response,omitempty"`
+	Response []byte `protobuf:"bytes,4,opt,name=response,proto3" json:"response,omitempty"`
+	// too_large means that the call only reads, and that its response has more than 16 KiB. The
+	// response is missing. The client sends the call again as a plain one.
+	TooLarge      bool `protobuf:"varint,5,opt,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -520,6 +545,13 @@ func (x *BatchAnswer) GetResponse() []byte {
 	return nil
 }
 
+func (x *BatchAnswer) GetTooLarge() bool {
+	if x != nil {
+		return x.TooLarge
+	}
+	return false
+}
+
 var File_coordd_native_calls_proto protoreflect.FileDescriptor
 
 const file_coordd_native_calls_proto_rawDesc = "" +
@@ -534,11 +566,12 @@ const file_coordd_native_calls_proto_rawDesc = "" +
 	"\x04slot\x18\x02 \x01(\x06R\x04slot\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x16\n" +
 	"\x06origin\x18\x04 \x01(\x06R\x06origin\x12\x14\n" +
-	"\x05since\x18\x05 \x01(\x04R\x05since\"p\n" +
+	"\x05since\x18\x05 \x01(\x04R\x05since\"\x95\x01\n" +
 	"\fBatchRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12.\n" +
 	"\x05calls\x18\x02 \x03(\v2\x18.coordd.native.BatchCallR\x05calls\x12\x1a\n" +
-	"\bcanceled\x18\x03 \x03(\x04R\bcanceled\"\x9b\x02\n" +
+	"\bcanceled\x18\x03 \x03(\x04R\bcanceled\x12#\n" +
+	"\rsmall_answers\x18\x04 \x01(\bR\fsmallAnswers\"\x9b\x02\n" +
 	"\tBatchCall\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
 	"\x06method\x18\x02 \x01(\x0e2\x1f.coordd.native.BatchCall.MethodR\x06method\x12\x18\n" +
@@ -551,14 +584,16 @@ const file_coordd_native_calls_proto_rawDesc = "" +
 	"\x05RANGE\x10\x00\x12\a\n" +
 	"\x03PUT\x10\x01\x12\x10\n" +
 	"\fDELETE_RANGE\x10\x02\x12\a\n" +
-	"\x03TXN\x10\x03\"E\n" +
+	"\x03TXN\x10\x03\"j\n" +
 	"\rBatchResponse\x124\n" +
-	"\aanswers\x18\x01 \x03(\v2\x1a.coordd.native.BatchAnswerR\aanswers\"c\n" +
+	"\aanswers\x18\x01 \x03(\v2\x1a.coordd.native.BatchAnswerR\aanswers\x12#\n" +
+	"\rsmall_answers\x18\x02 \x01(\bR\fsmallAnswers\"\x80\x01\n" +
 	"\vBatchAnswer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\rR\x04code\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1a\n" +
-	"\bresponse\x18\x04 \x01(\fR\bresponseB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
+	"\bresponse\x18\x04 \x01(\fR\bresponse\x12\x1b\n" +
+	"\ttoo_large\x18\x05 \x01(\bR\btooLargeB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
 
 var (
 	file_coordd_native_calls_proto_rawDescOnce sync.Once

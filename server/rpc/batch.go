@@ -29,6 +29,11 @@ const (
 	maxIdleWorkers = 2 * batch.MaxOpen
 	// minStreams is the smallest limit of streams per connection at which a stream of batches may occupy one.
 	minStreams = 100
+	// maxLargeReads bounds the large responses to reads that wait on one stream, in bytes.
+	maxLargeReads = 4 << 20
+	// overflowPause is the time after such a stream has overflowed in which no stream opens. A busy client asks for a
+	// new one meanwhile, and then keeps to plain calls for a while.
+	overflowPause = 2 * time.Second
 )
 
 // callsService is the service Calls, which the v3 API does not have.
@@ -39,7 +44,8 @@ type callsService struct {
 	methods  map[coorddpb.BatchCall_Method]grpc.MethodHandler // wrapped like those of plain calls
 	batches  bool
 	stopping context.Context
-	idle     atomic.Int32 // number of workers that wait
+	idle     atomic.Int32              // number of workers that wait
+	overflow atomic.Pointer[time.Time] // when a stream has last exceeded maxLargeReads, or nil
 }
 
 // registerCalls registers the service. The calls of the service KV that it carries have the handlers of plain ones, so
@@ -64,17 +70,20 @@ func (s *Services) registerCalls(r registrar) {
 	r.to.RegisterService(desc, c)
 }
 
-// Batch serves a stream of batches. If it returns nil, the calls without an answer have not run.
+// Batch serves a stream of batches. If it returns nil, the calls without an answer have changed nothing.
 func (s *callsService) Batch(stream services.Calls_BatchServer) error {
 	if !s.batches {
 		return status.Errorf(codes.Unimplemented, "coordd: batches need --max-concurrent-streams of at least %d: send plain calls", minStreams)
+	}
+	if at := s.overflow.Load(); at != nil && time.Since(*at) < overflowPause {
+		return status.Error(codes.Unimplemented, "coordd: batches pause because large responses have piled up in one: send plain calls")
 	}
 	for _, key := range []string{"token", "authorization", "grpcgateway-accept", headers.IdempotencyKey} {
 		if len(metadata.ValueFromIncomingContext(stream.Context(), key)) > 0 { // a proxy may add them to each call
 			return status.Errorf(codes.Unimplemented, "coordd: the metadata %q do not apply to the calls of a batch: send plain calls", key)
 		}
 	}
-	if err := stream.Send(new(coorddpb.BatchResponse)); err != nil {
+	if err := stream.Send(&coorddpb.BatchResponse{SmallAnswers: true}); err != nil {
 		return err
 	}
 	b := &batchStream{
@@ -103,6 +112,9 @@ type batchStream struct {
 	running map[uint64]*batchCall
 	alarm   *batch.Alarm[*batchCall]
 	answers batch.Answers
+	small   bool  // the client has set small_answers
+	bytes   int   // of the requests without small_answers
+	flooded bool  // maxLargeReads was exceeded
 	closed  bool  // no further call starts
 	err     error // the reason, or nil if the running calls may finish
 }
@@ -125,6 +137,7 @@ func (b *batchStream) receive() error {
 		if r.GetToken() != callers.token {
 			callers = b.contexts(r.GetToken())
 		}
+		b.note(r)
 		for _, c := range r.GetCalls() {
 			ctx := callers.plain
 			if c.GetRequireLeader() {
@@ -135,6 +148,15 @@ func (b *batchStream) receive() error {
 			}
 		}
 		b.cancel(r.GetCanceled())
+	}
+}
+
+// note notes what a message says about the client.
+func (b *batchStream) note(r *coorddpb.BatchRequest) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.small = b.small || r.GetSmallAnswers(); !b.small {
+		b.bytes += r.SizeVT()
 	}
 }
 
@@ -199,6 +221,7 @@ func (b *batchStream) cancel(ids []uint64) {
 			c.end(context.Canceled)
 		}
 	}
+	b.answers.Cancel(ids)
 }
 
 // serve is a worker, with its first call.
@@ -223,11 +246,36 @@ func (b *batchStream) run(c *batchCall) {
 		data, err = codec.New().Marshal(reply)
 	}
 	b.mu.Lock()
+	if c.err != nil && data.Len() > 0 { // nobody waits for the response
+		data.Free()
+		data, err = nil, status.FromContextError(c.err).Err()
+	}
 	c.end(context.Canceled)
 	delete(b.running, c.message.GetId())
-	b.answers.Add(c.message.GetId(), data, err)
+	b.answer(batch.Answer{ID: c.message.GetId(), Response: data, Err: err, Read: c.read})
+	if b.bytes >= batch.StreamBytes && len(b.running) == 0 { // so no call has to wait for the end of the stream
+		b.closed = true
+	}
 	b.mu.Unlock()
 	b.notify()
+}
+
+// answer queues an answer. It keeps large responses to reads out of the way of other calls, as package batch describes.
+// The caller holds b.mu.
+func (b *batchStream) answer(a batch.Answer) {
+	largeRead := a.Read && a.Large()
+	if largeRead && b.small {
+		a.Response.Free()
+		b.answers.Add(batch.Answer{ID: a.ID, TooLarge: true})
+		return
+	}
+	b.answers.Add(a)
+	if largeRead && (b.flooded || b.answers.LargeReads() > maxLargeReads) {
+		now := time.Now()
+		b.overflow.Store(&now)
+		b.flooded, b.closed = true, true
+		b.answers.DropLargeReads()
+	}
 }
 
 func (b *batchStream) notify() {

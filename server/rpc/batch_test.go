@@ -274,6 +274,130 @@ func TestLargeAnswersInBatch(t *testing.T) {
 	})
 }
 
+// getCalls returns n gets of a key, with ids from first on.
+func getCalls(first, n uint64, key string) (calls []*coorddpb.BatchCall) {
+	for id := range n {
+		calls = append(calls, getCall(first+id, key))
+	}
+	return calls
+}
+
+// rest returns the answers until the stream ends without an error.
+func (b *batchTest) rest() (answers []*coorddpb.BatchAnswer) {
+	b.t.Helper()
+	for {
+		resp, err := b.stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return answers
+		} else if err != nil {
+			b.t.Fatal(err)
+		}
+		answers = append(answers, resp.Answers...)
+	}
+}
+
+// withPrevious returns a put that returns the previous pair.
+func withPrevious(id uint64, key string) *coorddpb.BatchCall {
+	data, _ := (&rpcpb.PutRequest{Key: []byte(key), PrevKv: true}).MarshalVT()
+	return &coorddpb.BatchCall{Id: id, Method: coorddpb.BatchCall_PUT, Request: data}
+}
+
+// Only reads are too large, since the response to a write cannot be made again.
+func TestSmallAnswers(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		large := string(make([]byte, batch.SmallBytes))
+		b.mustPut(b.t, "large", large)
+		b.mustPut(b.t, "replaced", large)
+		b.mustPut(b.t, "small", large[200:])
+		txn, _ := (&rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{
+			{Request: &rpcpb.RequestOp_RequestRange{RequestRange: &rpcpb.RangeRequest{Key: []byte("large")}}},
+		}}).MarshalVT()
+		b.send(&coorddpb.BatchRequest{SmallAnswers: true, Calls: []*coorddpb.BatchCall{
+			getCall(0, "large"), {Id: 1, Method: coorddpb.BatchCall_TXN, Request: txn}, getCall(2, "small"), withPrevious(3, "replaced"),
+		}})
+		for id, a := range b.receive(4) {
+			if a.Code != 0 || a.TooLarge != (id < 2) || a.TooLarge != (len(a.Response) == 0) {
+				b.t.Errorf("call %d: code %d, too large: %v, %d bytes", id, a.Code, a.TooLarge, len(a.Response))
+			}
+		}
+		if synctest.Wait(); b.KV.answers.Stats().Held != 0 {
+			b.t.Errorf("memory of responses: %+v", b.KV.answers.Stats())
+		}
+	})
+}
+
+// A client without small_answers gets small answers before large ones that wait, and no responses to canceled calls.
+func TestSmallAnswerPassesLargeOnes(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		b.mustPut(b.t, "large", string(make([]byte, 200<<10)))
+		b.send(&coorddpb.BatchRequest{Calls: getCalls(1, 20, "large")})
+		b.send(&coorddpb.BatchRequest{Calls: getCalls(0, 1, "k")})
+		received := 0
+		for ; b.receive(1)[0] == nil; received++ {
+		}
+		canceled := new(coorddpb.BatchRequest)
+		for id := range uint64(20) {
+			canceled.Canceled = append(canceled.Canceled, id+1)
+		}
+		b.send(canceled)
+		responses := received
+		for _, a := range b.receive(20 - received) {
+			if codes.Code(a.Code) != codes.Canceled {
+				responses++
+			}
+		}
+		if received > 5 || responses > 10 { // some are in the buffers of gRPC
+			b.t.Errorf("%d large responses before the small one, and %d in all", received, responses)
+		}
+		if synctest.Wait(); b.KV.answers.Stats().Held != 0 {
+			b.t.Errorf("memory of responses: %+v", b.KV.answers.Stats())
+		}
+	})
+}
+
+// If large responses pile up for a client without small_answers, the member makes it send plain calls.
+func TestLargeResponsesEndStream(t *testing.T) {
+	withBatch(t, func(b *batchTest) {
+		large := string(make([]byte, 1<<20))
+		b.mustPut(b.t, "large", large)
+		b.mustPut(b.t, "replaced", large)
+		b.send(&coorddpb.BatchRequest{Calls: getCalls(1, 3, "large")})
+		b.send(&coorddpb.BatchRequest{Calls: []*coorddpb.BatchCall{withPrevious(0, "replaced")}})
+		b.send(&coorddpb.BatchRequest{Calls: getCalls(10, 20, "large")})
+		answers := b.rest()
+		if len(answers) > 4 || !slices.ContainsFunc(answers, func(a *coorddpb.BatchAnswer) bool { return a.Id == 0 && len(a.Response) > len(large) }) {
+			b.t.Errorf("%d answers, want few, and that of the write", len(answers))
+		}
+		if synctest.Wait(); b.KV.answers.Stats().Held != 0 {
+			b.t.Errorf("memory of responses: %+v", b.KV.answers.Stats())
+		}
+		for _, want := range []codes.Code{codes.Unimplemented, codes.OK} {
+			if _, err := openBatch(with(b.t), b.conn); status.Code(err) != want {
+				b.t.Errorf("new stream: got %v, want %v", err, want)
+			}
+			time.Sleep(overflowPause)
+		}
+	})
+}
+
+// The stream of a client without small_answers ends before a proxy would cut it, but not while a call runs.
+func TestLongStreamEnds(t *testing.T) {
+	for _, small := range []bool{false, true} {
+		withBatch(t, func(b *batchTest) {
+			b.send(&coorddpb.BatchRequest{SmallAnswers: small, Calls: getCalls(0, 1, "slow")})
+			b.send(&coorddpb.BatchRequest{Calls: getCalls(1, 1, strings.Repeat("k", batch.StreamBytes))})
+			b.send(&coorddpb.BatchRequest{Calls: getCalls(2, 1, "k")})
+			b.want(map[uint64]codes.Code{1: codes.OK, 2: codes.OK})
+			close(b.free)
+			b.want(map[uint64]codes.Code{0: codes.OK})
+			_ = b.stream.Send(&coorddpb.BatchRequest{Calls: getCalls(3, 1, "k")}) // fails if the stream has ended
+			if resp, err := b.stream.Recv(); small && err != nil || !small && !errors.Is(err, io.EOF) {
+				b.t.Errorf("small_answers %v: %v, %v", small, resp, err)
+			}
+		})
+	}
+}
+
 func TestNoBatchesWithFewStreams(t *testing.T) {
 	s := serve(t, func(c *Config) { c.MaxConcurrentStreams = 1 })
 	if _, err := openBatch(with(t), s.conn); status.Code(err) != codes.Unimplemented {

@@ -20,6 +20,7 @@ type batchCall struct {
 	deadline time.Time       // zero if there is none
 	done     chan struct{}
 	err      error // set before done is closed
+	read     bool  // the request changes nothing; set by decode
 }
 
 // Deadline implements context.Context.
@@ -69,6 +70,12 @@ func (c *batchCall) decode(v any) (err error) {
 	}
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error unmarshalling request: %v", err) // as for a plain call
+	}
+	switch r := v.(type) {
+	case *rpcpb.RangeRequest:
+		c.read = true
+	case *rpcpb.TxnRequest:
+		c.read = r.ReadOnly()
 	}
 	return nil
 }
