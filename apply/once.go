@@ -12,7 +12,7 @@ const (
 	// applied is followed by varints: the revision before the write, and then, in the order of the response, whether
 	// each transaction has succeeded and how many keys each deletion has deleted.
 	applied = iota
-	// rejected is followed by the text of an error of package errs.
+	// rejected is followed by the name of the error, see rejections.
 	rejected
 )
 
@@ -59,8 +59,7 @@ func (a recording) Apply(c *Call) Result {
 	before := x.rev
 	res := x.Apply(c)
 	if res.made == nil { // otherwise an error only concerns the response, and differs among members
-		_, text := errs.Code(res.Err)
-		x.outcome = append(append(x.outcome[:0], rejected), text...)
+		x.outcome = append(append(x.outcome[:0], rejected), rejectionName(res.Err)...)
 	} else {
 		x.outcome = appendFacts(binary.AppendUvarint(append(x.outcome[:0], applied), uint64(before)), res.made)
 	}

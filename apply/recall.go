@@ -19,10 +19,7 @@ import (
 // the response come from the history, so an outcome is small whatever the size of the response.
 func (x *executor) recall(c *Call, outcome []byte) Result {
 	if outcome[0] == rejected {
-		if err, ok := errs.FromText(string(outcome[1:])); ok {
-			return failed(err)
-		}
-		return failed(errs.ErrOutcomeDropped)
+		return failed(rejectionOf(outcome[1:]))
 	}
 	t := x.kv.Begin()
 	defer t.End()
