@@ -23,7 +23,9 @@
 // They expire by epochs. A member proposes the end of an epoch when it has seen it for [Epoch], by its own
 // clock. The table reads no clock, and the time of day has no effect.
 //
-// The table is part of the replicated state. Its contents depend only on the entries that were applied.
+// The table is part of the replicated state. Its contents depend only on the entries that were applied. The length of
+// an outcome decides what is dropped, so all releases of a format level must store the same bytes. Members compare
+// [Table.Sum] at the end of each window of the log (package server/integrity).
 //
 // # Storage
 //

@@ -96,6 +96,7 @@ func (t *Table) addKey(k *key) {
 	t.keys[k.name], t.byAge = k, append(t.byAge, k)
 	t.userBytes[k.user] += k.size()
 	t.keyBytes += k.size()
+	t.sum += t.keySum(k)
 	t.keyCount.Add(1)
 }
 
@@ -122,6 +123,7 @@ func (t *Table) dropKeys(n int) {
 			delete(t.userBytes, k.user)
 		}
 		t.keyBytes -= k.size()
+		t.sum -= t.keySum(k)
 		t.b.Delete(backend.BucketOutcomes, k.row())
 	}
 	t.byAge = slices.Delete(t.byAge, 0, n)

@@ -32,6 +32,7 @@ type slot struct {
 	used     uint64 // index of the entry
 	user     string
 	outcome  []byte
+	sum      uint32 // its part of Table.sum
 
 	prev, next *slot
 }
@@ -102,11 +103,14 @@ func (t *Table) addSlot(s *slot) {
 	s.prev, s.next = t.byUse.prev, &t.byUse
 	s.prev.next, s.next.prev = s, s
 	t.slotBytes += s.size()
+	s.sum = t.slotSum(s)
+	t.sum += s.sum
 }
 
 func (t *Table) unlink(s *slot) {
 	s.prev.next, s.next.prev = s.next, s.prev
 	t.slotBytes -= s.size()
+	t.sum -= s.sum
 }
 
 // touch notes that the row of s is out of date.

@@ -40,6 +40,9 @@ type Table struct {
 	userBytes map[string]int
 	keyBytes  int
 
+	sum     uint32 // of the checksums of all slots and keys
+	scratch []byte // memory for computing one
+
 	epoch               atomic.Uint64
 	slotCount, keyCount atomic.Int64
 }
