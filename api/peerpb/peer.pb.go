@@ -1224,7 +1224,9 @@ type Window struct {
 	Since uint64 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
 	Until uint64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
 	// sum is the checksum of the changes by the entries after since, up to until.
-	Sum           uint32 `protobuf:"fixed32,3,opt,name=sum,proto3" json:"sum,omitempty"`
+	Sum uint32 `protobuf:"fixed32,3,opt,name=sum,proto3" json:"sum,omitempty"`
+	// outcomes is the checksum of the table of outcomes at until, or 0 if the release has none.
+	Outcomes      uint32 `protobuf:"fixed32,4,opt,name=outcomes,proto3" json:"outcomes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1276,6 +1278,13 @@ func (x *Window) GetUntil() uint64 {
 func (x *Window) GetSum() uint32 {
 	if x != nil {
 		return x.Sum
+	}
+	return 0
+}
+
+func (x *Window) GetOutcomes() uint32 {
+	if x != nil {
+		return x.Outcomes
 	}
 	return 0
 }
@@ -1878,11 +1887,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0fWindowsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05ended\x18\x02 \x01(\x04R\x05ended\x12-\n" +
-	"\awindows\x18\x03 \x03(\v2\x13.coordd.peer.WindowR\awindows\"F\n" +
+	"\awindows\x18\x03 \x03(\v2\x13.coordd.peer.WindowR\awindows\"b\n" +
 	"\x06Window\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x04R\x05until\x12\x10\n" +
-	"\x03sum\x18\x03 \x01(\aR\x03sum\"W\n" +
+	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
+	"\boutcomes\x18\x04 \x01(\aR\boutcomes\"W\n" +
 	"\vDataRequest\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\x04R\x06agreed\x12\x16\n" +

@@ -1038,6 +1038,12 @@ func (m *Window) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Outcomes != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Outcomes))
+		i--
+		dAtA[i] = 0x25
+	}
 	if m.Sum != 0 {
 		i -= 4
 		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Sum))
@@ -1873,6 +1879,9 @@ func (m *Window) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Until))
 	}
 	if m.Sum != 0 {
+		n += 5
+	}
+	if m.Outcomes != 0 {
 		n += 5
 	}
 	n += len(m.unknownFields)
@@ -4381,6 +4390,16 @@ func (m *Window) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Sum = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
+		case 4:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Outcomes", wireType)
+			}
+			m.Outcomes = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Outcomes = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		default:
 			iNdEx = preIndex
@@ -7758,6 +7777,16 @@ func (m *Window) UnmarshalVTUnsafe(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Sum = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
+		case 4:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Outcomes", wireType)
+			}
+			m.Outcomes = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Outcomes = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
 		default:
 			iNdEx = preIndex

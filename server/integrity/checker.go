@@ -80,12 +80,15 @@ type Checker struct {
 	seen  map[uint64]uint64 // by member: the last end of a window that it has reported
 	fixed map[uint64]uint64 // by member: the last index at which it was known to be diverged
 	open  []*comparison     // in order of the log
+
+	splitTables bool // the warning of judgeOutcomes is logged; belongs to Run
 }
 
 // comparison is the comparison of one window.
 type comparison struct {
 	since, until uint64
 	sums         map[uint64]uint32
+	outcomes     map[uint64]uint32
 	begun        time.Time
 }
 
@@ -194,9 +197,9 @@ func (c *Checker) collect(id uint64, r *peerpb.WindowsResponse) {
 			return cmp.Or(cmp.Compare(x.until, w.GetUntil()), cmp.Compare(x.since, w.GetSince()))
 		})
 		if !found {
-			c.open = slices.Insert(c.open, i, &comparison{since: w.GetSince(), until: w.GetUntil(), sums: map[uint64]uint32{}, begun: time.Now()})
+			c.open = slices.Insert(c.open, i, &comparison{since: w.GetSince(), until: w.GetUntil(), sums: map[uint64]uint32{}, outcomes: map[uint64]uint32{}, begun: time.Now()})
 		}
-		c.open[i].sums[id] = w.GetSum()
+		c.open[i].sums[id], c.open[i].outcomes[id] = w.GetSum(), w.GetOutcomes()
 	}
 	if n := len(c.open) - maxWindows; n > 0 {
 		c.open = slices.Delete(c.open, 0, n)
@@ -214,7 +217,8 @@ func (c *Checker) decide(ctx context.Context, e electorate, w *comparison) (comp
 		}
 	}
 	v := judge(e, w.sums)
-	if sum, ok := w.sums[c.ID]; ok && v.agreed && sum == v.sum {
+	c.judgeOutcomes(e, w, &v, complete)
+	if _, ok := w.sums[c.ID]; ok && v.agreed && !slices.Contains(v.diverged, c.ID) {
 		c.agreed.Store(max(c.agreed.Load(), w.until))
 	}
 	if !c.report(ctx, v, w.since, w.until, complete || time.Since(w.begun) > patience) {
