@@ -224,3 +224,37 @@ func TestUnwrittenSlotsAreBounded(t *testing.T) {
 		t.Fatalf("%d slots are not written", n)
 	}
 }
+
+// The checksum of the outcomes changes with each part of the table, and not with a restart.
+func TestChecksumOfOutcomes(t *testing.T) {
+	small := func(r *requestpb.InternalRaftRequest) *requestpb.InternalRaftRequest {
+		r.Header.Room = 300
+		return r
+	}
+	requests := []*requestpb.InternalRaftRequest{
+		withID(put("k", "v", 0), 1, 1, 1), withID(put("k", "v", 0), 1, 2, 1), withID(put("k", "v", 9), 2, 1, 1),
+		small(withID(put("k", "v", 0), 3, 1, 1)), withKey(put("k", "v", 0), "a", ""), withKey(put("k", "v", 0), "a", "u"),
+	}
+	for epoch := range uint64(13) { // the keys expire
+		requests = append(requests, &requestpb.InternalRaftRequest{EpochEnd: &requestpb.EpochEndRequest{Epoch: epoch}})
+	}
+	running, restarted, seen := remembering(t), remembering(t), map[uint32]bool{0: true}
+	sum := func(r *replica) uint32 {
+		return r.append(1, &requestpb.InternalRaftRequest{WindowEnd: new(requestpb.WindowEndRequest)}).Window.Outcomes
+	}
+	var all uint32
+	for _, req := range requests {
+		running.append(1, req)
+		restarted.append(1, req)
+		must(t, restarted.m.Commit(true))
+		restarted.crash()
+		last := sum(running)
+		if last != sum(restarted) || seen[last] {
+			t.Fatalf("after %v: checksum %x differs after a restart, or is not new", req, last)
+		}
+		seen[last], all = true, all+last
+	}
+	if want := uint32(0xe583868c); all != want {
+		t.Errorf("the checksums add up to %#x, and in earlier releases to %#x: increase backend.WindowVersion", all, want)
+	}
+}

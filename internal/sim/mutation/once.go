@@ -16,6 +16,13 @@ func onceMutations() []Mutation {
 		{"once-leave-slots-out-of-snapshots", "internal/outcome/table.go",
 			"		t.addSlot(s)\n",
 			"		_ = s\n"},
+		// The comparison of the tables finds these two.
+		{"once-store-other-bytes-where-the-caller-waits", "apply/once.go",
+			"h.GetUsername(), c.Index, x.outcome, h.GetRoom())",
+			"h.GetUsername(), c.Index+map[bool]uint64{true: 1}[c.Wanted], x.outcome, h.GetRoom())"},
+		{"once-leave-keys-out-of-the-checksum-after-a-restart", "internal/outcome/table.go",
+			"				t.addKey(one)\n",
+			"				t.addKey(one)\n				t.sum -= t.keySum(one)\n"},
 		{"once-accept-a-key-below-the-level", "server/once.go",
 			"return k.awaitLevel(ctx, levelPatience, errs.ErrIdempotencyKeyUnsupported)",
 			"return nil"},
