@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"syscall"
 	"time"
@@ -47,7 +48,33 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if ln == nil {
 		return nil, fmt.Errorf("dial in-memory address %s: %w", address, syscall.ECONNREFUSED)
 	}
-	return ln.DialContext(ctx)
+	return wrap(ln.DialContext(ctx))
+}
+
+// conn is a connection whose timeouts are [os.ErrDeadlineExceeded], as net.Conn demands. After any
+// other error, crypto/tls would never read again. An HTTP server causes a timeout when it hands over a
+// connection.
+type conn struct{ net.Conn }
+
+func wrap(c net.Conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	return conn{c}, nil
+}
+
+// Read implements net.Conn.
+func (c conn) Read(p []byte) (int, error) { return standard(c.Conn.Read(p)) }
+
+// Write implements net.Conn.
+func (c conn) Write(p []byte) (int, error) { return standard(c.Conn.Write(p)) }
+
+// standard replaces the error for a timeout.
+func standard(n int, err error) (int, error) {
+	if os.IsTimeout(err) {
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
 }
 
 // listener is a listener of a Network.
@@ -56,6 +83,9 @@ type listener struct {
 	network *Network
 	address string
 }
+
+// Accept returns the next connection.
+func (l *listener) Accept() (net.Conn, error) { return wrap(l.Listener.Accept()) }
 
 // Close closes the listener and frees its address.
 func (l *listener) Close() error {
