@@ -191,7 +191,11 @@ func TestForceCutShort(t *testing.T) {
 func TestForceRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3).run()
+		c := newCluster(t, 3)
+		// The first member applies its removal before the others do. Otherwise they could stop it earlier.
+		slow := func() { time.Sleep(time.Millisecond) }
+		c.cfgs[0].BeforeApply, c.cfgs[1].BeforeApply, c.cfgs[2].BeforeApply = nil, slow, slow
+		c.run()
 		refused := func(i int, want string) {
 			t.Helper()
 			cfg := c.cfgs[i]

@@ -42,7 +42,7 @@ func (c *cluster) form(members ...int) {
 	for _, i := range members {
 		c.listen(i)
 		all.Go(func() (err error) {
-			c.nodes[i], err = Open(c.t.Context(), c.cfgs[i])
+			c.nodes[i], err = c.open(i)
 			return err
 		})
 	}

@@ -88,12 +88,22 @@ func (c *cluster) add(m testbed.Member, dir string, cfg Config) int {
 func (c *cluster) start(i int) *Node {
 	c.t.Helper()
 	c.listen(i)
-	n, err := Open(c.t.Context(), c.cfgs[i])
+	n, err := c.open(i)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.nodes[i] = n
 	return n
+}
+
+// open opens member i. In virtual time, only a test with a file system of its own can observe an fsync, so
+// the members of other tests omit them.
+func (c *cluster) open(i int) (*Node, error) {
+	cfg := c.cfgs[i]
+	if testbed.Virtual() && cfg.FS == nil {
+		cfg.UnsafeNoFsync = true
+	}
+	return Open(c.t.Context(), cfg)
 }
 
 // listen opens the listener of member i if it has none.
@@ -147,6 +157,7 @@ func (c *cluster) run() *cluster {
 	for _, n := range c.nodes {
 		c.raised(n)
 	}
+	testbed.Applied(c.t, c.nodes...) // each member knows that the others have started
 	return c
 }
 

@@ -416,7 +416,8 @@ func TestWaitSurvivesLeader(t *testing.T) {
 		c := rest[1].later(bg(t), ask1("l", rest[1].lease(600)))
 		rest[0].untilQueue("l", 2)
 		onLeader := leader.later(bg(t), ask1("l", leader.lease(600)))
-		rest[0].untilQueue("l", 3)
+		leader.untilQueue("l", 3)
+		synctest.Wait() // the call has written its key, and waits
 		if err := leader.node.Close(); err != nil {
 			t.Error(err)
 		}

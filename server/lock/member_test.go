@@ -6,6 +6,7 @@ import (
 	"net"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,6 +53,7 @@ func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 			PeerURLs: []string{at.URL}, ClientURLs: []string{"http://127.0.0.1:1"},
 			Tick: 20 * time.Millisecond, PreVote: true, InitialTickAdvance: true,
 			PeerListeners: []net.Listener{at.Listener}, PeerDialer: at.Dial, BeforeApply: lag, Registerer: metrics,
+			UnsafeNoFsync: testbed.Virtual(), // an fsync would take no virtual time
 		}
 		tune(&cfg)
 		node, err := server.Open(t.Context(), cfg)
@@ -166,6 +168,7 @@ func (m *member) later(ctx context.Context, r *lockpb.LockRequest) <-chan outcom
 func silent[T any](t testing.TB, m *member, c <-chan T) {
 	t.Helper()
 	m.settle()
+	synctest.Wait()
 	select {
 	case v := <-c:
 		t.Fatalf("unexpected: %+v", v)
