@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 )
@@ -152,89 +151,6 @@ func (f facts) callers() decision {
 		if !a.Known && (f.fresh && f.self.Unused || a.Accepted && len(voters(f.self)) == 1) {
 			return decision{verdict: Wait, reason: fmt.Sprintf("a member at %s counts this one among its cluster, but does not answer: %v", a.URL, a.Err)}
 		}
-	}
-	return decision{}
-}
-
-// against decides between our side and a rival.
-func (f facts) against(own side, r rival) decision {
-	notice := decision{notice: f.both(r.speaker(), r.id)}
-	empty := !own.has(used) && r.has(used)
-	r.side = slices.DeleteFunc(slices.Clone(r.side), func(a answer) bool { return a.Card.Aside || !empty && !f.evidence(a) })
-	if len(r.side) == 0 {
-		return notice
-	}
-	them := r.speaker()
-	var (
-		serves    = r.has(confirmed)
-		canServe  = r.has(follows) || r.quorum(takesPart)
-		successor = r.has(func(a answer) bool { return succeeds(a.Card, f.self) })
-		led       = own.has(follows)
-		starting  = !led && !own.has(served)
-		works     = led || own.quorum(served)
-		alarmed   = own.has(func(a answer) bool { return a.Card.Split })
-		ours      = voters(f.self)
-		aside     = decision{verdict: Aside, rival: &them, reason: f.yielded(them, r.id)}
-	)
-	switch {
-	case f.overrules(r.id) && starting && serves && r.has(f.overruledBy):
-		return decision{verdict: Wait, reason: f.both(them, r.id) + "; each was chosen with coordd overrule, so this member waits while the other cluster serves"}
-	case f.overrules(r.id):
-	case (empty || stale(f.self, them.Card, r.id)) && (starting || serves || r.quorum(takesPart)):
-		return aside
-	case serves && !led && 2*r.count(ours, occupies) >= len(ours): // our side cannot have a quorum
-		return aside
-	case !r.has(used) && own.has(used), stale(them.Card, f.self, r.id): // the rival yields, see above
-		return notice
-	case starting && (serves || successor), serves && successor && !works && !alarmed:
-		return aside
-	case starting && canServe && (r.has(follows) || r.has(served) || succeeds(f.self, them.Card) || precedes(them.Card, f.self)):
-		return decision{verdict: Wait, reason: f.both(them, r.id) + "; this member waits to see whether the other cluster serves"}
-	}
-	// An election of the rival does not end the alarm.
-	if own.has(served) && (serves || f.self.Split && r.quorum(served)) {
-		return decision{split: f.splitBy(them, r.id)}
-	}
-	return notice
-}
-
-// stale reports whether a is an old copy of the only voter of the cluster of b, and has not been written to.
-func stale(a, b *card, id sideID) bool {
-	return id.Fork != 0 && a.Idle && a.Changes < b.Changes && len(voters(a)) == 1
-}
-
-// precedes reports whether the side of a goes first if it starts together with that of b.
-func precedes(a, b *card) bool {
-	return cmp.Or(cmp.Compare(len(voters(a)), len(voters(b))), cmp.Compare(a.Origin, b.Origin),
-		cmp.Compare(a.ClusterId, b.ClusterId), cmp.Compare(a.Changes, b.Changes)) > 0
-}
-
-// overrules reports whether an operator has chosen our side over another, which may have had no origin then.
-func (f facts) overrules(id sideID) bool {
-	return slices.Contains(f.overruled, id) || id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
-}
-
-// overruledBy reports whether an operator has chosen the side of an answer over ours.
-func (f facts) overruledBy(a answer) bool {
-	return slices.ContainsFunc(a.Card.Overruled, func(s *peerpb.Side) bool {
-		return s.GetClusterId() == f.self.ClusterId && (s.GetOrigin() == f.self.Origin || s.GetOrigin() == 0)
-	})
-}
-
-// remembered decides whether this member continues to stand aside for the rival to which it has yielded.
-func (f facts) remembered(own side) decision {
-	id, _ := f.sideOf(f.rival.Card)
-	theirs := voters(f.rival.Card)
-	replaced := own.count(theirs, func(m *rpcpb.Member, a answer) bool {
-		return occupies(m, a) && !a.Card.Unused && (a.Card != f.self || len(theirs) > 1)
-	})
-	switch {
-	case f.overrules(id):
-	case id.Fork == 0 && 2*replaced > len(theirs): // our side has replaced most of its voters
-	case !f.evidence(*f.rival) && own.has(used):
-	case (own.has(served) || own.has(follows)) && f.against(own, rival{id, side{*f.rival}}).verdict != Aside: // our side has not just started
-	default:
-		return decision{verdict: Aside, rival: f.rival, reason: f.yielded(*f.rival, id)}
 	}
 	return decision{}
 }

@@ -3,7 +3,7 @@ package mutation
 // drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, or in a quick
 // election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
-	const decide = "internal/standing/decide.go"
+	const decide, rivals = "internal/standing/decide.go", "internal/standing/rivals.go"
 	return []Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
@@ -11,12 +11,12 @@ func drillMutations() []Mutation {
 		{"drill-take-absence-from-a-list-for-a-removal", decide,
 			"a.Confirmed && (a.Known || a.Verified) && slices.Contains(c.Removed, self.MemberId):",
 			"a.Known && self.Served && find(c.Members, self.MemberId) == nil:"},
-		{"drill-serve-beside-a-successor", decide,
-			"	case f.overrules(r.id):\n",
-			"	case f.overrules(r.id), successor:\n"},
-		{"drill-raise-no-alarm", decide,
-			"return decision{split: f.splitBy(them, r.id)}",
-			"return notice"},
+		{"drill-serve-beside-a-successor", rivals,
+			"return c.overrules(c.other.id) }",
+			"return c.overrules(c.other.id) || c.successor() }"},
+		{"drill-raise-no-alarm", rivals,
+			"return decision{split: c.splitBy(c.them, c.other.id)}",
+			"return c.notes()"},
 		{"drill-replace-the-only-copy", "internal/standing/history.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
