@@ -120,6 +120,9 @@ func brokenBy(f facts, d decision) string {
 	}
 	self, reversed := f.self, f
 	reversed.answers = []answer{f.answers[1], f.answers[0]}
+	kin := func(a answer) bool { _, is := f.sideOf(a.Card); return is && len(a.Card.Members) == 3 }
+	intruder := len(self.Members) == 1 && self.Predecessor == nil && self.Members[0].Name == "m1" &&
+		some(func(a answer) bool { return len(a.Card.Members) == 3 && a.Card.Members[0].Name == "m1" })
 	switch {
 	case d.verdict != Serve && d.reason == "", strings.Contains(d.reason+d.split, "delete"):
 		return "a verdict has a safe reason"
@@ -129,10 +132,13 @@ func brokenBy(f facts, d decision) string {
 		return a.Known && a.Card.Origin == self.Origin && slices.Contains(a.Card.Removed, 1)
 	}):
 		return "only its own cluster removes a member"
-	case self.Leader != 0 && !self.Unused && d.verdict != Serve && d.verdict != Leave:
-		return "a side that serves never yields"
-	case !self.Unused && (d.verdict != Serve || d.split != "") && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
+	case self.Leader != 0 && !self.Unused && d.verdict != Serve && d.verdict != Leave && !(intruder && some(confirmed)):
+		return "a side that serves never yields, unless it is an intruder"
+	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
 		return "without evidence, nothing changes"
+	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(hasPredecessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !kin(a) }) &&
+		some(kin) && !some(func(a answer) bool { return len(a.Card.Removed) > 0 }):
+		return "a majority never yields to a lone member that is no successor"
 	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Card, self) }) &&
 		some(func(a answer) bool { return a.Known && a.Confirmed && !a.Card.Unused && claims(a.Card, self) }):
 		return "a member yields to a rival that serves, or raises the alarm"
@@ -155,6 +161,8 @@ func TestVerdicts(t *testing.T) {
 	}
 	chosen := factsOf(1, "successor", "starting", at(2, "good", "led"))
 	chosen.overruled, chosen.answers[0].Card.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
+	unpublished := at(2, "good", "led")
+	unpublished.Card.Members[0].Name = ""
 	for name, x := range map[string]struct {
 		f     facts
 		want  Verdict
@@ -168,6 +176,13 @@ func TestVerdicts(t *testing.T) {
 		"second successor boots":         {f: factsOf(1, "successor", "starting", at(2, "successor", "led")), want: Aside},
 		"two successors meet":            {f: factsOf(1, "successor", "led", at(2, "successor", "led")), want: Serve, split: true},
 		"operator has chosen anew":       {f: chosen, want: Wait},
+		"written founder, any caller":    {f: factsOf(1, "refounded", "led", answerOf(2, "good", "led", false)), want: Aside},
+		"the caller has no leader":       {f: factsOf(1, "refounded", "led", answerOf(2, "good", "leaderless", false)), want: Serve},
+		"the caller never ran here":      {f: factsOf(1, "refounded", "starting", unpublished), want: Serve},
+		"written old copy of founder":    {f: factsOf(1, "sole fork", "led", at(2, "good", "led")), want: Aside},
+		"boots after written founder":    {f: factsOf(1, "good", "starting", at(2, "refounded", "led")), want: Serve},
+		"boots after written old copy":   {f: factsOf(1, "good", "starting", at(2, "sole fork", "led")), want: Serve},
+		"written founder continues":      {f: factsOf(1, "good", "led", at(2, "refounded", "led")), want: Serve, split: true},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
 		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},

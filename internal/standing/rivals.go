@@ -45,12 +45,21 @@ var rules = []rule{
 		return c.rivalServes() && !c.own.has(follows) && 2*c.other.count(ours, occupies) >= len(ours)
 	}, contest.yields},
 
+	// Our side has begun in the place of a few members of the rival, which works without them.
+	{"intruder", func(c contest) bool { return c.rivalServes() && intrudes(c.self, c.them.Card, c.other.id) }, contest.yields},
+
 	// The rival yields by the rule "unwritten".
 	{"rival unwritten", func(c contest) bool {
 		return !c.other.has(used) && c.own.has(used) || stale(c.them.Card, c.self, c.other.id)
 	}, contest.notes},
 
-	// The rival's members may be down for a moment only, so booting first must not decide.
+	// Nobody has ordered the rival to replace our side, so it must not win by booting first.
+	{"no successor", func(c contest) bool {
+		founded := c.other.id.Fork == 0 && !c.other.has(hasPredecessor) && !succeeds(c.self, c.them.Card)
+		return intrudes(c.them.Card, c.self, c.other.id) || founded && !within(c.self, c.them.Card, anyName)
+	}, contest.continues},
+
+	// No client depends on our side yet.
 	{"starts late", func(c contest) bool { return c.starting() && (c.rivalServes() || c.successor()) }, contest.yields},
 
 	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose a side.
@@ -117,6 +126,29 @@ func waits(why string) func(contest) decision {
 func stale(a, b *card, id sideID) bool {
 	return id.Fork != 0 && a.Idle && a.Changes < b.Changes && len(voters(a)) == 1
 }
+
+// intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and is no
+// successor. That happens if their machines were wiped and founded anew, or have returned to a time before b had grown.
+func intrudes(a, b *card, id sideID) bool {
+	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (a.Predecessor != nil || succeeds(b, a)) {
+		return false
+	}
+	return within(a, b, func(ours, theirs string) bool { return ours == theirs })
+}
+
+// within reports whether all voters of a are at the addresses of a minority of the voters of b, whose names match. A member
+// gets its name when it runs, so an address that b has only listed does not count.
+func within(a, b *card, match func(ours, theirs string) bool) bool {
+	ours, theirs := voters(a), voters(b)
+	outside := func(m *rpcpb.Member) bool {
+		return !slices.ContainsFunc(theirs, func(o *rpcpb.Member) bool {
+			return o.GetName() != "" && match(m.GetName(), o.GetName()) && overlap(o.GetPeerURLs(), m.GetPeerURLs())
+		})
+	}
+	return len(ours) > 0 && 2*len(ours) < len(theirs) && !slices.ContainsFunc(ours, outside)
+}
+
+func anyName(string, string) bool { return true }
 
 // precedes reports whether the side of a goes first if it starts together with that of b.
 func precedes(a, b *card) bool {

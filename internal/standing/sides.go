@@ -46,6 +46,8 @@ func follows(a answer) bool   { return a.Card.Leader != 0 && !a.Card.Aside }
 func confirmed(a answer) bool { return a.Confirmed }
 func used(a answer) bool      { return !a.Card.Unused }
 
+func hasPredecessor(a answer) bool { return a.Card.Predecessor != nil }
+
 // speaker returns the answer that describes the side best: a confirmed one, or else the most advanced one.
 func (s side) speaker() answer {
 	best := s[0]
@@ -133,7 +135,10 @@ func (f facts) sideOf(c *card) (id sideID, kin bool) {
 
 // evidence reports whether an answer can be trusted.
 func (f facts) evidence(a answer) bool {
-	return a.Known || a.Verified || sameIdentity(f.self, a.Card) && (a.Accepted || a.Card.Origin == f.self.Origin)
+	if sameIdentity(f.self, a.Card) {
+		return a.Known || a.Verified || a.Accepted || a.Card.Origin == f.self.Origin
+	}
+	return a.Known || a.Verified || intrudes(f.self, a.Card, sideID{})
 }
 
 // concerns reports whether a member of another side claims our place. An unrelated cluster may have got the address
@@ -148,7 +153,7 @@ func (f facts) concerns(a answer, id sideID) bool {
 	switch {
 	case c.Blank && !succeeds(c, f.self):
 		return false
-	case id.Fork != 0, claims(c, f.self) && (a.Known || related || len(f.self.Members) == 1 || f.fresh && f.self.Unused):
+	case id.Fork != 0, intrudes(f.self, c, id), claims(c, f.self) && (a.Known || related || len(f.self.Members) == 1 || f.fresh && f.self.Unused):
 		return true
 	}
 	return slices.ContainsFunc(f.self.Members, replaces) || slices.ContainsFunc(f.self.Predecessor.GetMembers(), replaces)
