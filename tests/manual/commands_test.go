@@ -42,7 +42,7 @@ func oneMachine(t *testing.T, s section) {
 	port := testport.Reserve(t, 22) // the members are ten ports apart
 	x := newTerminal(t, fmt.Sprintf("127.0.0.1:%d", port),
 		"go install", fmt.Sprintf(`rm bin/coordd && GOBIN="$PWD/bin" go -C %q install`, repository),
-		"coordd cluster", fmt.Sprintf("coordd cluster --base-port %d", port),
+		"go run ./cmd/coordd cluster", fmt.Sprintf(`go -C %q run ./cmd/coordd cluster --base-port %d --data-dir "$PWD/coordd-data"`, repository, port),
 		"make test", fmt.Sprintf("grep -q ^test: %q/Makefile", repository), // it would run this test
 		"coordd status", "coordd status || coordd status || test $? = 2", // a busy machine answers late, or needs attention
 	)
