@@ -74,6 +74,7 @@ type Config struct {
 	// three fields above.
 	Join                []string
 	Expect              int    // number of members that found a cluster by Join; 0 if this member may only join one
+	KeepPeerURLs        bool   // whether only an operator may change the stored peer URLs of members
 	StrictReconfigCheck bool   // whether to refuse changes of members that would lose the quorum
 	MaxLearners         int    // maximum number of learners in the cluster
 	MaxFormatLevel      uint32 // highest format level to which the cluster may rise; 0 stands for the newest

@@ -129,6 +129,9 @@ type Config struct {
 	// Admit returns an error if the caller is refused, for example because it was removed. Nil
 	// admits all.
 	Admit func(from uint64) error
+	// Mute returns an error while this member must have no streams to the others. An open stream ends before its next
+	// frame or ping. Calls still work. Nil never mutes.
+	Mute func() error
 	// Origin returns the origin of this member's data, or 0 if it has none yet, see SameOrigin. Nil means
 	// always 0.
 	Origin func() uint64

@@ -29,6 +29,9 @@ type outbound struct {
 // open connects to the member to at url. It returns when the member has accepted the stream. The
 // stream is closed when ctx ends.
 func (t *Transport) open(ctx context.Context, url string, to uint64) (*outbound, error) {
+	if err := t.muted(); err != nil {
+		return nil, err
+	}
 	conn, err := t.cfg.dialStream(ctx, url)
 	if err != nil {
 		return nil, err
@@ -42,6 +45,14 @@ func (t *Transport) open(ctx context.Context, url string, to uint64) (*outbound,
 		return nil, errors.Join(t.cfg.explain(ctx, url, err), conn.Close())
 	}
 	return s, nil
+}
+
+// muted returns the result of Config.Mute.
+func (t *Transport) muted() error {
+	if t.cfg.Mute == nil {
+		return nil
+	}
+	return t.cfg.Mute()
 }
 
 // dialStream opens a connection for HTTP/1.1.
@@ -159,6 +170,9 @@ func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 	var f frame
 	for {
 		batch = r.queue.take(batch[:0], frameBytes)
+		if err := r.t.muted(); err != nil {
+			return len(batch), err
+		}
 		if len(batch) == 0 {
 			select {
 			case <-r.queue.wake:

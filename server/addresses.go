@@ -34,6 +34,11 @@ func newAddresses(peerURLs, clientURLs []string) *addresses {
 // cluster as it does after a start.
 func (n *Node) Advertise(peerURLs, clientURLs []string) {
 	n.advertised.Store(newAddresses(peerURLs, clientURLs))
+	n.readvertise()
+}
+
+// readvertise makes advertise store the addresses again.
+func (n *Node) readvertise() {
 	select {
 	case n.readvertised <- struct{}{}:
 	default:
@@ -84,7 +89,7 @@ func (n *Node) storePeerURLs(ctx context.Context, urls []string) error {
 		return nil
 	}
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
-	case given < stored, given == noReach, given == stored && n.answersAt(ctx, me.PeerURLs) == nil, n.reachedByOthers(ctx):
+	case n.cfg.KeepPeerURLs, given < stored, given == noReach, given == stored && n.answersAt(ctx, me.PeerURLs) == nil, n.reachedByOthers(ctx):
 		n.lg.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))
 		return nil
@@ -134,7 +139,7 @@ func (n *Node) probe(ctx context.Context, id uint64) (processes []uint64) {
 	}
 	for _, u := range m.PeerURLs {
 		limited, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout()/time.Duration(2*len(m.PeerURLs)))
-		if c, err := n.ask(limited, standing.Address{URL: u}); err == nil {
+		if c, err := n.ask(limited, standing.Address{URL: u}, &peerpb.InfoRequest{}); err == nil {
 			processes = append(processes, c.Process)
 		}
 		cancel()
@@ -146,7 +151,7 @@ func (n *Node) probe(ctx context.Context, id uint64) (processes []uint64) {
 func (n *Node) answersAt(ctx context.Context, urls []string) (err error) {
 	for _, u := range urls {
 		limited, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
-		c, failed := n.ask(limited, standing.Address{URL: u})
+		c, failed := n.ask(limited, standing.Address{URL: u}, &peerpb.InfoRequest{})
 		cancel()
 		switch {
 		case failed != nil:

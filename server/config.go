@@ -63,6 +63,7 @@ type Config struct {
 	MaxFormatLevel  member.Level  // highest format level to which the cluster may rise; 0 = the newest
 
 	MaxLearners     int  // 0 = 1
+	KeepPeerURLs    bool // a member never moves to new peer URLs by itself; only MemberUpdate changes them
 	NoStrictChanges bool // allow changes of members that may cost the cluster its quorum
 
 	BatchInterval   time.Duration // age of applied changes at which they are committed to the data file; 0 = 100 ms

@@ -70,6 +70,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
 		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
+		OriginalUrl: n.keeper.Original(), Copies: n.keeper.Copies(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(),

@@ -51,6 +51,7 @@ func (n *Node) peerConfig() peer.Config {
 		Raft: raftEnd{n}, Service: peerService{n},
 		Source: n.snapshots.open, Store: n.storeSnapshot, Data: n.dataSource().Open,
 		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.keeper.Admit(from)) }, // both are set later
+		Mute:    func() error { return n.keeper.Mute() },
 		URLs:    n.peerURLs,
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
 		Origin:  n.origin.Get,
@@ -68,8 +69,9 @@ func (n *Node) peerURLs() (urls []string) {
 	if me := n.data.Members().Get(member.ID(n.id)); me != nil {
 		urls = slices.Clone(me.PeerURLs)
 	}
+	listed := len(urls) > 0
 	for _, u := range n.advertised.Load().peer {
-		if !slices.Contains(urls, u) {
+		if !slices.Contains(urls, u) && (!n.cfg.KeepPeerURLs || !listed) {
 			urls = append(urls, u)
 		}
 	}
@@ -172,6 +174,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
+	s.n.keeper.Asked(r)
 	card := s.n.keeper.Card()
 	card.Probed = s.n.probe(ctx, r.Probe)
 	if r.Report {

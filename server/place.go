@@ -71,9 +71,16 @@ func (n *Node) newKeeper() (*standing.Keeper, error) {
 		Name: n.cfg.Name, DataDir: n.cfg.DataDir, FS: n.cfg.FS, Dir: n.store.Dir,
 		Fresh: n.fresh, OwnID: n.store.OwnID, Listens: n.cfg.network.listens, Committed: committed,
 		Self: n.card, Quiet: n.quiet, Settled: n.settled, Configured: n.configured, Ask: n.ask,
-		Found: func(urls map[uint64][]string) { n.members.Found(urls) }, // n.members is set later
-		Tick:  n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
+		Found: n.found, Chosen: n.readvertise,
+		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
 	})
+}
+
+// found lets the peer layer try the addresses at which other members have answered.
+func (n *Node) found(urls map[uint64][]string) {
+	if !n.cfg.KeepPeerURLs {
+		n.members.Found(urls)
+	}
 }
 
 // quiet returns how long all peer listeners have been waiting for their first connection.
@@ -156,8 +163,7 @@ func (n *Node) configured(ctx context.Context) (all []standing.Address) {
 }
 
 // ask returns the card of the member at an address.
-func (n *Node) ask(ctx context.Context, to standing.Address) (c *peerpb.InfoResponse, err error) {
-	r := &peerpb.InfoRequest{Confirmed: standing.Confirming(ctx)}
+func (n *Node) ask(ctx context.Context, to standing.Address, r *peerpb.InfoRequest) (c *peerpb.InfoResponse, err error) {
 	if to.URL == "" || to.Member != n.id && n.connected(to.Member) {
 		c, err = n.transport.Info(ctx, to.Member, r)
 	} else {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,8 @@ func (n *Node) Waiting() string {
 		return ""
 	case verdict == standing.Join && n.Leader() == 0, verdict == standing.Wait && (!n.fresh || connected > len(missing)):
 		return reason
+	case n.Leader() == 0 && n.unmoved() != "":
+		return n.unmoved()
 	case connected <= len(missing):
 		var urls []string
 		for _, m := range missing {
@@ -30,6 +33,16 @@ func (n *Node) Waiting() string {
 		return "it waits until the members have elected a leader"
 	}
 	return "it waits until the cluster has stored its name and client URLs"
+}
+
+// unmoved returns why the others may not call this member if Config.KeepPeerURLs keeps it from moving, or "".
+func (n *Node) unmoved() string {
+	me, own := n.members.Get(n.id), n.advertised.Load().peer
+	if !n.cfg.KeepPeerURLs || me == nil || len(own) == 0 || slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
+		return ""
+	}
+	return fmt.Sprintf("it waits for a leader: it advertises %s, but with --keep-peer-urls the others call only its stored address %s; "+
+		"if it has moved and is no copy, use coordd member update", strings.Join(own, ", "), strings.Join(me.PeerURLs, ", "))
 }
 
 // asideReason returns why this member stands aside, or "" if it does not. Every request calls it.

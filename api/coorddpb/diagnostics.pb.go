@@ -338,6 +338,11 @@ type MemberReport struct {
 	FullDisk string `protobuf:"bytes,11,opt,name=full_disk,json=fullDisk,proto3" json:"full_disk,omitempty"`
 	// damage describes damage in its data that no other member repairs.
 	Damage string `protobuf:"bytes,12,opt,name=damage,proto3" json:"damage,omitempty"`
+	// original_url is set if the member stands aside because it is a copy. It is the peer URL at which
+	// the original has answered.
+	OriginalUrl string `protobuf:"bytes,40,opt,name=original_url,json=originalUrl,proto3" json:"original_url,omitempty"`
+	// copies contains the other processes with its member id that it has met, the latest first.
+	Copies []*MemberCopy `protobuf:"bytes,41,rep,name=copies,proto3" json:"copies,omitempty"`
 	// repairing is true while it replaces its data by those of the leader.
 	Repairing bool `protobuf:"varint,13,opt,name=repairing,proto3" json:"repairing,omitempty"`
 	// links contains its connections to the other members.
@@ -480,6 +485,20 @@ func (x *MemberReport) GetDamage() string {
 		return x.Damage
 	}
 	return ""
+}
+
+func (x *MemberReport) GetOriginalUrl() string {
+	if x != nil {
+		return x.OriginalUrl
+	}
+	return ""
+}
+
+func (x *MemberReport) GetCopies() []*MemberCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
 }
 
 func (x *MemberReport) GetRepairing() bool {
@@ -707,6 +726,79 @@ func (x *Link) GetUrls() []string {
 	return nil
 }
 
+// MemberCopy is a process that runs on a copy of a member's data directory.
+type MemberCopy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// peer_urls contains the peer URLs in its settings.
+	PeerUrls []string `protobuf:"bytes,1,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	// data_dir is its data directory. It is empty unless the process stands aside as a copy.
+	DataDir string `protobuf:"bytes,2,opt,name=data_dir,json=dataDir,proto3" json:"data_dir,omitempty"`
+	// runs is true if it has answered the member's last question.
+	Runs bool `protobuf:"varint,3,opt,name=runs,proto3" json:"runs,omitempty"`
+	// seen_unix is the beginning of the hour in which it has last answered, in seconds since 1970.
+	SeenUnix      int64 `protobuf:"varint,4,opt,name=seen_unix,json=seenUnix,proto3" json:"seen_unix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberCopy) Reset() {
+	*x = MemberCopy{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberCopy) ProtoMessage() {}
+
+func (x *MemberCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
+func (*MemberCopy) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *MemberCopy) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *MemberCopy) GetDataDir() string {
+	if x != nil {
+		return x.DataDir
+	}
+	return ""
+}
+
+func (x *MemberCopy) GetRuns() bool {
+	if x != nil {
+		return x.Runs
+	}
+	return false
+}
+
+func (x *MemberCopy) GetSeenUnix() int64 {
+	if x != nil {
+		return x.SeenUnix
+	}
+	return 0
+}
+
 // Sample contains the counters of a member at one time. Totals count from its start.
 type Sample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -740,7 +832,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +844,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +857,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -871,7 +963,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -883,7 +975,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -896,7 +988,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -954,7 +1046,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1058,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1071,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -1030,7 +1122,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1134,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1147,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1104,7 +1196,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1116,7 +1208,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1129,7 +1221,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1221,7 +1313,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1325,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1338,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1298,7 +1390,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1310,7 +1402,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1323,7 +1415,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1367,7 +1459,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1471,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1484,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -1470,7 +1562,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1574,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1587,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -1546,7 +1638,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1650,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1663,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Tally) GetName() []byte {
@@ -1613,7 +1705,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xdc\x06\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xb2\a\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1627,7 +1719,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fhanging_disk\x18\n" +
 	" \x01(\tR\vhangingDisk\x12\x1b\n" +
 	"\tfull_disk\x18\v \x01(\tR\bfullDisk\x12\x16\n" +
-	"\x06damage\x18\f \x01(\tR\x06damage\x12\x1c\n" +
+	"\x06damage\x18\f \x01(\tR\x06damage\x12!\n" +
+	"\foriginal_url\x18( \x01(\tR\voriginalUrl\x121\n" +
+	"\x06copies\x18) \x03(\v2\x19.coordd.native.MemberCopyR\x06copies\x12\x1c\n" +
 	"\trepairing\x18\r \x01(\bR\trepairing\x12)\n" +
 	"\x05links\x18\x0e \x03(\v2\x13.coordd.native.LinkR\x05links\x12/\n" +
 	"\asamples\x18\x0f \x03(\v2\x15.coordd.native.SampleR\asamples\x12*\n" +
@@ -1648,7 +1742,13 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
-	"\x04urls\x18\x04 \x03(\tR\x04urls\"\x9d\x03\n" +
+	"\x04urls\x18\x04 \x03(\tR\x04urls\"u\n" +
+	"\n" +
+	"MemberCopy\x12\x1b\n" +
+	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +
+	"\bdata_dir\x18\x02 \x01(\tR\adataDir\x12\x12\n" +
+	"\x04runs\x18\x03 \x01(\bR\x04runs\x12\x1b\n" +
+	"\tseen_unix\x18\x04 \x01(\x03R\bseenUnix\"\x9d\x03\n" +
 	"\x06Sample\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12!\n" +
 	"\fcommit_index\x18\x02 \x01(\x04R\vcommitIndex\x12#\n" +
@@ -1741,7 +1841,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 	return file_coordd_native_diagnostics_proto_rawDescData
 }
 
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*DescribeRequest)(nil),      // 0: coordd.native.DescribeRequest
 	(*DescribeResponse)(nil),     // 1: coordd.native.DescribeResponse
@@ -1750,46 +1850,48 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*MemberReport)(nil),         // 4: coordd.native.MemberReport
 	(*ClientsAhead)(nil),         // 5: coordd.native.ClientsAhead
 	(*Link)(nil),                 // 6: coordd.native.Link
-	(*Sample)(nil),               // 7: coordd.native.Sample
-	(*Space)(nil),                // 8: coordd.native.Space
-	(*Backups)(nil),              // 9: coordd.native.Backups
-	(*Refusal)(nil),              // 10: coordd.native.Refusal
-	(*Setup)(nil),                // 11: coordd.native.Setup
-	(*Certificate)(nil),          // 12: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 13: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 14: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 15: coordd.native.MethodActivity
-	(*Tally)(nil),                // 16: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 17: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 18: coordd.rpc.Member
+	(*MemberCopy)(nil),           // 7: coordd.native.MemberCopy
+	(*Sample)(nil),               // 8: coordd.native.Sample
+	(*Space)(nil),                // 9: coordd.native.Space
+	(*Backups)(nil),              // 10: coordd.native.Backups
+	(*Refusal)(nil),              // 11: coordd.native.Refusal
+	(*Setup)(nil),                // 12: coordd.native.Setup
+	(*Certificate)(nil),          // 13: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 14: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 15: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 16: coordd.native.MethodActivity
+	(*Tally)(nil),                // 17: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 18: coordd.rpc.ResponseHeader
+	(*rpcpb.Member)(nil),         // 19: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	17, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	18, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	2,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	3,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	18, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	19, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	4,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	6,  // 5: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	7,  // 6: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	8,  // 7: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	9,  // 8: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	10, // 9: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	11, // 10: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	16, // 11: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	5,  // 12: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	12, // 13: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	17, // 14: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	15, // 15: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	16, // 16: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	16, // 17: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	16, // 18: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	16, // 19: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	16, // 20: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	7,  // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	6,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	8,  // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	9,  // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	10, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	11, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	12, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	17, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	5,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	13, // 14: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	18, // 15: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	16, // 16: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	17, // 17: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	17, // 18: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	17, // 19: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	17, // 20: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	17, // 21: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -1803,7 +1905,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

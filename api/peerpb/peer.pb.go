@@ -543,7 +543,11 @@ type InfoRequest struct {
 	// probe is the id of a member, or 0. The member that answers first calls its stored peer URLs.
 	Probe uint64 `protobuf:"varint,4,opt,name=probe,proto3" json:"probe,omitempty"`
 	// report asks for InfoResponse.report.
-	Report        bool `protobuf:"varint,5,opt,name=report,proto3" json:"report,omitempty"`
+	Report bool `protobuf:"varint,5,opt,name=report,proto3" json:"report,omitempty"`
+	// caller_id and caller_urls are the member id and the peer URLs of a caller that asks at its own
+	// stored address. So a member learns of its copies.
+	CallerId      uint64   `protobuf:"varint,6,opt,name=caller_id,json=callerId,proto3" json:"caller_id,omitempty"`
+	CallerUrls    []string `protobuf:"bytes,7,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +617,20 @@ func (x *InfoRequest) GetReport() bool {
 	return false
 }
 
+func (x *InfoRequest) GetCallerId() uint64 {
+	if x != nil {
+		return x.CallerId
+	}
+	return 0
+}
+
+func (x *InfoRequest) GetCallerUrls() []string {
+	if x != nil {
+		return x.CallerUrls
+	}
+	return nil
+}
+
 // InfoResponse is the response to an InfoRequest.
 type InfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -674,7 +692,11 @@ type InfoResponse struct {
 	// defines the contents.
 	Takeover []byte `protobuf:"bytes,27,opt,name=takeover,proto3" json:"takeover,omitempty"`
 	// report is what the member says about itself, if the request asks for it.
-	Report        *coorddpb.MemberReport `protobuf:"bytes,28,opt,name=report,proto3" json:"report,omitempty"`
+	Report *coorddpb.MemberReport `protobuf:"bytes,28,opt,name=report,proto3" json:"report,omitempty"`
+	// copy is true if the member stands aside because its data directory is a copy of that of another
+	// process. copy_dir is that directory then.
+	Copy          bool   `protobuf:"varint,29,opt,name=copy,proto3" json:"copy,omitempty"`
+	CopyDir       string `protobuf:"bytes,30,opt,name=copy_dir,json=copyDir,proto3" json:"copy_dir,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -903,6 +925,20 @@ func (x *InfoResponse) GetReport() *coorddpb.MemberReport {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *InfoResponse) GetCopy() bool {
+	if x != nil {
+		return x.Copy
+	}
+	return false
+}
+
+func (x *InfoResponse) GetCopyDir() string {
+	if x != nil {
+		return x.CopyDir
+	}
+	return ""
 }
 
 // Predecessor is a cluster whose data another one has begun with.
@@ -1828,13 +1864,16 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\"?\n" +
 	"\x0fPromoteResponse\x12,\n" +
-	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\x89\x01\n" +
+	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\xc7\x01\n" +
 	"\vInfoRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x14\n" +
 	"\x05probe\x18\x04 \x01(\x04R\x05probe\x12\x16\n" +
-	"\x06report\x18\x05 \x01(\bR\x06report\"\xf7\x06\n" +
+	"\x06report\x18\x05 \x01(\bR\x06report\x12\x1b\n" +
+	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
+	"\vcaller_urls\x18\a \x03(\tR\n" +
+	"callerUrls\"\xa6\a\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1867,7 +1906,9 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\toverruled\x18\x19 \x03(\v2\x11.coordd.peer.SideR\toverruled\x12\x16\n" +
 	"\x06probed\x18\x1a \x03(\x06R\x06probed\x12\x1a\n" +
 	"\btakeover\x18\x1b \x01(\fR\btakeover\x123\n" +
-	"\x06report\x18\x1c \x01(\v2\x1b.coordd.native.MemberReportR\x06report\"S\n" +
+	"\x06report\x18\x1c \x01(\v2\x1b.coordd.native.MemberReportR\x06report\x12\x12\n" +
+	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
+	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +

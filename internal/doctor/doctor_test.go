@@ -58,6 +58,44 @@ func TestCopyThatStandsAside(t *testing.T) {
 	}
 }
 
+// Both processes report a copy, and doctor gives one finding with the command for the copy's machine.
+func TestMemberCopied(t *testing.T) {
+	original := func(c *coorddpb.MemberCopy) Answer {
+		d := healthy(3)
+		c.PeerUrls = []string{"http://clone:2380"}
+		d.Members[2].Member.PeerURLs, d.Members[2].Report.Copies = []string{"http://m3:2380"}, []*coorddpb.MemberCopy{c}
+		return Answer{Endpoint: "m1", Description: d}
+	}
+	clone := Answer{Endpoint: "clone", Description: healthy(3)}
+	clone.Description.Header.MemberId = 3
+	r := clone.Description.Members[2].Report
+	r.Aside, r.OriginalUrl, r.Setup = "it is a copy", "http://m3:2380", &coorddpb.Setup{DataDir: "/my data", PeerUrls: []string{"http://clone:2380"}}
+	runs := original(&coorddpb.MemberCopy{Runs: true, DataDir: "/my data"})
+	ago := func(d time.Duration) Answer {
+		return original(&coorddpb.MemberCopy{DataDir: "/my data", SeenUnix: time.UnixMilli(now).Add(-d).Unix()})
+	}
+	for name, x := range map[string]struct {
+		answers []Answer
+		want    Severity
+	}{
+		"at a member": {[]Answer{runs}, Urgent},
+		"at the copy": {[]Answer{clone}, Broken},
+		"at both":     {[]Answer{clone, runs}, Broken},
+		"stopped":     {[]Answer{ago(time.Hour)}, Advice},
+		"long gone":   {[]Answer{ago(2 * day)}, ""},
+	} {
+		found := Examine(x.answers, nil)
+		if x.want == "" && len(found) == 0 {
+			continue
+		}
+		if len(found) != 1 || found[0].Check != "member-copied" || found[0].Severity != x.want ||
+			!strings.Contains(found[0].Seen, "uses the one at http://m3:2380. The one at http://clone:2380") ||
+			found[0].Next[1].Command != "coordd overrule --data-dir '/my data'" {
+			t.Errorf("%s: %+v", name, found)
+		}
+	}
+}
+
 func TestFindings(t *testing.T) {
 	type described = *coorddpb.DescribeResponse
 	grow := func(d described, compacted int64) {

@@ -10,38 +10,6 @@ import (
 	"github.com/coordd/coordd/internal/keytext"
 )
 
-// copiesAside returns the endpoints that stand aside, while the cluster has another process with their member's id.
-func (e *exam) copiesAside() (all []*member) {
-	for _, a := range e.answers {
-		self := newCluster(a.Description).self
-		if known := e.byID(self.id); self.Report.GetAside() != "" && (known == nil || known.Report.GetAside() == "") {
-			self.name = "the member at " + a.Endpoint
-			all = append(all, self)
-		}
-	}
-	return all
-}
-
-// sides reports members that know of another cluster in the place of theirs.
-func (e *exam) sides() {
-	for _, m := range slices.Concat(e.members, e.copiesAside()) {
-		if why := m.Report.GetAside(); why != "" {
-			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
-				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
-				Step{Text: "Usually the other cluster is the real one. Check that it is healthy, stop " + m.name +
-					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/split.md)."},
-				Step{"To keep the data of " + m.name + " instead, save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
-					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
-		}
-	}
-	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
-		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
-			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
-			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "side-"+split[0].argument()+".db")},
-			Step{Text: "Choose one side, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen side still lists (docs/split.md)."})
-	}
-}
-
 // dataDir returns the data directory of m, or a placeholder if it is unknown.
 func (m *member) dataDir() string { return cmp.Or(m.Report.GetSetup().GetDataDir(), "DATA_DIR") }
 

@@ -29,18 +29,21 @@ type facts struct {
 	ownID     bool   // its id was made together with its directory, so it cannot have taken part with other files
 	floor     uint64
 	rival     *answer // to which it has yielded before
+	copyOf    string  // where it has met its original before
+	twins     []twin
 	overruled []sideID
 	answers   []answer
 }
 
 // decision is the result of decide.
 type decision struct {
-	verdict Verdict
-	reason  string  // of a verdict other than Serve
-	rival   *answer // the cause of Aside
-	floor   uint64  // the cause of Join
-	split   string  // set if a rival serves beside our side
-	notice  string  // about a rival that changes nothing
+	verdict  Verdict
+	reason   string  // of a verdict other than Serve
+	rival    *answer // the cause of Aside, unless original is set
+	original string  // the address of the member of which this one is a copy
+	floor    uint64  // the cause of Join
+	split    string  // set if a rival serves beside our side
+	notice   string  // about a rival that changes nothing
 }
 
 // add merges the result of another rule.
@@ -58,6 +61,9 @@ func decide(f facts) (d decision) {
 		d.add(f.withoutLog(own))
 	} else {
 		d.add(f.withLog(own))
+	}
+	if url := f.original(own); url != "" && d.verdict != Leave {
+		return decision{verdict: Aside, original: url, reason: f.copied(url)}
 	}
 	d.add(f.callers())
 	for _, r := range rivals {
@@ -122,8 +128,9 @@ func (f facts) withLog(own side) (d decision) {
 		case self.Served:
 		case c.MemberId != self.MemberId:
 			floor = max(floor, committed(c))
-		case len(self.Members) > 1 && (c.Served || slices.Contains(find(self.Members, self.MemberId).GetPeerURLs(), a.URL)):
-			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, so %s is a copy of its data directory: stop one of the two",
+		case len(self.Members) > 1 && c.Served:
+			// The twin is moving. It stores its address, or it meets this member at the stored one.
+			d.add(decision{verdict: Wait, reason: fmt.Sprintf("member %v already runs at %s, with a copy of %s: stop one of the two",
 				member.ID(c.MemberId), a.URL, f.dir)})
 		}
 	}

@@ -3,7 +3,8 @@
 // Raft assumes that no member forgets anything, and that a cluster is founded once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
-// decide, turns its own state and their answers into a [Verdict]. docs/split.md lists the rules for operators.
+// decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival, and
+// docs/split.md has a row for each of its rules.
 //
 // # Terms
 //
@@ -14,14 +15,21 @@
 //   - Rival: another side that claims our place. It is a fork, lists our address, or is a related cluster at
 //     the address of one of our members. Other clusters affect nobody.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
+//   - Intruder: a side that is no successor, and consists of a minority of the members of its rival.
+//   - Twin: another process with our cluster id, origin and member id. Of two twins, the one at the stored
+//     address is the original, and the other one is a copy. The kin with the most changes knows that address.
 //   - Evidence: an answer from an address in our settings or data, or from a caller with a verified
-//     certificate. A caller with our id and origin counts, too, since Raft accepts its messages anyway.
+//     certificate. A caller with our id and origin counts, too, since Raft accepts its messages anyway. So does
+//     a caller in whose cluster we are an intruder.
 //   - Floor: the highest index that kin had committed when this member started. With a shorter log, the
 //     member votes but does not campaign.
 //
 // # Invariants
 //
-//   - A side that has a leader and has acknowledged writes since its start never yields.
+//   - A side that has a leader and has acknowledged writes since its start never yields, unless it is an intruder.
+//   - A side that can have a quorum and has writes never yields to an intruder.
+//   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
+//     messages of Raft, and its card counts for no decision of others.
 //   - An answer that is no evidence holds back only a cluster that clients have never changed.
 //   - A member is removed only if kin list its id among the removed ones.
 //   - A rival has a leader only if it has confirmed that with its quorum during the question.
@@ -31,7 +39,8 @@
 //     answer in each later decision.
 //   - No verdict changes the WAL or the data file.
 //
-// Sides that cannot reach each other cannot know of each other.
+// Sides that cannot reach each other cannot know of each other, and neither can twins. So a copy that has never met
+// its original acts as a member that has moved.
 //
 // # Files
 //

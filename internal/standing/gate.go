@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
 )
 
@@ -38,6 +39,17 @@ func (k *Keeper) Admit(from uint64) error {
 	}
 	return nil
 }
+
+// Mute returns an error if this member must not open streams to the others. The stream of a copy would make them believe
+// that its original runs.
+func (k *Keeper) Mute() error {
+	if k.Original() != "" {
+		return errCopy
+	}
+	return nil
+}
+
+var errCopy = errors.New("this member is a copy, and stands aside")
 
 // Filter removes the received messages that Raft must not see. term returns the current term.
 //
@@ -129,7 +141,7 @@ func (k *Keeper) Vouch(ctx context.Context, leader uint64) error {
 	if leader == 0 || leader == self.MemberId {
 		return errors.New("this member does not follow the sender of the data file")
 	}
-	c, err := k.askOnce(ctx, Address{Member: leader})
+	c, err := k.askOnce(ctx, Address{Member: leader}, &peerpb.InfoRequest{})
 	if err != nil {
 		return fmt.Errorf("cannot compare the committed entries with those of the leader: %w", err)
 	}

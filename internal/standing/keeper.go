@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -53,10 +54,12 @@ type Options struct {
 	Settled func() bool
 	// Configured returns the addresses of members in the settings.
 	Configured func(ctx context.Context) []Address
-	// Ask returns the card of the member at an address, see Confirming.
-	Ask func(ctx context.Context, to Address) (*peerpb.InfoResponse, error)
+	// Ask returns the card of the member at an address.
+	Ask func(ctx context.Context, to Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
 	// Found is called with the peer URLs of kin that have answered, by id.
 	Found func(urls map[uint64][]string)
+	// Chosen is called when an operator has made this copy the member.
+	Chosen func()
 
 	Tick, ElectionTimeout time.Duration
 	Logger                *zap.Logger
@@ -78,6 +81,7 @@ type Keeper struct {
 
 	// The fields below belong to the goroutine of Run.
 	rec, stored record
+	listed      []string // the peer URLs that the cluster has stored for this member, as of the last round
 	floor       uint64
 	noFloor     bool // an operator has overruled the floor
 	admitted    bool // the member has taken part since its start
@@ -95,6 +99,8 @@ type state struct {
 	configured  []string
 	predecessor *peerpb.Predecessor
 	overruled   []sideID
+	twins       []twin
+	answering   int // the first twins, which have answered in the last round
 }
 
 // New returns a Keeper with the record in o.Dir. It calls no function of o before Run or Card.
@@ -115,10 +121,10 @@ func New(o Options) (*Keeper, error) {
 		k.learn(rec.Spans, k.tip().Last)
 	}
 	first := decision{verdict: Wait, reason: "it asks the other members to which cluster they belong"}
-	if rec.Rival != nil && !k.ordered() {
-		first = decision{verdict: Aside, reason: rec.Reason}
+	if (rec.Rival != nil || rec.Original != "") && !k.ordered() {
+		first = decision{verdict: Aside, reason: rec.Reason, original: rec.Original}
 	}
-	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled})
+	k.state.Store(&state{decision: first, predecessor: rec.Predecessor, overruled: rec.Overruled, twins: rec.Twins})
 	return k, nil
 }
 
@@ -146,6 +152,9 @@ func (k *Keeper) Card() *peerpb.InfoResponse {
 		c.Leader = 0
 	}
 	c.Served = c.Served && !c.Aside
+	if c.Copy = s.original != ""; c.Copy {
+		c.CopyDir = strings.ToValidUTF8(absolute(k.o.DataDir), "\uFFFD")
+	}
 	for _, id := range s.overruled {
 		c.Overruled = append(c.Overruled, &peerpb.Side{ClusterId: id.Cluster, Origin: id.Origin, Fork: id.Fork})
 	}
@@ -181,7 +190,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.obey()
 		k.examine(ctx)
 		answers := k.round(ctx)
-		if listens && k.missed(answers) { // a round with a silent address takes seconds
+		if k.follow(answers) || listens && k.missed(answers) { // a round with a silent address takes seconds
 			answers = k.round(ctx)
 		}
 		listens = false
@@ -196,6 +205,16 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
+// follow notes the address that the cluster has stored for this member, and reports whether the round has missed it.
+func (k *Keeper) follow(answers []answer) bool {
+	f := k.facts(answers)
+	own, _ := f.sides()
+	k.listed = f.storedURLs(own)
+	return slices.ContainsFunc(k.listed, func(url string) bool {
+		return !slices.Contains(f.self.PeerUrls, url) && !side(answers).has(func(a answer) bool { return a.URL == url })
+	})
+}
+
 // missed reports whether there is a caller without one of the answers.
 func (k *Keeper) missed(answers []answer) bool {
 	unasked := k.callers.all()
@@ -208,7 +227,7 @@ func (k *Keeper) missed(answers []answer) bool {
 func (k *Keeper) facts(answers []answer) facts {
 	return facts{
 		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
-		floor: k.floor, rival: k.rec.Rival, overruled: k.rec.Overruled, answers: answers,
+		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
 	}
 }
 
@@ -234,8 +253,12 @@ func (k *Keeper) conclude(answers []answer) error {
 	}
 	old := k.state.Load()
 	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
-	k.floor = d.floor
-	if f.self.Served { // the member must stop serving even if its disk hangs
+	if d.original == "" {
+		k.floor = d.floor
+		next.twins, next.answering = f.meet(time.Now())
+	}
+	k.rec.Twins = next.twins
+	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
 		k.state.Store(next)
 	}
 	k.remember(f, d)
@@ -279,7 +302,7 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 	now := map[uint64]bool{}
 	maps.Copy(now, before)
 	for _, a := range f.answers {
-		if a.Card == nil || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
+		if a.Card == nil || a.Card.Copy || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
 			continue
 		}
 		if id, kin := f.sideOf(a.Card); kin {
@@ -296,6 +319,8 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 func (k *Keeper) remember(f facts, d decision) {
 	r := &k.rec
 	switch {
+	case d.original != "":
+		r.Original, r.Reason = d.original, d.reason
 	case d.verdict == Aside:
 		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
 			r.Rival, r.Reason = d.rival, d.reason
@@ -343,7 +368,7 @@ func (k *Keeper) ordered() bool {
 
 // obey carries out an order of Overrule. It deletes the order first, so that it never applies to a later rival.
 func (k *Keeper) obey() {
-	if k.admitted && k.rec.Rival == nil && k.rec.Floor == 0 || !k.ordered() {
+	if k.admitted && !k.rec.holds() || !k.ordered() {
 		return
 	}
 	if err := k.o.FS.Remove(filepath.Join(k.o.Dir, overruleFile)); err != nil {
@@ -351,6 +376,12 @@ func (k *Keeper) obey() {
 		return
 	}
 	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
+	if k.rec.Original != "" { // the order is not about a rival or a floor
+		k.rec.Original = ""
+		k.save()
+		k.o.Chosen()
+		return
+	}
 	if k.rec.Rival != nil {
 		id, _ := k.facts(nil).sideOf(k.rec.Rival.Card)
 		k.overrule(id)

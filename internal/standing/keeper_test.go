@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -27,7 +28,7 @@ func run(t *testing.T, files vfs.FS, disk string, other *card) (*Keeper, func())
 		Committed: []*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(2))}, {Index: &self.AppliedIndex, Term: new(uint64(2))}},
 		Self:      func() *card { return proto.CloneOf(self) }, Settled: func() bool { return false }, Found: func(map[uint64][]string) {},
 		Configured: func(context.Context) []Address { return nil }, Quiet: func() time.Duration { return 0 },
-		Ask: func(ctx context.Context, to Address) (*card, error) {
+		Ask: func(ctx context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
 			if other != nil && (to.URL == urlOf(2) || to.Member == 2) {
 				return other, nil
 			}
@@ -90,7 +91,7 @@ func TestQuietTimeCountsAsListening(t *testing.T) {
 				Self: func() *card { return cardOf(1, "sole copy", "starting") }, Quiet: func() time.Duration { return quiet },
 				Settled: func() bool { return true }, Found: func(map[uint64][]string) {},
 				Configured: func(context.Context) []Address { return nil },
-				Ask:        func(context.Context, Address) (*card, error) { return nil, errors.New("refused") },
+				Ask:        func(context.Context, Address, *peerpb.InfoRequest) (*card, error) { return nil, errors.New("refused") },
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -158,7 +159,7 @@ func TestNewMemberWaitsForAllAnswers(t *testing.T) {
 		k, err := New(Options{
 			FS: vfs.NewMem(), Dir: "/member", Fresh: true, ElectionTimeout: time.Second,
 			Self: func() *card { return cardOf(1, "wiped", "starting") }, Configured: func(context.Context) []Address { return nil },
-			Ask: func(_ context.Context, to Address) (*card, error) {
+			Ask: func(_ context.Context, to Address, _ *peerpb.InfoRequest) (*card, error) {
 				if to.Member == 3 {
 					return cardOf(3, "unrelated", "led"), nil
 				}

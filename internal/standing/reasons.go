@@ -52,6 +52,12 @@ func (f facts) yielded(a answer, id sideID) string {
 		"To use the data of this member, stop the other cluster and run %s", f.both(a, id), kept, f.dir, f.overrule())
 }
 
+func (f facts) copied(url string) string {
+	return fmt.Sprintf("member %v has answered at its stored address %s, so %s is a copy of its data directory. "+
+		"To keep that member, stop this process and move the directory to a safe place. "+
+		"To let this process take its place, stop that member and run %s", member.ID(f.self.MemberId), url, f.dir, f.overrule())
+}
+
 func (f facts) splitBy(a answer, id sideID) string {
 	return "two clusters serve clients: " + f.both(a, id) + ". Save a snapshot of each, choose one, and stop all members of the other"
 }

@@ -26,8 +26,10 @@ type record struct {
 	Predecessor *peerpb.Predecessor `json:"predecessor,omitempty"`
 	Rival       *answer             `json:"rival,omitempty"` // to which this member has yielded
 	Floor       uint64              `json:"floor,omitempty"`
-	Reason      string              `json:"reason,omitempty"` // of Rival or Floor
+	Reason      string              `json:"reason,omitempty"` // of Original, Rival or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
+	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
+	Twins       []twin              `json:"twins,omitempty"`
 	Spans       []span              `json:"spans,omitempty"`
 }
 
@@ -38,6 +40,9 @@ func (r record) Check() error {
 	}
 	return nil
 }
+
+// holds reports whether the record holds its member back.
+func (r record) holds() bool { return r.Original != "" || r.Rival != nil || r.Floor != 0 }
 
 // load returns the record in a member's directory, or the zero value if there is none.
 func load(files vfs.FS, dir string) (record, error) {
@@ -101,7 +106,7 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if r.Rival == nil && r.Floor == 0 {
+	if !r.holds() {
 		return "", ErrNotHeld
 	}
 	f, err := files.Create(filepath.Join(dir, overruleFile))
@@ -118,5 +123,5 @@ func HeldBack(files vfs.FS, dir string) bool {
 	if _, missing := files.Stat(filepath.Join(dir, overruleFile)); err == nil && missing == nil {
 		return false
 	}
-	return err != nil || r.Rival != nil || r.Floor != 0
+	return err != nil || r.holds()
 }

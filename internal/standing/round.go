@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/coordd/coordd/api/peerpb"
 )
 
 // Address is where a question goes.
@@ -16,11 +18,6 @@ type Address struct {
 	Name   string // URL with the host of Dial
 	Member uint64 // the member that our data have at this address, or 0
 }
-
-type confirmingKey struct{}
-
-// Confirming reports whether the question with this context asks for an answer that a leader confirms.
-func Confirming(ctx context.Context) bool { return ctx.Value(confirmingKey{}) != nil }
 
 // question is an address, and the answer as far as it is known before.
 type question struct {
@@ -57,8 +54,15 @@ func (k *Keeper) questions(self *card, configured []Address) []question {
 			}
 		}
 	}
+	for _, url := range k.listed {
+		know(Address{URL: url, Member: self.MemberId})
+	}
+	// A member that nobody calls may be a copy with the flags of its original, so it asks at its own address, too.
+	uncalled := k.admitted && !self.Served && self.Leader == 0
 	for _, url := range self.PeerUrls {
-		delete(all, url)
+		if !uncalled || !slices.Contains(k.listed, url) {
+			delete(all, url)
+		}
 	}
 	return slices.Collect(maps.Values(all))
 }
@@ -85,7 +89,7 @@ func (k *Keeper) round(ctx context.Context) []answer {
 		}
 		now := k.facts(answers)
 		own, _ := now.sides()
-		moved := !overlap(find(now.self.Members, now.self.MemberId).GetPeerURLs(), now.self.PeerUrls) // it may be a copy
+		moved := !overlap(now.storedURLs(own), now.self.PeerUrls) // it may be a copy
 		if decide(now).verdict < Wait && !moved && own.has(served) && (own.has(follows) || k.rec.Rival == nil) {
 			break
 		}
@@ -110,26 +114,29 @@ func (k *Keeper) resolve(ctx context.Context) []Address {
 
 // ask asks one address. If the decision may depend on whether the member has a leader, it asks for a confirmation.
 func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
-	a := q.answer
-	if a.Card, a.Err = k.askOnce(ctx, q.to); a.Err != nil {
+	a, r := q.answer, &peerpb.InfoRequest{}
+	if q.to.Member == f.self.MemberId {
+		r.CallerId, r.CallerUrls = f.self.MemberId, f.self.PeerUrls
+	}
+	if a.Card, a.Err = k.askOnce(ctx, q.to, r); a.Err != nil {
 		a.Card = nil
 		return a
 	}
 	id, kin := f.sideOf(a.Card)
-	if !a.Known && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
+	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
 		k.callers.add(a.URL, false, false)
 	}
 	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(a, id)
 	if matters && follows(a) {
-		if c, err := k.askOnce(context.WithValue(ctx, confirmingKey{}, true), q.to); err == nil {
+		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
 			a.Card, a.Confirmed = c, true
 		}
 	}
 	return a
 }
 
-func (k *Keeper) askOnce(ctx context.Context, to Address) (*card, error) {
+func (k *Keeper) askOnce(ctx context.Context, to Address, r *peerpb.InfoRequest) (*card, error) {
 	ctx, cancel := context.WithTimeout(ctx, k.timeout())
 	defer cancel()
-	return k.o.Ask(ctx, to)
+	return k.o.Ask(ctx, to, r)
 }

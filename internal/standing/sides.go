@@ -164,7 +164,7 @@ func (f facts) sides() (own side, rivals []rival) {
 	own = side{{Known: true, Card: f.self}}
 	var forked []uint64
 	for _, a := range f.answers {
-		if a.Card == nil || a.Card.Process == f.self.Process {
+		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy {
 			continue
 		}
 		id, kin := f.sideOf(a.Card)

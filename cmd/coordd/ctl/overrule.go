@@ -19,7 +19,9 @@ func newOverrule(s *settings) *cobra.Command {
 		Short: "Let a member that stands aside use its data again",
 		Long: "A member stands aside if another cluster has taken the place of its own. This command chooses the cluster of the member\n" +
 			"instead. Stop all members of the other cluster first, or both serve clients. Writes that only they have are not taken over.\n\n" +
-			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.",
+			"Run the command on the machine of one member, which may be running. The other members of its cluster follow.\n\n" +
+			"A member also stands aside if it is a copy of one that runs at another address. Stop that one, and run the command on the\n" +
+			"machine of the copy, which then takes its place.",
 		Example: "  coordd overrule --data-dir /var/lib/coordd",
 		Args:    arguments(0, 0, "no arguments"),
 	}
