@@ -24,6 +24,9 @@ var mistakes = []struct {
 	{"a member returns from a recent copy", (*drill).oldCopy},
 	{"a majority forgets writes", (*drill).forgetfulMajority},
 	{"a wiped member starts with its first flags", (*drill).wiped},
+	{"the first member boots first, with an empty disk or its first copy", (*drill).founderFirst},
+	{"a member is cloned", func(d *drill) { d.clones(d.anyone()) }},
+	{"all members are cloned", func(d *drill) { d.clones(d.all()...) }},
 	{"a member starts without its WAL directory", (*drill).lostWAL},
 	{"addresses change", (*drill).newAddresses},
 	{"the others return after recover", func(d *drill) { d.succeed(d.byRecover) }},
@@ -103,6 +106,37 @@ func (d *drill) wiped() {
 		m.mayStop = true
 	})
 	d.comeBack(m, d.way.alone && m.i == 0)
+}
+
+// founderFirst cuts the power of all members. The first one boots alone with wrong files, and takes writes if it has
+// founded the cluster alone. The others must serve their data, and it must yield to them.
+func (d *drill) founderFirst() {
+	m := d.all()[0]
+	d.crash(d.all()...)
+	d.healthy, d.maySplit = d.allBut(m), d.way.alone
+	if d.hidden {
+		d.must(m.putBack(d.early))
+	} else {
+		m.set(func() {
+			m.deleteFiles()
+			m.mayStop = true
+		})
+	}
+	if d.boot(m); d.way.alone && !d.awaitServing(m) {
+		return
+	}
+	for _, o := range d.healthy {
+		d.idle(time.Second)
+		d.boot(o)
+	}
+	if !d.way.alone || !d.awaitServing(d.healthy...) {
+		return
+	}
+	if d.await(recovery, func() bool { n := m.running(); return n == nil || n.Health().Aside != "" }) {
+		d.reached(intruderYields)
+	} else {
+		d.violate("%s still serves a cluster of its own beside the majority", m.name)
+	}
 }
 
 // lostWAL starts a member once without its WAL. With the WAL, it must be a member as before.

@@ -59,13 +59,15 @@ type endpoint struct {
 	dead    atomic.Bool   // set when the life of the member has ended: nothing is sent or received
 	gone    chan struct{} // closed when dead is set
 	closed  atomic.Bool
+	spoken  atomic.Int64  // number of Raft messages that it has sent
 	silent  atomic.Bool   // set before off if the machine has lost power, so it refuses no connections
 	alert   chan struct{} // holds a token if another member may have begun to refuse connections
 
-	mu      sync.Mutex          // guards the fields below
-	members map[uint64][]string // peer URLs of the other members
-	callers map[uint64]string   // peer URLs that other members have given when they called
-	sending map[uint64]bool     // members to which a snapshot is being sent
+	mu      sync.Mutex           // guards the fields below
+	members map[uint64][]string  // peer URLs of the other members
+	callers map[uint64]string    // peer URLs that other members have given when they called
+	streams map[uint64]*endpoint // the last results of dial
+	sending map[uint64]bool      // members to which a snapshot is being sent
 }
 
 var _ server.Transport = (*endpoint)(nil)
@@ -73,7 +75,7 @@ var _ server.Transport = (*endpoint)(nil)
 // newEndpoint returns the endpoint of a member that starts and has the given peer URL.
 func (n *network) newEndpoint(cfg peer.Config, host uint64, url string) *endpoint {
 	e := &endpoint{network: n, cfg: cfg, host: host, url: url, since: time.Now(), gone: make(chan struct{}), callers: map[uint64]string{}, sending: map[uint64]bool{}}
-	e.alert = make(chan struct{}, 1)
+	e.alert, e.streams = make(chan struct{}, 1), map[uint64]*endpoint{}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -164,9 +166,10 @@ func (e *endpoint) Send(msgs []*raftpb.Message) {
 		case <-e.gone:
 		}
 	}
-	if e.dead.Load() {
+	if e.dead.Load() || e.muted() {
 		return
 	}
+	e.spoken.Add(int64(len(msgs)))
 	for _, m := range msgs {
 		to := m.GetTo()
 		if vote := m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote; vote && paused != nil {
@@ -284,7 +287,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 // not.
 func (e *endpoint) ActiveSince(id uint64) time.Time {
 	o := e.dial(id)
-	if o == nil || !e.linked(o) || !o.accepts(e) {
+	if o == nil || e.muted() || !e.linked(o) || !o.accepts(e) {
 		return time.Time{}
 	}
 	if o.since.After(e.since) {

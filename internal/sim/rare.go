@@ -19,6 +19,9 @@ const (
 	splitAlarm
 	onlyCopyKept
 	successorWithUsers
+	intruderYields
+	copyHeld
+	copyTookOver
 	quickElection
 	renewedAfterElection
 	killedBelowTheLevel
@@ -35,6 +38,9 @@ var combinationNames = [combinations]string{
 	splitAlarm:           "two clusters with the alarm",
 	onlyCopyKept:         "write that only one disk has",
 	successorWithUsers:   "successor with authentication",
+	intruderYields:       "written founder yields to the majority",
+	copyHeld:             "copy waits while its original is down",
+	copyTookOver:         "copy starts first, and is undone",
 	quickElection:        "quick election",
 	renewedAfterElection: "old leader renews after a quick election",
 	killedBelowTheLevel:  "leader killed while the format level is held",

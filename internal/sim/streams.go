@@ -13,20 +13,39 @@ import (
 // redial is the time between two attempts to open a stream, as in package peer.
 const redial = 100 * time.Millisecond
 
-// dial returns the member with an id if it listens at a peer URL that this member has for it, or else nil.
+// dial returns the member with an id if it listens at a peer URL that this member has for it, or else nil. If copies
+// of the member listen at several, it chooses as package peer does: it keeps a stream that works, and otherwise takes
+// the first URL at which it gets one.
 func (e *endpoint) dial(to uint64) *endpoint {
 	e.mu.Lock()
-	urls, told := e.members[to], e.callers[to]
+	urls, last := append(slices.Clone(e.members[to]), e.callers[to]), e.streams[to]
 	e.mu.Unlock()
-	e.network.mu.Lock()
-	defer e.network.mu.Unlock()
-	for _, o := range e.network.endpoints {
-		if o.cfg.MemberID == to && (o.url == told || slices.Contains(urls, o.url)) {
-			return o
+	var found []*endpoint
+	for _, url := range urls {
+		if o := e.network.at(url); o != nil && o.cfg.MemberID == to && !slices.Contains(found, o) {
+			found = append(found, o)
 		}
 	}
-	return nil
+	if len(found) == 0 {
+		return nil
+	}
+	o := found[0]
+	if len(found) > 1 {
+		found = slices.DeleteFunc(found, func(o *endpoint) bool { return !e.linked(o) || !o.accepts(e) })
+		if len(found) > 0 {
+			o = found[max(0, slices.Index(found, last))]
+		}
+	}
+	if o != last {
+		e.mu.Lock()
+		e.streams[to] = o
+		e.mu.Unlock()
+	}
+	return o
 }
+
+// muted reports whether this member may have no streams.
+func (e *endpoint) muted() bool { return e.cfg.Mute != nil && e.cfg.Mute() != nil }
 
 // accepts reports whether this member accepts the calls of another one.
 func (e *endpoint) accepts(from *endpoint) bool {
@@ -72,7 +91,7 @@ func (e *endpoint) keepStreams() {
 
 // openStream returns o if it accepts a stream for the member id, or else nil. before is the last result.
 func (e *endpoint) openStream(id uint64, o, before *endpoint) *endpoint {
-	if o == nil || o == e || o.cfg.Called == nil || !e.linked(o) {
+	if o == nil || o == e || o.cfg.Called == nil || e.muted() || !e.linked(o) {
 		return nil
 	}
 	if o.cfg.MemberID != id || !o.accepts(e) {

@@ -3,7 +3,7 @@ package mutation
 // drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, or in a quick
 // election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
-	const decide, rivals = "internal/standing/decide.go", "internal/standing/rivals.go"
+	const decide, rivals, copies = "internal/standing/decide.go", "internal/standing/rivals.go", "internal/standing/copies.go"
 	return []Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
@@ -17,6 +17,27 @@ func drillMutations() []Mutation {
 		{"drill-raise-no-alarm", rivals,
 			"return decision{split: c.splitBy(c.them, c.other.id)}",
 			"return c.notes()"},
+		{"drill-intruder-keeps-serving", rivals,
+			"return c.rivalServes() && intrudes(c.self,",
+			"return c.empty && intrudes(c.self,"},
+		{"drill-intruder-wins-by-booting-first", rivals,
+			"return intrudes(c.them.Card, c.self, c.other.id) || founded && !within(c.self, c.them.Card, anyName)",
+			"return founded && c.empty"},
+		{"drill-clone-forgets-a-silent-original", copies,
+			"	if f.copyOf != \"\" || f.fresh {\n",
+			"	if f.fresh {\n"},
+		{"drill-clone-forgets-at-a-restart", "internal/standing/record.go",
+			"`json:\"original,omitempty\"`",
+			"`json:\"-\"`"},
+		{"drill-clone-trusts-its-own-list", copies,
+			"if a.Card.Changes > latest.Changes &&",
+			"if a.Card.Changes > latest.Changes && f.fresh &&"},
+		{"drill-clone-ignores-the-choice", copies,
+			"	if silent && !f.self.Served &&",
+			"	if silent && f.fresh &&"},
+		{"drill-clone-unknown-to-its-original", copies,
+			"	if r.CallerId == 0 {\n",
+			"	if r.CallerId != 0 {\n"},
 		{"drill-replace-the-only-copy", "internal/standing/history.go",
 			"	case s.Term < o.Term:\n",
 			"	case s.Term != 0:\n		return false\n	case s.Term < o.Term:\n"},
