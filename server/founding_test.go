@@ -229,9 +229,9 @@ func (c *cluster) secure() {
 	}
 }
 
-// While one member that ran alone is down, two new members that list it create a cluster. When it
-// returns, it must stand aside, and must not disturb the new cluster. If its configuration lists the others, it must
-// not even become ready. Otherwise, it does so because the others call it. They need certificates for that.
+// While one member that ran alone is down, two new members that list it create a cluster. That one is no successor, so
+// the member serves its data when it returns, with the alarm. If its configuration does not list the others,
+// it learns of them because they call it. They need certificates for that.
 func TestReturnBesideAnotherCluster(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct {
@@ -264,33 +264,31 @@ func TestReturnBesideAnotherCluster(t *testing.T) {
 					c.ready(n)
 				}
 				put(t, c.nodes[1], "k", "other")
-				tick := c.cfgs[0].Tick
-				c.cfgs[0].Tick = 200 * time.Millisecond // the others have 20 ticks to answer
 				if x.listed {
 					c.cfgs[0].InitialCluster = all
 				}
 				for range 2 { // at each start
-					old := c.start(0)
-					c.aside(0, member.ID(old.ClusterID()).String(), member.ID(c.nodes[1].ClusterID()).String())
-					select {
-					case <-old.Ready():
-						if x.listed {
-							t.Error("the member was ready before it stood aside")
-						}
-					default:
-					}
 					c.stop(0)
+					c.ready(c.start(0))
+					alarmed := c.nodes
+					if !x.listed { // for the others, it is an unrelated cluster at the address of a member that has never run
+						alarmed = c.nodes[:1]
+					}
+					testbed.Until(t, "the alarm", func() bool {
+						return !slices.ContainsFunc(alarmed, func(n *Node) bool {
+							split := n.Health().Split
+							return !strings.Contains(split, member.ID(c.nodes[0].ClusterID()).String()) ||
+								!strings.Contains(split, member.ID(c.nodes[1].ClusterID()).String())
+						})
+					})
 				}
-				put(t, c.nodes[1], "k", "w")
-				c.cfgs[0].Tick = tick
-				// Without the other cluster, an operator lets the member continue with its data.
+				if old, other := get(t, c.nodes[0], "k", false), get(t, c.nodes[1], "k", false); old != "v" || other != "other" {
+					t.Errorf("read %q and %q", old, other)
+				}
 				c.stop(1)
 				c.stop(2)
-				c.overrule(0)
-				c.ready(c.start(0))
-				if got := get(t, c.nodes[0], "k", false); got != "v" {
-					t.Errorf("read %q", got)
-				}
+				testbed.Until(t, "the end of the alarm", func() bool { return c.nodes[0].Health().Split == "" })
+				put(t, c.nodes[0], "k", "w")
 			})
 		})
 	}

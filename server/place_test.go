@@ -178,8 +178,7 @@ func TestOldCopyOfFounderCatchesUp(t *testing.T) {
 	})
 }
 
-// An old copy of the founder has elected itself while the others were down. If no client has written to it, it yields.
-// Otherwise the others do, because they have just started.
+// An old copy of the founder has elected itself while the others were down. It yields to them, even after a write.
 func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 	t.Parallel()
 	plainAndSecure(t, func(t *testing.T, c *cluster) {
@@ -194,10 +193,6 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 			c.ready(c.start(0))
 			if written {
 				c.write(0, "only")
-				c.start(1)
-				c.aside(1, "other entries")
-				c.has(0, "only")
-				continue
 			}
 			c.start(1)
 			c.start(2)
@@ -205,6 +200,28 @@ func TestOldCopyOfFounderStartsFirst(t *testing.T) {
 			c.ready(c.nodes[1])
 			c.has(1, "later")
 		}
+		c.stopAll()
+		c.overrule(0)
+		c.ready(c.start(0))
+		c.has(0, "only")
+	})
+}
+
+// After a power failure, the founder has lost its disk, boots first, and gets a write.
+func TestWipedFounderStartsFirst(t *testing.T) {
+	t.Parallel()
+	plainAndSecure(t, func(t *testing.T, c *cluster) {
+		c.foundAlone()()
+		c.stopAll()
+		c.wipe(0)
+		c.ready(c.start(0))
+		c.write(0, "only")
+		c.start(1)
+		time.Sleep(5 * time.Second)
+		c.start(2)
+		c.aside(0, "founded separately", "keeps its files")
+		c.ready(c.nodes[1])
+		c.has(1, "later")
 	})
 }
 
@@ -435,28 +452,6 @@ func TestChangedAddresses(t *testing.T) {
 				})
 			}
 		}
-	})
-}
-
-// A copy of a running member at another address does not take its place.
-func TestCopyBesideOriginal(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3).run()
-		c.stop(2)
-		i := c.newcomer()
-		if err := os.CopyFS(c.cfgs[i].DataDir, os.DirFS(c.cfgs[2].DataDir)); err != nil {
-			t.Fatal(err)
-		}
-		c.ready(c.start(2))
-		c.start(i)
-		c.eventually("wait", func() error {
-			if reason := c.nodes[i].Waiting(); !strings.Contains(reason, "already runs at "+c.cfgs[2].PeerURLs[0]) {
-				return fmt.Errorf("the reason is %q", reason)
-			}
-			return nil
-		})
-		c.write(2, "k")
 	})
 }
 

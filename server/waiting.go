@@ -18,10 +18,10 @@ func (n *Node) Waiting() string {
 		return "it stands aside: " + reason
 	case time.Since(n.started) < 2*n.cfg.electionTimeout():
 		return ""
+	case verdict != standing.Wait && n.Leader() == 0 && n.unmoved() != "":
+		return n.unmoved()
 	case verdict == standing.Join && n.Leader() == 0, verdict == standing.Wait && (!n.fresh || connected > len(missing)):
 		return reason
-	case n.Leader() == 0 && n.unmoved() != "":
-		return n.unmoved()
 	case connected <= len(missing):
 		var urls []string
 		for _, m := range missing {

@@ -1,0 +1,152 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/internal/test/testbed"
+)
+
+// clone returns a new member with a copy of the data directory of member i, which is stopped, and its flags but another address.
+func (c *cluster) clone(i int) int {
+	c.t.Helper()
+	cfg, machine := c.cfgs[i], c.another(1).cfgs[0]
+	testbed.Must(c.t, os.CopyFS(machine.DataDir, os.DirFS(cfg.DataDir)))
+	testbed.Must(c.t, machine.PeerListeners[0].Close())
+	scheme, _, _ := strings.Cut(cfg.PeerURLs[0], ":")
+	cfg.DataDir, cfg.PeerURLs = machine.DataDir, []string{strings.Replace(machine.PeerURLs[0], "http", scheme, 1)}
+	cfg.PeerDialer, cfg.Logger = machine.PeerDialer, cfg.Logger.Named("clone")
+	c.cfgs, c.nodes = append(c.cfgs, cfg), append(c.nodes, nil)
+	c.t.Cleanup(c.stopAll) // before the directory is removed
+	return len(c.cfgs) - 1
+}
+
+// listedAt waits until the first member has stored the address of member i for its id.
+func (c *cluster) listedAt(i int) {
+	c.t.Helper()
+	c.eventually("store the address", func() error {
+		if got := c.nodes[0].members.Get(c.nodes[i].ID()).PeerURLs; !slices.Equal(got, c.cfgs[i].PeerURLs) {
+			return fmt.Errorf("the stored address is %v", got)
+		}
+		return nil
+	})
+}
+
+// reportsCopy waits until the first member describes member i with the copy k.
+func (c *cluster) reportsCopy(i, k int, runs bool) {
+	c.t.Helper()
+	c.eventually("report the copy", func() error {
+		for _, m := range c.nodes[0].Describe(c.t.Context()).Members {
+			for _, got := range m.Report.GetCopies() {
+				if m.Member.ID == c.nodes[i].ID() && slices.Equal(got.PeerUrls, c.cfgs[k].PeerURLs) && got.DataDir == c.cfgs[k].DataDir && got.Runs == runs {
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("no copy at %v", c.cfgs[k].PeerURLs)
+	})
+}
+
+// A copy that has met its original stays out while that is down, until an operator chooses it.
+func TestCopyStaysOut(t *testing.T) {
+	t.Parallel()
+	plainAndSecure(t, func(t *testing.T, c *cluster) {
+		c.run().write(0, "old")
+		c.stop(2)
+		k := c.clone(2)
+		c.ready(c.start(2))
+		c.start(k)
+		c.aside(k, "is a copy", c.cfgs[2].PeerURLs[0])
+		c.reportsCopy(2, k, true)
+
+		c.overrule(k) // too early, since the original runs
+		time.Sleep(5 * time.Second)
+		c.aside(k, "is a copy")
+
+		c.stop(k)
+		c.stop(2)
+		c.ready(c.start(2))
+		c.reportsCopy(2, k, false)
+		c.stop(2)
+		applied := c.start(k).data.AppliedIndex()
+		c.write(0, "new")
+		time.Sleep(10 * time.Second)
+		if c.aside(k, "is a copy"); c.nodes[k].data.AppliedIndex() != applied || c.nodes[0].connected(c.nodes[k].ID()) {
+			t.Error("the copy takes part")
+		}
+
+		c.overrule(k)
+		c.ready(c.nodes[k])
+		c.has(k, "new")
+		c.listedAt(k)
+		c.stop(k)
+		c.start(2) // it has met the other, which the cluster has chosen since
+		c.aside(2, "is a copy", c.cfgs[k].PeerURLs[0])
+	})
+}
+
+// A clone that starts while its original is down takes its place. The original returns, and an operator chooses it.
+func TestCopyStartsFirst(t *testing.T) {
+	t.Parallel()
+	plainAndSecure(t, func(t *testing.T, c *cluster) {
+		c.run().write(0, "old")
+		c.stop(2)
+		k := c.clone(2)
+		c.ready(c.start(k))
+		c.listedAt(k)
+		c.write(k, "new")
+		c.start(2)
+		c.aside(2, "is a copy", c.cfgs[k].PeerURLs[0])
+		c.reportsCopy(k, 2, true)
+		c.stop(k)
+		c.overrule(2)
+		c.ready(c.nodes[2])
+		c.has(2, "new")
+		c.listedAt(2)
+	})
+}
+
+// The streams of a copy would hide the end of its original, and so prevent a quick election.
+func TestCopyOpensNoStreams(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.stop(2)
+		k := c.clone(2)
+		c.ready(c.start(2))
+		n := c.start(k)
+		c.aside(k, "is a copy")
+		time.Sleep(5 * time.Second)
+		if n.connected(c.nodes[0].ID()) || n.connected(c.nodes[1].ID()) {
+			t.Error("the copy has a stream")
+		}
+	})
+}
+
+func TestKeepPeerURLs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for i := range c.cfgs {
+			c.cfgs[i].KeepPeerURLs = true
+		}
+		c.run().stop(2)
+		k := c.clone(2)
+		n := c.start(k)
+		time.Sleep(20 * time.Second)
+		if reason := n.Waiting(); n.Leader() != 0 || !strings.Contains(reason, "coordd member update") {
+			t.Fatalf("leader %x: %s", n.Leader(), reason)
+		}
+		c.eventually("update", func() error {
+			_, err := c.nodes[0].MemberUpdate(t.Context(), n.ID(), c.cfgs[k].PeerURLs)
+			return err
+		})
+		c.ready(n)
+		c.write(k, "k")
+	})
+}
