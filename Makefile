@@ -8,7 +8,8 @@
 #                    A test is skipped if its program is not installed.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
 #   make faults      test real processes under faults, for a minute
-#   make releases    test against earlier releases, which are built from the git history
+#   make releases    test against earlier releases. Two are built from the git history, and with
+#                    RELEASES=-all the others, too.
 #   make test-install test the results of make dist, go install, and the source for other platforms
 #   make cross       compile and link the program and the client for other platforms
 #   make check       check the format, and run vet, staticcheck and the rules of internal/archtest
@@ -31,6 +32,7 @@ N           ?= 20
 FOR         ?= 0
 ONLY        ?= .
 ETCD        ?=
+RELEASES    ?=
 BENCH       ?= -page ../docs/performance.md
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
@@ -83,7 +85,7 @@ faults: build
 	cd tests && $(test_program) ./linearizability ./robustness
 
 releases: build
-	cd tests && $(test_program) -v ./releases
+	cd tests && $(test_program) -v ./releases $(RELEASES)
 
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m ./install

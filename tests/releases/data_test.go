@@ -1,8 +1,11 @@
 package releases
 
 import (
-	"cmp"
+	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +15,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/tests/cluster"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -39,12 +43,12 @@ func contents(t *testing.T, c *clientv3.Client, history bool) (lines []string) {
 	ctx := t.Context()
 	add := func(v ...any) { lines = append(lines, fmt.Sprintln(v...)) }
 	now := must(c.Get(ctx, "", clientv3.WithPrefix()))(t)
-	add("keys", now.Kvs)
+	add("keys", pairs(now.Kvs))
 	for rev := int64(compacted - 1); history && rev <= now.Header.Revision; rev++ {
 		if then, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(rev)); rev < compacted {
 			add("revision", rev, err)
 		} else {
-			add("revision", rev, must(then, err)(t).Kvs)
+			add("revision", rev, pairs(must(then, err)(t).Kvs))
 		}
 	}
 	for _, l := range must(c.Leases(ctx))(t).Leases {
@@ -54,11 +58,23 @@ func contents(t *testing.T, c *clientv3.Client, history bool) (lines []string) {
 	if c.Username != "" {
 		add("authentication", must(c.AuthStatus(ctx))(t).Enabled)
 		for _, name := range must(c.UserList(ctx))(t).Users {
-			add("user", name, must(c.UserGet(ctx, name))(t).Roles, must(c.RoleGet(ctx, name))(t).Perm)
+			add("user", name, must(c.UserGet(ctx, name))(t).Roles)
+			for _, p := range must(c.RoleGet(ctx, name))(t).Perm {
+				add("role", name, p.PermType, p.Key, p.RangeEnd)
+			}
 		}
 	}
 	slices.Sort(lines)
 	return lines
+}
+
+// pairs describes pairs with all their fields. Unlike the text of a protobuf message, the result is the
+// same in each build, so it can be stored.
+func pairs(kvs []*mvccpb.KeyValue) (all []string) {
+	for _, kv := range kvs {
+		all = append(all, fmt.Sprintf("%q=%.8x:%d,%d,%d,%x", kv.Key, sha256.Sum256(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease))
+	}
+	return all
 }
 
 func wantSame(t *testing.T, got, want []string) {
@@ -81,49 +97,111 @@ func originOf(t *testing.T, m *cluster.Member) uint64 {
 	return data.Members.Origin()
 }
 
-func TestOldDataOpenWhole(t *testing.T) {
-	for _, r := range append([]*release{first}, rolling...) {
-		t.Run(r.commit, func(t *testing.T) {
-			old := r.program(t)
-			c := cluster.PrepareWith(t, 3, func(m *cluster.Member) { m.Use(old, "--backend-batch-interval=1h") }, often, "--bcrypt-cost=4")
-			c.Start(t)
-			awaitLevel(t, nil, cmp.Or(r.level, "1"), c.Members...)
-			fill(t, c.Etcd(t))
-			snapshot, user := filepath.Join(t.TempDir(), "snapshot"), ""
-			save := []string{"snapshot", "save", snapshot, "--endpoints", c.Members[0].ClientURL}
-			if r.users {
-				addUsers(t, c.Etcd(t, 0))
-				user, save = "root", append(save, "--user", "root:"+password)
-			}
-			client := connect(t, nil, user, c.Members[0].ClientURL)
-			saved := contents(t, client, false)
-			run(t, old, save...)
-			must(client.Put(t.Context(), "only in the WAL", "v"))(t)
-			want := contents(t, client, true)
-			c.Members[0].Stop()
-			c.Kill()
-			before := originOf(t, c.Members[0])
+// Names in the folder of a release's data, beside the data directories of its three members.
+const (
+	snapshotFile = "snapshot"
+	answersFile  = "answers.json"
+)
 
-			for _, m := range c.Members {
-				m.Use(cluster.Program(t))
-			}
-			c.Start(t)
-			awaitLevel(t, nil, newest, c.Members...)
-			for _, m := range c.Members {
-				wantSame(t, contents(t, connect(t, nil, user, m.ClientURL), true), want)
-			}
-			must(connect(t, nil, user, c.Endpoints()...).Put(t.Context(), "new", "v"))(t)
-			c.Kill()
-			for _, m := range c.Members {
-				if got := originOf(t, m); got == 0 || got != originOf(t, c.Members[0]) || before != 0 && got != before {
-					t.Errorf("%s has the origin %x; before the upgrade, it was %x", m.Name, got, before)
-				}
-			}
+// answers are the results of contents, as the release itself has answered.
+type answers struct{ Snapshot, Directories []string }
 
-			run(t, cluster.Program(t), "snapshot", "verify", snapshot)
-			m := restored(t, snapshot)
-			m.Restart(t)
-			wantSame(t, contents(t, connect(t, nil, user, m.ClientURL), false), saved)
-		})
+// user returns the name with which clients log in, or "" without authentication.
+func (r *release) user() string {
+	if r.users {
+		return "root"
 	}
+	return ""
+}
+
+// clusterIn prepares three members whose data directories are in a folder. Stored data contain the
+// addresses of the members, and no port is free on every machine. So their members use Unix sockets
+// with relative paths.
+func (r *release) clusterIn(t *testing.T, dir string) *cluster.Cluster {
+	sockets := t.TempDir()
+	return cluster.PrepareWith(t, 3, func(m *cluster.Member) {
+		m.Dir = filepath.Join(dir, m.Name)
+		if r.stored {
+			m.PeerURL = "unix://" + m.Name + ":2380"
+			m.Launch = func(cmd *exec.Cmd) (func(), error) {
+				cmd.Dir = sockets
+				return func() {}, nil
+			}
+		}
+	}, often, "--bcrypt-cost=4")
+}
+
+// write runs the release on a cluster from clusterIn, and adds a snapshot and the answers to its
+// folder. One member stops cleanly. The others are killed, with writes that only their WALs have.
+func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
+	old := r.program(t)
+	for _, m := range c.Members {
+		m.Use(old, "--backend-batch-interval=1h")
+	}
+	c.Start(t)
+	awaitLevel(t, nil, r.level, c.Members...)
+	fill(t, c.Etcd(t))
+	save := []string{"snapshot", "save", filepath.Join(dir, snapshotFile), "--endpoints", c.Members[0].ClientURL}
+	if r.users {
+		addUsers(t, c.Etcd(t, 0))
+		save = append(save, "--user", "root:"+password)
+	}
+	client := connect(t, nil, r.user(), c.Members[0].ClientURL)
+	a := answers{Snapshot: contents(t, client, false)}
+	run(t, old, save...)
+	must(client.Put(t.Context(), "only in the WAL", "v"))(t)
+	a.Directories = contents(t, client, true)
+	c.Members[0].Stop()
+	c.Kill()
+	check(t, os.WriteFile(filepath.Join(dir, answersFile), must(json.Marshal(a))(t), 0o600))
+}
+
+// provide fills the folder of a cluster from clusterIn with the data of the release.
+func (r *release) provide(t *testing.T, c *cluster.Cluster, dir string) (a answers) {
+	archive := filepath.Join("testdata", r.number+".tar.gz")
+	if r.built() {
+		r.write(t, c, dir)
+	} else {
+		run(t, "tar", "-xzf", archive, "-C", dir, "--no-same-owner", "--touch")
+	}
+	if r.stored && *rewrite {
+		run(t, "tar", "-czf", archive, "-C", dir, "--sparse", "--numeric-owner", ".")
+	}
+	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, answersFile)))(t), &a))
+	return a
+}
+
+func TestOldDataOpenWhole(t *testing.T) {
+	for _, r := range releases {
+		t.Run(r.number, func(t *testing.T) { opensWhole(t, r) })
+	}
+}
+
+func opensWhole(t *testing.T, r *release) {
+	dir := t.TempDir()
+	c := r.clusterIn(t, dir)
+	want := r.provide(t, c, dir)
+	before := originOf(t, c.Members[0])
+
+	for _, m := range c.Members {
+		m.Use(cluster.Program(t))
+	}
+	c.Start(t)
+	awaitLevel(t, nil, newest, c.Members...)
+	for _, m := range c.Members {
+		wantSame(t, contents(t, connect(t, nil, r.user(), m.ClientURL), true), want.Directories)
+	}
+	must(connect(t, nil, r.user(), c.Endpoints()...).Put(t.Context(), "new", "v"))(t)
+	c.Kill()
+	for _, m := range c.Members {
+		if got := originOf(t, m); got == 0 || got != originOf(t, c.Members[0]) || before != 0 && got != before {
+			t.Errorf("%s has the origin %x; before the upgrade, it was %x", m.Name, got, before)
+		}
+	}
+
+	snapshot := filepath.Join(dir, snapshotFile)
+	run(t, cluster.Program(t), "snapshot", "verify", snapshot)
+	m := restored(t, snapshot)
+	m.Restart(t)
+	wantSame(t, contents(t, connect(t, nil, r.user(), m.ClientURL), false), want.Snapshot)
 }

@@ -1,11 +1,14 @@
-// Package releases tests the promises to users of earlier releases, with programs that it builds from
-// the git history:
+// Package releases tests the promises to users of earlier releases:
 //
 //   - Their data directories and snapshots open with all contents.
 //   - A cluster of each release but the first is upgraded member by member, and can return while its
 //     format level is held. After the level has risen, a release that lacks it stops with an error.
 //   - No exported name, flag, command or route of the previous release is lost.
 //
-// The tests are skipped with -short, and without the history. With COORDD_TEST_RELEASES=required, a
-// missing history is a failure.
+// The tests build two releases from the git history: the previous one, and the oldest that upgrades
+// member by member. Of the others, they open the data in testdata. The flag -all builds and upgrades
+// these releases, too, and -rewrite stores their data again.
+//
+// Tests that build a release are skipped with -short, and without the history. With
+// COORDD_TEST_RELEASES=required, a missing history is a failure.
 package releases

@@ -71,7 +71,7 @@ func wantTooOld(t *testing.T, r *release, m *cluster.Member, args ...string) {
 	check(t, m.Start())
 	code := must(m.Wait(limit))(t)
 	if code == 0 || !r.tooOld.MatchString(cluster.Tail(m.Log(), 3)) {
-		t.Fatalf("release %s ended with code %d:\n%s", r.commit, code, m.Log())
+		t.Fatalf("release %s ended with code %d:\n%s", r.number, code, m.Log())
 	}
 	check(t, m.Crashed())
 	t.Log(cluster.Tail(m.Log(), 1))

@@ -2,11 +2,13 @@ package releases
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -20,12 +22,19 @@ const (
 	limit = time.Minute // for one step on a busy machine
 )
 
+var (
+	buildAll = flag.Bool("all", false, "also build the releases whose data are in testdata, and upgrade their clusters")
+	rewrite  = flag.Bool("rewrite", false, "build the releases whose data are in testdata, and store their data again")
+)
+
 // release is an earlier release.
 type release struct {
-	commit string
-	users  bool   // whether it has authentication
+	number, commit string
+
 	level  string // its highest format level
-	clock  string // the --revision-clock with which a restore creates data of that level
+	stored bool   // whether its data are in testdata, so that only -all builds it
+	users  bool   // whether it has authentication
+	clock  string // the --revision-clock with which a restore creates data that it can open
 	// tooOld matches its last words after it has read data of a higher level.
 	tooOld *regexp.Regexp
 
@@ -33,35 +42,57 @@ type release struct {
 	err  error // of the build
 }
 
-var (
-	first  = &release{commit: "d55903d"}
-	second = &release{commit: "d8383ab", users: true, level: "1", clock: "long",
-		tooOld: regexp.MustCompile("format level " + newest + " needs a newer release of coordd")}
-	third = &release{commit: "dcd75b4", users: true, level: "2", clock: "short",
-		tooOld: regexp.MustCompile("(the cluster has format level|it raises the format level to|format level) " + newest + "(, | needs a newer release)")}
-	previous = &release{commit: "dea3340", users: true, level: "3"}
-)
-
 // newest is the highest format level of the current release.
 var newest = fmt.Sprint(member.MaxLevel)
 
-// rolling are the releases from which a cluster upgrades member by member.
-var rolling = []*release{second, third, previous}
+var (
+	tooOldAtLevel1 = regexp.MustCompile("format level " + newest + " needs a newer release of coordd")
+	tooOld         = regexp.MustCompile("(the cluster has format level|it raises the format level to|format level) " + newest + "(, | needs a newer release)")
+)
 
-// eachRolling runs a test for each of these releases.
+// releases are all earlier releases, the oldest first.
+var releases = []*release{
+	{number: "0.1", commit: "d55903d", level: "1", stored: true},
+	{number: "0.2", commit: "d8383ab", level: "1", users: true, clock: "long", tooOld: tooOldAtLevel1},
+	{number: "0.2.1", commit: "dcd75b4", level: "2", stored: true, users: true, clock: "short", tooOld: tooOld},
+	{number: "0.2.2", commit: "dea3340", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
+	{number: "0.3", commit: "1d9e69f", level: "3", users: true, clock: "short", tooOld: tooOld},
+}
+
+// previous is the last release.
+var previous = releases[len(releases)-1]
+
+// built reports whether the tests run the program of the release.
+func (r *release) built() bool { return !r.stored || *buildAll || *rewrite }
+
+// eachRolling runs a test for each release that is built, and from which a cluster upgrades member
+// by member. The first release does not.
 func eachRolling(t *testing.T, test func(*testing.T, *release)) {
-	for _, r := range rolling {
-		t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	for _, r := range releases[1:] {
+		if r.built() {
+			t.Run(r.number, func(t *testing.T) { test(t, r) })
+		}
 	}
 }
 
 // eachLower runs a test for each of them that lacks the highest format level.
 func eachLower(t *testing.T, test func(*testing.T, *release)) {
-	for _, r := range rolling {
-		if r.level != newest {
-			t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	for _, r := range releases[1:] {
+		if r.built() && r.level != newest {
+			t.Run(r.number, func(t *testing.T) { test(t, r) })
 		}
 	}
+}
+
+// The manual has the only table from which users learn the commit and the level of a release.
+func TestManualListsTheReleases(t *testing.T) {
+	var want []string
+	for _, r := range slices.Backward(releases) {
+		want = append(want, fmt.Sprintf("| %s | `%s` | %s |", r.number, r.commit, r.level))
+	}
+	page := must(os.ReadFile(filepath.Join(root, "docs", "upgrade.md")))(t)
+	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `[0-9a-f]+` \\| [0-9]+ \\|").FindAllString(string(page), -1)
+	wantSame(t, got, want)
 }
 
 // hold returns the flag that keeps a cluster at the format level of the release.

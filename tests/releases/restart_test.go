@@ -40,7 +40,7 @@ const slowStep = 20 * time.Minute
 var restartKinds = []string{"stop", "kill", "cold"}
 
 // BenchmarkRestart measures the time from the start of one member to its first linearizable read,
-// for release d8383ab and then for this program, on the same directory. It reports the medians, and
+// for release 0.2 (d8383ab) and then for this program, on the same directory. It reports the medians, and
 // their ratios. Before this program is measured, a tenth of the keys is written again. So its saved
 // index is nearly as old as it can get.
 func BenchmarkRestart(b *testing.B) {

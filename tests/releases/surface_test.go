@@ -2,6 +2,7 @@ package releases
 
 import (
 	"encoding/json"
+	"io/fs"
 	"net/http"
 	"os"
 	"path"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -20,16 +22,44 @@ func lines(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
 }
 
+// publicModules returns the folders of the modules in a source that have packages to import.
+func publicModules(t *testing.T, source string) (dirs []string) {
+	check(t, fs.WalkDir(os.DirFS(source), ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || path.Base(name) != "go.mod" || strings.Contains(name, "testdata/") {
+			return err
+		}
+		names, err := output(filepath.Join(source, path.Dir(name)), "go", "list", "-find", "-f", "{{.Name}}", "./...")
+		if len(without(lines(names), []string{"main"})) > 0 {
+			dirs = append(dirs, path.Dir(name))
+		}
+		return err
+	}))
+	return dirs
+}
+
+// permitted matches the reports of apidiff that break no program. The comments of these constants
+// say that their values change with releases.
+var permitted = regexp.MustCompile(`^- \./((embed|server)\.Version: value changed from .*|member\.MaxLevel: value changed from ` +
+	previous.level + ` to ` + newest + `)$`)
+
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
 	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
-	for _, dir := range []string{".", "tests"} {
+	modules := publicModules(t, source)
+	if missed := without([]string{".", "tests"}, modules); len(missed) > 0 {
+		t.Fatalf("the list of modules is incomplete: it lacks %q", missed)
+	}
+	for _, dir := range modules {
+		// The old source gets one more package. Its loss must be reported, or the check is blind for this module.
+		planted := fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}
+		check(t, os.CopyFS(filepath.Join(source, dir), planted))
 		module := path.Join("github.com/coordd/coordd", dir)
 		must(output(filepath.Join(source, dir), "go", "run", apidiff, "-m", "-w", api, module))(t)
+		check(t, os.RemoveAll(filepath.Join(source, dir, "planted")))
 		changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-		// The comment of MaxLevel promises that it grows.
-		wantSame(t, without(changes, []string{"- ./member.MaxLevel: value changed from " + previous.level + " to " + newest}), nil)
+		wantSame(t, slices.DeleteFunc(changes, permitted.MatchString), []string{"- package " + module + "/planted: removed"})
 	}
+	t.Logf("modules %q", modules)
 }
 
 var (
