@@ -25,8 +25,8 @@ import (
 	"github.com/coordd/coordd/server/rpc"
 )
 
-// Version is the version of coordd, in the form major.minor.patch.
-const Version = "0.1.0"
+// Version is the version of coordd, in the form major.minor.patch. It changes with each release.
+const Version = server.Version
 
 // APIVersion is the etcd release whose API a node serves.
 const APIVersion = server.APIVersion

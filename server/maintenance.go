@@ -16,8 +16,8 @@ const (
 	APIVersion = "3.7.3"
 	// StorageVersion is the etcd release whose format the data file has.
 	StorageVersion = "3.7.0"
-	// Version is the version of coordd.
-	Version = "0.1.0"
+	// Version is the version of coordd. It changes with each release.
+	Version = "0.4.0"
 )
 
 // Status returns the status of this member. It does not ask other members.
