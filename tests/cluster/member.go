@@ -213,6 +213,23 @@ func (m *Member) Wait(limit time.Duration) (int, error) {
 	}
 }
 
+// AwaitEnd waits until the process has ended, and returns its state. It returns nil after limit, or if
+// there is no process. Unlike Wait, it keeps the process, so Kill must precede the next start.
+func (m *Member) AwaitEnd(limit time.Duration) *os.ProcessState {
+	m.mu.Lock()
+	cmd, exited := m.cmd, m.exited
+	m.mu.Unlock()
+	if cmd == nil {
+		return nil
+	}
+	select {
+	case <-exited:
+		return cmd.ProcessState
+	case <-time.After(limit):
+		return nil
+	}
+}
+
 func (m *Member) end(s syscall.Signal) *os.ProcessState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -231,6 +248,19 @@ func (m *Member) Pause() { m.signal(syscall.SIGSTOP, true) }
 
 // Resume ends a pause. It does nothing if the process is not paused.
 func (m *Member) Resume() { m.signal(syscall.SIGCONT, false) }
+
+// Signal sends a signal to the process, if there is one. SIGSTOP is like Pause, and SIGCONT like Resume.
+func (m *Member) Signal(s syscall.Signal) {
+	if s == syscall.SIGSTOP || s == syscall.SIGCONT {
+		m.signal(s, s == syscall.SIGSTOP)
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cmd != nil {
+		_ = m.cmd.Process.Signal(s) // the process may have ended already
+	}
+}
 
 func (m *Member) signal(s syscall.Signal, stopped bool) {
 	m.mu.Lock()
@@ -263,6 +293,12 @@ func (m *Member) Log() string {
 		return ""
 	}
 	return string(all[begin:])
+}
+
+// WholeLog returns the output of all processes that the member has had.
+func (m *Member) WholeLog() string {
+	all, _ := os.ReadFile(m.logPath) // empty before the first start
+	return string(all)
 }
 
 // Crashed returns an error if the log of this member contains traces of a panic.

@@ -1,7 +1,6 @@
 package target
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -18,7 +17,6 @@ type Links struct {
 	mu    sync.Mutex
 	cut   map[*Member]bool
 	conns map[*link]bool
-	proc  map[*Member]string
 }
 
 // link is one connection between two members.
@@ -32,7 +30,7 @@ func Linked(t testing.TB, n int, flags ...string) (*Cluster, *Links) {
 	t.Helper()
 	listen := map[*Member]string{}
 	c := prepare(t, n, func(m *Member) { listen[m], m.PeerURL = m.PeerURL, URL(t) }, flags)
-	l := &Links{c: c, cut: map[*Member]bool{}, conns: map[*link]bool{}, proc: map[*Member]string{}}
+	l := &Links{c: c, cut: map[*Member]bool{}, conns: map[*link]bool{}}
 	for _, m := range c.Members {
 		ln, err := net.Listen("tcp", strings.TrimPrefix(m.PeerURL, "http://"))
 		Must(t, err)
@@ -132,7 +130,7 @@ func (l *Links) owner(port int) *Member {
 		}
 	}
 	for _, m := range l.c.Members {
-		fds, _ := filepath.Glob(l.folder(m) + "/fd/*")
+		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", m.process.Pid()))
 		for _, fd := range fds {
 			if s, _ := os.Readlink(fd); s == inode {
 				return m
@@ -140,25 +138,4 @@ func (l *Links) owner(port int) *Member {
 		}
 	}
 	return nil
-}
-
-// folder returns the /proc folder of the member's process, looked up anew after a restart.
-func (l *Links) folder(m *Member) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	is := func(d string) bool {
-		args, _ := os.ReadFile(d + "/cmdline")
-		return bytes.Contains(args, []byte(m.Dir+"\x00"))
-	}
-	if d := l.proc[m]; d != "" && is(d) {
-		return d
-	}
-	dirs, _ := filepath.Glob("/proc/[0-9]*")
-	for _, d := range dirs {
-		if is(d) {
-			l.proc[m] = d
-			return d
-		}
-	}
-	return "/none"
 }

@@ -1,14 +1,11 @@
 package target
 
 import (
-	"bytes"
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -72,13 +69,14 @@ func Exec(t testing.TB, limit time.Duration, env []string, args ...string) (int,
 // ExecProgram is like Exec for another program.
 func ExecProgram(t testing.TB, limit time.Duration, program string, env []string, args ...string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = t.TempDir(), environment(env), &out, &out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	Must(t, cmd.Start())
-	_ = cmd.Wait() // the result is in cmd.ProcessState
-	return cmd.ProcessState.ExitCode(), out.String()
+	p := cluster.NewMember(t, filepath.Base(program))
+	p.Use(program)
+	p.Launch = func(cmd *exec.Cmd) (func(), error) {
+		cmd.Args, cmd.Env, cmd.Dir = append(cmd.Args[:1], args...), environment(env), t.TempDir()
+		return func() {}, nil
+	}
+	Must(t, p.Start())
+	state := p.AwaitEnd(limit)
+	p.Kill()
+	return state.ExitCode(), p.Log() // the code of a nil state is -1
 }

@@ -273,7 +273,7 @@ func (c *Cluster) Move(t testing.TB, to *Member) {
 		return false
 	})
 	for _, m := range c.Members {
-		if m.cmd == nil {
+		if !m.started() {
 			continue
 		}
 		r := m.Raw(t)
@@ -295,7 +295,7 @@ func (c *Cluster) WantSameData(t testing.TB) {
 		seen := map[string]bool{}
 		said = ""
 		for _, m := range c.Members {
-			if m.cmd == nil {
+			if !m.started() {
 				continue
 			}
 			h, err := m.Raw(t).HashKV(Ctx(t, 5*time.Second), &pb.HashKVRequest{})

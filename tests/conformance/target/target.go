@@ -15,7 +15,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -39,16 +38,14 @@ type Cluster struct {
 
 // Member is one server process.
 type Member struct {
-	t          testing.TB
-	Name, Dir  string
-	ClientURL  string // e.g. http://127.0.0.1:23791
-	PeerURL    string
-	Args       []string
-	Env        []string // additional environment variables
-	program    string
-	cmd        *exec.Cmd
-	logFile    *os.File
-	waitResult chan error
+	t         testing.TB
+	Name, Dir string
+	ClientURL string // e.g. http://127.0.0.1:23791
+	PeerURL   string
+	Args      []string
+	Env       []string // additional environment variables
+
+	process *cluster.Member // runs the server with Args and Env
 }
 
 // URL returns an HTTP URL with a loopback port that is reserved until the test ends.
@@ -97,14 +94,13 @@ func prepare(t testing.TB, n int, change func(*Member), flags []string) *Cluster
 
 // newMember returns a member that ends with the test. After a failure it prints the end of its log.
 func (c *Cluster) newMember(name string) *Member {
-	t := c.t
-	m := &Member{t: t, Name: name, Dir: filepath.Join(t.TempDir(), name), ClientURL: URL(t), PeerURL: URL(t), program: server(t)}
-	t.Cleanup(func() {
-		m.Kill()
-		if t.Failed() {
-			t.Logf("%s: end of its log:\n%s", m.Name, tail(m.Log()))
-		}
-	})
+	p := cluster.NewMember(c.t, name)
+	m := &Member{t: c.t, Name: name, Dir: p.Dir, ClientURL: p.ClientURL, PeerURL: p.PeerURL, process: p}
+	p.Use(server(c.t))
+	p.Launch = func(cmd *exec.Cmd) (func(), error) {
+		cmd.Args, cmd.Env = append(cmd.Args[:1], m.Args...), environment(m.Env)
+		return func() {}, nil
+	}
 	return m
 }
 
@@ -131,82 +127,54 @@ func (c *Cluster) NewMember(name string) *Member {
 	return m
 }
 
-func (m *Member) logPath() string { return m.Dir + ".log" }
-
 // Start starts the member's process; it does not wait until it serves.
 func (m *Member) Start() {
 	m.t.Helper()
-	f, err := os.OpenFile(m.logPath(), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		m.t.Fatal(err)
+	if !m.Alive() {
+		m.Kill() // forgets a process that has ended by itself
 	}
-	m.logFile = f
-	m.cmd = exec.Command(m.program, m.Args...)
-	m.cmd.Stdout, m.cmd.Stderr, m.cmd.Env = f, f, environment(m.Env)
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := m.cmd.Start(); err != nil {
-		m.cmd = nil
-		m.t.Fatal(err)
-	}
-	cmd, done := m.cmd, make(chan error, 1)
-	m.waitResult = done
-	go func() { done <- cmd.Wait() }()
+	Must(m.t, m.process.Start())
 }
+
+// started reports whether the member was started, and was not killed or stopped since.
+func (m *Member) started() bool { return m.process.Pid() != 0 }
 
 // Signal sends a signal to the process (SIGSTOP and SIGCONT pause and resume it).
-func (m *Member) Signal(s syscall.Signal) {
-	if m.cmd.Process.Signal(s) == nil && s == syscall.SIGSTOP {
-		cluster.AwaitStopped(m.cmd.Process.Pid)
-	}
-}
+func (m *Member) Signal(s syscall.Signal) { m.process.Signal(s) }
 
 // Alive reports whether the process still runs.
-func (m *Member) Alive() bool {
-	if m.cmd == nil {
-		return false
-	}
-	select {
-	case err := <-m.waitResult:
-		m.waitResult <- err
-		return false
-	default:
-		return true
-	}
-}
+func (m *Member) Alive() bool { return m.process.Running() }
 
 // Kill ends the process with SIGKILL, and waits for its end.
-func (m *Member) Kill() {
-	if m.cmd == nil {
-		return
-	}
-	m.cmd.Process.Kill()
-	<-m.waitResult
-	m.logFile.Close()
-	m.cmd = nil
-}
+func (m *Member) Kill() { m.process.Kill() }
 
 // Stop ends the process with SIGTERM, waits at most 20 s, and returns its error.
 func (m *Member) Stop() error {
-	if m.cmd == nil {
+	if !m.started() {
 		return nil
 	}
-	m.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case err := <-m.waitResult:
-		m.logFile.Close()
-		m.cmd = nil
-		return err
-	case <-time.After(20 * time.Second):
-		m.Kill()
+	defer m.Kill()
+	m.Signal(syscall.SIGTERM)
+	state := m.process.AwaitEnd(20 * time.Second)
+	if state == nil {
 		return fmt.Errorf("%s did not stop within 20 s of SIGTERM", m.Name)
 	}
+	return exitError(state)
+}
+
+// exitError returns the error of a process that has ended, like exec.Cmd.Wait.
+func exitError(state *os.ProcessState) error {
+	if state.Success() {
+		return nil
+	}
+	return &exec.ExitError{ProcessState: state}
 }
 
 // WaitReady waits until every running member answers a linearizable read.
 func (c *Cluster) WaitReady() {
 	c.t.Helper()
 	for _, m := range c.Members {
-		if m.cmd != nil {
+		if m.started() {
 			m.WaitReady()
 		}
 	}
@@ -300,7 +268,7 @@ func (c *Cluster) Leader() *Member {
 	c.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		for _, m := range c.Members {
-			if m.cmd == nil {
+			if !m.started() {
 				continue
 			}
 			cli := m.Client()
@@ -321,7 +289,7 @@ func (c *Cluster) Leader() *Member {
 func (c *Cluster) Follower() *Member {
 	l := c.Leader()
 	for _, m := range c.Members {
-		if m != l && m.cmd != nil {
+		if m != l && m.started() {
 			return m
 		}
 	}

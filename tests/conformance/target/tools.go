@@ -7,7 +7,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -122,22 +121,16 @@ func (m *Member) Do(method, path, body string, headers ...string) Reply {
 }
 
 // Log returns what the member has written to its standard outputs.
-func (m *Member) Log() string {
-	b, _ := os.ReadFile(m.logPath())
-	return string(b)
-}
+func (m *Member) Log() string { return m.process.WholeLog() }
 
 // WaitExit waits until the process has ended by itself and returns its error.
 func (m *Member) WaitExit(d time.Duration) error {
 	m.t.Helper()
-	select {
-	case err := <-m.waitResult:
-		m.waitResult <- err
-		return err
-	case <-time.After(d):
-		m.t.Fatalf("%s still runs after %v; its log ends:\n%s", m.Name, d, tail(m.Log()))
-		return nil
+	state := m.process.AwaitEnd(d)
+	if state == nil {
+		m.t.Fatalf("%s still runs after %v", m.Name, d)
 	}
+	return exitError(state)
 }
 
 // SetFlag changes, or adds, a flag for the member's next start.
@@ -169,8 +162,6 @@ func Single(t testing.TB, flags ...string) *Member {
 	t.Helper()
 	return One(t, flags...).Members[0]
 }
-
-func tail(s string) string { return s[max(0, len(s)-4000):] }
 
 // Must fails the test at once when err is not nil.
 func Must(t testing.TB, err error) {
