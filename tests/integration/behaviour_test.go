@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,34 +26,33 @@ var (
 	_ testCluster = (*cluster.Embedded)(nil)
 )
 
+// behaviour is a case of TestBehaviour.
+type behaviour struct {
+	name string
+	test func(t *testing.T, s testCluster)
+}
+
 // TestBehaviour runs cases on both kinds of clusters. The cases share one cluster, so each uses
 // keys with its own name as prefix (see key).
 func TestBehaviour(t *testing.T) {
-	for _, kind := range []struct {
-		name  string
-		start func(t *testing.T) testCluster
-	}{
-		{"processes", func(t *testing.T) testCluster { return cluster.New(t, 3) }},
-		{"embedded", func(t *testing.T) testCluster { return cluster.Embed(t, 3) }},
-	} {
-		t.Run(kind.name, func(t *testing.T) {
-			s := kind.start(t)
-			for _, c := range []struct {
-				name string
-				test func(t *testing.T, s testCluster)
-			}{
-				{"PutGetDelete", putGetDelete}, {"Ranges", ranges}, {"CountIgnoresFilters", countIgnoresFilters}, {"Pages", pages},
-				{"Txn", txn}, {"TxnOverlap", txnOverlap}, {"CreateOnce", createOnce}, {"CancelledReads", cancelledReads},
-				{"Streams", streams}, {"MemberCalls", memberCalls},
-				{"Watch", watchChanges}, {"WatchHistory", watchHistory}, {"WatchEdgeCases", watchEdgeCases}, {"WatchProgress", watchProgress}, {"ManyWatchers", manyWatchers},
-				{"Lease", leases}, {"LeaseEverywhere", leaseEverywhere}, {"NegativeLease", negativeLease}, {"LeaseAge", leaseAge},
-				{"BothClients", bothClients}, {"BothKeepAlive", bothKeepAlive}, {"Locks", locks}, {"Elections", elections}, {"STM", stm},
-				{"Compaction", compaction}, // last, because it removes the history
-			} {
-				t.Run(c.name, func(t *testing.T) { c.test(t, s) })
-			}
-		})
+	// Package conformance checks these on processes, but it starts no embedded clusters.
+	basics := []behaviour{
+		{"PutGetDelete", putGetDelete}, {"Txn", txn}, {"Watch", watchChanges}, {"Lease", leases}, {"Locks", locks},
 	}
+	others := []behaviour{
+		{"CancelledReads", cancelledReads}, {"Streams", streams}, {"MemberCalls", memberCalls},
+		{"WatchHistory", watchHistory}, {"ManyWatchers", manyWatchers},
+		{"LeaseEverywhere", leaseEverywhere}, {"NegativeLease", negativeLease}, {"LeaseAge", leaseAge},
+		{"BothClients", bothClients}, {"BothKeepAlive", bothKeepAlive}, {"Elections", elections}, {"STM", stm},
+		{"Compaction", compaction}, // last, because it removes the history
+	}
+	run := func(t *testing.T, s testCluster, cases []behaviour) {
+		for _, c := range cases {
+			t.Run(c.name, func(t *testing.T) { c.test(t, s) })
+		}
+	}
+	t.Run("processes", func(t *testing.T) { run(t, cluster.New(t, 3), others) })
+	t.Run("embedded", func(t *testing.T) { run(t, cluster.Embed(t, 3), slices.Concat(basics, others)) })
 }
 
 // key returns a key that no other case uses.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -49,101 +47,6 @@ func putGetDelete(t *testing.T, s testCluster) {
 	}
 	if _, err := c.Put(ctx, key(t, "none"), "", clientv3.WithIgnoreValue()); !errors.Is(err, rpctypes.ErrKeyNotFound) {
 		t.Errorf("error for ignore_value of a missing key: %v", err)
-	}
-}
-
-func ranges(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t, 0), limited(t) // at one member, serializable reads see the writes
-	for i := range 10 {
-		must(c.Put(ctx, key(t, fmt.Sprint(i)), strings.Repeat("x", 10-i)))(t)
-	}
-	prefix := key(t, "")
-	names := func(opts ...clientv3.OpOption) string {
-		var b strings.Builder
-		got := must(c.Get(ctx, prefix, opts...))(t)
-		for _, kv := range got.Kvs {
-			b.WriteString(strings.TrimPrefix(string(kv.Key), prefix))
-		}
-		if got.More {
-			b.WriteString("+")
-		}
-		return b.String()
-	}
-	for _, x := range []struct {
-		want string
-		opts []clientv3.OpOption
-	}{
-		{"0123456789", []clientv3.OpOption{clientv3.WithPrefix()}},
-		{"012+", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithLimit(3)}},
-		{"987+", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithLimit(3), clientv3.WithSort(clientv3.SortByKey, clientv3.SortDescend)}},
-		{"98+", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithLimit(2), clientv3.WithSort(clientv3.SortByValue, clientv3.SortAscend)}},
-		{"0123", []clientv3.OpOption{clientv3.WithRange(key(t, "4"))}},
-		{"", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithCountOnly()}},
-		{"0123456789", []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithSerializable()}},
-	} {
-		if got := names(x.opts...); got != x.want {
-			t.Errorf("%d options: %q, want %q", len(x.opts), got, x.want)
-		}
-	}
-	lease := must(c.Grant(ctx, 600))(t)
-	must(c.Put(ctx, key(t, "0"), "leased", clientv3.WithLease(lease.ID)))(t)
-	got := must(c.Get(ctx, key(t, "0"), clientv3.WithKeysOnly()))(t)
-	if len(got.Kvs) != 1 || len(got.Kvs[0].Value) != 0 || got.Kvs[0].Lease != int64(lease.ID) || got.Kvs[0].Version != 2 {
-		t.Errorf("keys only: %v", got.Kvs)
-	}
-}
-
-// countIgnoresFilters checks that the count includes all keys of the range, regardless of filters
-// and the limit.
-func countIgnoresFilters(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t), limited(t)
-	must(c.Put(ctx, key(t, "1"), ""))(t)
-	must(c.Put(ctx, key(t, "2"), ""))(t)
-	last := must(c.Put(ctx, key(t, "3"), ""))(t).Header.Revision
-	for name, opts := range map[string][]clientv3.OpOption{
-		"filter":           {clientv3.WithMinModRev(last)},
-		"filter and count": {clientv3.WithMinModRev(last), clientv3.WithCountOnly()},
-		"limit":            {clientv3.WithLimit(1)},
-	} {
-		got := must(c.Get(ctx, key(t, ""), append(opts, clientv3.WithPrefix())...))(t)
-		if got.Count != 3 || name == "filter" && (len(got.Kvs) != 1 || got.Kvs[0].ModRevision != last) || name == "limit" && (!got.More || len(got.Kvs) != 1) {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
-}
-
-// pages reads pages at one revision, like Kubernetes, while keys change. The pages must contain the
-// same pairs as a single range.
-func pages(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t), limited(t)
-	const keys, limit = 250, 40
-	for i := 0; i < keys; i += 50 {
-		var ops []clientv3.Op
-		for n := i; n < i+50; n++ {
-			ops = append(ops, clientv3.OpPut(key(t, fmt.Sprintf("%04d", n)), fmt.Sprint(n)))
-		}
-		must(c.Txn(ctx).Then(ops...).Commit())(t)
-	}
-	prefix := key(t, "")
-	end := clientv3.GetPrefixRangeEnd(prefix)
-	all := must(c.Get(ctx, prefix, clientv3.WithRange(end)))(t)
-	var got []string
-	for from, more := prefix, true; more; {
-		page := must(c.Get(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(limit), clientv3.WithRev(all.Header.Revision)))(t)
-		if want := int64(keys - len(got)); page.Count != want {
-			t.Fatalf("from %s: count %d, want %d", from, page.Count, want)
-		}
-		for _, kv := range page.Kvs {
-			got = append(got, string(kv.Key)+"="+string(kv.Value))
-		}
-		from, more = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", page.More
-		must(c.Put(ctx, key(t, fmt.Sprintf("%04d", len(got))), "changed"))(t)
-		must(c.Delete(ctx, key(t, fmt.Sprintf("%04d", len(got)+1))))(t)
-	}
-	for i, kv := range all.Kvs {
-		if i >= len(got) || got[i] != string(kv.Key)+"="+string(kv.Value) {
-			t.Fatalf("pair %d of %d in pages differs from the pair in a single range, %s=%s", i, len(got), kv.Key, kv.Value)
-		}
 	}
 }
 
@@ -195,79 +98,6 @@ func txn(t *testing.T, s testCluster) {
 		t.Errorf("error for 129 operations: %v", err)
 	}
 	must(c.Txn(ctx).Then(many[:128]...).Commit())(t)
-}
-
-// txnOverlap checks that a put must not be in a range that the same transaction deletes, with all
-// forms of ranges and nesting. Two deletes of a key count as one.
-func txnOverlap(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t), limited(t)
-	k := key(t, "b")
-	nest := func(op clientv3.Op) clientv3.Op { return clientv3.OpTxn(nil, []clientv3.Op{op}, nil) }
-	put := clientv3.OpPut(k, "new")
-	for name, del := range map[string]clientv3.Op{
-		"key":      clientv3.OpDelete(k),
-		"range":    clientv3.OpDelete(key(t, "a"), clientv3.WithRange(key(t, "c"))),
-		"at start": clientv3.OpDelete(k, clientv3.WithRange(key(t, "c"))),
-		"prefix":   clientv3.OpDelete(key(t, ""), clientv3.WithPrefix()),
-		"from key": clientv3.OpDelete(key(t, "a"), clientv3.WithFromKey()),
-		"all":      clientv3.OpDelete("\x00", clientv3.WithFromKey()),
-	} {
-		must(c.Put(ctx, k, "old"))(t)
-		for _, ops := range [][]clientv3.Op{{put, del}, {del, put}, {nest(put), del}, {del, nest(put)}, {put, nest(del)}, {nest(del), put}, {nest(put), nest(del)}} {
-			if _, err := c.Txn(ctx).Then(ops...).Commit(); !errors.Is(err, rpctypes.ErrDuplicateKey) {
-				t.Errorf("%s: %v", name, err)
-			}
-		}
-		if got := must(c.Get(ctx, k))(t); len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "old" {
-			t.Errorf("%s: the pairs afterwards are %v", name, got.Kvs)
-		}
-	}
-	if _, err := c.Txn(ctx).Then(put, put).Commit(); !errors.Is(err, rpctypes.ErrDuplicateKey) {
-		t.Errorf("error for two puts of one key: %v", err)
-	}
-	twice := must(c.Txn(ctx).Then(clientv3.OpDelete(k), clientv3.OpDelete(key(t, ""), clientv3.WithPrefix())).Commit())(t)
-	events := collect(t, c.Watch(ctx, k, clientv3.WithRev(twice.Header.Revision)), 1)
-	if n := twice.Responses[1].GetResponseDeleteRange().Deleted; n != 0 || events[0].Type != clientv3.EventTypeDelete {
-		t.Errorf("the second of two deletes deleted %d keys; events %v", n, events)
-	}
-	must(c.Put(ctx, k, "after"))(t)
-	if events = collect(t, c.Watch(ctx, k, clientv3.WithRev(twice.Header.Revision)), 2); events[1].Type != clientv3.EventTypePut {
-		t.Errorf("two deletes caused two events: %v", events)
-	}
-}
-
-// createOnce cancels transactions that create a key, and repeats them. Each key must be created
-// exactly once.
-func createOnce(t *testing.T, s testCluster) {
-	c, ctx := s.Etcd(t), limited(t)
-	var wait sync.WaitGroup
-	for i := range 100 {
-		k := key(t, fmt.Sprint(i))
-		wait.Go(func() {
-			short, cancel := context.WithTimeout(ctx, time.Duration(rand.IntN(20_000))*time.Microsecond)
-			defer cancel()
-			create := func(ctx context.Context) (*clientv3.TxnResponse, error) {
-				return c.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(k), "=", 0)).Then(clientv3.OpPut(k, "x")).Commit()
-			}
-			first, err := create(short)
-			second, err2 := create(ctx)
-			if err2 != nil {
-				t.Error(err2)
-			} else if err == nil && first.Succeeded == second.Succeeded {
-				t.Errorf("%s was created twice or not at all", k)
-			}
-		})
-	}
-	wait.Wait()
-	got := must(c.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t)
-	for _, kv := range got.Kvs {
-		if kv.Version != 1 {
-			t.Errorf("%s has version %d", kv.Key, kv.Version)
-		}
-	}
-	if len(got.Kvs) != 100 {
-		t.Errorf("%d keys, want 100", len(got.Kvs))
-	}
 }
 
 // cancelledReads cancels large reads, which must have no other effect.

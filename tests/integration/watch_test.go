@@ -1,13 +1,11 @@
 package integration
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -34,7 +32,7 @@ func watchChanges(t *testing.T, s testCluster) {
 	ctx := limited(t)
 	writer := s.Etcd(t)
 	k := key(t, "k")
-	catchUp(t, s) // an earlier case has moved the leader
+	catchUp(t, s) // each member must have a leader
 	var channels []clientv3.WatchChan
 	for i := range s.Size() {
 		ch := s.Etcd(t, i).Watch(clientv3.WithRequireLeader(ctx), key(t, ""), clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
@@ -63,6 +61,7 @@ func watchChanges(t *testing.T, s testCluster) {
 
 func watchHistory(t *testing.T, s testCluster) {
 	ctx, c := limited(t), s.Etcd(t)
+	catchUp(t, s) // an earlier case has moved the leader
 	first := must(c.Put(ctx, key(t, "k"), "0"))(t).Header.Revision
 	for i := range 199 {
 		must(c.Put(ctx, key(t, "k"), fmt.Sprint(i+1)))(t)
@@ -84,63 +83,6 @@ func watchHistory(t *testing.T, s testCluster) {
 	if e := collect(t, deletes, 1)[0]; e.Type != clientv3.EventTypeDelete {
 		t.Errorf("the first event without puts is %v, want a deletion", e)
 	}
-}
-
-// watchEdgeCases checks watches from future and negative revisions, and of empty ranges.
-func watchEdgeCases(t *testing.T, s testCluster) {
-	ctx, c := limited(t), s.Etcd(t)
-	now := must(c.Put(ctx, key(t, "k"), "now"))(t).Header.Revision
-	// A watch from a future revision receives no earlier events.
-	ahead := c.Watch(ctx, key(t, "k"), clientv3.WithRev(now+3), clientv3.WithCreatedNotify())
-	<-ahead
-	for i := range 4 {
-		must(c.Put(ctx, key(t, "k"), fmt.Sprint(i)))(t)
-	}
-	if e := collect(t, ahead, 1)[0]; e.Kv.ModRevision != now+3 {
-		t.Errorf("the first event of a watch from revision %d is %v", now+3, e)
-	}
-	// A negative revision is refused.
-	select {
-	case r := <-c.Watch(ctx, key(t, "k"), clientv3.WithRev(-1)):
-		if !r.Canceled || r.Err() == nil {
-			t.Errorf("the response to a watch from revision -1 is %v", r)
-		}
-	case <-time.After(20 * time.Second):
-		t.Error("a watch from revision -1 is neither refused nor served")
-	}
-	// An empty range is refused.
-	select {
-	case r := <-c.Watch(ctx, "b", clientv3.WithRange("a")):
-		if !r.Canceled {
-			t.Errorf("the response to a watch of an empty range is %v", r)
-		}
-	case <-time.After(20 * time.Second):
-		t.Error("a watch of an empty range is neither refused nor served")
-	}
-}
-
-// watchProgress checks that a watch without events receives a progress notification on request.
-func watchProgress(t *testing.T, s testCluster) {
-	ctx, c := limited(t), s.Etcd(t)
-	rev := must(c.Put(ctx, key(t, "other"), "x"))(t).Header.Revision
-	ch := c.Watch(ctx, key(t, "k"), clientv3.WithRev(rev))
-	cluster.Eventually(t, 20*time.Second, func() error {
-		if err := c.RequestProgress(ctx); err != nil {
-			return err
-		}
-		select {
-		case r := <-ch:
-			if !r.IsProgressNotify() {
-				t.Fatalf("got %v instead of a progress notification", r)
-			}
-			if r.Header.Revision < rev { // the member has not applied the put yet
-				return fmt.Errorf("notified of revision %d, want %d", r.Header.Revision, rev)
-			}
-			return nil
-		case <-time.After(100 * time.Millisecond):
-			return errors.New("no progress notification")
-		}
-	})
 }
 
 // manyWatchers checks that many watches receive all events while they share a stream with a slow

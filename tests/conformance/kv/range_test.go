@@ -234,6 +234,16 @@ func TestKeysOnly(t *testing.T) {
 	if len(g.Kvs) != 1 || g.Kvs[0].ModRevision != created || g.Kvs[0].Version != 1 || g.Count != 1 || g.More {
 		t.Errorf("keys only in the past: %v", g)
 	}
+	t.Run("lease", func(t *testing.T) {
+		target.SkipEtcd(t, "it omits the lease")
+		r := r.In(t)
+		id := r.Grant(0, 600)
+		r.SetLease("k1", "value", id)
+		g := r.List(&pb.RangeRequest{Key: []byte("k1"), KeysOnly: true})
+		if len(g.Kvs) != 1 || len(g.Kvs[0].Value) != 0 || g.Kvs[0].Lease != id || g.Kvs[0].Version != 3 {
+			t.Errorf("%v, want lease %d and version 3", g.Kvs, id)
+		}
+	})
 }
 
 // A read can name any revision from the compacted to the current one; a negative one means the
@@ -372,9 +382,13 @@ func TestPagedList(t *testing.T) {
 		}
 		for _, kv := range g.Kvs {
 			paged = append(paged, string(kv.Key))
+			if string(kv.Value) != "x" {
+				t.Errorf("page %d: %s has the later value %q", page, kv.Key, kv.Value)
+			}
 		}
 		// Later writes must not show in later pages.
 		r.Set(fmt.Sprintf("/registry/pods/%04dx", 399), "new")
+		r.Set(fmt.Sprintf("/registry/pods/%04d", len(paged)), "changed")
 		r.Del("/registry/pods/0399", "")
 		if !g.More {
 			break
