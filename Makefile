@@ -7,7 +7,7 @@
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed.
 #   make conformance test the contract of etcd's API and flags. With ETCD=3.7, test etcd instead of coordd.
-#   make faults      test real processes under faults, for a minute
+#   make faults      test real processes under faults, for about a minute
 #   make releases    test against earlier releases. Two are built from the git history, and with
 #                    RELEASES=-all the others, too.
 #   make test-install test the results of make dist, go install, and the source for other platforms
@@ -43,7 +43,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 # The packages of the module tests/ that have a target of their own. make test runs all others.
 interop := commands inputs interchange monitoring recovery takeover
 long    := integration scenarios load
-apart   := $(interop) $(long) helm install conformance releases linearizability robustness
+apart   := $(interop) $(long) helm install conformance releases robustness
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -82,7 +82,7 @@ conformance: build
 	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...
 
 faults: build
-	cd tests && $(test_program) ./linearizability ./robustness
+	cd tests && $(test_program) ./robustness
 
 releases: build
 	cd tests && $(test_program) -v ./releases $(RELEASES)

@@ -42,6 +42,9 @@ func publicModules(t *testing.T, source string) (dirs []string) {
 var permitted = regexp.MustCompile(`^- \./((embed|server)\.Version: value changed from .*|member\.MaxLevel: value changed from ` +
 	previous.level + ` to ` + newest + `)$`)
 
+// emptyPackage is the report about a package that had only tests. They are now in package robustness.
+const emptyPackage = "- package github.com/coordd/coordd/tests/linearizability: removed"
+
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
 	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
@@ -57,7 +60,8 @@ func TestNoExportedNameIsLost(t *testing.T) {
 		must(output(filepath.Join(source, dir), "go", "run", apidiff, "-m", "-w", api, module))(t)
 		check(t, os.RemoveAll(filepath.Join(source, dir, "planted")))
 		changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-		wantSame(t, slices.DeleteFunc(changes, permitted.MatchString), []string{"- package " + module + "/planted: removed"})
+		changes = without(slices.DeleteFunc(changes, permitted.MatchString), []string{emptyPackage})
+		wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 	}
 	t.Logf("modules %q", modules)
 }

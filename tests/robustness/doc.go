@@ -2,7 +2,8 @@
 // long as requested. It checks what clients observe with package history.
 //
 // TestStore makes requests to registers and transactions over several keys. It watches from random
-// revisions at random members, uses leases, and compacts the history. TestLocksUnderFaults has four
+// revisions at random members, uses leases, and compacts the history. Before the planned faults, it
+// pauses several leaders for longer than an election. TestLocksUnderFaults has four
 // kinds of clients that compete for the same locks and elections. Some of them are cut off for
 // longer than the TTL of their lease, and continue as if they still held the lock.
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/coordd/coordd/tests/cluster"
+	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/history"
 	"github.com/coordd/coordd/tests/load"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,9 +19,9 @@ import (
 
 const (
 	groups = 4
-	// There are two clients at each of two members, of which one only reads, and one client that
-	// uses all members.
-	perGroup   = 5
+	// A group has a reader at each member, so that each fault affects a read. It has a writer at each
+	// of two members, and one that uses all members.
+	perGroup   = 6
 	meanPause  = 25 * time.Millisecond
 	checkLimit = time.Minute // limit for each group; most take far less than a second
 	leaseUsers = 6
@@ -39,6 +40,7 @@ func TestStore(t *testing.T) {
 	r.busy.Go(r.compact)
 	workers := r.requests()
 	leases := r.leases()
+	r.pauseLeaders()
 	r.faults()
 	r.end()
 	if r.failed() {
@@ -61,6 +63,19 @@ func TestStore(t *testing.T) {
 	r.checkRequests(workers, last)
 }
 
+// pauseLeaders pauses one leader after another for longer than an election, without other faults. Each
+// then continues as if it still led, while its reader waits for an answer. A short plan may lack this fault.
+func (r *run) pauseLeaders() {
+	const pause, between = 3 * electionTimeout, electionTimeout
+	var plan faults.Plan
+	for i := range min(max(r.duration/(4*time.Second), 1), 10) {
+		plan.Processes = append(plan.Processes, faults.Fault{
+			At: between + i*(pause+between), For: pause, Kind: faults.Pause, Leader: true, Victims: []int{0},
+		})
+	}
+	r.check(r.site.Run(r.ctx, plan), "pauses of the leader")
+}
+
 func clientName(i int) string { return fmt.Sprintf("client%d", i) }
 
 // requests starts the clients of the registers.
@@ -70,7 +85,7 @@ func (r *run) requests() []*load.Worker {
 	for i := range groups * perGroup {
 		n := i / groups
 		var members []int
-		if n < perGroup-1 {
+		if n != perGroup-2 { // the last writer uses all members
 			members = []int{(i%groups + n/2) % 3}
 		}
 		w := &load.Worker{
@@ -136,10 +151,11 @@ func (r *run) checkRequests(workers []*load.Worker, last int64) {
 	}
 	r.count("requests", len(ops))
 	r.count("requests answered", answered)
-	if answered == 0 {
-		r.violate("no request was answered")
+	verdicts := history.Check(settled, checkLimit)
+	if answered < 100 || len(verdicts) < groups {
+		r.violate("only %d requests were answered, in %d groups", answered, len(verdicts))
 	}
-	for _, v := range history.Check(settled, checkLimit) {
+	for _, v := range verdicts {
 		r.count("histories", 1)
 		if v.Result == porcupine.Ok {
 			continue
