@@ -90,10 +90,10 @@ releases: build
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m ./install
 
-# Without optimizations, the compiler needs less time, and finds the same errors.
+# Without inlining, the compiler needs less time, and finds the same errors. With -N, it would need more again.
 cross:
 	for p in linux/arm64 linux/arm darwin/arm64 windows/amd64; do \
-		CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s \
+		CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} $(GO) build -gcflags='all=-l -dwarf=false' -ldflags=-s \
 			-o /dev/null ./cmd/coordd ./client/... || exit 1; \
 	done
 
@@ -102,10 +102,10 @@ check:
 	$(GO) vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
-	$(GO) test ./internal/archtest
+	$(GO) test -vet=off ./internal/archtest
 
 race:
-	$(GO) test -vet=off -race $(core)
+	CGO_ENABLED=1 $(GO) test -vet=off -race $(core)
 
 # go test fuzzes one target of one package at a time.
 fuzz:
@@ -118,7 +118,7 @@ fuzz:
 # The simulation has its own time limits, so go test has none. A failure prints its seed. Run it again
 # with SEED.
 sim:
-	$(GO) test ./internal/sim -run '^TestSeeds$$' -v -count 1 -timeout 0 -args \
+	$(GO) test -vet=off ./internal/sim -run '^TestSeeds$$' -v -count 1 -timeout 0 -args \
 		-sim.seed $(SEED) -sim.n $(N) -sim.budget $(FOR) $(SIMFLAGS)
 
 # Each bug is added to a copy of the source, so this directory does not change.

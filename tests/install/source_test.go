@@ -23,8 +23,8 @@ func TestGoInstall(t *testing.T) {
 		cmd.Env = append(cmd.Env, "GOBIN="+home, "GOMODCACHE="+filepath.Join(home, "modules"),
 			"GOPROXY=file://"+downloads, "GONOPROXY="+module, "GOSUMDB=off", "GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
 			"GIT_CONFIG_KEY_0=url.file://"+filepath.Join(shared, "coordd.git")+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
-			// Other modules are built like in make dist, so they are in the build cache. Ours compiles faster without optimizations.
-			"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath -buildvcs=false -ldflags=-s '-gcflags="+module+"/...=-N -l -dwarf=false'")
+			// Other modules are built like in make dist, so they are in the build cache. Ours compiles faster without inlining.
+			"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath -buildvcs=false -ldflags=-s '-gcflags="+module+"/...=-l -dwarf=false'")
 		return cmd
 	}
 
