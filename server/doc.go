@@ -28,8 +28,9 @@
 //	backup               saves snapshots at intervals (backup.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
 //	membership           connects to the other members, and publishes this one
-//	stall.Guard          finds disks that hang (stall.go)
+//	stall.Guard          finds disks that hang (health.go)
 //	health.State         decides what the member serves and reports (health.go)
+//	health.Monitor       passes changes of that state to watches, waiting requests and the program
 //	reporting            describes this member, and collects the reports of the others (describe.go)
 //	leadership           records the current leader (leadership.go)
 //	peerService          answers the requests of other members (peers.go)
@@ -77,6 +78,5 @@
 // # Locks
 //
 // No mutex of this package is held during a blocking call of another package. readRounds.mu guards
-// the round that new readers join, and leadership.mu the current leader. announced.mu is taken before the
-// lock of the watch hub.
+// the round that new readers join, and leadership.mu the current leader.
 package server

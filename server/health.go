@@ -1,16 +1,11 @@
 package server
 
 import (
-	"context"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/stall"
 )
 
 // Health returns the state of this member, from which its services derive their health checks and the calls that
@@ -43,104 +38,34 @@ func (n *Node) presence() health.State {
 	return s
 }
 
-// withdrawal lets the parts of a member refuse requests while it is withdrawn, see [health.State.Withdrawn].
-type withdrawal struct {
-	state func() health.State
-	next  atomic.Pointer[chan struct{}]
+// watchDisks returns a configuration whose writes the returned guard sees.
+//
+// Raft stands still during a write of the WAL, so the others have a new leader after two election timeouts. A commit
+// to the data file may be large, and at first nobody waits for it.
+func (c Config) watchDisks() (Config, *stall.Guard) {
+	limit := or(c.tuning.stall, max(2*time.Second, 2*c.electionTimeout()))
+	log := &stall.Disk{Name: "the disk with the WAL " + c.dir().WALDir(), Limit: limit}
+	data := &stall.Disk{Name: "the disk with the data file " + c.dir().Data(), Limit: 2 * limit}
+	commit := c.CommitBy
+	c.FS = log.FS(c.FS)
+	c.CommitBy = func(write func() error) error { return data.Do(func() error { return commit(write) }) }
+	return c, &stall.Guard{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
 }
 
-func newWithdrawal(state func() health.State) *withdrawal {
-	w := &withdrawal{state: state}
-	w.wake()
-	return w
-}
-
-// err returns the refusal, or nil if the member is not withdrawn.
-func (w *withdrawal) err() error {
-	if why := w.state().Withdrawn(); why != "" {
-		return errs.Refusal(why)
-	}
-	return nil
-}
-
-// wakeup returns a channel that is closed when a waiting request should call err. That happens at each tick of
-// a withdrawal, so no request can miss it.
-func (w *withdrawal) wakeup() <-chan struct{} { return *w.next.Load() }
-
-func (w *withdrawal) wake() {
-	next := make(chan struct{})
-	if old := w.next.Swap(&next); old != nil {
-		close(*old)
+// newRelief returns the part that asks the others while a disk hangs. n.transport and n.handover must be set.
+func (n *Node) newRelief() stall.Relief {
+	return stall.Relief{
+		ID: n.id, Voters: func() []uint64 { return n.data.Members().ConfState().GetVoters() },
+		Info: n.transport.Info, MoveLeader: n.MoveLeader, Timeout: n.cfg.requestTimeout(),
 	}
 }
 
-// announced is what a member has last told others about its state.
-type announced struct {
-	ready chan struct{} // closed when it serves for the first time
-
-	mu        sync.Mutex // guards the fields below, and orders the calls of Config.OnLeader
-	served    bool       // ready is closed
-	serving   bool
-	suspended bool // the watch hub
-	withdrawn bool
-}
-
-// followHealth calls announce at each tick, and when this member is published, until ctx ends.
-func (n *Node) followHealth(ctx context.Context) error {
-	tick := time.NewTicker(n.cfg.Tick)
-	defer tick.Stop()
-	published := n.members.Ready()
-	for {
-		select {
-		case <-tick.C:
-		case <-published:
-			published = nil
-		case <-ctx.Done():
-			return nil
-		}
-		n.announce()
-	}
-}
-
-// announce tells the current state to those that wait: watches, requests, and the program. New requests read the
-// state themselves. A part calls it after a change that must not wait for the next tick.
-func (n *Node) announce() {
-	a := &n.announced
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	s := n.Health()
-	withdrawn, serving := s.Withdrawn() != "", s.Absent() == ""
-	if suspend := withdrawn || s.Diverged; suspend != a.suspended {
-		a.suspended = suspend
-		n.hub.Suspend(suspend)
-	}
-	if withdrawn {
-		n.withdrawal.wake()
-	}
-	if withdrawn != a.withdrawn && n.cfg.OnLeader != nil {
-		n.cfg.OnLeader(n.Leader())
-	}
-	switch {
-	case serving == a.serving:
-	case !serving:
-		n.lg.Warn("this member sends its clients to other members", zap.String("reason", s.Absent()))
-	case a.served:
-		n.lg.Info("this member serves clients again")
-	default:
-		a.served = true
-		close(a.ready)
-	}
-	a.withdrawn, a.serving = withdrawn, serving
-}
-
-// announceLeader calls Config.OnLeader.
-func (n *Node) announceLeader(leader uint64) {
-	a := &n.announced
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if n.cfg.OnLeader != nil && !a.withdrawn {
-		n.cfg.OnLeader(leader)
-	}
+// newMonitor returns the part that announces the state. n.hub and n.members must be set.
+func (n *Node) newMonitor() *health.Monitor {
+	return health.NewMonitor(health.Options{
+		State: n.Health, Leader: n.Leader, Published: n.members.Ready(), Tick: n.cfg.Tick,
+		Wake: n.withdrawal.Wake, Suspend: n.hub.Suspend, OnLeader: n.cfg.OnLeader, Logger: n.lg,
+	})
 }
 
 // registerHealth registers the metrics of the state. Alarms have their own.

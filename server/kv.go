@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/internal/ahead"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/space"
 )
@@ -32,7 +33,7 @@ type Keys struct {
 	metrics  *metrics
 	room     uint64 // see Config.OutcomeBytes
 
-	withdrawal *withdrawal
+	withdrawal *health.Withdrawal
 	ahead      ahead.Detector // see Node.detectClientsAhead
 }
 
@@ -41,7 +42,7 @@ type Keys struct {
 func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (res query.Result, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("Range", begin, err) }()
-	if err := cmp.Or(k.withdrawal.err(), k.data.Trusted()); err != nil {
+	if err := cmp.Or(k.withdrawal.Err(), k.data.Trusted()); err != nil {
 		return query.Result{}, err
 	}
 	if !r.Serializable {
@@ -149,7 +150,7 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, la
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("ReadonlyTxn", begin, err) }()
-	if err := cmp.Or(k.withdrawal.err(), k.data.Trusted()); err != nil {
+	if err := cmp.Or(k.withdrawal.Err(), k.data.Trusted()); err != nil {
 		return nil, err
 	}
 	if !check.Serializable(r) {

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/lessor"
 )
 
@@ -75,7 +76,7 @@ func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
 type Leases struct {
 	*lessor.Lessor
 	rights     *rights
-	withdrawal *withdrawal
+	withdrawal *health.Withdrawal
 }
 
 // LeaseRevoke is [lessor.Lessor.LeaseRevoke] for a caller that may write all keys of the lease. That is
@@ -104,7 +105,7 @@ func (l *Leases) LeaseRenewNow(ctx context.Context, id int64) (ttl int64, finish
 }
 
 func (l *Leases) mayRenew(ctx context.Context, id int64) error {
-	if err := l.withdrawal.err(); err != nil {
+	if err := l.withdrawal.Err(); err != nil {
 		return err
 	}
 	return l.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error {
@@ -115,7 +116,7 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 // LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys of the lease, the caller must be
 // allowed to read them.
 func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
-	if err := l.withdrawal.err(); err != nil {
+	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
 	if !r.GetKeys() {
@@ -146,7 +147,7 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 
 // LeaseLeases is [lessor.Lessor.LeaseLeases] for a caller that may read the keys of all leases.
 func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesResponse, err error) {
-	if err := l.withdrawal.err(); err != nil {
+	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {

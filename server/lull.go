@@ -22,7 +22,7 @@ func (p *proposer) lullSince(seen *appliedTerm) <-chan struct{} {
 	if l := p.lull.Load(); l != nil && l.seen == seen {
 		return l.over
 	}
-	l, withdrawn := &lull{seen, make(chan struct{})}, p.withdrawal.wakeup()
+	l, withdrawn := &lull{seen, make(chan struct{})}, p.withdrawal.Wakeup()
 	p.lull.Store(l)
 	go func() {
 		select {

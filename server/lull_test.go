@@ -38,7 +38,7 @@ func TestRequestsInLull(t *testing.T) {
 				m, _ := newMetrics(prometheus.NewRegistry())
 				p := &proposer{
 					raft: silentLog{}, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](), metrics: m, maxBytes: 1 << 20,
-					withdrawal: newWithdrawal(func() health.State { return *state.Load() }), trusted: func() error { return nil },
+					withdrawal: health.NewWithdrawal(func() health.State { return *state.Load() }), trusted: func() error { return nil },
 					timeout: timeout, timedOut: func(time.Time) error { return errs.ErrTimeout }, ending: ending,
 				}
 				p.advance(appliedTerm{})
@@ -65,7 +65,7 @@ func TestRequestsInLull(t *testing.T) {
 					close(ending)
 				case "withdrawal":
 					state.Store(aside)
-					p.withdrawal.wake()
+					p.withdrawal.Wake()
 				case "cancel":
 					cancel()
 				case "term":

@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
 	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
@@ -68,8 +69,8 @@ type Node struct {
 	checker   *integrity.Checker
 
 	disks      *stall.Guard
-	withdrawal *withdrawal
-	announced  announced
+	withdrawal *health.Withdrawal
+	monitor    *health.Monitor
 	reporting  reporting
 
 	ids        *idutil.Generator
@@ -130,8 +131,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *N
 		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
-	n.disks, disks.Relieve = disks, n.relieve
-	n.withdrawal, n.announced.ready = newWithdrawal(n.presence), make(chan struct{})
+	n.disks, n.withdrawal = disks, health.NewWithdrawal(n.presence)
 	n.place = newPlace(n)
 	n.reporting.samples.Take, n.reporting.samples.Every = n.sample, cfg.tuning.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
@@ -214,6 +214,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.connected,
 		electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
+	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()
 	n.Contents.loop = n.applier
 	n.checker = n.newChecker()
@@ -226,7 +227,7 @@ func (n *Node) start() {
 	n.cancel = cancel
 	n.group, ctx = errgroup.WithContext(ctx)
 	n.members.UpdatePeers()
-	n.announce()
+	n.monitor.Announce()
 	n.transport.Start()
 	for _, ln := range n.cfg.PeerListeners {
 		n.group.Go(func() error { return n.transport.Serve(ln) }) // returns when the transport is closed
@@ -234,7 +235,7 @@ func (n *Node) start() {
 	for _, loop := range append(n.placeLoops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp, n.endEpochs,
-		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.followHealth, n.versions.RunLevels, n.reporting.samples.Run,
+		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
 		n.quickElections, n.detectClientsAhead,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
@@ -312,7 +313,7 @@ func (n *Node) Close() error {
 // Ready returns a channel that is closed when this member can serve requests: the cluster has a
 // leader, this member's name and URLs are published, and it has its vote if it was added as a voter. Until then,
 // the errors of Status have the reason. That may need an operator, see Health.
-func (n *Node) Ready() <-chan struct{} { return n.announced.ready }
+func (n *Node) Ready() <-chan struct{} { return n.monitor.Ready() }
 
 // Ending returns a channel that is closed when the node begins to stop.
 func (n *Node) Ending() <-chan struct{} { return n.ending }
@@ -380,7 +381,7 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
-	n.announceLeader(leader)
+	n.monitor.AnnounceLeader(leader)
 	n.metrics.leaderChanges.Inc()
 	n.leases.NoteLeader()
 	if !isSelf {

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // maxApplyLag is the number of committed entries that may wait to be applied before new requests
@@ -51,7 +52,7 @@ type proposer struct {
 	gone     <-chan struct{} // closed when this member has applied its own removal
 	trusted  func() error    // see replica.State.Trusted
 
-	withdrawal *withdrawal
+	withdrawal *health.Withdrawal
 
 	noRetry, priorityRevoke bool // see [Config]
 }
@@ -149,7 +150,7 @@ func (p *proposer) caller(proposer, id uint64) context.Context {
 // enqueue proposes a request and returns without waiting for the result. The caller must call wait.
 // ctx may contain the budget share of the response.
 func (p *proposer) enqueue(ctx context.Context, req *requestpb.InternalRaftRequest, later bool) (*proposed, error) {
-	if err := p.withdrawal.err(); err != nil {
+	if err := p.withdrawal.Err(); err != nil {
 		return nil, err
 	}
 	select {
@@ -230,7 +231,7 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 			default:
 				err = w.reconsider(w.proposal.Term())
 			}
-		case <-w.withdrawal.wakeup():
+		case <-w.withdrawal.Wakeup():
 			err = w.recall()
 		case <-ctx.Done():
 			err = ctx.Err()
@@ -248,10 +249,10 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 // recall returns the refusal of a withdrawn member if Raft has not seen the request, so that the client can repeat it
 // elsewhere. Otherwise the request goes on waiting for a hanging disk, but not at a member that stands aside.
 func (w *proposed) recall() error {
-	switch refusal := w.withdrawal.err(); {
+	switch refusal := w.withdrawal.Err(); {
 	case refusal != nil && w.raft.Recall(w.proposal):
 		return refusal
-	case w.withdrawal.state().Aside != "":
+	case w.withdrawal.State().Aside != "":
 		return w.timedOut(w.begin)
 	}
 	return nil

@@ -106,7 +106,7 @@ func TestOverload(t *testing.T) {
 		{maxRevokeLag + 1, true, revoke, errs.ErrTooManyRequests},
 	} {
 		p := &proposer{
-			withdrawal: newWithdrawal(health.Of(nil)),
+			withdrawal: health.NewWithdrawal(health.Of(nil)),
 
 			raft: laggingLog{test.lag}, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](),
 			metrics: m, maxBytes: 1 << 20, priorityRevoke: test.priority,

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/wait"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // readRetry is the time without an answer after which a ReadIndex request is sent again. A message
@@ -33,7 +34,7 @@ type readIndexer struct {
 	applied    *wait.WaitTime  // the applied index
 	timeout    time.Duration   // of a round
 	ending     <-chan struct{} // closed when the member begins to stop
-	withdrawal *withdrawal
+	withdrawal *health.Withdrawal
 	slow, fail prometheus.Counter
 	shared     prometheus.Observer // number of readers of each round
 
@@ -46,7 +47,7 @@ type readIndexer struct {
 // the member stops, that of the withdrawal, and that of ctx.
 func (r *readIndexer) wait(ctx context.Context) error {
 	defer trace.Step(ctx, "linearize", time.Now())
-	if err := r.withdrawal.err(); err != nil {
+	if err := r.withdrawal.Err(); err != nil {
 		return err
 	}
 	round := r.rounds.join()
@@ -54,8 +55,8 @@ func (r *readIndexer) wait(ctx context.Context) error {
 		select {
 		case <-round.done:
 			return round.err
-		case <-r.withdrawal.wakeup():
-			if err := r.withdrawal.err(); err != nil {
+		case <-r.withdrawal.Wakeup():
+			if err := r.withdrawal.Err(); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -126,7 +127,7 @@ func (r *readIndexer) readIndex(ctx context.Context, timeout <-chan time.Time) (
 	retry := time.NewTimer(readRetry)
 	defer retry.Stop()
 	for {
-		if err := r.withdrawal.err(); err != nil {
+		if err := r.withdrawal.Err(); err != nil {
 			return 0, err
 		}
 		id, changed := r.ids.Next(), r.leadership.changed()

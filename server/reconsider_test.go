@@ -51,7 +51,7 @@ func TestReconsider(t *testing.T) {
 			m, _ := newMetrics(prometheus.NewRegistry())
 			var log proposals
 			p := &proposer{
-				withdrawal: newWithdrawal(health.Of(nil)),
+				withdrawal: health.NewWithdrawal(health.Of(nil)),
 
 				raft: &log, member: 1, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](), metrics: m,
 				maxBytes: 1000, timedOut: func(time.Time) error { return unknown },

@@ -17,7 +17,7 @@ const backgroundJobs = 16
 // newApplier returns the apply loop. n.raft and n.hub must be set.
 func (n *Node) newApplier() *replica.Loop {
 	return replica.NewLoop(n.data, replica.Options{
-		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.err, Waits: n.waits, Caller: n.proposer.caller,
+		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.caller,
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply,
 		Snaps: n.store.Snaps, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
@@ -60,10 +60,10 @@ func (a applied) WindowEnded(w backend.Window) { a.n.checker.Windows.Add(w) }
 func (a applied) MembersChanged() {
 	a.n.members.UpdatePeers()
 	a.n.noteRemoval()
-	a.n.announce()
+	a.n.monitor.Announce()
 }
 
-func (a applied) TrustChanged() { a.n.announce() }
+func (a applied) TrustChanged() { a.n.monitor.Announce() }
 
 func (a applied) Replaced(term uint64) {
 	a.n.proposer.skipped(term)

@@ -2,7 +2,10 @@
 // its status, its local alarms, and the answers to health checks. docs/monitoring.md has the table.
 //
 // A State is a value with facts that the parts of the member have published. Collecting them waits neither for a
-// disk nor for another member, so each call can do it. The package has no goroutines and no locks.
+// disk nor for another member, so each call can do it.
+//
+// New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
+// [Monitor.Run] is the only goroutine. Monitor.mu is taken before the lock of the watch hub.
 package health
 
 import (

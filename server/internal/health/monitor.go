@@ -1,0 +1,95 @@
+package health
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// Options are what a Monitor needs of its member. All are required, except OnLeader.
+type Options struct {
+	State     func() State
+	Leader    func() uint64   // returns the leader, or 0 while the member is withdrawn
+	Published <-chan struct{} // closed when the member has caught up after its start
+	Tick      time.Duration   // between two looks at the state
+
+	Wake     func()               // lets waiting requests read the state, see [Withdrawal.Wake]
+	Suspend  func(suspended bool) // stops or resumes the events of watches
+	OnLeader func(leader uint64)  // must not block
+	Logger   *zap.Logger
+}
+
+// Monitor passes changes of the state to those that wait: watches, requests, and the program. Any
+// goroutine may call its methods.
+type Monitor struct {
+	o     Options
+	ready chan struct{} // closed when the member serves for the first time
+
+	mu        sync.Mutex // guards the fields below, and orders the calls of OnLeader
+	served    bool       // ready is closed
+	serving   bool
+	suspended bool
+	withdrawn bool
+}
+
+// NewMonitor returns a Monitor that has announced nothing yet.
+func NewMonitor(o Options) *Monitor { return &Monitor{o: o, ready: make(chan struct{})} }
+
+// Ready returns a channel that is closed when the member serves for the first time.
+func (m *Monitor) Ready() <-chan struct{} { return m.ready }
+
+// Run calls Announce at each tick, and when the member is published, until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	tick := time.NewTicker(m.o.Tick)
+	defer tick.Stop()
+	for published := m.o.Published; ; m.Announce() {
+		select {
+		case <-tick.C:
+		case <-published:
+			published = nil
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// Announce passes on the current state. A part calls it after a change that must not wait for the
+// next tick.
+func (m *Monitor) Announce() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.o.State()
+	withdrawn, serving := s.Withdrawn() != "", s.Absent() == ""
+	if suspend := withdrawn || s.Diverged; suspend != m.suspended {
+		m.suspended = suspend
+		m.o.Suspend(suspend)
+	}
+	if withdrawn {
+		m.o.Wake()
+	}
+	if withdrawn != m.withdrawn && m.o.OnLeader != nil {
+		m.o.OnLeader(m.o.Leader())
+	}
+	switch {
+	case serving == m.serving:
+	case !serving:
+		m.o.Logger.Warn("this member sends its clients to other members", zap.String("reason", s.Absent()))
+	case m.served:
+		m.o.Logger.Info("this member serves clients again")
+	default:
+		m.served = true
+		close(m.ready)
+	}
+	m.withdrawn, m.serving = withdrawn, serving
+}
+
+// AnnounceLeader calls OnLeader, unless the member is withdrawn.
+func (m *Monitor) AnnounceLeader(leader uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.o.OnLeader != nil && !m.withdrawn {
+		m.o.OnLeader(leader)
+	}
+}
