@@ -141,7 +141,7 @@ type Config struct {
 	// Trace is called for each call, and can return a span that records its parts. Nil disables it. Any
 	// goroutine may call Trace, which must return at once. Streams are calls, too.
 	Trace trace.Start
-	// OnState, if not nil, gets the state of the member once a second, and when it becomes ready. The
+	// OnState, if not nil, gets the state of the member once a second, and when it changes. The
 	// calls begin during Start, and continue during AwaitSpace. OnState must return at once.
 	OnState func(State)
 	// PeerListeners are listeners for other members, in addition to ListenPeerURLs. The node closes

@@ -310,14 +310,13 @@ func (n *Node) run() {
 
 // awaitReady waits until the member is ready or ends. Clients do not wait for a member that stands aside.
 func (n *Node) awaitReady() {
-	tick := time.NewTicker(n.cfg.Heartbeat)
-	defer tick.Stop()
 	for {
-		if n.member.Health().Aside != "" {
+		s, changed := n.member.FollowHealth()
+		if s.Aside != "" {
 			n.front.endStart()
 		}
 		select {
-		case <-tick.C:
+		case <-changed:
 			continue
 		case <-n.member.Ready():
 			n.front.open()
@@ -412,15 +411,13 @@ var ErrAside = errors.New("stands aside")
 // WaitReady waits until the node is ready, as described at Ready. It returns an error if the node
 // or ctx ends before that. While the member stands aside, it returns at once with [ErrAside] and the reason.
 func (n *Node) WaitReady(ctx context.Context) error {
-	tick := time.NewTicker(n.cfg.Heartbeat)
-	defer tick.Stop()
 	for {
-		s := n.member.Health()
+		s, changed := n.member.FollowHealth()
 		if s.Aside != "" {
 			return fmt.Errorf("embed: member %s %w: %s", n.cfg.Name, ErrAside, s.Aside)
 		}
 		select {
-		case <-tick.C:
+		case <-changed:
 		case <-n.ready:
 			return nil
 		case <-n.done:

@@ -11,23 +11,32 @@ type State struct {
 	Aside  bool   // the member stands aside, see ErrAside
 }
 
-// state returns the state of the member, which may not exist yet.
-func (f *front) state() State {
+// state returns the state of the member, which may not exist yet. If it does, the channel is closed when its state may
+// have changed.
+func (f *front) state() (State, <-chan struct{}) {
 	m := f.member.Load()
 	if m == nil {
-		return State{Reason: cmp.Or(f.whyNot(), "it is starting")}
+		return State{Reason: cmp.Or(f.whyNot(), "it is starting")}, nil
 	}
-	h := m.Health()
-	return State{Reason: h.Absent(), Aside: h.Aside != ""}
+	h, changed := m.FollowHealth()
+	return State{Reason: h.Absent(), Aside: h.Aside != ""}, changed
 }
 
-// report calls to with the state until the front ends.
+// report calls to with the state at each change, and once a second, until the front ends. A program may need the
+// repetition to extend a timeout of its supervisor.
 func (f *front) report(to func(State)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for started := f.started; ; {
-		to(f.state())
+	var last State
+	for started, due := f.started, true; ; {
+		s, changed := f.state()
+		if due || s != last {
+			to(s)
+		}
+		last, due = s, true
 		select {
+		case <-changed:
+			due = false
 		case <-tick.C:
 		case <-started:
 			started = nil

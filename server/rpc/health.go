@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	grpchealth "google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -12,38 +11,36 @@ import (
 	"github.com/coordd/coordd/server/internal/health"
 )
 
-const (
-	// liveService is the name under which the health service answers like /livez. Without a name, it answers like
-	// /readyz.
-	liveService = "livez"
-	// healthLook is the interval at which a watch of the health reads the state of the member.
-	healthLook = 250 * time.Millisecond
-)
+// liveService is the name under which the health service answers like /livez. Without a name, it answers like
+// /readyz.
+const liveService = "livez"
 
 // healthService is gRPC's health service for the state of a member.
 type healthService struct {
 	*grpchealth.Server
-	state func() health.State
-	off   atomic.Bool // see Services.SetServing
+	follow func() (health.State, <-chan struct{})
+	off    atomic.Bool // see Services.SetServing
 
 	mu      sync.Mutex // guards serving
 	serving bool       // the status in Server
 }
 
-func newHealthService(state func() health.State) *healthService {
-	h := &healthService{Server: grpchealth.NewServer(), state: state, serving: true}
+func newHealthService(follow func() (health.State, <-chan struct{})) *healthService {
+	h := &healthService{Server: grpchealth.NewServer(), follow: follow, serving: true}
 	h.SetServingStatus(liveService, healthpb.HealthCheckResponse_SERVING)
 	return h
 }
 
-// refresh passes the current state to the server.
-func (h *healthService) refresh() {
+// refresh passes the current state to the server. It returns a channel that is closed at the next change.
+func (h *healthService) refresh() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if serving := !h.off.Load() && h.state().Ready(); serving != h.serving { // each call wakes all watches
+	state, changed := h.follow()
+	if serving := !h.off.Load() && state.Ready(); serving != h.serving { // each call wakes all watches
 		h.serving = serving
 		h.SetServingStatus("", servingStatus(serving))
 	}
+	return changed
 }
 
 func servingStatus(serving bool) healthpb.HealthCheckResponse_ServingStatus {
@@ -67,15 +64,13 @@ func (h *healthService) List(ctx context.Context, r *healthpb.HealthListRequest)
 
 // Watch sends the status of a service, and each change.
 func (h *healthService) Watch(r *healthpb.HealthCheckRequest, stream healthpb.Health_WatchServer) error {
-	h.refresh()
+	changed := h.refresh()
 	ended := make(chan error, 1)
 	go func() { ended <- h.Server.Watch(r, stream) }()
-	tick := time.NewTicker(healthLook)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
-			h.refresh()
+		case <-changed:
+			changed = h.refresh()
 		case err := <-ended:
 			return err
 		}

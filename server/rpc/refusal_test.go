@@ -19,8 +19,11 @@ import (
 // asideNode is a member that stands aside when a test says so.
 type asideNode struct {
 	Node
-	aside atomic.Bool
+	aside   atomic.Bool
+	changes health.Changes
 }
+
+func (n *asideNode) FollowHealth() (health.State, <-chan struct{}) { return n.changes.Follow() }
 
 func (n *asideNode) Health() health.State {
 	if n.aside.Load() {
@@ -33,6 +36,7 @@ func (n *asideNode) Health() health.State {
 func TestRefusalDismisses(t *testing.T) {
 	for _, locks := range []bool{false, true} {
 		n := new(asideNode)
+		n.changes.State = n.Health
 		s := serve(t, func(c *Config) { n.Node, c.Node = c.Node, n })
 		conn, ctx := dialServer(t, s.NewServer()), with(t)
 		lock := func() error {
@@ -54,6 +58,7 @@ func TestRefusalDismisses(t *testing.T) {
 		set := func(aside bool) {
 			t.Helper()
 			n.aside.Store(aside)
+			n.FollowHealth() // as the monitor does at each tick
 			if r, err := changes.Recv(); r.GetStatus() != servingStatus(!aside) {
 				t.Fatalf("aside: %v; the health is %v, %v", aside, r, err)
 			}

@@ -194,7 +194,7 @@ func New(cfg Config) (*Services, error) {
 		locks:       locks,
 		metrics:     m,
 		handlers:    h,
-		health:      newHealthService(h.gate.health),
+		health:      newHealthService(health.Follower(n)),
 		descriptors: descriptors,
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())

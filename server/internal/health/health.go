@@ -5,7 +5,7 @@
 // disk nor for another member, so each call can do it.
 //
 // New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
-// [Monitor.Run] is the only goroutine. Monitor.mu is taken before the lock of the watch hub.
+// [Monitor.Run] is the only goroutine. Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
 package health
 
 import (

@@ -24,8 +24,9 @@ type Options struct {
 // Monitor passes changes of the state to those that wait: watches, requests, and the program. Any
 // goroutine may call its methods.
 type Monitor struct {
-	o     Options
-	ready chan struct{} // closed when the member serves for the first time
+	o       Options
+	ready   chan struct{} // closed when the member serves for the first time
+	changes *Changes
 
 	mu        sync.Mutex // guards the fields below, and orders the calls of OnLeader
 	served    bool       // ready is closed
@@ -35,7 +36,12 @@ type Monitor struct {
 }
 
 // NewMonitor returns a Monitor that has announced nothing yet.
-func NewMonitor(o Options) *Monitor { return &Monitor{o: o, ready: make(chan struct{})} }
+func NewMonitor(o Options) *Monitor {
+	return &Monitor{o: o, ready: make(chan struct{}), changes: &Changes{State: o.State}}
+}
+
+// Follow is [Changes.Follow]. The monitor sees a change within a tick.
+func (m *Monitor) Follow() (State, <-chan struct{}) { return m.changes.Follow() }
 
 // Ready returns a channel that is closed when the member serves for the first time.
 func (m *Monitor) Ready() <-chan struct{} { return m.ready }
@@ -60,7 +66,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 func (m *Monitor) Announce() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.o.State()
+	s, _ := m.Follow()
 	withdrawn, serving := s.Withdrawn() != "", s.Absent() == ""
 	if suspend := withdrawn || s.Diverged; suspend != m.suspended {
 		m.suspended = suspend

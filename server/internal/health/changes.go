@@ -1,0 +1,39 @@
+package health
+
+import "sync"
+
+// Changes lets goroutines wait until the state changes.
+type Changes struct {
+	State func() State
+
+	mu      sync.Mutex // guards the fields below, and orders the calls of State
+	last    State
+	changed chan struct{} // closed when the state differs from last; nil before the first call
+}
+
+// Follow returns the current state, and a channel that is closed when a later call finds another
+// one. So a follower also learns of the end of a state that nobody else has seen. Any goroutine
+// may call it.
+func (c *Changes) Follow() (State, <-chan struct{}) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s := c.State(); s != c.last || c.changed == nil {
+		if c.changed != nil {
+			close(c.changed)
+		}
+		c.last, c.changed = s, make(chan struct{})
+	}
+	return c.last, c.changed
+}
+
+// Follower returns the function that follows the state of a node, like [Changes.Follow]. For a node
+// of another program, it returns the state of [Of] and a channel that is never closed.
+func Follower(node any) func() (State, <-chan struct{}) {
+	if n, ok := node.(interface {
+		FollowHealth() (State, <-chan struct{})
+	}); ok {
+		return n.FollowHealth
+	}
+	state := Of(node)
+	return func() (State, <-chan struct{}) { return state(), nil }
+}
