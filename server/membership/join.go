@@ -12,7 +12,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 )
 
@@ -138,9 +137,4 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 		return nil, fmt.Errorf("cluster %v has no member with the peer URLs %s; add it first (coordd member add)", member.ID(info.ClusterId), strings.Join(self, ","))
 	}
 	return c, nil
-}
-
-// lists reports whether the members include the one with this id.
-func lists(members []*rpcpb.Member, id uint64) bool {
-	return slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.ID == id })
 }

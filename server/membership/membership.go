@@ -8,6 +8,9 @@
 // The members themselves are replicated state, see package member. The server runs
 // [Membership.Publish] and [Changes.Run] in goroutines. Membership.mu orders the calls of
 // [Peers.SetMembers], which does not block.
+//
+// The files deprecated_*.go have [Joining], [Removal] and [Returning]. A member does not use them, and
+// they remain only because a release has exported them.
 package membership
 
 import (

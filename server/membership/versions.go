@@ -16,6 +16,12 @@ import (
 	"github.com/coordd/coordd/member"
 )
 
+// Informants sends questions to the other members.
+type Informants interface {
+	// Info asks the member to for its status and the members that it knows.
+	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+}
+
 // Versions keeps the version of the cluster at that of its oldest member, and manages downgrades. Any
 // goroutine may call its methods.
 //

@@ -63,12 +63,6 @@ type Joining struct {
 	Logger          *zap.Logger
 }
 
-// Informants sends questions to the other members.
-type Informants interface {
-	// Info asks the member to for its status and the members that it knows.
-	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-}
-
 // standing is what another member knows about this one.
 type standing int
 
@@ -244,4 +238,9 @@ func describe(opinions []opinion) (out []string) {
 		out = append(out, fmt.Sprintf("%v at %s %s", o.of.ID, strings.Join(o.of.PeerURLs, ","), o.why))
 	}
 	return out
+}
+
+// lists reports whether the members include the one with this id.
+func lists(members []*rpcpb.Member, id uint64) bool {
+	return slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.ID == id })
 }
