@@ -31,7 +31,7 @@ type reporting struct {
 // most a second for the others. It does not check the rights of the caller.
 func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	d := &coorddpb.DescribeResponse{
-		Header: n.Header(0), Origin: n.origin.Get(), FormatLevel: uint32(n.FormatLevel()),
+		Header: n.Header(0), Origin: n.place.Origin.Get(), FormatLevel: uint32(n.FormatLevel()),
 	}
 	for _, m := range n.data.Members().Members() {
 		described := &coorddpb.MemberDescription{
@@ -70,17 +70,17 @@ func (n *Node) report() *coorddpb.MemberReport {
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
 		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
-		OriginalUrl: n.keeper.Original(), Copies: n.keeper.Copies(),
+		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(),
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
-			PeerUrls: slices.Clone(n.advertised.Load().peer), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
+			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
-	if leader := n.Leader(); n.connected(leader) { // a learner never forgets its leader
+	if leader := n.Leader(); n.place.Connected(leader) { // a learner never forgets its leader
 		r.Leader = leader
 	}
 	r.Space.FileBytes, _ = n.data.File().Size()
@@ -107,7 +107,7 @@ func (n *Node) links() (links []*coorddpb.Link) {
 	failures, _ := n.transport.(interface{ Failure(id uint64) error })
 	open, _ := n.transport.(interface{ Connections(id uint64) []string })
 	for _, m := range n.data.Members().Members() {
-		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.connected(uint64(m.ID))}
+		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.place.Connected(uint64(m.ID))}
 		if !l.Connected && failures != nil {
 			if err := failures.Failure(l.To); err != nil {
 				l.Error = err.Error()

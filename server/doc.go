@@ -1,5 +1,5 @@
-// Package server assembles a member of a cluster from its parts and stops it in order. A [Node] has
-// the operations that the gRPC services, the HTTP pages and the in-process client call.
+// Package server assembles a member of a cluster from its parts, runs its requests, and stops it in order.
+// A [Node] has the operations that the gRPC services, the HTTP pages and the in-process client call.
 //
 // # Parts
 //
@@ -17,7 +17,8 @@
 //	Keys                 reads and writes keys (kv.go)
 //	Contents             reads the whole data file: checksums and snapshots (contents.go)
 //	handover             transfers the leadership to another voter (handover.go)
-//	failover             times the election after the process of the leader has ended (failover.go)
+//	admission.Place      lets Raft run when this member may take part, and stores its addresses (admission.go)
+//	admission.Failover   times the election after the process of the leader has ended
 //	space.Quota          enforces the quota (space.go)
 //	space.Defragmenter   returns free space of the data file to the file system (space.go)
 //	snapshots            exchanges data files with other members (snapshot.go)
@@ -62,7 +63,7 @@
 // A member without data may be new, or it may have lost its files. In the second case it must not
 // vote again. So it asks the other members before its Raft runs, see package internal/standing.
 //
-// The same package lets a member stand aside if another cluster has taken its place (place.go).
+// The same package lets a member stand aside if another cluster has taken its place, or if it is a copy.
 //
 // # Snapshots
 //

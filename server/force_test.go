@@ -149,7 +149,7 @@ func TestForceCutShort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2).run()
 		put(t, c.nodes[0], "k", "v")
-		origin := c.nodes[0].origin.Get()
+		origin := c.nodes[0].place.Origin.Get()
 		c.stopAll()
 		old := c.cfgs[0]
 		for after, done := 0, false; !done; after++ {
@@ -171,7 +171,7 @@ func TestForceCutShort(t *testing.T) {
 			plan.Clear()
 			if after%2 == 0 {
 				c.cfgs[0].ForceNewCluster = false
-				if c.start(0).origin.Get() == origin {
+				if c.start(0).place.Origin.Get() == origin {
 					c.ready(c.start(1))
 				}
 				c.ready(c.nodes[0])

@@ -30,7 +30,7 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 
 // Found answers a member without data that looks for a cluster.
 func (s peerService) Found(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
-	if s.n.asideReason() != "" { // the caller may join the other cluster, but must not found a third
+	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
 	r := &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.cfg.PeerURLs}, ClusterId: s.n.clusterID}

@@ -55,7 +55,7 @@ func (c *cluster) refused(i int) {
 func (c *cluster) waiting(i int) {
 	c.t.Helper()
 	select {
-	case <-c.nodes[i].keeper.Admitted():
+	case <-c.nodes[i].place.Keeper.Admitted():
 		c.t.Error("it takes part")
 	case <-c.nodes[i].Done():
 		c.t.Errorf("it ended: %v", c.nodes[i].Err())

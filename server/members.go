@@ -38,9 +38,9 @@ type Members struct {
 	decider *standing.Keeper
 }
 
-// newMembers returns the Members of n. n.members and n.keeper must be set.
+// newMembers returns the Members of n. n.members must be set.
 func newMembers(n *Node) *Members {
-	return &Members{decider: n.keeper, changes: membership.NewChanges(n.members, membership.ChangeOptions{
+	return &Members{decider: n.place.Keeper, changes: membership.NewChanges(n.members, membership.ChangeOptions{
 		Replicated: &changeLog{
 			raft: n.raft, member: n.id, ids: n.ids, waits: n.waits, ending: n.ending,
 			timeout: n.cfg.requestTimeout(), timedOut: n.timeoutError, repeat: n.cfg.electionTimeout() / 2,
@@ -81,22 +81,6 @@ func (m *Members) MemberUpdate(ctx context.Context, id uint64, peerURLs []string
 // MemberPromote makes a learner a voter, see [membership.Changes.Promote].
 func (m *Members) MemberPromote(ctx context.Context, id uint64) ([]*rpcpb.Member, error) {
 	return m.changes.Promote(ctx, id)
-}
-
-// noteRemoval closes gone if this member has applied its removal. The apply loop calls it after each
-// change of members, and newNode at the start.
-func (n *Node) noteRemoval() {
-	if !n.data.Members().Removed(member.ID(n.id)) {
-		return
-	}
-	select {
-	case <-n.gone:
-	default:
-		close(n.gone)
-		if n.keeper != nil { // not at the start
-			n.keeper.Wake()
-		}
-	}
 }
 
 // changeRaft is the part of Raft that a changeLog uses.

@@ -239,7 +239,7 @@ func TestStrictChanges(t *testing.T) {
 		})
 		c.stop(2)
 		c.eventually("notice the stop", func() error {
-			if c.nodes[0].connected(stopped) {
+			if c.nodes[0].place.Connected(stopped) {
 				return errors.New("still connected")
 			}
 			return nil

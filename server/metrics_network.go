@@ -116,7 +116,7 @@ func (h *heartbeats) observe(msgs []*raftpb.Message, now time.Time, tick time.Du
 // send gives messages to the peer layer. The drive loop calls it.
 func (n *Node) send(msgs []*raftpb.Message) {
 	n.metrics.heartbeats.observe(msgs, time.Now(), n.cfg.Tick)
-	if msgs = n.origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
+	if msgs = n.place.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
 		n.transport.Send(msgs)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
+	"github.com/coordd/coordd/server/internal/admission"
 	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -42,7 +43,6 @@ type Node struct {
 	*defragmenter
 	*rights
 	*Members
-	*place
 
 	cfg       Config
 	lg        *zap.Logger
@@ -53,6 +53,7 @@ type Node struct {
 	data      *replica.State
 
 	store     *boot.Storage
+	place     *admission.Place
 	raft      *raftnode.Node
 	transport Transport
 	hub       *watch.Hub
@@ -77,7 +78,7 @@ type Node struct {
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
 	reads      *readIndexer
 	leadership *leadership
-	failover   failover
+	failover   *admission.Failover
 
 	group  *errgroup.Group
 	ending chan struct{} // closed when the node begins to stop
@@ -108,8 +109,11 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n := newNode(cfg, store, m, disks)
-	if err := n.assemble(ctx, reg); err != nil {
+	n, err := newNode(cfg, store, m, disks)
+	if err == nil {
+		err = n.assemble(ctx, reg)
+	}
+	if err != nil {
 		return nil, errors.Join(err, n.closeParts())
 	}
 	n.start()
@@ -121,7 +125,8 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *Node {
+// newNode creates the parts that need only the opened files. It returns the node also with an error, for closeParts.
+func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_ *Node, err error) {
 	now := time.Now()
 	n := &Node{
 		cfg: cfg, lg: cfg.Logger, id: store.Meta.MemberID, clusterID: store.Meta.ClusterID,
@@ -132,12 +137,14 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *N
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.disks, n.withdrawal = disks, health.NewWithdrawal(n.presence)
-	n.place = newPlace(n)
+	if n.place, err = n.newPlace(); err != nil {
+		return n, err
+	}
 	n.reporting.samples.Take, n.reporting.samples.Every = n.sample, cfg.tuning.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
 	n.proposer = &proposer{
 		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),
-		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.gone,
+		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.place.Gone(),
 		trusted: n.data.Trusted, withdrawal: n.withdrawal, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
 	}
 	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Logger: n.lg}
@@ -152,8 +159,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) *N
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
 	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
 	n.proposer.advance(appliedTerm{term: store.Machine.Position().Term})
-	n.noteRemoval()
-	return n
+	return n, nil
 }
 
 // assemble creates the parts that use each other.
@@ -162,11 +168,8 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + 512<<10,
 		MayWatch: n.mayWatch, Logger: n.lg,
 	})
-	n.failover = newFailover(reg)
+	n.failover = n.newFailover(reg)
 	if n.transport, err = n.cfg.network.newTransport(n.peerConfig()); err != nil {
-		return err
-	}
-	if n.keeper, err = n.newKeeper(); err != nil {
 		return err
 	}
 	if n.leases, err = newLessor(n); err != nil {
@@ -183,7 +186,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.Log, Start: n.store.Start,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
-		OnAppend: n.appended, OnCommit: n.keeper.Commit, Floor: n.keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
+		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 	})
 	if err != nil {
 		return err
@@ -206,12 +209,13 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
 	})
 	n.Members = newMembers(n)
+	n.place.Connect(admission.Parts{Raft: n.raft, Peers: n.transport, Members: n.members, Update: n.MemberUpdate})
 	n.versions = &membership.Versions{
 		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
 		Accepted: n.cfg.acceptedLevel(),
 	}
 	n.handover = &handover{
-		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.connected,
+		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
 		electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
@@ -232,11 +236,11 @@ func (n *Node) start() {
 	for _, ln := range n.cfg.PeerListeners {
 		n.group.Go(func() error { return n.transport.Serve(ln) }) // returns when the transport is closed
 	}
-	for _, loop := range append(n.placeLoops(),
+	for _, loop := range append(n.place.Loops(),
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.quickElections, n.detectClientsAhead,
+		n.failover.Run, n.detectClientsAhead,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -50,32 +49,18 @@ func (n *Node) peerConfig() peer.Config {
 		ClusterID: n.clusterID, MemberID: n.id,
 		Raft: raftEnd{n}, Service: peerService{n},
 		Source: n.snapshots.open, Store: n.storeSnapshot, Data: n.dataSource().Open,
-		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.keeper.Admit(from)) }, // both are set later
-		Mute:    func() error { return n.keeper.Mute() },
-		URLs:    n.peerURLs,
+		Admit:   func(from uint64) error { return cmp.Or(n.members.Admit(from), n.place.Keeper.Admit(from)) }, // n.members is set later
+		Mute:    n.place.Keeper.Mute,
+		URLs:    n.place.PeerURLs,
 		Leader:  func() uint64 { return n.Leader() }, // and so is n.raft
-		Origin:  n.origin.Get,
-		Called:  func(urls []string, accepted, verified bool) { n.keeper.Called(urls, accepted, verified) },
+		Origin:  n.place.Origin.Get,
+		Called:  n.place.Keeper.Called,
 		Level:   n.FormatLevel,
-		Gone:    n.reportGone,
+		Gone:    n.failover.ReportGone,
 		Dialing: n.dialing(),
 		Hooks:   n.metrics.network.hooks(n.id),
 		Logger:  n.lg.Named("peer"),
 	}
-}
-
-// peerURLs returns the peer URLs at which the others know this member, and those in the configuration.
-func (n *Node) peerURLs() (urls []string) {
-	if me := n.data.Members().Get(member.ID(n.id)); me != nil {
-		urls = slices.Clone(me.PeerURLs)
-	}
-	listed := len(urls) > 0
-	for _, u := range n.advertised.Load().peer {
-		if !slices.Contains(urls, u) && (!n.cfg.KeepPeerURLs || !listed) {
-			urls = append(urls, u)
-		}
-	}
-	return urls
 }
 
 // dialing returns how to connect to other members.
@@ -91,7 +76,7 @@ type raftEnd struct{ n *Node }
 // Step passes on the messages that package standing allows. Another member may ask for the leadership, see
 // handover.depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if msgs = e.n.keeper.Filter(msgs, e.n.Term); len(msgs) == 0 {
+	if msgs = e.n.place.Keeper.Filter(msgs, e.n.Term); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {
@@ -104,7 +89,7 @@ func (e raftEnd) Step(msgs []*raftpb.Message) {
 
 // ReportUnreachable drops reports until Raft runs. Otherwise they would collect in its inbox.
 func (e raftEnd) ReportUnreachable(id uint64) {
-	if e.n.takesPart() {
+	if e.n.place.TakesPart() {
 		e.n.raft.ReportUnreachable(id)
 	}
 }
@@ -163,7 +148,7 @@ func peerError(err error) error {
 
 // Info returns information about this member and the members that it knows.
 func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
-	if r.Confirmed && !s.n.takesPart() {
+	if r.Confirmed && !s.n.place.TakesPart() {
 		return nil, peerError(errs.ErrNoLeader)
 	}
 	if _, err := s.n.MemberList(ctx, r.Confirmed); err != nil {
@@ -174,9 +159,7 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 			s.n.lg.Warn("a member of another version cannot join this cluster", zap.String("its-error", err.Error()))
 		}
 	}
-	s.n.keeper.Asked(r)
-	card := s.n.keeper.Card()
-	card.Probed = s.n.probe(ctx, r.Probe)
+	card := s.n.place.Answer(ctx, r)
 	if r.Report {
 		card.Report = s.n.report()
 	}

@@ -14,6 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
@@ -87,7 +90,7 @@ func (c *cluster) has(i int, key string) {
 func (c *cluster) aside(i int, parts ...string) {
 	c.t.Helper()
 	c.eventually(fmt.Sprintf("m%d stands aside", i+1), func() error {
-		reason := c.nodes[i].asideReason()
+		reason := c.nodes[i].place.Aside()
 		for _, part := range append(parts, c.cfgs[i].DataDir, "coordd overrule") {
 			if !strings.Contains(reason, part) {
 				return fmt.Errorf("the reason %q lacks %q; error %v", reason, part, c.nodes[i].Err())
@@ -390,7 +393,7 @@ func TestAlarmWhileBothServe(t *testing.T) {
 			t.Helper()
 			c.eventually("alarm", func() error {
 				for _, n := range nodes {
-					if reason := n.splitReason(); strings.Contains(reason, "two clusters serve") != want {
+					if reason := n.place.Keeper.Split(); strings.Contains(reason, "two clusters serve") != want {
 						return fmt.Errorf("%s has the alarm %q", n.cfg.Name, reason)
 					}
 				}
@@ -481,6 +484,8 @@ func TestAddressBehindNAT(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outside = "localhost:1"
 		c := newCluster(t, 3)
+		logged, logs := observer.New(zap.InfoLevel)
+		c.cfgs[2].Logger = zap.New(logged)
 		inside := c.cfgs[2].PeerListeners[0].Addr().String()
 		for i := range c.cfgs {
 			dial := c.cfgs[i].PeerDialer
@@ -501,8 +506,10 @@ func TestAddressBehindNAT(t *testing.T) {
 		for i := range c.nodes {
 			c.write(i, "k")
 		}
-		if err := n.storePeerURLs(t.Context(), c.cfgs[2].PeerURLs); err != nil || !slices.Equal(n.members.Get(n.ID()).PeerURLs, want) {
-			t.Errorf("the stored URLs are %v: %v", n.members.Get(n.ID()).PeerURLs, err)
+		n.Advertise(c.cfgs[2].PeerURLs, c.cfgs[2].ClientURLs)
+		time.Sleep(30 * time.Second)
+		if got := n.members.Get(n.ID()).PeerURLs; !slices.Equal(got, want) || logs.FilterMessageSnippet("keeping the stored peer URLs").Len() != 1 {
+			t.Errorf("the stored URLs are %v", got)
 		}
 	})
 }

@@ -105,6 +105,7 @@ var alsoAllowed = []edge{
 	{from: []string{"internal/testnode"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
 	{from: []string{"internal/test"}, to: []string{"internal/testport", "internal/testseed"}, why: "the tools of tests build on each other"},
 	{from: []string{"server/internal/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
+	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/replica"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
 	{from: []string{"console"}, to: []string{"internal/console"}, why: "other programs cannot import an internal package"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},

@@ -50,7 +50,7 @@ func drillMutations() []Mutation {
 		{"drill-failover-without-extension", "server/lessor/expire.go",
 			"Leases(), l.leading.lapse)",
 			"Leases(), 0)"},
-		{"drill-failover-below-the-level", "server/failover.go",
+		{"drill-failover-below-the-level", "server/internal/admission/failover.go",
 			"< member.FailoverLevel",
 			"< member.OriginLevel"},
 		{"drill-failover-without-pre-vote", "raftnode/vacancy.go",
@@ -59,7 +59,7 @@ func drillMutations() []Mutation {
 		{"drill-failover-support-every-candidate", "raftnode/vacancy.go",
 			"m.GetTerm() != v.term+1 {",
 			"m.GetTerm() != 0 {"},
-		{"drill-failover-campaign-once", "server/failover.go",
+		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
 	}

@@ -1,4 +1,4 @@
-package server
+package admission
 
 import (
 	"context"
@@ -13,17 +13,17 @@ import (
 
 // runRaft waits until this member may take part in the cluster, and then runs the drive loop of
 // Raft. Its error ends the member.
-func (n *Node) runRaft(ctx context.Context) error {
+func (p *Place) runRaft(ctx context.Context) error {
 	select {
-	case <-n.keeper.Admitted():
+	case <-p.Keeper.Admitted():
 	case <-ctx.Done(): // Run returns at once, and ends the calls that wait for it
 	}
-	return n.raft.Run(ctx)
+	return p.parts.Raft.Run(ctx)
 }
 
-// takesPart reports whether this member may take part in the cluster.
-func (n *Node) takesPart() bool {
-	v, _ := n.keeper.Verdict()
+// TakesPart reports whether this member may take part in the cluster.
+func (p *Place) TakesPart() bool {
+	v, _ := p.Keeper.Verdict()
 	return v < standing.Wait
 }
 
@@ -34,35 +34,35 @@ func (n *Node) takesPart() bool {
 // some heartbeats. To avoid a split vote, the members take turns in the order of their ids, two
 // heartbeats each. An existing leader is not disturbed: it would have sent a heartbeat on the new
 // connection, and PreVote does not raise the term.
-func (n *Node) firstElection(ctx context.Context) error {
-	turn := slices.Index(n.data.Members().ConfState().GetVoters(), n.id)
-	if !n.cfg.InitialTickAdvance || !n.cfg.PreVote || turn < 0 {
+func (p *Place) firstElection(ctx context.Context) error {
+	turn := slices.Index(p.o.Data.Members().ConfState().GetVoters(), p.id)
+	if !p.o.InitialTickAdvance || !p.o.PreVote || turn < 0 {
 		return nil
 	}
 	select {
-	case <-n.keeper.Admitted():
+	case <-p.Keeper.Admitted():
 	case <-ctx.Done():
 		return nil
 	}
-	tick := time.NewTicker(n.cfg.Tick)
+	tick := time.NewTicker(p.o.Tick)
 	defer tick.Stop()
 	connected := 0 // number of successive ticks with a connected majority
-	for range 2 * n.cfg.ElectionTicks {
+	for range 2 * p.o.ElectionTicks {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
 		}
-		if n.Leader() != 0 {
+		if p.o.Leader() != 0 {
 			return nil
 		}
-		if !n.members.QuorumConnected() {
+		if !p.parts.Members.QuorumConnected() {
 			connected = 0
 			continue
 		}
 		if connected++; connected > 2*turn+1 {
-			n.lg.Info("starting an election: no message of a leader since the start", zap.Stringer("local-member-id", member.ID(n.id)))
-			_ = n.raft.Campaign() // fails only if Raft has stopped
+			p.o.Logger.Info("starting an election: no message of a leader since the start", zap.Stringer("local-member-id", member.ID(p.id)))
+			_ = p.parts.Raft.Campaign() // fails only if Raft has stopped
 			return nil
 		}
 	}

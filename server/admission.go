@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"io"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/server/internal/admission"
+)
+
+// newPlace returns the place of this member in its cluster. n.store and n.data must be set.
+func (n *Node) newPlace() (*admission.Place, error) {
+	c := n.cfg
+	return admission.New(admission.Options{
+		Name: c.Name, DataDir: c.DataDir, Version: c.Version, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs, Join: c.Join,
+		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs,
+		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
+		FS: c.FS, Store: n.store, Data: n.data,
+		Network: c.network, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
+		Leader: n.Leader, Logger: n.lg,
+	})
+}
+
+// newFailover returns the part that times quick elections.
+func (n *Node) newFailover(r *registry) *admission.Failover {
+	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because their process was gone.")
+	return admission.NewFailover(n.place, n.leadership.changed, count.Inc)
+}
+
+// Advertise replaces Config.PeerURLs and Config.ClientURLs. It returns at once. The member stores the URLs in the
+// cluster as it does after a start.
+func (n *Node) Advertise(peerURLs, clientURLs []string) { n.place.Advertise(peerURLs, clientURLs) }
+
+// Waiting returns the reason why this member is not ready, or "" if it has only just started.
+func (n *Node) Waiting() string { return n.place.Waiting() }
+
+// storeSnapshot stores the data file of the leader if it may replace that of this member.
+func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
+	if err := n.place.Keeper.Vouch(ctx, n.Leader()); err != nil {
+		return err
+	}
+	return n.snapshots.store(ctx, meta, size, data)
+}
+
+// fetchData is Transport.Data for a file that may replace that of this member.
+func (n *Node) fetchData(ctx context.Context, leader uint64, r *peerpb.DataRequest, store func(*raftpb.SnapshotMetadata, int64, io.Reader) error) error {
+	if err := n.place.Keeper.Vouch(ctx, leader); err != nil {
+		return err
+	}
+	return n.transport.Data(ctx, leader, r, store)
+}

@@ -1,0 +1,99 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/member"
+)
+
+// turnsPerTick is the number of members that may campaign within one tick of a quick election.
+const turnsPerTick = 10
+
+// Failover times the turns of quick elections, which replace a leader as soon as its process is gone. Package peer
+// notices that, and package raftnode holds the election.
+type Failover struct {
+	place   *Place
+	changed func() <-chan struct{}
+	count   func()
+	gone    chan uint64 // holds the id of a leader that seems to be gone
+}
+
+// NewFailover returns the Failover of a member. changed returns a channel that is closed at the next change of the
+// leader or the term. count is called for each leader that was replaced.
+func NewFailover(p *Place, changed func() <-chan struct{}, count func()) *Failover {
+	return &Failover{place: p, changed: changed, count: count, gone: make(chan uint64, 1)}
+}
+
+// ReportGone is called by the peer layer, again and again, while the process of a member seems to be
+// gone. Below the format level, a leader may have a release whose leases need the election timeout.
+func (f *Failover) ReportGone(id uint64) {
+	p := f.place
+	if p.o.Leader() != id || !p.o.PreVote || p.o.Data.Members().Level() < member.FailoverLevel {
+		return
+	}
+	select {
+	case f.gone <- id:
+	default:
+	}
+}
+
+// Run replaces each leader that is gone, until ctx ends.
+func (f *Failover) Run(ctx context.Context) error {
+	for {
+		select {
+		case id := <-f.gone:
+			f.replaceLeader(ctx, id)
+			select {
+			case <-f.gone: // may be out of date, and a true report is repeated
+			default:
+			}
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// replaceLeader returns when this member knows a leader again, or after an election timeout. The other
+// voters take turns in the order of their ids. The first turn leaves them time to notice the loss.
+func (f *Failover) replaceLeader(ctx context.Context, gone uint64) {
+	p := f.place
+	begin, changed, before := time.Now(), f.changed(), p.parts.Raft.Status()
+	if before.Leader != gone {
+		return
+	}
+	p.o.Logger.Info("the leader has closed its connections and refuses new ones", zap.Stringer("leader", member.ID(gone)))
+	p.parts.Raft.ReportGone(gone)
+	voters := slices.DeleteFunc(slices.Clone(p.o.Data.Members().ConfState().GetVoters()), func(id uint64) bool { return id == gone })
+	gap := p.o.Tick / turnsPerTick
+	turn := time.NewTimer(gap * time.Duration(1+slices.Index(voters, p.id)))
+	defer turn.Stop()
+	ctx, cancel := context.WithTimeout(ctx, p.o.electionTimeout())
+	defer cancel()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-turn.C:
+			if slices.Contains(voters, p.id) {
+				p.parts.Raft.CampaignIfVacant()
+				turn.Reset(gap * time.Duration(len(voters)))
+			}
+		case <-changed:
+			changed = f.changed()
+			now := p.parts.Raft.Status()
+			if now.Leader == 0 {
+				continue
+			}
+			if now.Term > before.Term {
+				f.count()
+				p.o.Logger.Info("a quick election has replaced the leader", zap.Stringer("old-leader", member.ID(gone)),
+					zap.Stringer("leader", member.ID(now.Leader)), zap.Duration("took", time.Since(begin)))
+			}
+			return
+		}
+	}
+}

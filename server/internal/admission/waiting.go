@@ -1,0 +1,54 @@
+package admission
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/internal/standing"
+)
+
+// Waiting returns the reason why this member is not ready, or "" if it has only just started.
+func (p *Place) Waiting() string {
+	connected, missing := p.parts.Members.Voters()
+	verdict, reason := p.Keeper.Verdict()
+	switch {
+	case verdict == standing.Aside:
+		return "it stands aside: " + reason
+	case time.Since(p.started) < 2*p.o.electionTimeout():
+		return ""
+	case verdict != standing.Wait && p.o.Leader() == 0 && p.unmoved() != "":
+		return p.unmoved()
+	case verdict == standing.Join && p.o.Leader() == 0, verdict == standing.Wait && (!p.fresh || connected > len(missing)):
+		return reason
+	case connected <= len(missing):
+		var urls []string
+		for _, m := range missing {
+			urls = append(urls, m.PeerURLs...)
+		}
+		return fmt.Sprintf("it waits for more members: %d of %d are connected; there is no connection to %s",
+			connected, connected+len(missing), strings.Join(urls, ", "))
+	case p.o.Leader() == 0:
+		return "it waits until the members have elected a leader"
+	}
+	return "it waits until the cluster has stored its name and client URLs"
+}
+
+// unmoved returns why the others may not call this member if Options.KeepPeerURLs keeps it from moving, or "".
+func (p *Place) unmoved() string {
+	me, own := p.parts.Members.Get(p.id), p.advertised.Load().peer
+	if !p.o.KeepPeerURLs || me == nil || len(own) == 0 || slices.ContainsFunc(own, func(u string) bool { return slices.Contains(me.PeerURLs, u) }) {
+		return ""
+	}
+	return fmt.Sprintf("it waits for a leader: it advertises %s, but with --keep-peer-urls the others call only its stored address %s; "+
+		"if it has moved and is no copy, use coordd member update", strings.Join(own, ", "), strings.Join(me.PeerURLs, ", "))
+}
+
+// Aside returns why this member stands aside, or "" if it does not. Every request calls it.
+func (p *Place) Aside() string {
+	if verdict, reason := p.Keeper.Verdict(); verdict == standing.Aside {
+		return reason
+	}
+	return ""
+}
