@@ -74,7 +74,7 @@
 //
 // # Goroutines
 //
-// docs/architecture.md lists the goroutines that Open starts. Close waits for all, except that of a lull (lull.go).
+// docs/architecture.md lists the goroutines that Open starts. Close waits for all.
 //
 // # Locks
 //

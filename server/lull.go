@@ -1,6 +1,9 @@
 package server
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // lullsPerTimeout is the number of the longest lulls that fit into the timeout of a request.
 const lullsPerTimeout = 8
@@ -14,25 +17,28 @@ type lull struct {
 }
 
 // lullSince returns a channel that is closed when the progress is no longer seen, when this member is withdrawn or
-// stops, and long before a new request times out.
-func (p *proposer) lullSince(seen *appliedTerm) <-chan struct{} {
-	if seen != p.applied.Load() {
-		return seen.next
-	}
+// stops, and long before a new request times out. It returns false if there is no such lull.
+func (p *proposer) lullSince(seen *appliedTerm) (<-chan struct{}, bool) {
 	if l := p.lull.Load(); l != nil && l.seen == seen {
-		return l.over
+		return l.over, true
 	}
-	l, withdrawn := &lull{seen, make(chan struct{})}, p.withdrawal.Wakeup()
-	p.lull.Store(l)
-	go func() {
+	return nil, false
+}
+
+// runLulls begins one lull after the other, until ctx ends. Without it, each request watches for all events itself.
+func (p *proposer) runLulls(ctx context.Context) error {
+	tick := time.NewTicker(p.timeout / lullsPerTimeout)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		l, withdrawn := &lull{p.applied.Load(), make(chan struct{})}, p.withdrawal.Wakeup()
+		p.lull.Store(l)
 		select {
-		case <-seen.next:
+		case <-l.seen.next:
 		case <-withdrawn:
-		case <-p.ending:
-		case <-time.After(p.timeout / lullsPerTimeout):
+		case <-tick.C:
+		case <-ctx.Done():
 		}
-		p.lull.CompareAndSwap(l, nil)
 		close(l.over)
-	}()
-	return l.over
+	}
+	return nil
 }

@@ -42,6 +42,13 @@ func TestRequestsInLull(t *testing.T) {
 					timeout: timeout, timedOut: func(time.Time) error { return errs.ErrTimeout }, ending: ending,
 				}
 				p.advance(appliedTerm{})
+				running, stop := context.WithCancel(t.Context())
+				defer stop()
+				go func() { _ = p.runLulls(running) }()
+				synctest.Wait()
+				if _, ok := p.lullSince(p.applied.Load()); !ok {
+					t.Fatal("there is no lull")
+				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				want := map[string]error{"stop": errs.ErrStopped, "withdrawal": errs.Refusal(aside.Withdrawn()), "cancel": context.Canceled}[event]
@@ -62,6 +69,7 @@ func TestRequestsInLull(t *testing.T) {
 				time.Sleep(after)
 				switch event {
 				case "stop":
+					stop()
 					close(ending)
 				case "withdrawal":
 					state.Store(aside)

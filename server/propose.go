@@ -43,7 +43,7 @@ type proposer struct {
 	waits    *wait.Wait[apply.Result]
 	limited  sync.Map // request id -> context of its caller, if that carries a budget share
 	applied  atomic.Pointer[appliedTerm]
-	lull     atomic.Pointer[lull] // the present one, or nil
+	lull     atomic.Pointer[lull] // the last one, or nil
 	metrics  *metrics
 	maxBytes int
 	timeout  time.Duration
@@ -204,12 +204,14 @@ func (w *proposed) wait(ctx context.Context) (any, error) {
 	w.metrics.proposalsPending.Inc()
 	defer w.metrics.proposalsPending.Dec()
 	begin := time.Now()
-	select {
-	case r := <-w.result:
-		w.applying = r.Begin
-		return r.Response, r.Err
-	case <-ctx.Done():
-	case <-w.lullSince(w.seen):
+	if over, ok := w.lullSince(w.seen); ok {
+		select {
+		case r := <-w.result:
+			w.applying = r.Begin
+			return r.Response, r.Err
+		case <-ctx.Done():
+		case <-over:
+		}
 	}
 	timeout := time.NewTimer(w.timeout - time.Since(begin))
 	defer timeout.Stop()
