@@ -209,8 +209,10 @@ func (n *Node) applyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 
 // compact does the part of Compact that belongs to the drive loop. It returns the index up to which
 // the WAL can be released, or 0 if there is nothing to release.
-func (n *Node) compact(index uint64) uint64 {
-	index = n.mem.catchUp(min(index, n.loop.applied), n.cfg)
+func (n *Node) compact(index, catchUpBytes uint64) uint64 {
+	cfg := n.cfg
+	cfg.CatchUpBytes = min(cfg.CatchUpBytes, catchUpBytes)
+	index = n.mem.catchUp(min(index, n.loop.applied), cfg)
 	if index == 0 {
 		return 0
 	}

@@ -265,9 +265,12 @@ func (n *Node) ApplyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 // down, within Config.CatchUpEntries and CatchUpBytes, and those for members that are catching up or
 // receive a snapshot, within SnapshotBytes. Compact waits for the drive loop and deletes files. An error
 // of the WAL also ends Run.
-func (n *Node) Compact(index uint64) error {
+func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg.CatchUpBytes) }
+
+// CompactWithin is Compact for a nearly full disk. It keeps at most catchUpBytes for members that are down.
+func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
 	var release uint64
-	if err := n.wait(context.Background(), func() { release = n.compact(index) }); err != nil {
+	if err := n.wait(context.Background(), func() { release = n.compact(index, catchUpBytes) }); err != nil {
 		return err
 	}
 	if release == 0 {
