@@ -65,6 +65,7 @@ type Backend struct {
 	sum     contentSum    // of the file; belongs to the committer
 	mark    uint64        // of the file, or 0; belongs to the committer
 	defrag  *defrag
+	trims   trimming
 
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
 	index     indexFile
@@ -103,6 +104,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		path: path, o: o, active: newBatch(0),
 		window: window{member: o.Member},
 		jobs:   make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}), defrag: newDefrag(),
+		trims: trimming{calls: make(chan chan<- struct{})},
 	}
 	defer func() {
 		if err != nil {
@@ -115,6 +117,10 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	}
 	if err == nil && !o.ReadOnly {
 		err = removeCopy(path)
+	}
+	// A killed process may have left its last commit in memory only. Trims and the release of the WAL rely on it.
+	if err == nil && !o.ReadOnly && size > 0 {
+		err = syncFile(f, o.NoSync)
 	}
 	if err != nil {
 		_ = f.Close() // the first error is the one to report
@@ -224,6 +230,7 @@ func (b *Backend) load() error {
 	}
 	b.state.Store(&state{file: file})
 	b.measure(file.tx)
+	b.trims.freed = b.total.Load()
 	pos, err := readPosition(file.tx)
 	if err != nil {
 		file.release()

@@ -39,6 +39,7 @@ func (b *Backend) commitLoop() {
 			}
 			b.awaitReplaced(t)
 			for rest := t; rest != nil && b.Err() == nil; {
+				b.makeRoom(rest)
 				var part *batch
 				part, rest = b.divide(rest)
 				if b.commit(part); rest != nil && b.Err() == nil { // bbolt reuses pages only from the second commit on
@@ -48,6 +49,9 @@ func (b *Backend) commitLoop() {
 			close(t.done)
 		case c := <-b.defrag.copies:
 			c.done <- b.replaceFile(c)
+		case done := <-b.trims.calls:
+			b.trim()
+			close(done)
 		}
 	}
 }
@@ -233,6 +237,7 @@ func (b *Backend) measure(tx *bbolt.Tx) {
 	db := b.db.Load()
 	stats := db.Stats()
 	free := int64(stats.FreePageN+stats.PendingPageN) * int64(db.Info().PageSize)
+	b.trims.freed += int64(stats.PendingPageN) * int64(db.pageSize)
 	b.total.Store(total)
 	b.inUse.Store(max(total-free, 0))
 	b.mapped = max(b.mapped, mapSize(total))

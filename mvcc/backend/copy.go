@@ -75,14 +75,17 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 		return nil, err
 	}
 	c = &fileCopy{log: new(changeLog), done: make(chan error, 1), room: b.checkSpace, mapped: mapSize(max(int64(b.o.InitialMmap), 4*used))}
-	err = b.db.Load().View(func(tx *bbolt.Tx) error {
-		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
-			if string(name) != BucketKey.String() {
-				c.buckets = append(c.buckets, bytes.Clone(name))
-			}
-			return nil
-		})
+	db, tx, err := b.beginRead()
+	if err != nil {
+		return nil, err
+	}
+	err = tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
+		if string(name) != BucketKey.String() {
+			c.buckets = append(c.buckets, bytes.Clone(name))
+		}
+		return nil
 	})
+	db.end(tx)
 	if err != nil {
 		return nil, err
 	}

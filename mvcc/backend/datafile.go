@@ -50,6 +50,13 @@ func (f *dataFile) end(tx *bbolt.Tx) {
 	f.leave()
 }
 
+// openReads returns the number of read transactions, including those that are beginning or ending.
+func (f *dataFile) openReads() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.reads
+}
+
 func (f *dataFile) leave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -64,6 +64,17 @@
 // old file is closed. Whoever replaces the file at the backend's path must call [Backend.StopDefragment]
 // before, or the copy would replace the newer file.
 //
+// # Trimming
+//
+// A defragmentation needs space for a copy. On a nearly full disk, a trim returns the space of free pages
+// without one: it replaces them by holes, and bbolt uses them again as before. So the file takes no more space
+// than its live data, however scattered the free pages are. The committer trims before a commit that may not
+// fit, and for [Backend.Trim].
+//
+// A trim runs between two commits, when the last commit is durable and no reader of an earlier one is left. Then
+// nothing refers to the free pages, and the next commit could overwrite each of them. All read transactions of
+// an open backend must therefore begin with dataFile.begin, which counts them.
+//
 // # The saved index and unchecked leaves
 //
 // A saved index is a file beside the data file, with the index of package mvcc (saved.go). The mark in the

@@ -1,0 +1,172 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+const (
+	// leafCopies is the space, in bytes, that a commit may need for copies of leaves with the largest rows.
+	leafCopies = 10 << 20
+	// A trim reads the header of each page. So it must be able to gain minTrim bytes, and the free space of the
+	// disk divided by trimFraction.
+	minTrim      = 64 << 10
+	trimFraction = 8
+	// ampleSpace is the free space, in bytes, at which a trim stops. The remaining free pages stay with the file.
+	ampleSpace = 256 << 20
+	// holesPerLook is the number of holes that a trim makes between two looks at the free space.
+	holesPerLook = 256
+	// trimPatience is how long a trim waits for the readers of earlier commits.
+	trimPatience = 200 * time.Millisecond
+)
+
+// trimming is the state of trims. Except for calls, it belongs to the committer.
+type trimming struct {
+	calls chan chan<- struct{} // the committer closes each channel after a trim
+	freed int64                // upper bound of the bytes in free pages that are not holes
+	off   bool                 // a trim has failed, for example because the file system has no holes
+}
+
+// Trim returns the space of free pages to the file system, see the package comment. It does nothing if that would
+// gain little, if readers still need the pages, or if the file system cannot make holes. The error is that of ctx.
+// Any goroutine.
+func (b *Backend) Trim(ctx context.Context) error {
+	done := make(chan struct{})
+	select {
+	case b.trims.calls <- done:
+	case <-b.stopped:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Holes returns the bytes of the file, up to the total of [Backend.Size], that take no space on the disk. It
+// returns 0 if that is unknown. It may wait for the disk.
+func (b *Backend) Holes() int64 {
+	total := b.total.Load()
+	if taken, ok := diskUse(b.path); ok {
+		return max(total-taken, 0)
+	}
+	return 0
+}
+
+// freeSpace returns the free space of the disk, in bytes. A disk that does not report it counts as ample.
+func (b *Backend) freeSpace() int64 {
+	free, err := b.o.FreeSpace(filepath.Dir(b.path))
+	if err != nil {
+		return ampleSpace
+	}
+	return free
+}
+
+// makeRoom trims the file if the disk may be too full for t. The free pages may be too scattered for its rows.
+func (b *Backend) makeRoom(t *batch) {
+	if b.freeSpace() < 2*int64(t.bytes)+min(b.total.Load(), leafCopies) {
+		b.trim()
+	}
+}
+
+// trim implements Trim. The committer calls it, so there is no commit in progress.
+func (b *Backend) trim() {
+	total, used := b.Size()
+	if b.trims.off || b.o.ReadOnly || b.o.Mlock || b.Err() != nil { // mlock reads the holes, which fills them on tmpfs
+		return
+	}
+	if free := b.freeSpace(); free >= ampleSpace || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
+		return
+	}
+	db := b.db.Load()
+	for end := time.Now().Add(trimPatience); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
+		if time.Now().After(end) {
+			return
+		}
+	}
+	err := b.punchFreePages(db)
+	if errors.Is(err, errDamaged) {
+		b.failDamaged(err)
+	} else if err != nil {
+		b.trims.off = true
+		b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; only a defragmentation can",
+			zap.String("path", b.path), zap.Error(err))
+	}
+}
+
+// punchFreePages replaces the pages that the last commit does not use by holes. No reader of an earlier commit may
+// be left.
+func (b *Backend) punchFreePages(db *dataFile) error {
+	info, err := db.file.Stat()
+	if err != nil {
+		return err
+	}
+	// A failed commit may have left pages after the last one. This also tests the file system, before the long check.
+	total := b.total.Load()
+	if err := punchHole(db.file, total, max(info.Size()-total, 1)); err != nil {
+		return err
+	}
+	used, err := usedPages(db)
+	if err != nil {
+		return err
+	}
+	size := int64(db.pageSize)
+	for holes, id := 0, 2; id < len(used); id++ {
+		first := id
+		for id < len(used) && !used[id] {
+			id++
+		}
+		if id == first {
+			continue
+		}
+		if err := punchHole(db.file, int64(first)*size, int64(id-first)*size); err != nil {
+			return fmt.Errorf("pages %d to %d: %w", first, id-1, err)
+		}
+		if holes++; holes%holesPerLook == 0 && b.freeSpace() >= ampleSpace {
+			return nil
+		}
+	}
+	b.trims.freed = 0
+	return nil
+}
+
+// usedPages checks all pages of the last commit, and reports for each whether it is in use. It does not use a
+// survey, because a wrong result destroys data.
+func usedPages(db *dataFile) ([]bool, error) {
+	tx, err := db.begin()
+	if err != nil {
+		return nil, err
+	}
+	defer db.end(tx)
+	data, unmap, err := mapFile(db.file, tx.Size())
+	if err != nil {
+		return nil, err
+	}
+	defer unmap()
+	c := &checker{data: data, ahead: newReadAhead(data)}
+	err = guard(func() error {
+		root, freelist, err := c.meta()
+		if err != nil {
+			return err
+		}
+		if native.Uint64(c.record[48:]) != uint64(tx.ID()) {
+			return damaged("the meta page of its last commit is not valid")
+		}
+		if freelist != noFreelist {
+			if _, err := c.page(freelist); err != nil {
+				return err
+			}
+		}
+		return c.bucket(root)
+	})
+	return c.seen, err
+}

@@ -1,0 +1,104 @@
+package backend
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// tight returns options for a disk with the given free space. It skips the test if the file system has no holes.
+func tight(t *testing.T, free *atomic.Int64) Options {
+	f, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	must(t, err)
+	if err := errors.Join(punchHole(f, 0, 1), f.Close()); err != nil {
+		t.Skipf("the file system has no holes: %v", err)
+	}
+	o := quick()
+	o.FreeSpace = func(string) (int64, error) { return free.Load(), nil }
+	return o
+}
+
+// A trim returns the free pages, but not on a disk with space, and not while a reader needs them.
+func TestTrim(t *testing.T) {
+	var free atomic.Int64
+	free.Store(ampleSpace)
+	b := open(t, newPath(t), tight(t, &free))
+	var gone []RowID
+	for main := int64(1); main <= 200; main++ {
+		if b.AppendRow(rev(main), false, bytes.Repeat([]byte{byte(main)}, 20_000)); main/10%2 == 0 {
+			gone = append(gone, RowID{Revision: rev(main)})
+		}
+	}
+	must(t, advance(b))
+	all, reader := contents(t, b.View()), b.View()
+	b.DeleteRows(gone)
+	must(t, advance(b))
+	want := contents(t, b.View())
+
+	free.Store(0)
+	must(t, b.Trim(t.Context()))
+	expect(t, contents(t, reader), all...)
+	free.Store(ampleSpace)
+	if must(t, b.Trim(t.Context())); b.Holes() > 0 {
+		t.Errorf("%d bytes of holes on a disk with space", b.Holes())
+	}
+	free.Store(0)
+	must(t, advance(b)) // trims by itself
+	if total, used := b.Size(); b.Holes() < (total-used)*9/10 {
+		t.Errorf("%d of %d free bytes are holes", b.Holes(), total-used)
+	}
+	expect(t, contents(t, b.View()), want...)
+}
+
+// After any history, trims keep all rows and the freelist, also while leaves are unchecked.
+func TestTrimKeepsPagesInUse(t *testing.T) {
+	var free atomic.Int64
+	o, trimmed := tight(t, &free), 0
+	rapid.Check(t, func(r *rapid.T) {
+		path := newPath(t)
+		free.Store(1 << 40)
+		b := open(t, path, o)
+		defer func() { _ = b.Close() }()
+		var ids []RowID
+		for range rapid.IntRange(3, 12).Draw(r, "steps") {
+			switch rapid.IntRange(0, 3).Draw(r, "step") {
+			case 0, 1:
+				size := rapid.SampledFrom([]int{900, 3000, 40_000}).Draw(r, "size")
+				for range 200_000 / size {
+					ids = append(ids, RowID{Revision: rev(int64(len(ids) + 1))})
+					b.AppendRow(rev(int64(len(ids))), false, bytes.Repeat([]byte{'a' + byte(len(ids)%26)}, size))
+				}
+			case 2:
+				every := rapid.IntRange(1, 4).Draw(r, "every")
+				for i := rapid.IntRange(0, len(ids)).Draw(r, "from"); i < len(ids)-1; i += every {
+					b.DeleteRows(ids[i : i+1])
+				}
+			case 3:
+				must(r, b.Check(t.Context(), nil))
+				saveIndex(r, b, "index")
+				must(r, b.Close())
+				b = open(t, path, o)
+			}
+			must(r, advance(b))
+			if rapid.Bool().Draw(r, "trim") {
+				free.Store(0)
+				must(r, b.Trim(t.Context()))
+				free.Store(1 << 40)
+				trimmed += int(min(b.Holes(), 1))
+			}
+		}
+		must(r, advance(b))
+		s, err := b.Snapshot()
+		must(r, err)
+		must(r, errors.Join(s.Verify(t.Context(), nil), s.Close(), b.Close())) // compares the rows with their checksum
+		b = open(t, path, Options{NoSync: true})
+	})
+	if trimmed == 0 {
+		t.Fatal("no trim has made a hole")
+	}
+}
