@@ -82,6 +82,8 @@ type File interface {
 	Path() string
 	Position() backend.Position
 	Size() (total, inUse int64)
+	Holes() int64
+	Trim(ctx context.Context) error
 	OpenReads() int
 	Copied() uint64
 	Check(ctx context.Context, pauses *schedule.Pauses) error
