@@ -68,6 +68,27 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 	return res, err
 }
 
+// KeyBytes returns the number of keys in an interval at the current revision, and the sum of their lengths. end has
+// the same meaning as for Range. KeyBytes reads only the index. Any goroutine.
+func (s *Store) KeyBytes(key, end []byte) (keys, bytes int64) {
+	tree := s.state.Load().index
+	if len(end) == 0 {
+		if e := tree.Get(key); e == nil || !e.Live() {
+			return 0, 0
+		}
+		return 1, int64(len(key))
+	}
+	open := len(end) == 1 && end[0] == 0
+	it := tree.Seek(key)
+	for {
+		e, _ := it.Next()
+		if e == nil || !open && e.Key() >= string(end) {
+			return keys, bytes
+		}
+		keys, bytes = keys+1, bytes+int64(len(e.Key()))
+	}
+}
+
 // read carries out Range at the revision r.at.
 func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) error) (RangeResult, error) {
 	res := RangeResult{Rev: r.rev}
