@@ -8,11 +8,15 @@ import (
 	"github.com/coordd/coordd/server/internal/space"
 )
 
-// newQuota returns the part that enforces the quota.
+// startSpace is the free space, in bytes, below which a start may fail to write the WAL or the data file.
+const startSpace = 8 << 20
+
+// newQuota returns the part that enforces the quota. On a nearly full disk, it makes room for the start.
 func (n *Node) newQuota() *space.Quota {
+	n.releaseAtStart()
 	return &space.Quota{
 		Data: n.data, Bytes: n.cfg.QuotaBytes, MaxRequestBytes: n.cfg.MaxRequestBytes, Alarm: n.Alarm,
-		Reserve:    space.NewReserve(n.data, n.settleWrites),
+		Reserve:    space.NewReserve(n.data, spaceMember{n}, n.cfg.requestTimeout()),
 		Defragment: func(ctx context.Context) error { return n.Defragment(ctx) },
 		Leads:      leaderView{n}.IsSelf,
 		Connected:  func(id uint64) bool { return !n.transport.ActiveSince(id).IsZero() },
@@ -20,16 +24,36 @@ func (n *Node) newQuota() *space.Quota {
 	}
 }
 
-// settleWrites waits until the requests that this member has proposed are in its data file.
-func (n *Node) settleWrites(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.cfg.requestTimeout())
-	defer cancel()
-	// This entry changes nothing, and follows those requests in the Raft log.
-	if _, err := n.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_GET}); err != nil {
-		return err
+// releaseAtStart releases all entries that are in the data file if the disk with the WAL is too full for a start.
+func (n *Node) releaseAtStart() {
+	if free, err := (spaceMember{n}).WALFree(); err == nil && free < startSpace {
+		_ = n.store.Log.Release(n.data.File().Position().Index) // the next write reports a disk that is still full
 	}
-	return n.applier.Flush(ctx)
 }
+
+// spaceMember implements [space.Member].
+type spaceMember struct{ n *Node }
+
+// AwaitProposed proposes entries that change nothing. The first one may overtake a request that has just been
+// admitted. That request is proposed while the first entry is replicated, so the second one follows it.
+func (m spaceMember) AwaitProposed(ctx context.Context) error {
+	for range 2 {
+		if _, err := m.n.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_GET}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m spaceMember) Flush(ctx context.Context) error { return m.n.applier.Flush(ctx) }
+
+func (m spaceMember) WaitCompacted(ctx context.Context) error { return m.n.applier.WaitCompacted(ctx) }
+
+func (m spaceMember) ReleaseWAL(keep int64) error {
+	return proposeErr(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
+}
+
+func (m spaceMember) WALFree() (int64, error) { return m.n.cfg.FS.Free(m.n.cfg.dir().WALDir()) }
 
 // defragmenter gives a Node its method Defragment.
 type defragmenter struct{ defrag *space.Defragmenter }

@@ -1,15 +1,28 @@
 // Package space keeps a member's data file within its quota and its disk, and returns free pages to the file system.
 //
-// Deletions and compactions are the way out of a full disk, but they need space themselves: in the WAL, for
-// tombstones, and for copies of the pages that they change. So a member refuses other writes while it still has that
-// space, with the same alarm NOSPACE as at its quota.
+// A committed request must be written, also after each restart. So a member decides before it proposes a request
+// whether the request fits. Deletions and compactions are the way out of a full disk, but they need space
+// themselves: in the WAL, for tombstones, and for copies of the pages that they change.
 //
 // # Terms
 //
-//   - The reserve is that space. It is a number and not a file, so a small store stays small.
-//   - The room is what writes may use: the free space of the disk and most free pages of the file, less the reserve.
-//   - The credit is the part of the room that this member may give to requests before it measures again. Requests use
-//     the disk only some time after their admission, so a burst could otherwise pass the reserve.
+//   - The reserve is the space at which the member refuses values and leases, with the same alarm NOSPACE as at its
+//     quota. It is a number and not a file, so a small store stays small.
+//   - The floor is the space at which it also refuses tombstones: of deletions, transactions, and leases that are
+//     revoked or expire. It is half of the reserve, and is left to compactions, which are never refused.
+//   - The room is what values may use: the free space of the disk and most free pages of the file, less the reserve.
+//   - The credit is the part of the room, or of the space above the floor, that this member may give to requests
+//     before it measures again. Requests use the disk only some time after their admission, so a burst could
+//     otherwise pass any threshold, and use up a ballast file as well.
+//
+// # Why there is a way out
+//
+// Tombstones stop at the floor, so a compaction fits. It frees the tombstones and the rows of the deleted keys, so
+// the next deletion has at least as much space. If no history is left and the disk is still near the floor or below
+// it, the floor is lowered to three quarters of the usable space. So some keys can always be deleted.
+//
+// On a nearly full disk, the member also releases the WAL early and trims the data file (package backend). If the
+// file system cannot do that, the member defragments the file as soon as the copy fits.
 //
 // Three other parts leave the reserve alone. The WAL makes smaller segments on a nearly full disk, the committer
 // divides large removals, and copies of the data file are made only if vfs.CheckSpace allows them.

@@ -3,6 +3,7 @@ package space
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,8 @@ const (
 	tightInterval = 50 * time.Millisecond
 	// defragPause is the pause after a defragmentation that has not made enough room.
 	defragPause = 10 * time.Second
+	// warnPause is the shortest time between two warnings about refused deletions.
+	warnPause = 10 * time.Second
 )
 
 // Quota enforces the quota of this member's data file. Only live data counts. The file reuses the
@@ -45,21 +48,24 @@ type Quota struct {
 	Interval        time.Duration // between two checks whether an alarm can be cleared; 0 = 1 s
 	Logger          *zap.Logger
 
-	raising atomic.Int32 // number of calls of raise; the first one logs
+	raising atomic.Int32              // number of calls of raise; the first one logs
+	warned  atomic.Pointer[time.Time] // time of the last warning about a refusal, or nil
 }
 
 // Admit returns ErrNoSpace if there is no space for a request that adds cost bytes, and raises the
-// alarm. While the alarm is active, requests are refused when they are applied.
+// alarm. While the alarm is active, requests are refused when they are applied. Admit returns
+// another error if the disk has no space for the tombstones of the request.
 //
 // A request that is too large gets ErrRequestTooLarge even if there is no space. So its error does
 // not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
 // first.
 func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
-	if err := q.Reserve.admitDeletions(ctx, r); err != nil || cost == 0 {
-		return err
-	}
-	if !q.reached(float64(q.Bytes - cost)) {
-		if ok, err := q.Reserve.spend(ctx, cost); ok || err != nil {
+	if cost == 0 || !q.reached(float64(q.Bytes-cost)) {
+		err := q.Reserve.admit(ctx, cost, r)
+		if _, refused := err.(refusal); refused {
+			q.warn(err)
+		}
+		if !errors.Is(err, errs.ErrNoSpace) {
 			return err
 		}
 	}
@@ -68,6 +74,14 @@ func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int
 	}
 	q.raise(ctx)
 	return errs.ErrNoSpace
+}
+
+// warn logs a refusal. No client learns of it if the request ends an expired lease.
+func (q *Quota) warn(err error) {
+	now, last := time.Now(), q.warned.Load()
+	if (last == nil || now.Sub(*last) >= warnPause) && q.warned.CompareAndSwap(last, &now) {
+		q.Logger.Warn("the disk is too full for a deletion; leases with keys may outlast their TTL", zap.Error(err))
+	}
 }
 
 // raise raises this member's alarm unless it is active.
@@ -109,10 +123,12 @@ func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmReque
 // there is enough space again, until ctx ends.
 func (q *Quota) Run(ctx context.Context) error {
 	var futile time.Time // end of the last defragmentation that has left the disk crowded
+	var raised time.Time // end of the last attempt to raise the alarm
 	for backoff.Sleep(ctx, q.pause()) == nil {
-		u := q.Reserve.measure()
-		if q.Reserve.short.Load() {
+		u, _ := q.Reserve.reclaim(ctx) // other parts report a failed disk
+		if q.Reserve.short.Load() && time.Since(raised) >= q.interval() {
 			q.raise(ctx)
+			raised = time.Now()
 		}
 		if u.crowded() && u.defragHelps() && time.Since(futile) >= defragPause {
 			_ = q.Defragment(ctx) // it has logged its error
@@ -137,11 +153,13 @@ func (q *Quota) Run(ctx context.Context) error {
 
 // pause returns the time until the next measurement.
 func (q *Quota) pause() time.Duration {
-	if !q.Reserve.short.Load() && q.Reserve.last.Load().room() < tightRoom {
+	if u := q.Reserve.last.Load(); min(u.room(), u.walFree) < tightRoom {
 		return tightInterval
 	}
-	return cmp.Or(q.Interval, time.Second)
+	return q.interval()
 }
+
+func (q *Quota) interval() time.Duration { return cmp.Or(q.Interval, time.Second) }
 
 // responsible reports whether this member clears the alarm of a member. Alarms of members that do not exist
 // were raised by a client, who must clear them.

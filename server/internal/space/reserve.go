@@ -6,125 +6,214 @@ import (
 	"math"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
-const (
-	// minReserve is enough to rewrite a page with several of the largest values.
-	minReserve = 8 << 20
-	// scattered is the part of the free pages that gives no room. A page with large values needs megabytes in one
-	// piece, and the pages that the last two commits have freed cannot be used yet.
-	scattered = 2 * minReserve
-	// minCredit limits how often requests wait for the data file.
-	minCredit = 256 << 10
-	// amplification is the space that a byte of a request may take: in the WAL, in the data file, and in free pages.
-	amplification = 3
-)
+// unknown is the size of a disk that does not report one. Such a disk has no limit.
+const unknown = math.MaxInt64 / 2
 
-// usage is one measurement of the disk and the data file, in bytes.
-type usage struct {
-	free, capacity int64 // of the disk
-	total, inUse   int64 // of the data file
-	voters         int
+// Member is the member whose files a Reserve measures. Any goroutine may call its methods.
+type Member interface {
+	// AwaitProposed waits until this member has applied the requests that it had admitted before the call.
+	AwaitProposed(ctx context.Context) error
+	// Flush waits until everything that was applied before the call is in the data file.
+	Flush(ctx context.Context) error
+	// WaitCompacted is Flush, but first waits until the last compaction has removed its rows.
+	WaitCompacted(ctx context.Context) error
+	// ReleaseWAL releases the entries that are in the data file, but keeps some bytes for members that are down.
+	ReleaseWAL(keep int64) error
+	// WALFree returns the free space of the disk with the WAL, in bytes.
+	WALFree() (int64, error)
 }
 
-// reserve returns the reserve. Each voter may admit a large request or two beyond its credit.
-func (u usage) reserve() int64 {
-	return max(vfs.Reserve(u.inUse), min(int64(1+u.voters)*minReserve, u.capacity/3))
-}
-
-// usable returns the space for new pages.
-func (u usage) usable() int64 { return u.free + u.total - u.inUse }
-
-// room returns the room, which is negative if the reserve is incomplete. A quarter of it must be outside of
-// the data file, because the WAL cannot use free pages.
-func (u usage) room() int64 {
-	return min(max(u.usable()-scattered, u.free)-u.reserve(), u.free-u.reserve()/4)
-}
-
-// lack returns the space that a member needs to end its shortage. The margin keeps the alarm from flapping.
-func (u usage) lack() int64 { return u.reserve()/16 - u.room() }
-
-// keepsReserve reports whether the reserve is worth an alarm. It is not if other files have filled the disk: a
-// compaction gains little then, and the alarm would stop a majority that can continue without this member.
-func (u usage) keepsReserve() bool {
-	return u.total >= u.capacity/16 || u.voters <= 2 && u.total >= minReserve
-}
-
-// credit returns this member's share of the room. The other voters admit requests, too.
-func (u usage) credit() int64 { return max(u.room()/int64(amplification*max(u.voters, 1)), minCredit) }
-
-// crowded reports whether the reserve depends on free pages. Other members may have more room and admit a burst,
-// for which the WAL of this one needs space outside of the data file.
-func (u usage) crowded() bool { return u.keepsReserve() && (u.free < u.reserve() || u.lack() > 0) }
-
-// defragHelps reports whether a defragmentation is possible and frees much.
-func (u usage) defragHelps() bool {
-	return u.total-u.inUse > max(u.total/4, minCredit) && u.free >= u.inUse+vfs.Reserve(u.inUse)
-}
-
-// Reserve measures the disk of the data file, see the package comment.
+// Reserve measures the disks of a member, and admits requests. See the package comment.
 type Reserve struct {
-	data   *replica.State
-	dir    string
-	settle func(ctx context.Context) error
+	data    *replica.State
+	member  Member
+	dir     string
+	timeout time.Duration // for each wait
 
-	turn   chan struct{} // contains a value while a request renews the credit
-	credit atomic.Int64
-	last   atomic.Pointer[usage]
-	short  atomic.Bool // the member refuses writes that need space
+	turn    chan struct{} // contains a value while a request renews the credit
+	spent   atomic.Int64  // bytes of admitted requests that may not be in the data file yet
+	lowered atomic.Int64  // see usage.lowered
+	last    atomic.Pointer[usage]
+	short   atomic.Bool // the member refuses writes that need space
 }
 
-// NewReserve returns the reserve of a member. settle waits until the requests that were proposed before the call are
-// in the data file.
-func NewReserve(data *replica.State, settle func(ctx context.Context) error) *Reserve {
-	r := &Reserve{data: data, dir: filepath.Dir(data.File().Path()), settle: settle, turn: make(chan struct{}, 1)}
-	r.credit.Store(r.measure().credit())
+// NewReserve returns the reserve of a member that has not started yet. It trims the data file on a crowded disk,
+// because the start needs space. timeout limits the wait of a request for its credit.
+func NewReserve(data *replica.State, m Member, timeout time.Duration) *Reserve {
+	r := &Reserve{data: data, member: m, dir: filepath.Dir(data.File().Path()), timeout: timeout, turn: make(chan struct{}, 1)}
+	if r.measure().crowded() {
+		_ = data.File().Trim(context.Background()) // fails only with its context
+		r.measure()
+	}
 	return r
 }
 
-// measure reads the usage, and lowers the credit to match it. A disk whose size is unknown has no limit.
+// measure reads the usage.
 func (r *Reserve) measure() usage {
-	u := usage{voters: len(r.data.Members().ConfState().GetVoters())}
-	u.total, u.inUse = r.data.File().Size()
+	file := r.data.File()
+	u := usage{voters: max(int64(len(r.data.Members().ConfState().GetVoters())), 1), holes: file.Holes()}
+	u.total, u.inUse = file.Size()
 	var err error
 	if u.free, u.capacity, err = vfs.DiskSize(r.dir); err != nil || u.capacity <= 0 {
-		u.free, u.capacity = math.MaxInt64/2, math.MaxInt64/2
+		u.free, u.capacity = unknown, unknown
 	}
+	if u.walFree, err = r.member.WALFree(); err != nil {
+		u.walFree = unknown
+	}
+	if was := r.lowered.Load(); was > 0 { // the floor rises again with the space
+		r.lowered.CompareAndSwap(was, max(was, u.lowestFloor()))
+	}
+	u.lowered = r.lowered.Load()
 	r.last.Store(&u)
 	r.short.Store(u.keepsReserve() && (u.room() < 0 || r.short.Load() && u.lack() > 0))
-	if excess := r.credit.Load() - u.credit(); excess > 0 {
-		r.credit.Add(-excess)
-	}
 	return u
 }
 
-// spend takes cost bytes from the credit, and renews the credit if there is none. It reports whether there is room.
-func (r *Reserve) spend(ctx context.Context, cost int64) (bool, error) {
-	decided := func() bool { return r.short.Load() || r.credit.Add(-cost) >= 0 }
-	if decided() {
-		return !r.short.Load(), nil
+// admit admits a request that adds cost bytes of values or leases. It returns errs.ErrNoSpace if only the reserve is
+// left for these, and a [refusal] if its tombstones would pass the floor.
+func (r *Reserve) admit(ctx context.Context, cost int64, req request) error {
+	d := r.demand(cost, req)
+	if decided, err := r.spend(d); decided {
+		return err
 	}
 	select {
 	case r.turn <- struct{}{}:
 	case <-ctx.Done():
-		return false, ctx.Err()
+		return ctx.Err()
 	}
 	defer func() { <-r.turn }()
-	if !decided() {
-		if err := r.settle(ctx); err != nil {
-			return false, err
-		}
-		r.credit.Store(r.measure().credit() - cost)
+	if decided, err := r.spend(d); decided {
+		return err
 	}
-	return !r.short.Load(), nil
+	limited, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	u, err := r.settle(limited)
+	if d = r.demand(cost, req); err == nil && d.tombstones > u.maxTombstones() {
+		u, err = r.awaitCompaction(limited)
+	}
+	switch {
+	case err != nil && ctx.Err() == nil && limited.Err() != nil:
+		return errs.ErrTimeout
+	case err != nil:
+		return err
+	case d.adds && r.short.Load():
+		return errs.ErrNoSpace
+	case d.tombstones > u.maxTombstones():
+		return newRefusal(req, d, u)
+	}
+	r.spent.Add(d.total())
+	return nil
+}
+
+// spend decides about a request if that needs no new measurement, and takes its demand from the credit.
+func (r *Reserve) spend(d demand) (decided bool, err error) {
+	if d.adds && r.short.Load() {
+		return true, errs.ErrNoSpace
+	}
+	credit := r.last.Load().credit(d)
+	for {
+		spent := r.spent.Load()
+		if spent+d.total() > credit {
+			return false, nil
+		}
+		if r.spent.CompareAndSwap(spent, spent+d.total()) {
+			return true, nil
+		}
+	}
+}
+
+// settle renews the credit: it waits until the admitted requests are in the data file, and measures. The caller must
+// have the turn.
+func (r *Reserve) settle(ctx context.Context) (usage, error) {
+	spent := r.spent.Load()
+	if spent > 0 {
+		if err := r.member.AwaitProposed(ctx); err != nil {
+			return usage{}, err
+		}
+	}
+	if err := r.member.Flush(ctx); err != nil {
+		return usage{}, err
+	}
+	u, err := r.reclaim(ctx)
+	r.spent.Add(-spent)
+	return u, err
+}
+
+// reclaim measures the usage. On a nearly full disk, it first frees the space that the WAL and the data file do
+// not need.
+func (r *Reserve) reclaim(ctx context.Context) (usage, error) {
+	u := r.measure()
+	if u.walFree < tightWAL/catchUpFraction { // entries that change nothing cause no commit by themselves
+		if err := r.member.Flush(ctx); err != nil {
+			return u, err
+		}
+	}
+	if u.walFree < tightWAL {
+		if err := r.member.ReleaseWAL(u.walFree / catchUpFraction); err != nil {
+			return u, err
+		}
+		u = r.measure()
+	}
+	if u.crowded() {
+		if err := r.data.File().Trim(ctx); err != nil {
+			return u, err
+		}
+		u = r.measure()
+	}
+	return u, nil
+}
+
+// awaitCompaction measures the usage after the last compaction and defragmentation have freed their space. If there
+// is no history left, only a deletion can help, so it lowers the floor.
+func (r *Reserve) awaitCompaction(ctx context.Context) (usage, error) {
+	compacted := r.data.CompactedRevision()
+	if err := r.member.WaitCompacted(ctx); err != nil {
+		return usage{}, err
+	}
+	select {
+	case <-r.data.File().Replaced():
+	case <-ctx.Done():
+		return usage{}, ctx.Err()
+	}
+	u, err := r.reclaim(ctx)
+	if err == nil && compacted == r.data.Revision() {
+		r.lowered.Store(u.lowestFloor())
+		u = r.measure()
+	}
+	return u, err
+}
+
+// refusal is the error for a request whose tombstones would leave no space for the compaction that removes them.
+type refusal struct{ error }
+
+// GRPCStatus returns the status for clients.
+func (e refusal) GRPCStatus() *status.Status { return status.Convert(e.error) }
+
+func newRefusal(req request, d demand, u usage) error {
+	what, next := "this deletion", "use smaller ranges"
+	if revoke, ok := req.(*rpcpb.LeaseRevokeRequest); ok {
+		what, next = fmt.Sprintf("the end of lease %016x", revoke.GetID()), "delete its keys in parts"
+	}
+	return refusal{status.Errorf(codes.FailedPrecondition,
+		"coordd: %s needs %d KB until the next compaction, but the disk can spare %d KB: compact the history and, if that is not enough, %s, "+
+			"or make room on the disk, at least %d MB",
+		what, (d.tombstones+1023)>>10, u.maxTombstones()>>10, next, vfs.Megabytes(2*u.voters*d.tombstones+u.floor()-u.usable()))}
 }
 
 // Disk returns the free and the whole space of the disk at the last measurement, or zeros if they are unknown.
 func (r *Reserve) Disk() (free, capacity int64) {
-	if u := r.last.Load(); u.capacity != math.MaxInt64/2 {
+	if u := r.last.Load(); u.capacity != unknown {
 		return u.free, u.capacity
 	}
 	return 0, 0

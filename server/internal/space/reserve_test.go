@@ -2,26 +2,59 @@ package space
 
 import "testing"
 
+const mb = 1 << 20
+
+// disk returns the usage of a disk that has the WAL, too.
+func disk(free, capacity, total, inUse, voters int64) usage {
+	return usage{free: free, walFree: free, capacity: capacity, total: total, inUse: inUse, voters: voters}
+}
+
 func TestWhoKeepsReserve(t *testing.T) {
-	const mb = 1 << 20
 	for name, x := range map[string]struct {
 		usage
 		short bool
 	}{
-		"history fills the disk":       {usage{100 * mb, 1000 * mb, 800 * mb, 800 * mb, 3}, true},
-		"after a compaction":           {usage{100 * mb, 1000 * mb, 800 * mb, 700 * mb, 3}, false},
-		"free pages, none for the WAL": {usage{mb, 1000 * mb, 800 * mb, 10 * mb, 3}, true},
-		"other files, one of three":    {usage{mb, 100_000 * mb, 800 * mb, 800 * mb, 3}, false},
-		"other files, the only member": {usage{mb, 100_000 * mb, 800 * mb, 800 * mb, 1}, true},
-		"scattered free pages":         {usage{8 * mb, 64 * mb, 33 * mb, 21 * mb, 1}, true},
-		"a small store":                {usage{2 * mb, 100_000 * mb, mb, mb, 1}, false},
-		"a small disk":                 {usage{5 * mb, 8 * mb, mb, mb, 1}, false},
+		"history fills the disk":       {disk(100*mb, 1000*mb, 800*mb, 800*mb, 3), true},
+		"after a compaction":           {disk(100*mb, 1000*mb, 800*mb, 700*mb, 3), false},
+		"free pages, none for the WAL": {disk(mb, 1000*mb, 800*mb, 10*mb, 3), true},
+		"other files, one of three":    {disk(mb, 100_000*mb, 800*mb, 800*mb, 3), false},
+		"other files, the only member": {disk(mb, 100_000*mb, 800*mb, 800*mb, 1), true},
+		"scattered free pages":         {disk(8*mb, 64*mb, 33*mb, 21*mb, 1), true},
+		"a small store":                {disk(2*mb, 100_000*mb, mb, mb, 1), false},
+		"a small disk":                 {disk(5*mb, 8*mb, mb, mb, 1), false},
 	} {
 		if got := x.keepsReserve() && x.room() < 0; got != x.short {
 			t.Errorf("%s: short is %t", name, got)
 		}
 		if x.free += max(x.lack(), 0); x.lack() > 0 || x.room() <= 0 {
 			t.Errorf("%s: the space that the message asks for is not enough", name)
+		}
+	}
+}
+
+func TestHolesAreNoRoom(t *testing.T) {
+	u := disk(100*mb, 1000*mb, 800*mb, 500*mb, 3)
+	trimmed := u
+	trimmed.holes = 300 * mb
+	if u.room() < 0 || trimmed.room() >= 0 {
+		t.Errorf("the room is %d MB with free pages, and %d MB with holes", u.room()/mb, trimmed.room()/mb)
+	}
+}
+
+// The credits of all voters leave the floor, and a member without history can delete something.
+func TestTombstonesLeaveFloor(t *testing.T) {
+	for _, voters := range []int64{1, 3, 5} {
+		for free := int64(mb); free < 400*mb; free += mb {
+			u := disk(free, 1000*mb, 600*mb, 600*mb, voters)
+			if all := amplification * voters * voters * u.credit(demand{tombstones: 1}); all > max(free-u.floor(), 0) {
+				t.Errorf("%+v: the credits take %d bytes", u, all)
+			}
+			if 2*u.maxTombstones() > max(free-u.floor(), 0) {
+				t.Errorf("%+v: one request takes %d bytes", u, u.maxTombstones())
+			}
+			if u.lowered = u.lowestFloor(); u.maxTombstones() < min(free/8, largestKey) || u.floor() < min(free/2, u.reserve()/2) {
+				t.Errorf("%+v: without history, a request may take %d bytes, and the floor is %d", u, u.maxTombstones(), u.floor())
+			}
 		}
 	}
 }

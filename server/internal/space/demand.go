@@ -1,0 +1,67 @@
+package space
+
+import (
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/mvcc"
+)
+
+const (
+	// tombstoneOverhead is the space of a tombstone besides its key, in bytes.
+	tombstoneOverhead = 48
+	// leasePage is the page that a grant or a revoke copies, in bytes. The ids of leases are random.
+	leasePage = 4 << 10
+)
+
+// request is a request that changes keys or leases.
+type request interface{ SizeVT() int }
+
+// demand is what a request needs of the disk, in bytes.
+type demand struct {
+	adds       bool  // the request stores values or a lease
+	bytes      int64 // besides tombstones
+	tombstones int64
+}
+
+func (d demand) total() int64 { return d.bytes + d.tombstones }
+
+// demand returns the demand of a request that adds cost bytes of values or leases.
+func (r *Reserve) demand(cost int64, req request) demand {
+	d := demand{adds: cost > 0, bytes: max(cost, int64(req.SizeVT()))} // each request takes space in the WAL
+	switch req.(type) {
+	case *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest:
+		d.bytes += leasePage
+	}
+	if !r.last.Load().fitsAllTombstones() {
+		d.tombstones = r.tombstones(req)
+	}
+	return d
+}
+
+// tombstones returns the most bytes that the deletions of a request add to the data file, as of the applied state.
+func (r *Reserve) tombstones(req any) (size int64) {
+	switch req := req.(type) {
+	case *rpcpb.TxnRequest:
+		if req != nil {
+			return max(r.tombstones(req.GetSuccess()), r.tombstones(req.GetFailure()))
+		}
+	case []*rpcpb.RequestOp:
+		for _, op := range req {
+			size += r.tombstones(op.GetRequestDeleteRange()) + r.tombstones(op.GetRequestTxn())
+		}
+	case *rpcpb.DeleteRangeRequest:
+		if req == nil {
+			return 0
+		}
+		_ = r.data.ReadKeys(func(s *mvcc.Store) error { // the request itself reports data that cannot be read
+			keys, bytes := s.KeyBytes(req.GetKey(), req.GetRangeEnd())
+			size = bytes + keys*tombstoneOverhead
+			return nil
+		})
+	case *rpcpb.LeaseRevokeRequest:
+		for _, key := range r.data.Leases().Keys(lease.ID(req.GetID())) {
+			size += int64(len(key)) + tombstoneOverhead
+		}
+	}
+	return size
+}

@@ -1,0 +1,95 @@
+package space
+
+import "github.com/coordd/coordd/pkg/vfs"
+
+const (
+	// minReserve is enough to rewrite a page with several of the largest values.
+	minReserve = 8 << 20
+	// scattered is the part of the free pages that gives no room. A page with large values needs megabytes in one
+	// piece, and the pages that the last two commits have freed cannot be used yet.
+	scattered = 2 * minReserve
+	// minCredit limits how often writes wait for the data file.
+	minCredit = 256 << 10
+	// amplification is the space that a byte of a request may take: in the WAL, in the data file, and in free pages.
+	amplification = 3
+	// largestKey is the size of a tombstone of the largest key that the default limit of requests allows, rounded up.
+	largestKey = 2 << 20
+	// tightWAL is the free space of the WAL's disk below which the WAL is released early. It then keeps that space
+	// divided by catchUpFraction for members that are down.
+	tightWAL        = 64 << 20
+	catchUpFraction = 4
+)
+
+// usage is one measurement of the disks and the data file, in bytes.
+type usage struct {
+	free, capacity int64 // of the disk with the data file
+	walFree        int64 // of the disk with the WAL, which is usually the same
+	total, inUse   int64 // of the data file
+	holes          int64 // free pages that take no space on the disk
+	lowered        int64 // the floor if it is lower than usual, or 0
+	voters         int64 // at least 1
+}
+
+// reserve returns the reserve. Each voter may admit a large request or two beyond its credit.
+func (u usage) reserve() int64 {
+	return max(vfs.Reserve(u.inUse), min((1+u.voters)*minReserve, u.capacity/3))
+}
+
+// floor returns the floor.
+func (u usage) floor() int64 {
+	switch {
+	case !u.keepsReserve():
+		return 0
+	case u.lowered > 0:
+		return min(u.lowered, u.reserve()/2)
+	}
+	return u.reserve() / 2
+}
+
+// lowestFloor returns the floor for a member without history, which leaves some space to deletions on any disk.
+func (u usage) lowestFloor() int64 { return u.usable() / 4 * 3 }
+
+// usable returns the space for new pages.
+func (u usage) usable() int64 { return u.free + max(u.total-u.holes-u.inUse-scattered, 0) }
+
+// room returns the room, which is negative if the reserve is incomplete. A quarter of the reserve must be outside of
+// the data file, because the WAL cannot use free pages.
+func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.reserve()/4) }
+
+// spare returns the space that tombstones may use.
+func (u usage) spare() int64 { return max(u.usable()-u.floor(), 0) }
+
+// lack returns the space that a member needs to end its shortage. The margin keeps the alarm from flapping.
+func (u usage) lack() int64 { return u.reserve()/16 - u.room() }
+
+// keepsReserve reports whether the reserve is worth an alarm. It is not if other files have filled the disk: a
+// compaction gains little then, and the alarm would stop a majority that can continue without this member.
+func (u usage) keepsReserve() bool {
+	return u.total >= u.capacity/16 || u.voters <= 2 && u.total >= minReserve
+}
+
+// credit returns this member's credit for requests like d. The other voters admit requests, too, and may store
+// them on the same disk.
+func (u usage) credit(d demand) int64 {
+	share := amplification * u.voters * u.voters
+	if d.tombstones > 0 && !d.adds {
+		return min(u.spare(), max(u.walFree, minCredit)) / share
+	}
+	return max(min(u.room(), u.walFree)/share, minCredit)
+}
+
+// maxTombstones returns the most bytes of tombstones in one request. Their pages may be half empty. The share of
+// each voter is large enough for any single key.
+func (u usage) maxTombstones() int64 { return max(u.spare()/2/u.voters, min(u.spare()/2, largestKey)) }
+
+// fitsAllTombstones reports whether the room is enough to delete all keys. No tombstone is larger than its row.
+func (u usage) fitsAllTombstones() bool { return u.room()/2/u.voters > u.inUse }
+
+// crowded reports whether the reserve depends on free pages. Other members may have more room and admit a burst,
+// for which the WAL of this one needs space outside of the data file.
+func (u usage) crowded() bool { return u.keepsReserve() && (u.free < u.reserve() || u.lack() > 0) }
+
+// defragHelps reports whether a defragmentation is possible and frees much.
+func (u usage) defragHelps() bool {
+	return u.total-u.inUse > max(u.total/4, minCredit) && u.free >= u.inUse+vfs.Reserve(u.inUse)
+}
