@@ -41,6 +41,11 @@ func (m leaseMember) Admit(ctx context.Context, cost int64, r *rpcpb.LeaseGrantR
 }
 
 func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
+	if revoke := r.GetLeaseRevoke(); revoke != nil {
+		if err := m.n.space.Admit(ctx, 0, revoke); err != nil {
+			return nil, err
+		}
+	}
 	return m.n.propose(ctx, r)
 }
 
