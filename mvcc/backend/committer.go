@@ -34,7 +34,7 @@ func (b *Backend) commitLoop() {
 			if !ok {
 				return
 			}
-			if len(t.removed) > 0 { // bbolt may read and move any leaf to remove a row
+			if len(t.removed) > 0 || b.freelistsPileUp() { // bbolt may read and move any leaf to remove a row
 				_ = b.Check(context.Background(), nil) // damage sets Err
 			}
 			b.awaitReplaced(t)

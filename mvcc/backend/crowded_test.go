@@ -1,6 +1,9 @@
 package backend
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+)
 
 // Commits of an unchecked file write lists of free pages. They must neither pile up behind an image, nor fill the disk.
 func TestUncheckedFileTakesNoSpace(t *testing.T) {
@@ -18,5 +21,45 @@ func TestUncheckedFileTakesNoSpace(t *testing.T) {
 	o.FreeSpace = func(string) (int64, error) { return 1000, nil }
 	if !open(t, withIndex(), o).Checked() {
 		t.Error("the saved index was used on a full disk")
+	}
+}
+
+// Behind a view, such as that of the checksum after a compaction, the lists would pile up at the end of the file.
+func TestFreelistsBehindViewAreBounded(t *testing.T) {
+	path := newPath(t)
+	b := open(t, path, quick())
+	const rows = 10_000 // two on a page
+	row := bytes.Repeat([]byte{'v'}, 1700)
+	var gone []RowID
+	for main := int64(1); main <= rows; main++ {
+		if b.AppendRow(rev(main), false, row); main/8%2 == 1 {
+			gone = append(gone, RowID{Revision: rev(main)})
+		}
+	}
+	must(t, advance(b))
+	b.DeleteRows(gone)
+	must(t, advance(b))
+	saveIndex(t, b, "index")
+	must(t, b.Close())
+
+	b = open(t, path, quick())
+	main := int64(rows)
+	grow := func() int64 {
+		before, _ := b.Size()
+		for range 400 {
+			main++
+			b.AppendRow(rev(main), false, []byte("small"))
+			must(t, advance(b))
+		}
+		after, _ := b.Size()
+		return after - before
+	}
+	if grow(); b.Checked() {
+		t.Fatal("commits without a reader have waited for the check")
+	}
+	v := b.View()
+	defer v.Release()
+	if grown := grow(); grown > minPile || !b.Checked() {
+		t.Errorf("small commits have added %d bytes; checked: %t", grown, b.Checked())
 	}
 }

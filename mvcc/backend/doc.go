@@ -89,6 +89,7 @@
 //
 //   - bbolt reads no unchecked leaf. Views check the leaves that they need. Whatever reads the whole file
 //     calls Check first. Commits write the freelist, or bbolt would read all leaves after a failed one.
+//   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls Check.
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
 //     has checked. A commit that removes rows calls Check first.
 //

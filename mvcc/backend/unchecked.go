@@ -16,6 +16,13 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
+// Freelists may pile up to the size of the file divided by pileFraction, or to minPile bytes if that is more. One
+// freelist has at most 1/512 of the file.
+const (
+	pileFraction = 64
+	minPile      = 4 << 20
+)
+
 // unchecked are the leaves of a file that was opened with a saved index. Most of them have not been
 // checked yet. No commit changes or frees such a leaf, so its check needs no transaction.
 type unchecked struct {
@@ -102,6 +109,17 @@ func (b *Backend) Check(ctx context.Context, pauses *schedule.Pauses) error {
 		return describe(b.path, err)
 	}
 	return err
+}
+
+// freelistsPileUp reports whether the commits of an unchecked file have left too many pages that a reader keeps
+// from being used again. Each of these commits writes the whole freelist. Committer only.
+func (b *Backend) freelistsPileUp() bool {
+	if b.Checked() {
+		return false
+	}
+	db := b.db.Load()
+	pending := int64(db.Stats().PendingPageN) * int64(db.pageSize)
+	return pending > min(max(b.total.Load()/pileFraction, minPile), b.freeSpace()/4)
 }
 
 // checkBucket is called before bbolt reads anywhere in a bucket.
