@@ -94,7 +94,8 @@
 //     has checked. A commit that removes rows calls Check first.
 //
 // A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails. The
-// same holds for damage that [Backend.WriteIndex] finds in its survey.
+// same holds for damage that [Backend.WriteIndex] finds. If a survey fails, the full check decides whether
+// the file is damaged. If it is not, Open continues without the saved index, and WriteIndex saves none.
 //
 // # Locks
 //

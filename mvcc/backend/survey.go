@@ -2,7 +2,10 @@ package backend
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math"
+	"strings"
 
 	"github.com/coordd/coordd/pkg/schedule"
 )
@@ -16,6 +19,10 @@ const maxHeight = 32
 // leaf is the distance to the next page in use. A survey skips a leaf whose room is one page, or
 // whose room is its known size. It checks all other leaves. So a page counts as free only after a
 // check of the page in use before it.
+//
+// A survey also relies on shapes that bbolt does not promise: each key of a branch is a row key, and
+// the first key of a branch equals that in its parent. So its failure proves no damage. Only the full
+// check does.
 type survey struct {
 	checker
 	rows   leaves
@@ -177,11 +184,27 @@ func (b *Backend) surveyNow(ctx context.Context, known leafSizes, pauses *schedu
 	s := &survey{checker: checker{data: data, pageSize: uint64(db.pageSize), ahead: newReadAhead(data), skipRows: true}}
 	s.unused = uint64(tx.Size()) / s.pageSize
 	s.seen = make([]bool, s.unused)
-	if err := guard(func() error { return s.bucket(uint64(tx.Cursor().Bucket().Root())) }); err != nil {
+	root := uint64(tx.Cursor().Bucket().Root())
+	if err := guard(func() error { return s.bucket(root) }); err != nil {
 		return nil, err
 	}
-	if err := s.surveyRows(ctx, s.rowsRoot, known, pauses); err != nil {
+	err = s.surveyRows(ctx, s.rowsRoot, known, pauses)
+	if errors.Is(err, errDamaged) {
+		return nil, s.confirm(root, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return s.rows.sizes(), nil
+}
+
+// confirm checks all pages below root after the survey has failed. It returns the damage that this check finds.
+// If there is none, only an assumption of the survey is wrong, and the error is not errDamaged.
+func (s *survey) confirm(root uint64, failure error) error {
+	c := checker{data: s.data, pageSize: s.pageSize, unused: s.unused, ahead: newReadAhead(s.data), seen: make([]bool, s.unused)}
+	if err := guard(func() error { return c.bucket(root) }); err != nil {
+		return err
+	}
+	return fmt.Errorf("its pages pass the full check, but not the survey (%s); a defragmentation may help",
+		strings.TrimPrefix(failure.Error(), errDamaged.Error()+": "))
 }
