@@ -21,8 +21,8 @@
 // the next deletion has at least as much space. If no history is left and the disk is still near the floor or below
 // it, the floor is lowered to three quarters of the usable space. So some keys can always be deleted.
 //
-// On a nearly full disk, the member also releases the WAL early and trims the data file (package backend). If the
-// file system cannot do that, the member defragments the file as soon as the copy fits.
+// On a nearly full disk, the member also releases the WAL early and trims the data file (package backend). It
+// defragments the file as soon as the copy fits. Without holes in the file system, only that returns free pages.
 //
 // Three other parts leave the reserve alone. The WAL makes smaller segments on a nearly full disk, the committer
 // divides large removals, and copies of the data file are made only if vfs.CheckSpace allows them.

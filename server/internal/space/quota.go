@@ -122,7 +122,7 @@ func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmReque
 // Run raises the alarm when only the reserve is left, and clears the alarms for which this member is responsible when
 // there is enough space again, until ctx ends.
 func (q *Quota) Run(ctx context.Context) error {
-	var futile time.Time // end of the last defragmentation that has left the disk crowded
+	var futile time.Time // end of the last defragmentation that was not enough
 	var raised time.Time // end of the last attempt to raise the alarm
 	for backoff.Sleep(ctx, q.pause()) == nil {
 		u, _ := q.Reserve.reclaim(ctx) // other parts report a failed disk
@@ -130,9 +130,9 @@ func (q *Quota) Run(ctx context.Context) error {
 			q.raise(ctx)
 			raised = time.Now()
 		}
-		if u.crowded() && u.defragHelps() && time.Since(futile) >= defragPause {
+		if u.needsDefrag() && u.defragHelps() && time.Since(futile) >= defragPause {
 			_ = q.Defragment(ctx) // it has logged its error
-			if q.Reserve.measure().crowded() {
+			if q.Reserve.measure().needsDefrag() {
 				futile = time.Now()
 			}
 		}

@@ -41,6 +41,18 @@ func TestHolesAreNoRoom(t *testing.T) {
 	}
 }
 
+func TestTrimmedFileIsDefragmented(t *testing.T) {
+	for _, x := range []struct {
+		free, inUse int64
+		want        bool
+	}{{700 * mb, 100 * mb, true}, {450 * mb, 400 * mb, false}, {5000 * mb, 100 * mb, false}} {
+		u := disk(x.free, 6000*mb, 800*mb, x.inUse, 1)
+		if u.holes = u.total - u.inUse; u.needsDefrag() != x.want {
+			t.Errorf("%+v: want %t", u, x.want)
+		}
+	}
+}
+
 // The credits of all voters leave the floor, and a member without history can delete something.
 func TestTombstonesLeaveFloor(t *testing.T) {
 	for _, voters := range []int64{1, 3, 5} {

@@ -89,6 +89,12 @@ func (u usage) fitsAllTombstones() bool { return u.room()/2/u.voters > u.inUse }
 // for which the WAL of this one needs space outside of the data file.
 func (u usage) crowded() bool { return u.keepsReserve() && (u.free < u.reserve() || u.lack() > 0) }
 
+// needsDefrag reports whether the disk is crowded, or would be without the holes. A snapshot of the file has no
+// holes, so it might not fit on a disk of the same size. That reason waits until the copy fits into the room.
+func (u usage) needsDefrag() bool {
+	return u.crowded() || u.keepsReserve() && u.free-u.holes < u.reserve() && u.room() > u.inUse
+}
+
 // defragHelps reports whether a defragmentation is possible and frees much.
 func (u usage) defragHelps() bool {
 	return u.total-u.inUse > max(u.total/4, minCredit) && u.free >= u.inUse+vfs.Reserve(u.inUse)
