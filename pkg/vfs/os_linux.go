@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -49,7 +50,10 @@ func (f *osFile) control(op string, call func(fd int) error) error {
 
 // Free implements FS.
 func (osFS) Free(dir string) (int64, error) {
-	free, _, err := DiskSize(dir)
+	free, capacity, err := DiskSize(dir)
+	if err == nil && capacity == 0 {
+		return math.MaxInt64, nil
+	}
 	return free, err
 }
 
