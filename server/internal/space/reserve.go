@@ -83,6 +83,15 @@ func (r *Reserve) measure() usage {
 // admit admits a request that adds cost bytes of values or leases. It returns errs.ErrNoSpace if only the reserve is
 // left for these, and a [refusal] if its tombstones would pass the floor.
 func (r *Reserve) admit(ctx context.Context, cost int64, req request) error {
+	err := r.decide(ctx, cost, req)
+	if _, refused := err.(refusal); refused && r.awaitCompaction(ctx) == nil {
+		return r.decide(ctx, cost, req)
+	}
+	return err
+}
+
+// decide is admit without the wait for a compaction.
+func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
 	d := r.demand(cost, req)
 	if decided, err := r.spend(d); decided {
 		return err
@@ -99,9 +108,7 @@ func (r *Reserve) admit(ctx context.Context, cost int64, req request) error {
 	limited, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	u, err := r.settle(limited)
-	if d = r.demand(cost, req); err == nil && d.tombstones > u.maxTombstones() {
-		u, err = r.awaitCompaction(limited)
-	}
+	d = r.demand(cost, req)
 	switch {
 	case err != nil && ctx.Err() == nil && limited.Err() != nil:
 		return errs.ErrTimeout
@@ -174,24 +181,25 @@ func (r *Reserve) reclaim(ctx context.Context) (usage, error) {
 	return u, nil
 }
 
-// awaitCompaction measures the usage after the last compaction and defragmentation have freed their space. If there
-// is no history left, only a deletion can help, so it lowers the floor.
-func (r *Reserve) awaitCompaction(ctx context.Context) (usage, error) {
+// awaitCompaction waits until the last compaction and defragmentation have freed their space. If there is no history
+// left, only a deletion can help, so it lowers the floor.
+func (r *Reserve) awaitCompaction(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
 	compacted := r.data.CompactedRevision()
 	if err := r.member.WaitCompacted(ctx); err != nil {
-		return usage{}, err
+		return err
 	}
 	select {
 	case <-r.data.File().Replaced():
 	case <-ctx.Done():
-		return usage{}, ctx.Err()
+		return ctx.Err()
 	}
 	u, err := r.reclaim(ctx)
 	if err == nil && compacted == r.data.Revision() {
 		r.lowered.Store(u.lowestFloor())
-		u = r.measure()
 	}
-	return u, err
+	return err
 }
 
 // refusal is the error for a request whose tombstones would leave no space for the compaction that removes them.
