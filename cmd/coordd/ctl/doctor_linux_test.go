@@ -18,11 +18,14 @@ import (
 // fill writes a file that leaves some bytes of a disk free, and returns its path.
 func (l *lab) fill(disk string, left int64) string {
 	l.t.Helper()
-	free, _, err := vfs.DiskSize(disk)
-	testnode.Must(l.t, err)
-	path := filepath.Join(disk, "other")
-	testnode.Must(l.t, os.WriteFile(path, make([]byte, free-left), 0o600))
-	l.settle()
+	path, size := filepath.Join(disk, "other"), int64(0)
+	for range 2 { // the first time, the member frees a part of its WAL
+		free, _, err := vfs.DiskSize(disk)
+		testnode.Must(l.t, err)
+		size += free - left
+		testnode.Must(l.t, os.WriteFile(path, make([]byte, size), 0o600))
+		l.settle()
+	}
 	return path
 }
 
