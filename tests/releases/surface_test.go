@@ -47,23 +47,26 @@ const emptyPackage = "- package github.com/coordd/coordd/tests/linearizability: 
 
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
-	source, api := filepath.Dir(previous.program(t)), filepath.Join(t.TempDir(), "api")
+	source := filepath.Dir(previous.program(t))
 	modules := publicModules(t, source)
 	if missed := without([]string{".", "tests"}, modules); len(missed) > 0 {
 		t.Fatalf("the list of modules is incomplete: it lacks %q", missed)
 	}
 	for _, dir := range modules {
-		// The old source gets one more package. Its loss must be reported, or the check is blind for this module.
-		planted := fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}
-		check(t, os.CopyFS(filepath.Join(source, dir), planted))
-		module := path.Join("github.com/coordd/coordd", dir)
-		must(output(filepath.Join(source, dir), "go", "run", apidiff, "-m", "-w", api, module))(t)
-		check(t, os.RemoveAll(filepath.Join(source, dir, "planted")))
-		changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-		changes = without(slices.DeleteFunc(changes, permitted.MatchString), []string{emptyPackage})
-		wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
+		t.Run(path.Join("coordd", dir), func(t *testing.T) { keepsNames(t, source, dir) })
 	}
-	t.Logf("modules %q", modules)
+}
+
+// keepsNames compares the module in a folder with the one in the source of the previous release.
+func keepsNames(t *testing.T, source, dir string) {
+	old, module, api := filepath.Join(source, dir), path.Join("github.com/coordd/coordd", dir), filepath.Join(t.TempDir(), "api")
+	// The old module gets one more package. Its loss must be reported, or the check is blind for this module.
+	check(t, os.CopyFS(old, fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}))
+	defer os.RemoveAll(filepath.Join(old, "planted"))
+	must(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
+	changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
+	changes = without(slices.DeleteFunc(changes, permitted.MatchString), []string{emptyPackage})
+	wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 }
 
 var (
