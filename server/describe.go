@@ -97,7 +97,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 
 // detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.
 func (n *Node) detectClientsAhead(ctx context.Context) error {
-	d := &n.Keys.ahead
+	d := n.Keys.ahead
 	d.Revision, d.Wait, d.Watchers, d.Logger = n.Revision, n.Keys.LinearizableWait, n.hub.Future, n.lg
 	return d.Run(ctx)
 }

@@ -34,7 +34,7 @@ type Keys struct {
 	room     uint64 // see Config.OutcomeBytes
 
 	withdrawal *health.Withdrawal
-	ahead      ahead.Detector // see Node.detectClientsAhead
+	ahead      *ahead.Detector // see Node.detectClientsAhead
 }
 
 // Range reads keys. It calls visit for each row, a marshalled kvpb.KeyValue that is valid only

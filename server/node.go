@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/server/access"
 	"github.com/coordd/coordd/server/integrity"
 	"github.com/coordd/coordd/server/internal/admission"
+	"github.com/coordd/coordd/server/internal/ahead"
 	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -201,7 +202,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	}
 	n.Keys = &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
-		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes,
+		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
