@@ -200,7 +200,6 @@ func TestConcurrentChanges(t *testing.T) {
 		c := newCluster(t, 3)
 		for i := range c.cfgs {
 			c.cfgs[i].MaxLearners = 100
-			c.cfgs[i].UnsafeNoFsync = true // the last change waits for all others within its time limit, also on a busy disk
 		}
 		c.run()
 		var wg sync.WaitGroup
