@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -29,85 +30,93 @@ func openErr(t *testing.T, cfg Config) string {
 // nothing had happened.
 func TestFoundingCutShort(t *testing.T) {
 	t.Parallel()
-	for after := range 40 {
-		c := newCluster(t, 1)
-		plan := new(vfs.Plan)
-		hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
-		c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
-		n, err := Open(t.Context(), c.cfgs[0])
-		if err == nil { // far enough; it may still fail later
-			n.Close()
-		} else if !errors.Is(err, syscall.ENOSPC) {
-			t.Fatalf("after %d operations: %v", after, err)
+	synctest.Test(t, func(t *testing.T) {
+		for after := range 40 {
+			c := newCluster(t, 1)
+			plan := new(vfs.Plan)
+			hits := plan.Add(vfs.Fault{Op: vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpPreallocate, After: after, Err: syscall.ENOSPC})
+			c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
+			n, err := Open(t.Context(), c.cfgs[0])
+			if err == nil { // far enough; it may still fail later
+				n.Close()
+			} else if !errors.Is(err, syscall.ENOSPC) {
+				t.Fatalf("after %d operations: %v", after, err)
+			}
+			if hits() == 0 {
+				return
+			}
+			plan.Clear()
+			c.cfgs[0].PeerListeners = nil
+			c.ready(c.start(0))
+			put(t, c.nodes[0], "k", "v")
+			c.stop(0)
+			c.ready(c.start(0))
+			if got := get(t, c.nodes[0], "k", false); got != "v" {
+				t.Fatalf("after %d operations: %q", after, got)
+			}
+			c.stop(0)
 		}
-		if hits() == 0 {
-			return
-		}
-		plan.Clear()
-		c.cfgs[0].PeerListeners = nil
-		c.ready(c.start(0))
-		put(t, c.nodes[0], "k", "v")
-		c.stop(0)
-		c.ready(c.start(0))
-		if got := get(t, c.nodes[0], "k", false); got != "v" {
-			t.Fatalf("after %d operations: %q", after, got)
-		}
-		c.stop(0)
-	}
+	})
 }
 
 // The first start makes the data directory durable, with all directories above it. So a power cut,
 // which removes all names that were not synced, does not remove the WAL.
 func TestFoundingSurvivesPowerCut(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	disk := vfs.NewMem()
-	c.cfgs[0].FS = disk
-	c.ready(c.start(0))
-	put(t, c.nodes[0], "k", "v")
-	if after := disk.Crash(nil); !wal.Exists(after, c.cfgs[0].dir().WALDir()) {
-		t.Errorf("after a power cut there is no log in %s", c.cfgs[0].dir().WALDir())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		disk := vfs.NewMem()
+		c.cfgs[0].FS = disk
+		c.ready(c.start(0))
+		put(t, c.nodes[0], "k", "v")
+		if after := disk.Crash(nil); !wal.Exists(after, c.cfgs[0].dir().WALDir()) {
+			t.Errorf("after a power cut there is no log in %s", c.cfgs[0].dir().WALDir())
+		}
+	})
 }
 
 // A member stops when its disk fails, with an error that names the file. Acknowledged writes are
 // still there after a restart.
 func TestDiskFailsWhileRunning(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	plan := new(vfs.Plan)
-	c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
-	c.run()
-	n := c.nodes[0]
-	rev := put(t, n, "k", "acknowledged")
-	plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
-	if _, err := n.Put(within(t, testWait), putRequest("k", "lost")); err == nil {
-		t.Error("a write was acknowledged that is not on disk")
-	}
-	select {
-	case <-n.Done():
-	case <-within(t, testWait).Done():
-		t.Fatal("the member runs on")
-	}
-	if err := n.Close(); !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), filepath.Join("member", "wal")) {
-		t.Errorf("the member ended with: %v", err)
-	}
-	plan.Clear()
-	c.nodes[0], c.cfgs[0].PeerListeners = nil, nil
-	c.ready(c.start(0))
-	if got := get(t, c.nodes[0], "k", false); got != "acknowledged" && got != "lost" || c.nodes[0].Revision() < rev {
-		t.Errorf("%q at revision %d", got, c.nodes[0].Revision())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		plan := new(vfs.Plan)
+		c.cfgs[0].FS = vfs.WithFaults(vfs.OS(), plan)
+		c.run()
+		n := c.nodes[0]
+		rev := put(t, n, "k", "acknowledged")
+		plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
+		if _, err := n.Put(within(t, testWait), putRequest("k", "lost")); err == nil {
+			t.Error("a write was acknowledged that is not on disk")
+		}
+		select {
+		case <-n.Done():
+		case <-within(t, testWait).Done():
+			t.Fatal("the member runs on")
+		}
+		if err := n.Close(); !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), filepath.Join("member", "wal")) {
+			t.Errorf("the member ended with: %v", err)
+		}
+		plan.Clear()
+		c.nodes[0], c.cfgs[0].PeerListeners = nil, nil
+		c.ready(c.start(0))
+		if got := get(t, c.nodes[0], "k", false); got != "acknowledged" && got != "lost" || c.nodes[0].Revision() < rev {
+			t.Errorf("%q at revision %d", got, c.nodes[0].Revision())
+		}
+	})
 }
 
 func TestDataDirectoryInUse(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1).run()
-	cfg := c.cfgs[0]
-	cfg.PeerListeners = nil
-	if got := openErr(t, cfg); !strings.Contains(got, "in use by another process") || !strings.Contains(got, cfg.DataDir) {
-		t.Error(got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1).run()
+		cfg := c.cfgs[0]
+		cfg.PeerListeners = nil
+		if got := openErr(t, cfg); !strings.Contains(got, "in use by another process") || !strings.Contains(got, cfg.DataDir) {
+			t.Error(got)
+		}
+	})
 }
 
 func TestWrongConfiguration(t *testing.T) {
@@ -136,42 +145,46 @@ func TestWrongConfiguration(t *testing.T) {
 // silently lose acknowledged writes.
 func TestHalfADataDirectory(t *testing.T) {
 	t.Parallel()
-	for _, gone := range []string{"wal", "snap/db"} {
-		c := newCluster(t, 1).run()
-		put(t, c.nodes[0], "k", "v")
-		c.stop(0)
-		if err := os.RemoveAll(filepath.Join(c.cfgs[0].dir().Member(), gone)); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, gone := range []string{"wal", "snap/db"} {
+			c := newCluster(t, 1).run()
+			put(t, c.nodes[0], "k", "v")
+			c.stop(0)
+			if err := os.RemoveAll(filepath.Join(c.cfgs[0].dir().Member(), gone)); err != nil {
+				t.Fatal(err)
+			}
+			if got := openErr(t, c.cfgs[0]); !strings.Contains(got, c.cfgs[0].DataDir) || !strings.Contains(got, "restore") {
+				t.Errorf("without %s: %s", gone, got)
+			}
 		}
-		if got := openErr(t, c.cfgs[0]); !strings.Contains(got, c.cfgs[0].DataDir) || !strings.Contains(got, "restore") {
-			t.Errorf("without %s: %s", gone, got)
-		}
-	}
+	})
 }
 
 // A data file that lacks entries which the WAL has released is refused. Otherwise the member would lose them.
 func TestOldDataFile(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1)
-	c.cfgs[0].SnapshotCount, c.cfgs[0].CatchUpEntries, c.cfgs[0].SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
-	c.run()
-	c.stop(0)
-	file := c.cfgs[0].dir().Data()
-	old, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.start(0)
-	c.ready(c.nodes[0])
-	for i := range 60 {
-		put(t, c.nodes[0], fmt.Sprint("k", i), strings.Repeat("v", 10<<10))
-	}
-	c.release()
-	c.stop(0)
-	if err := os.WriteFile(file, old, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if got := openErr(t, c.cfgs[0]); !strings.Contains(got, "data file "+file+" is too old") {
-		t.Error(got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.cfgs[0].SnapshotCount, c.cfgs[0].CatchUpEntries, c.cfgs[0].SegmentBytes = 20, raftnode.NoCatchUp, 64<<10
+		c.run()
+		c.stop(0)
+		file := c.cfgs[0].dir().Data()
+		old, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.start(0)
+		c.ready(c.nodes[0])
+		for i := range 60 {
+			put(t, c.nodes[0], fmt.Sprint("k", i), strings.Repeat("v", 10<<10))
+		}
+		c.release()
+		c.stop(0)
+		if err := os.WriteFile(file, old, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := openErr(t, c.cfgs[0]); !strings.Contains(got, "data file "+file+" is too old") {
+			t.Error(got)
+		}
+	})
 }
