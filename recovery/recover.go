@@ -177,7 +177,7 @@ func check(ctx context.Context, members []*source, data *data, mistake *restored
 		return fmt.Errorf("%w: use the data directory of another member, or restore a backup that is older than the damage", err)
 	}
 	if mistake != nil {
-		return mistake.check(data)
+		return mistake.check(members[0], data)
 	}
 	var there []string
 	for _, m := range data.Voters {

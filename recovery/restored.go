@@ -8,6 +8,8 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // restored is a stopped member of the cluster that a mistaken restore has created, see [Recovery.InsteadOf].
@@ -40,8 +42,8 @@ func openRestored(d, to datadir.Dir) (_ *restored, err error) {
 		return nil, errors.Join(err, r.lock.Close())
 	}
 	if r.origin, r.revision = m.Members.Origin(), m.KV.Revision(); m.Members.Version() == "" {
-		err = fmt.Errorf("the member in %s has never served, so it lacks the revisions of the restored cluster: name another member with --instead-of; "+
-			"if none has served, move the old data directories back and start the members", d.Root)
+		err = fmt.Errorf("the member in %s has never served, so it lacks the revisions of the restored cluster: if this command has made it, "+
+			"the restore is undone, so start it; otherwise name another member with --instead-of; if no restored member has ever served, move the old data directories back and start the members", d.Root)
 	}
 	if err := errors.Join(err, m.Close()); err != nil {
 		return nil, errors.Join(err, r.lock.Close())
@@ -50,8 +52,13 @@ func openRestored(d, to datadir.Dir) (_ *restored, err error) {
 }
 
 // check returns an error if the old data may lack writes, or if the directories were mixed up.
-func (r *restored) check(d *data) error {
+func (r *restored) check(first *source, d *data) error {
+	swapped, err := standing.Succeeds(vfs.OS(), first.files, r.origin)
 	switch {
+	case err != nil:
+		return err
+	case swapped:
+		return fmt.Errorf("%s was restored from the cluster of %s, so the two are swapped: --from needs the directories from before the restore, and --instead-of one from after it", first.dir, r.dir)
 	case r.origin != 0 && r.origin == d.origin:
 		return fmt.Errorf("%s and %s belong to the same cluster: --from needs the directories from before the restore, and --instead-of one from after it", d.From, r.dir)
 	case !d.Complete():

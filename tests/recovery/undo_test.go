@@ -60,6 +60,7 @@ func TestUndoRestore(t *testing.T) {
 	refused(t, []string{"revision would fall", "--instead-of"}, "recover", "--data-dir", old[0], "--from", old[1])
 	refused(t, []string{"at least 2 of its 3"}, undo(old[0])...)
 	refused(t, []string{"same cluster"}, undo(c.Members[1].Dir, c.Members[2].Dir)...)
+	refused(t, []string{"are swapped"}, "recover", "--data-dir", filepath.Join(t.TempDir(), "new"), "--instead-of", old[0], "--from", c.Members[1].Dir+","+c.Members[2].Dir)
 	refused(t, []string{"has the restored member"}, undo(first.Dir)...)
 	refused(t, []string{"revisions cannot fall"}, append(undo(old...), "--revision-clock=short")...)
 	t.Log(run(t, undo(old[0], old[1])...))
