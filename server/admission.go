@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -18,7 +19,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs,
 		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
 		FS: c.FS, Store: n.store, Data: n.data,
-		Network: c.network, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
+		Network: c.network.cards, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
 		Leader: n.Leader, Logger: n.lg,
 	})
 }
@@ -27,6 +28,21 @@ func (n *Node) newPlace() (*admission.Place, error) {
 func (n *Node) newFailover(r *registry) *admission.Failover {
 	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because their process was gone.")
 	return admission.NewFailover(n.place, n.leadership.changed, count.Inc)
+}
+
+// ownSide is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state
+// is not taken for that of our member. If one of the two stands aside, its report says so.
+type ownSide struct {
+	Transport
+	place *admission.Place
+}
+
+func (s ownSide) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	c, err := s.Transport.Info(ctx, to, r)
+	if err == nil && c.MemberId == to && len(c.Takeover) == 0 && !c.Aside && s.place.Aside() == "" && s.place.Keeper.Foreign(c) {
+		return nil, errors.New("a member of another cluster with the same ids answers at its address")
+	}
+	return c, err
 }
 
 // Advertise replaces Config.PeerURLs and Config.ClientURLs. It returns at once. The member stores the URLs in the

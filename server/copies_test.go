@@ -111,6 +111,61 @@ func TestCopyStartsFirst(t *testing.T) {
 	})
 }
 
+// Copies that replace all originals lack the later writes. They give these up only by a second order.
+func TestCopiesReplaceAllMembers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		c.write(0, "old")
+		c.stopAll()
+		var urls []string
+		for i := range 3 {
+			urls = append(urls, c.cfgs[c.clone(i)].PeerURLs...)
+			c.start(i)
+		}
+		for k := 3; k < 6; k++ {
+			c.cfgs[k].Join = urls
+			c.start(k)
+			c.aside(k, "is a copy")
+		}
+		c.write(0, "new")
+		time.Sleep(5 * time.Second)
+		for i := range 3 {
+			c.stop(i)
+		}
+		for k := 3; k < 6; k++ {
+			c.stop(k)
+			c.overrule(k)
+			c.start(k)
+		}
+		time.Sleep(20 * time.Second)
+		for _, n := range c.nodes[3:] {
+			if reason := n.Waiting(); n.Leader() != 0 || !strings.Contains(reason, "give up these entries") {
+				t.Fatalf("leader %x: %s", n.Leader(), reason)
+			}
+		}
+		c.overrule(3)
+		c.ready(c.nodes[3])
+		c.has(3, "old")
+
+		// The originals return, and remember their copies. These are no rivals.
+		for k := 3; k < 6; k++ {
+			c.ready(c.nodes[k])
+		}
+		time.Sleep(10 * time.Second)
+		for i := range 3 {
+			c.start(i)
+		}
+		c.has(0, "new")
+		c.eventually("report the copy", func() error {
+			if got := c.nodes[0].report().Copies; len(got) != 1 || !got[0].Runs || got[0].DataDir != "" {
+				return fmt.Errorf("the copies are %v", got)
+			}
+			return nil
+		})
+	})
+}
+
 // The streams of a copy would hide the end of its original, and so prevent a quick election.
 func TestCopyOpensNoStreams(t *testing.T) {
 	t.Parallel()

@@ -50,7 +50,7 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 	for _, a := range n.data.Alarms().List() {
 		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{MemberId: a.Member, Type: a.Type.String(), Compared: a.Until != 0})
 	}
-	report.Gather(ctx, n.transport, d.Members)
+	report.Gather(ctx, ownSide{n.transport, n.place}, d.Members)
 	d.AuthEnabled = report.Newest(d.Members).GetAuthEnabled()
 	return d
 }
@@ -70,7 +70,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
 		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
-		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(),
+		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(), Contested: n.place.Keeper.Contested(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(),

@@ -25,6 +25,7 @@ type FormingNetwork interface {
 // peerNetwork is how a member reaches the others. Only withNetwork knows whether it is real.
 type peerNetwork struct {
 	ask.Network
+	cards        ask.Network // for the questions of a running member
 	newTransport func(peer.Config) (Transport, error)
 	relays       []*transport.Relay // the peer listeners
 	listens      bool               // other members can call this one
@@ -42,11 +43,12 @@ func (c Config) withNetwork() Config {
 		n.relays, listeners = append(n.relays, r), append(listeners, r)
 	}
 	n.Network = &ask.Port{Dialing: c.dialing(), Listeners: n.relays}
-	if c.NewTransport != nil {
-		n.newTransport, n.listens = c.NewTransport, true
-	}
+	n.cards = n.Network
 	if c.FetchInfo != nil {
 		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)
+	}
+	if c.NewTransport != nil { // a FetchInfo of another module cannot ask for a confirmed answer, so the real transport does without it
+		n.newTransport, n.listens, n.cards = c.NewTransport, true, n.Network
 	}
 	if c.FormingNetwork != nil {
 		n.Network = replacedForming{c.FormingNetwork, n.Network}

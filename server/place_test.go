@@ -221,6 +221,13 @@ func TestWipedFounderStartsFirst(t *testing.T) {
 		c.write(0, "only")
 		c.start(1)
 		time.Sleep(5 * time.Second)
+		for i, n := range c.nodes[:2] { // each knows of the other side, and does not take its state for that of a member
+			for _, m := range n.Describe(t.Context()).Members {
+				if own := m.Member.ID == n.ID(); own != (m.Report != nil) || own && m.Report.Contested == "" {
+					t.Errorf("m%d describes %v", i+1, m)
+				}
+			}
+		}
 		c.start(2)
 		c.aside(0, "founded separately", "keeps its files")
 		c.ready(c.nodes[1])

@@ -343,6 +343,9 @@ type MemberReport struct {
 	OriginalUrl string `protobuf:"bytes,40,opt,name=original_url,json=originalUrl,proto3" json:"original_url,omitempty"`
 	// copies contains the other processes with its member id that it has met, the latest first.
 	Copies []*MemberCopy `protobuf:"bytes,41,rep,name=copies,proto3" json:"copies,omitempty"`
+	// contested describes another cluster that claims the place of its own, while neither has yielded
+	// and at most one serves.
+	Contested string `protobuf:"bytes,42,opt,name=contested,proto3" json:"contested,omitempty"`
 	// repairing is true while it replaces its data by those of the leader.
 	Repairing bool `protobuf:"varint,13,opt,name=repairing,proto3" json:"repairing,omitempty"`
 	// links contains its connections to the other members.
@@ -499,6 +502,13 @@ func (x *MemberReport) GetCopies() []*MemberCopy {
 		return x.Copies
 	}
 	return nil
+}
+
+func (x *MemberReport) GetContested() string {
+	if x != nil {
+		return x.Contested
+	}
+	return ""
 }
 
 func (x *MemberReport) GetRepairing() bool {
@@ -1705,7 +1715,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xb2\a\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd0\a\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1722,6 +1732,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06damage\x18\f \x01(\tR\x06damage\x12!\n" +
 	"\foriginal_url\x18( \x01(\tR\voriginalUrl\x121\n" +
 	"\x06copies\x18) \x03(\v2\x19.coordd.native.MemberCopyR\x06copies\x12\x1c\n" +
+	"\tcontested\x18* \x01(\tR\tcontested\x12\x1c\n" +
 	"\trepairing\x18\r \x01(\bR\trepairing\x12)\n" +
 	"\x05links\x18\x0e \x03(\v2\x13.coordd.native.LinkR\x05links\x12/\n" +
 	"\asamples\x18\x0f \x03(\v2\x15.coordd.native.SampleR\asamples\x12*\n" +

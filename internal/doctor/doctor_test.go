@@ -96,6 +96,23 @@ func TestMemberCopied(t *testing.T) {
 	}
 }
 
+// Clones of all members have moved to addresses of their own, and serve with the same ids.
+func TestClonedCluster(t *testing.T) {
+	at := func(host string) Answer {
+		d := healthy(3)
+		for i, m := range d.Members {
+			m.Member.PeerURLs = []string{fmt.Sprintf("http://%s%d:2380", host, i)}
+		}
+		return Answer{Endpoint: host, Description: d}
+	}
+	if found := Examine([]Answer{at("m"), at("clone")}, nil); len(found) != 1 || found[0].Check != "different-clusters" {
+		t.Errorf("%+v", found)
+	}
+	if found := Examine([]Answer{at("m"), at("m")}, nil); len(found) != 0 {
+		t.Errorf("%+v", found)
+	}
+}
+
 func TestFindings(t *testing.T) {
 	type described = *coorddpb.DescribeResponse
 	grow := func(d described, compacted int64) {

@@ -113,7 +113,20 @@ func groupByCluster(answers []Answer) (sides [][]Answer) {
 
 // differ reports whether two descriptions are of different clusters.
 func differ(a, b *coorddpb.DescribeResponse) bool {
-	return a.GetHeader().GetClusterId() != b.GetHeader().GetClusterId() || a.Origin != 0 && b.Origin != 0 && a.Origin != b.Origin
+	return a.GetHeader().GetClusterId() != b.GetHeader().GetClusterId() || a.Origin != 0 && b.Origin != 0 && a.Origin != b.Origin || cloned(a, b)
+}
+
+// cloned reports whether two clusters with the same ids both serve, and have no peer URL in common.
+func cloned(a, b *coorddpb.DescribeResponse) bool {
+	urls := func(d *coorddpb.DescribeResponse) (all []string) {
+		for _, m := range d.Members {
+			all = append(all, m.GetMember().GetPeerURLs()...)
+		}
+		return all
+	}
+	ours, theirs := urls(a), urls(b)
+	return len(ours) > 0 && len(theirs) > 0 && !slices.ContainsFunc(theirs, func(u string) bool { return slices.Contains(ours, u) }) &&
+		newCluster(a).self.Report.GetLeader() != 0 && newCluster(b).self.Report.GetLeader() != 0
 }
 
 // merge returns the description by the most advanced member that does not stand aside, with the reports

@@ -39,6 +39,11 @@ func (e *exam) sides() {
 					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
 		}
 	}
+	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
+		e.add("place-contested", Urgent, fmt.Sprintf("%s knows of another cluster in the place of this one: %s", contested[0].name, sentence(contested[0].Report.Contested)),
+			"They do not both serve now. Clients that reach the wrong one read and write other data.",
+			Step{Text: "Compare the members and revisions of both, and choose one. Stop all members of the other for good, and start all those of the chosen one (docs/split.md)."})
+	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
@@ -82,12 +87,13 @@ func (e *exam) copied(severity Severity, name, original string, c *coorddpb.Memb
 	case !c.Runs:
 		state = "has answered within the last day, but does not now"
 	case c.DataDir == "":
-		state = "does not stand aside"
+		state = "does not stand aside, so it may serve other data"
 	}
 	e.add("member-copied", severity,
 		fmt.Sprintf("Two processes have the data of %s. The cluster uses the one at %s. The one at %s %s.", name, original, at, state),
 		"A machine or its disk was copied. A copy that first starts while its member is down takes its place, so check which machine should be the member.",
-		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, and move its data directory and its WAL to a safe place (docs/split.md).", original, at)},
-		Step{fmt.Sprintf("To keep the one at %s, stop the one at %s, and move its data directory and its WAL to a safe place. Then run on the machine that you keep:", at, original),
+		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, and move its data directory and its WAL to a safe place (docs/split.md).", original, at)},
+		Step{fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. The other members must keep running, since only they have the later writes. "+
+			"Run this on the machine that you keep, and wait until it serves before you replace another member:", at, original),
 			keytext.Command("coordd", "overrule", "--data-dir", cmp.Or(c.DataDir, "DATA_DIR"))})
 }

@@ -15,6 +15,9 @@ import (
 // maxTwins limits the twins that a member remembers. Those that it has not seen for the longest time are dropped.
 const maxTwins = 16
 
+// watchTwins is how long a member asks whether a silent twin runs. Copies that have formed a cluster of their own do not call.
+const watchTwins = 24 * time.Hour
+
 // twin is another process with the data of this member, which this member has met as the original.
 type twin struct {
 	URLs []string `json:"urls"`
@@ -45,24 +48,27 @@ func (f facts) storedURLs(own side) []string {
 	return find(latest.Members, f.self.MemberId).GetPeerURLs()
 }
 
-// original returns the address of the process of which this member is a copy, or "".
-func (f facts) original(own side) string {
-	if f.copyOf != "" || f.fresh {
-		return f.copyOf
+// original returns the address of the process of which this member is a copy, or "". presumed is true if that process
+// has not answered there. An operator may then have stored the address to move this member, so the move ends the verdict.
+func (f facts) original(own side) (url string, presumed bool) {
+	if f.copyOf != "" && !(f.presumed && slices.Contains(f.self.PeerUrls, f.copyOf)) || f.fresh {
+		return f.copyOf, f.presumed
 	}
 	stored, silent := f.storedURLs(own), true
 	for _, a := range f.answers {
-		if a.Card != nil && slices.Contains(stored, a.URL) {
-			if silent = false; f.isTwin(a) && !a.Card.Copy {
-				return a.URL
-			}
+		if a.Card == nil || !slices.Contains(stored, a.URL) {
+			continue
+		}
+		// If twins have the same flags, the address may lead to both. The leader calls only one.
+		if silent = false; f.isTwin(a) && !a.Card.Copy && (!overlap(a.Card.PeerUrls, f.self.PeerUrls) || follows(a) && f.self.Leader == 0) {
+			return a.URL, false
 		}
 	}
 	// The cluster has chosen a twin since this member met it.
 	if silent && !f.self.Served && !overlap(stored, f.self.PeerUrls) && slices.ContainsFunc(f.twins, func(t twin) bool { return overlap(t.URLs, stored) }) {
-		return stored[0]
+		return stored[0], true
 	}
-	return ""
+	return "", false
 }
 
 // meet returns the twins after a round at the time now, the latest first. The first answering ones have answered in it.

@@ -34,6 +34,8 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 	silent := answer{URL: urlOf(4), Known: true, Err: errors.New("down")}
 	sameFlags := twinAt(1, "good", "led")
 	sameFlags.Card.Process++
+	undecided := twinAt(1, "good", "leaderless")
+	undecided.Card.Process++
 	refounded := twinAt(1, "good", "led")
 	refounded.Card.Origin++
 	for name, x := range map[string]struct {
@@ -45,6 +47,9 @@ func TestWhichTwinIsTheCopy(t *testing.T) {
 		"the original has forked":         {at(4, twinAt(1, "forked", "led")), 1},
 		"clone that serves":               {with(at(4, twinAt(1, "good", "starting")), func(f *facts) { f.self.Served, f.self.Leader = true, 1 }), 1},
 		"clone with the same flags":       {at(1, sameFlags), 1},
+		"the address leads to both":       {at(1, undecided), 0},
+		"moved as the operator has said":  {with(at(4), func(f *facts) { f.copyOf, f.presumed = urlOf(4), true }), 0},
+		"copy at the original's address":  {with(at(1), func(f *facts) { f.copyOf = urlOf(1) }), 1},
 		"met before":                      {with(at(4), func(f *facts) { f.copyOf = urlOf(1) }), 1},
 		"original beside its clone":       {at(1, twinAt(4, "good", "starting")), 0},
 		"the clone has taken its place":   {at(1, moved, twinAt(4, "good", "led")), 4},

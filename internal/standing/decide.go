@@ -30,6 +30,7 @@ type facts struct {
 	floor     uint64
 	rival     *answer // to which it has yielded before
 	copyOf    string  // where it has met its original before
+	presumed  bool    // see original
 	twins     []twin
 	overruled []sideID
 	answers   []answer
@@ -37,13 +38,15 @@ type facts struct {
 
 // decision is the result of decide.
 type decision struct {
-	verdict  Verdict
-	reason   string  // of a verdict other than Serve
-	rival    *answer // the cause of Aside, unless original is set
-	original string  // the address of the member of which this one is a copy
-	floor    uint64  // the cause of Join
-	split    string  // set if a rival serves beside our side
-	notice   string  // about a rival that changes nothing
+	verdict   Verdict
+	reason    string  // of a verdict other than Serve
+	rival     *answer // the cause of Aside, unless original is set
+	original  string  // the address of the member of which this one is a copy
+	presumed  bool    // see facts.original
+	floor     uint64  // the cause of Join
+	split     string  // set if a rival serves beside our side
+	contested bool    // the rival of notice is known for sure, and takes part in its cluster
+	notice    string  // about a rival that changes nothing
 }
 
 // add merges the result of another rule.
@@ -51,7 +54,10 @@ func (d *decision) add(o decision) {
 	if o.verdict > d.verdict {
 		d.verdict, d.reason, d.rival = o.verdict, o.reason, o.rival
 	}
-	d.floor, d.split, d.notice = max(d.floor, o.floor), cmp.Or(d.split, o.split), cmp.Or(d.notice, o.notice)
+	if d.notice == "" || o.contested && !d.contested {
+		d.notice, d.contested = o.notice, o.contested
+	}
+	d.floor, d.split = max(d.floor, o.floor), cmp.Or(d.split, o.split)
 }
 
 // decide returns what a member must do.
@@ -62,8 +68,13 @@ func decide(f facts) (d decision) {
 	} else {
 		d.add(f.withLog(own))
 	}
-	if url := f.original(own); url != "" && d.verdict != Leave {
-		return decision{verdict: Aside, original: url, reason: f.copied(url)}
+	if url, presumed := f.original(own); url != "" && d.verdict != Leave {
+		// The floor keeps copies that replace their originals from electing a leader without the later writes.
+		floor := f.floor
+		for _, a := range own[1:] {
+			floor = max(floor, committed(a.Card))
+		}
+		return decision{verdict: Aside, original: url, presumed: presumed, floor: floor, reason: f.copied(url, presumed)}
 	}
 	d.add(f.callers())
 	for _, r := range rivals {

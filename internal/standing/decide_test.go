@@ -136,7 +136,7 @@ func brokenBy(f facts, d decision) string {
 		return "a side that serves never yields, unless it is an intruder"
 	case !self.Unused && (d.verdict != Serve || d.split != "") && !intruder && !some(func(a answer) bool { return a.Known || a.Card.Origin == self.Origin }):
 		return "without evidence, nothing changes"
-	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(hasPredecessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !kin(a) }) &&
+	case d.verdict >= Wait && len(self.Members) == 3 && !self.Unused && !some(ofSuccessor) && !some(func(a answer) bool { return len(a.Card.Members) > 1 && !kin(a) }) &&
 		some(kin) && !some(func(a answer) bool { return len(a.Card.Removed) > 0 }):
 		return "a majority never yields to a lone member that is no successor"
 	case d.verdict < Wait && d.split == "" && !some(func(a answer) bool { return sameIdentity(a.Card, self) }) &&
@@ -161,6 +161,8 @@ func TestVerdicts(t *testing.T) {
 	}
 	chosen := factsOf(1, "successor", "starting", at(2, "good", "led"))
 	chosen.overruled, chosen.answers[0].Card.Overruled = []sideID{{Cluster: 7, Origin: 70}}, []*peerpb.Side{{ClusterId: 81, Origin: 81}}
+	unrecorded := at(1, "refounded", "led") // it was recovered by a release that stores no predecessor
+	unrecorded.Card.Revision = 4_000_000_000_000
 	unpublished := at(2, "good", "led")
 	unpublished.Card.Members[0].Name = ""
 	for name, x := range map[string]struct {
@@ -183,6 +185,8 @@ func TestVerdicts(t *testing.T) {
 		"boots after written founder":    {f: factsOf(1, "good", "starting", at(2, "refounded", "led")), want: Serve},
 		"boots after written old copy":   {f: factsOf(1, "good", "starting", at(2, "sole fork", "led")), want: Serve},
 		"written founder continues":      {f: factsOf(1, "good", "led", at(2, "refounded", "led")), want: Serve, split: true},
+		"successor without a record":     {f: facts{self: unrecorded.Card, answers: []answer{at(2, "good", "led")}}, want: Serve, split: true},
+		"boots after that successor":     {f: factsOf(2, "good", "starting", unrecorded), want: Aside},
 		"new minority":                   {f: factsOf(1, "wiped", "starting"), want: Wait},
 		"wiped member":                   {f: factsOf(1, "wiped", "starting", at(2, "wiped", "starting"), at(3, "good", "starting")), want: Leave},
 		"wiped founder, any caller":      {f: factsOf(1, "wiped sole", "starting", answerOf(2, "good", "leaderless", false)), want: Aside},

@@ -137,6 +137,21 @@ func (k *Keeper) Verdict() (Verdict, string) {
 // Split returns a description of both sides while a rival serves beside ours, and otherwise "".
 func (k *Keeper) Split() string { return k.state.Load().split }
 
+// Contested returns a description of both sides while a rival takes part in its cluster, but has neither made this
+// member yield nor raised the alarm. Otherwise it returns "".
+func (k *Keeper) Contested() string {
+	if s := k.state.Load(); s.contested && s.verdict != Aside && s.split == "" {
+		return s.notice
+	}
+	return ""
+}
+
+// Foreign reports whether a card is that of a member of another side.
+func (k *Keeper) Foreign(c *peerpb.InfoResponse) bool {
+	_, kin := facts{self: k.Card()}.sideOf(c)
+	return !kin
+}
+
 // Removed reports whether Run has ended because the cluster has removed this member.
 func (k *Keeper) Removed() bool { return k.removed.Load() }
 
@@ -227,7 +242,7 @@ func (k *Keeper) missed(answers []answer) bool {
 func (k *Keeper) facts(answers []answer) facts {
 	return facts{
 		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
-		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
+		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
 	}
 }
 
@@ -253,8 +268,7 @@ func (k *Keeper) conclude(answers []answer) error {
 	}
 	old := k.state.Load()
 	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
-	if d.original == "" {
-		k.floor = d.floor
+	if k.floor = d.floor; d.original == "" {
 		next.twins, next.answering = f.meet(time.Now())
 	}
 	k.rec.Twins = next.twins
@@ -302,7 +316,7 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 	now := map[uint64]bool{}
 	maps.Copy(now, before)
 	for _, a := range f.answers {
-		if a.Card == nil || a.Card.Copy || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
+		if a.Card == nil || a.Card.Copy || a.Watched || !f.evidence(a) || a.Card.MemberId == f.self.MemberId {
 			continue
 		}
 		if id, kin := f.sideOf(a.Card); kin {
@@ -318,15 +332,19 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 // tries again.
 func (k *Keeper) remember(f facts, d decision) {
 	r := &k.rec
+	if r.Original != d.original && r.Rival == nil {
+		r.Reason = ""
+	}
+	r.Original, r.Presumed = d.original, d.presumed
 	switch {
 	case d.original != "":
-		r.Original, r.Reason = d.original, d.reason
+		r.Floor, r.Reason = d.floor, d.reason
 	case d.verdict == Aside:
 		if r.Rival == nil || d.rival.Confirmed && (!r.Rival.Confirmed || r.Rival.Card.Changes != d.rival.Card.Changes || !sameIdentity(r.Rival.Card, d.rival.Card)) {
 			r.Rival, r.Reason = d.rival, d.reason
 		}
 	case d.verdict == Join && (r.Floor != 0 || len(voters(f.self)) == 1 || f.self.Leader == 0 && time.Since(k.began) > patience):
-		if r.Floor == 0 || r.Rival != nil {
+		if r.Floor == 0 || r.Rival != nil || r.Reason == "" {
 			r.Rival, r.Floor, r.Reason = nil, d.floor, d.reason
 		}
 	case d.verdict == Wait:
@@ -377,7 +395,9 @@ func (k *Keeper) obey() {
 	}
 	k.o.Logger.Warn("an operator has overruled this member", zap.String("reason", k.rec.Reason))
 	if k.rec.Original != "" { // the order is not about a rival or a floor
-		k.rec.Original = ""
+		if k.rec.Original = ""; k.rec.Rival == nil {
+			k.rec.Reason = ""
+		}
 		k.save()
 		k.o.Chosen()
 		return
@@ -434,7 +454,7 @@ func (k *Keeper) pause(ctx context.Context) {
 		switch {
 		case !settled && time.Since(k.settledAt) < k.o.ElectionTimeout:
 			return // a removed member may only notice that its connections end, and its clients wait until it has asked why
-		case !settled || newTerm || s.decision != (decision{}) || !k.removedAt.IsZero():
+		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !k.removedAt.IsZero():
 			due = k.o.ElectionTimeout
 		}
 		if time.Since(begin) >= due || sleep(ctx, k.o.Tick, k.wake) {

@@ -52,10 +52,14 @@ func (f facts) yielded(a answer, id sideID) string {
 		"To use the data of this member, stop the other cluster and run %s", f.both(a, id), kept, f.dir, f.overrule())
 }
 
-func (f facts) copied(url string) string {
-	return fmt.Sprintf("member %v has answered at its stored address %s, so %s is a copy of its data directory. "+
-		"To keep that member, stop this process and move the directory to a safe place. "+
-		"To let this process take its place, stop that member and run %s", member.ID(f.self.MemberId), url, f.dir, f.overrule())
+func (f facts) copied(url string, presumed bool) string {
+	seen := "has answered at its stored address"
+	if presumed {
+		seen = "has once answered at the address that the cluster has now stored for it,"
+	}
+	return fmt.Sprintf("member %v %s %s, so %s is a copy of its data directory. "+
+		"To keep that member, stop this process for good and move the directory to a safe place. "+
+		"To let this process take its place and get the later writes from the other members, stop that member and run %s", member.ID(f.self.MemberId), seen, url, f.dir, f.overrule())
 }
 
 func (f facts) splitBy(a answer, id sideID) string {

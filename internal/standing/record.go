@@ -29,6 +29,7 @@ type record struct {
 	Reason      string              `json:"reason,omitempty"` // of Original, Rival or Floor
 	Overruled   []sideID            `json:"overruled,omitempty"`
 	Original    string              `json:"original,omitempty"` // the address of the member of which this one is a copy
+	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
 	Twins       []twin              `json:"twins,omitempty"`
 	Spans       []span              `json:"spans,omitempty"`
 }
@@ -115,6 +116,18 @@ func Overrule(files vfs.FS, dir string) (reason string, err error) {
 	}
 	reason, _, _ = strings.Cut(r.Reason, ". ") // without the advice
 	return reason, errors.Join(f.Close(), files.SyncDir(dir))
+}
+
+// IsCopy reports whether the record in dir shows that its member has met its original.
+func IsCopy(files vfs.FS, dir string) bool {
+	r, _ := load(files, dir) // a record that cannot be read shows nothing
+	return r.Original != ""
+}
+
+// Succeeds reports whether the record in dir shows that its cluster has begun with the data of a cluster with this origin.
+func Succeeds(files vfs.FS, dir string, origin uint64) (bool, error) {
+	r, err := load(files, dir)
+	return origin != 0 && r.Predecessor.GetOrigin() == origin, err
 }
 
 // HeldBack reports whether the record in dir keeps its member from voting. So does a record that cannot be read.

@@ -55,7 +55,7 @@ var rules = []rule{
 
 	// Nobody has ordered the rival to replace our side, so it must not win by booting first.
 	{"no successor", func(c contest) bool {
-		founded := c.other.id.Fork == 0 && !c.other.has(hasPredecessor) && !succeeds(c.self, c.them.Card)
+		founded := c.other.id.Fork == 0 && !c.other.has(ofSuccessor) && !succeeds(c.self, c.them.Card)
 		return intrudes(c.them.Card, c.self, c.other.id) || founded && !within(c.self, c.them.Card, anyName)
 	}, contest.continues},
 
@@ -106,7 +106,9 @@ func (c contest) yields() decision {
 	return decision{verdict: Aside, rival: &c.them, reason: c.yielded(c.them, c.other.id)}
 }
 
-func (c contest) notes() decision { return decision{notice: c.both(c.them, c.other.id)} }
+func (c contest) notes() decision {
+	return decision{notice: c.both(c.them, c.other.id), contested: true}
+}
 
 // continues lets our side serve, with the alarm if the rival serves, too. An election of the rival does not end the alarm.
 func (c contest) continues() decision {
@@ -130,7 +132,7 @@ func stale(a, b *card, id sideID) bool {
 // intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and is no
 // successor. That happens if their machines were wiped and founded anew, or have returned to a time before b had grown.
 func intrudes(a, b *card, id sideID) bool {
-	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (a.Predecessor != nil || succeeds(b, a)) {
+	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (isSuccessor(a) || succeeds(b, a)) {
 		return false
 	}
 	return within(a, b, func(ours, theirs string) bool { return ours == theirs })

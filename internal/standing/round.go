@@ -32,6 +32,13 @@ func (k *Keeper) timeout() time.Duration { return max(2*k.o.ElectionTimeout, 500
 // questions returns one question for each address in the data, in the settings, and of a caller.
 func (k *Keeper) questions(self *card, configured []Address) []question {
 	all := map[string]question{}
+	for _, t := range k.rec.Twins {
+		for _, url := range t.URLs {
+			if self.Served && time.Since(time.Unix(t.Seen, 0)) < watchTwins {
+				all[url] = question{Address{URL: url}, answer{URL: url, Watched: true}}
+			}
+		}
+	}
 	for url, c := range k.callers.beginRound(3 * k.timeout()) {
 		all[url] = question{Address{URL: url}, answer{URL: url, Accepted: c.accepted, Verified: c.verified}}
 	}
@@ -58,7 +65,7 @@ func (k *Keeper) questions(self *card, configured []Address) []question {
 		know(Address{URL: url, Member: self.MemberId})
 	}
 	// A member that nobody calls may be a copy with the flags of its original, so it asks at its own address, too.
-	uncalled := k.admitted && !self.Served && self.Leader == 0
+	uncalled := k.admitted && self.Leader == 0
 	for _, url := range self.PeerUrls {
 		if !uncalled || !slices.Contains(k.listed, url) {
 			delete(all, url)
@@ -120,6 +127,8 @@ func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 	}
 	if a.Card, a.Err = k.askOnce(ctx, q.to, r); a.Err != nil {
 		a.Card = nil
+	}
+	if a.Card == nil || a.Watched {
 		return a
 	}
 	id, kin := f.sideOf(a.Card)

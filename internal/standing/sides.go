@@ -19,6 +19,7 @@ type answer struct {
 	Accepted  bool   `json:"accepted,omitempty"`  // a caller with the ids of our cluster has given the address
 	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
 	Card      *card  `json:"card"`                // nil without an answer
+	Watched   bool   `json:"-"`                   // the address is only that of a twin, so the answer counts for no decision
 	Err       error  `json:"-"`                   // why there is no Card
 }
 
@@ -46,7 +47,16 @@ func follows(a answer) bool   { return a.Card.Leader != 0 && !a.Card.Aside }
 func confirmed(a answer) bool { return a.Confirmed }
 func used(a answer) bool      { return !a.Card.Unused }
 
-func hasPredecessor(a answer) bool { return a.Card.Predecessor != nil }
+// raisedRevision is below the revision at which a successor continues, and above all that a cluster reaches by writes.
+const raisedRevision = 1 << 40
+
+// isSuccessor reports whether a cluster may have begun with the data of another. Release 0.2 has stored no predecessor, and
+// the record can be lost, but the raised revision remains. A release of level 1 answers neither.
+func isSuccessor(c *card) bool {
+	return c.Predecessor != nil || c.Revision >= raisedRevision || c.Process == 0
+}
+
+func ofSuccessor(a answer) bool { return isSuccessor(a.Card) }
 
 // speaker returns the answer that describes the side best: a confirmed one, or else the most advanced one.
 func (s side) speaker() answer {
@@ -164,7 +174,7 @@ func (f facts) sides() (own side, rivals []rival) {
 	own = side{{Known: true, Card: f.self}}
 	var forked []uint64
 	for _, a := range f.answers {
-		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy {
+		if a.Card == nil || a.Card.Process == f.self.Process || a.Card.Copy || a.Watched {
 			continue
 		}
 		id, kin := f.sideOf(a.Card)

@@ -33,6 +33,7 @@ func newOverrule(s *settings) *cobra.Command {
 		if _, err := os.Stat(dir.Data()); err != nil {
 			return fmt.Errorf("cannot find a member in %s: %w; use the --data-dir and the user of the member", dir.Root, err)
 		}
+		isCopy := standing.IsCopy(vfs.OS(), dir.Member())
 		reason, err := standing.Overrule(vfs.OS(), dir.Member())
 		if errors.Is(err, standing.ErrNotHeld) {
 			return fmt.Errorf("nothing to overrule in %s: %w; its /readyz shows what it waits for", dir.Root, err)
@@ -43,6 +44,11 @@ func newOverrule(s *settings) *cobra.Command {
 		return s.printer(cmd).show(view{
 			simple: func(w *lines) {
 				w.line("Overruled: %s", reason)
+				if isCopy {
+					w.line("If that member still answers, this one stands aside again. Otherwise it takes its place, and gets the later writes from the others")
+					w.line("With --keep-peer-urls, also store the new address with coordd member update")
+					return
+				}
 				w.line("The member follows within seconds, or at its next start. It serves when its cluster has a quorum")
 				w.line("If too few members are left for that, stop it and use coordd recover")
 			},

@@ -42,7 +42,7 @@ func (p *Place) unmoved() string {
 		return ""
 	}
 	return fmt.Sprintf("it waits for a leader: it advertises %s, but with --keep-peer-urls the others call only its stored address %s; "+
-		"if it has moved and is no copy, use coordd member update", strings.Join(own, ", "), strings.Join(me.PeerURLs, ", "))
+		"if it has moved and is no copy, use coordd member update; if most members have moved, start them once without that flag", strings.Join(own, ", "), strings.Join(me.PeerURLs, ", "))
 }
 
 // Aside returns why this member stands aside, or "" if it does not. Every request calls it.
