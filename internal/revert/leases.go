@@ -20,7 +20,9 @@ func (r Request) skipReason(old, now *kvpb.KeyValue) Action {
 }
 
 // isOwnerKey reports whether kv has the form of a key in the queue of a lock or an election: its name
-// ends with a slash and the id of its lease in hex. Guards have this form, too.
+// ends with a slash and the id of its lease in hex. Guards have this form, too. A script may have
+// the id with leading zeros, as the command lease grant prints it.
 func isOwnerKey(kv *kvpb.KeyValue) bool {
-	return kv.GetLease() != 0 && bytes.HasSuffix(kv.Key, strconv.AppendInt([]byte("/"), kv.Lease, 16))
+	slash := bytes.LastIndexByte(kv.GetKey(), '/')
+	return kv.GetLease() != 0 && slash >= 0 && string(bytes.TrimLeft(kv.Key[slash+1:], "0")) == strconv.FormatInt(kv.Lease, 16)
 }
