@@ -105,6 +105,7 @@
 //   - Sides that reach each other never serve as two clusters. If both have served while they were apart, they raise
 //     the alarm (checkSides).
 //   - No member of a healthy majority stops or stands aside, and nobody is told that it was removed (drill.check).
+//   - A copy that has met its original neither serves nor sends a message of Raft (drill.keepCopiesOut).
 //   - Each acknowledged write is on some disk in the end (checkCopies).
 //
 // A second drill, [Failover], has one fault at a time. A killed leader costs one election and a short pause, but
