@@ -22,9 +22,9 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testconn"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testconn"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 var faultsTime = flag.Duration("client.faults", 5*time.Second, "time after which TestFaults starts no new seed")

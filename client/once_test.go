@@ -27,8 +27,8 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/batch"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 

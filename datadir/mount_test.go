@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/testmount"
+	"github.com/coordd/coordd/internal/test/testmount"
 )
 
 // No member is created in the place of a disk that is not mounted. A member that is there can start.

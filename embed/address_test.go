@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Members have names with unusual characters, and peer URLs with IPv4, IPv6 and sockets. One after the other

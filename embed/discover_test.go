@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/client/discovery"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // serveDNS makes this process resolve names with a server on loopback. It answers with the SRV records of

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // Three nodes with the same settings found a cluster, also if members need certificates.

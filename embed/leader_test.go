@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // All members report a new leader, and the channels are closed at the end.

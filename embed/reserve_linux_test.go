@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testmount"
+	"github.com/coordd/coordd/internal/test/testmount"
 )
 
 // fillDisk writes with many clients until all are refused.

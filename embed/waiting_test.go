@@ -23,8 +23,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/transport"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // slowConn is a connection whose first bytes arrive after the call that opened it has ended.

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // The log has one warning when the cluster does not answer, and one message when it does again.

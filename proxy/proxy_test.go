@@ -14,8 +14,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/proxy"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // If the members or the proxy stop, streams end with errors after which etcd's client resumes them.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/testmount"
+	"github.com/coordd/coordd/internal/test/testmount"
 )
 
 // The disk of a dead machine is mounted read-only, and has the only data that is left.

@@ -20,7 +20,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/internal/test/testbed"
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"

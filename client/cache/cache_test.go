@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMutexWithOptions(t *testing.T) {

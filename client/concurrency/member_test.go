@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // moving is a connection that sends Lock calls to one member until left is set, and all other calls

@@ -13,9 +13,9 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/testconn"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testconn"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // Sessions lock, campaign and proclaim through connections that lose replies and deliver requests

@@ -7,7 +7,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestRWMutex(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // The services Lock and Election and this package share locks and elections.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // A read after the lease may have ended does not use the memory, even if the session has not ended.

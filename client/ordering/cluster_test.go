@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/ordering"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 var errCut = errors.New("cut off")

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Clients reach a member through the proxy with TLS, and the proxy ends by a signal although a client watches.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // Three members whose flags differ only in name, directory and addresses found a cluster. A member whose

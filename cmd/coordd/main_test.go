@@ -22,7 +22,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // asProgram is a variable of the environment that has the test binary be coordd.

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The returned function returns all further messages up to one that contains text.

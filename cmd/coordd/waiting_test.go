@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // A process that waits for the others to found a cluster answers health checks, so that nobody restarts it, and says

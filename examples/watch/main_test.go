@@ -6,7 +6,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // The program sees the present state and each change.

@@ -28,8 +28,8 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // site is a node with a console, and a visitor of it.

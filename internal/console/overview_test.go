@@ -8,8 +8,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // The commands of findings have the flags for the way in which the visitor has come.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // A search first returns the keys that begin with its text. When its time is over, it reports its progress.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // A walk over two sets finds each event once, and no step reads much more than a crowd.

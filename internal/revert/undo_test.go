@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // An undo writes only the keys of its revision that nobody has changed since.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // Clients without TLS at an address with TLS, and the other way round, learn what is wrong. So does

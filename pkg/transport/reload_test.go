@@ -16,7 +16,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // reloads records the calls of OnReload.

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"pgregory.net/rapid"
 
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // serve runs a gRPC and an HTTP server on one listener until the test ends. security receives the

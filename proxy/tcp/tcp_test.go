@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
 

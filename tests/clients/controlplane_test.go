@@ -21,8 +21,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

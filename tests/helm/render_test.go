@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testport"
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

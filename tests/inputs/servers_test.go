@@ -19,8 +19,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -16,8 +16,8 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/tests/cluster"
 )

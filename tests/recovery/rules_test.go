@@ -15,7 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/tests/cluster"
 )

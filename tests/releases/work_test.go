@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/history"
 	"github.com/coordd/coordd/tests/load"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 	"github.com/coordd/coordd/tests/history"

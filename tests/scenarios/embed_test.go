@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // startNode starts an embedded node that serves a URL, or none if url is empty.

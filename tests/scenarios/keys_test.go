@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // TestCancelledReadsLeaveTheServerAlive is about report 4. It cancels read-only transactions over

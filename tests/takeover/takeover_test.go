@@ -15,9 +15,9 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testprog"
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // A voter or a learner that is cut off saves no backups, but one unconfirmed file with its last data.

@@ -10,8 +10,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // The connection of the console logs in when authentication is enabled, and when its token has ended.

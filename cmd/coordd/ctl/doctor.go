@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/internal/inspect"
 	"github.com/coordd/coordd/internal/keytext"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 // Watches, reads and compactions with the revisions of a restored cluster are reported by any member.

@@ -14,9 +14,9 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testnode"
-	"github.com/coordd/coordd/internal/testport"
-	"github.com/coordd/coordd/internal/testprog"
+	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/testport"
+	"github.com/coordd/coordd/internal/test/testprog"
 )
 
 // These tests produce the findings about wrong data and about data directories, and remove them by their advice.

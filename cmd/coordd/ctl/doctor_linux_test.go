@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testmount"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testmount"
+	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/internal/testcert"
-	"github.com/coordd/coordd/internal/testnode"
+	"github.com/coordd/coordd/internal/test/testcert"
+	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // A command such as endpoint status makes a client for each endpoint.

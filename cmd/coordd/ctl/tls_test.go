@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/testcert"
+	"github.com/coordd/coordd/internal/test/testcert"
 )
 
 // The flags for TLS work, and each mistake with them ends a command at once, with advice that names its cause.

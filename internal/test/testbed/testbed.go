@@ -27,7 +27,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/memnet"
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 )
 
 // firstPort is the port of the first address of each host in memory.

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/testseed"
+	"github.com/coordd/coordd/internal/test/testseed"
 )
 
 // inBothTimes runs a test with sockets, and in memory.

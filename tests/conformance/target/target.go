@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/coordd/coordd/internal/testport"
+	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
