@@ -69,6 +69,9 @@ func consoleFrozenMembers(t *testing.T, browser context.Context) {
 	activity.see("header", "At member")
 	alone.open(keyPage("color"))
 	alone.see(".detail", "blue", "Live")
+	alone.until(`fetch("api/changes", {method: "POST", headers: {"Coordd-Console": ""}, body: '{"prefix": true}'})
+		.then((r) => (window.opened = r.ok, r.text())).then(() => window.ended = true)`)
+	alone.until("window.opened")
 
 	c.Members[1].Pause()
 	frozen.see(".outdated", "out of date")
@@ -78,6 +81,7 @@ func consoleFrozenMembers(t *testing.T, browser context.Context) {
 	activity.see(".outdated", "out of date")
 	alone.see(".outdated", "out of date")
 	alone.see(".detail", "Not live")
+	alone.until("window.ended") // behind a load balancer, another member could confirm the page
 	alone.screenshot("cut-off-key")
 	for _, page := range []string{"locks", "leases", "users"} {
 		alone.open(page)

@@ -60,10 +60,9 @@ export function Overview() {
   const state = useLoad("", async (signal) => {
     /** @type {State} */
     const next = await call("overview", {}, signal);
-    const source = next.summary.leader || next.summary.seen_by;
     for (const m of next.summary.members) {
       for (const p of next.points[m.id] ?? []) {
-        if (m.name === source) lines.writes.add("cluster", p.writes, p.ageMs, p.unixMs);
+        if (m.role === "leader") lines.writes.add("cluster", p.writes, p.ageMs, p.unixMs); // other members may be cut off
         lines.syncs.add(m.name, p.syncMs, p.ageMs, p.unixMs);
       }
     }
