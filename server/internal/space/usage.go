@@ -52,9 +52,13 @@ func (u usage) lowestFloor() int64 { return u.usable() / 4 * 3 }
 // usable returns the space for new pages.
 func (u usage) usable() int64 { return u.free + max(u.total-u.holes-u.inUse-scattered, 0) }
 
-// room returns the room, which is negative if the reserve is incomplete. A quarter of the reserve must be outside of
-// the data file, because the WAL cannot use free pages.
-func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.reserve()/4) }
+// room returns the room, which is negative if the reserve is incomplete.
+func (u usage) room() int64 { return min(u.usable()-u.reserve(), u.free-u.outside()) }
+
+// outside returns the part of the reserve that must be outside of the data file. The WAL cannot use free pages, and
+// they may be too scattered for a page with large values. It is below the floor, or deletions could leave a shortage
+// that no compaction ends.
+func (u usage) outside() int64 { return max(u.reserve()/4, min(u.reserve()/8*3, minReserve)) }
 
 // spare returns the space that tombstones may use.
 func (u usage) spare() int64 { return max(u.usable()-u.floor(), 0) }
