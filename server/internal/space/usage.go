@@ -84,7 +84,16 @@ func (u usage) credit(d demand) int64 {
 
 // maxTombstones returns the most bytes of tombstones in one request. Their pages may be half empty. The share of
 // each voter is large enough for any single key.
-func (u usage) maxTombstones() int64 { return max(u.spare()/2/u.voters, min(u.spare()/2, largestKey)) }
+//
+// A compaction keeps the tombstones of the last revision. On a crowded disk, a defragmentation must be able to copy
+// them, even if no key is left to delete.
+func (u usage) maxTombstones() int64 {
+	most := max(u.spare()/2/u.voters, min(u.spare()/2, largestKey))
+	if u.crowded() {
+		return min(most, max(u.free/4, minCredit))
+	}
+	return most
+}
 
 // fitsAllTombstones reports whether the room is enough to delete all keys. No tombstone is larger than its row.
 func (u usage) fitsAllTombstones() bool { return u.room()/2/u.voters > u.inUse }
