@@ -119,6 +119,34 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 	})
 }
 
+// On a tight disk, the calls follow each other fast. A member is down only after a whole election timeout of silence.
+func TestTightDiskWaitsForSilentMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 2, 3)
+		defer c.close()
+		lead := c.leader()
+		c.propose(lead, "a")
+		c.same()
+		lead.node.cfg.CatchUpEntries, lead.node.cfg.SnapshotBytes = 1, 1<<20
+		must(t, c.members[lead.id%3+1].stop())
+		time.Sleep(3 * testSecond)
+		for i := range 10 {
+			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
+		}
+		for range 3 {
+			must(t, lead.node.CompactWithin(lead.state().index, 1))
+		}
+		if n := lead.logBytes(); n < 300<<10 {
+			t.Errorf("the log in memory has only %d bytes after the first silence", n)
+		}
+		time.Sleep(2 * testSecond)
+		must(t, lead.node.CompactWithin(lead.state().index, 1))
+		if n := lead.logBytes(); n > 100<<10 {
+			t.Errorf("the log in memory has %d bytes for a member that is down", n)
+		}
+	})
+}
+
 // A follower that applies slowly stores a bounded number of entries in advance. The others
 // continue, and it catches up later.
 func TestLogOfSlowFollowerIsBounded(t *testing.T) {

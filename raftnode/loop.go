@@ -35,9 +35,11 @@ type loopState struct {
 	reads       reads
 	handed      uint64 // index of the last entry handed to the apply loop
 	handedTerm  uint64 // term of that entry
-	// silent contains the members from which the leader had not heard lately at the last call of compact.
-	// raft forgets regularly whom it has heard from. So only a member that is silent twice is down.
-	silent      map[uint64]bool
+	// silent contains the members from which the leader had not heard lately at the last call of compact, with the
+	// value of ticks at the first such call. raft forgets regularly whom it has heard from. So only a member that is
+	// silent twice is down.
+	silent      map[uint64]int
+	ticks       int // since the start
 	lastAck     lastAck
 	behind      behind
 	vacancy     vacancy
@@ -94,6 +96,7 @@ func (n *Node) turn() error {
 	}
 	if w.tick {
 		n.loop.blocked = false
+		n.loop.ticks++
 		n.loop.vacancy.ticks = max(0, n.loop.vacancy.ticks-1)
 		n.requeueDeferred()
 		n.tick()
@@ -218,14 +221,24 @@ func (n *Node) compact(index, catchUpBytes uint64) uint64 {
 	}
 	hurried := false
 	if n.role.Load().state == raft.StateLeader {
-		silent := map[uint64]bool{}
+		silent, patience := map[uint64]int{}, 0
+		if catchUpBytes < n.cfg.CatchUpBytes { // these calls follow each other faster than a slow member answers
+			patience = n.cfg.ElectionTicks
+		}
 		n.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			silent[id] = !pr.RecentActive
+			since, twice := n.loop.silent[id]
+			if !twice {
+				since = n.loop.ticks
+			}
+			if !pr.RecentActive {
+				silent[id] = since
+			}
+			down := !pr.RecentActive && twice && n.loop.ticks-since >= patience
 			needed := pr.Match
 			if pr.State == tracker.StateSnapshot {
 				needed = pr.PendingSnapshot
 				hurried = hurried || n.mem.sizes.after(needed) > n.cfg.SnapshotBytes/4
-			} else if n.cfg.CatchUpEntries == 0 || silent[id] && n.loop.silent[id] {
+			} else if n.cfg.CatchUpEntries == 0 || down {
 				return
 			}
 			if n.mem.keeps(needed, n.cfg.SnapshotBytes) {
