@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"os"
 	"sync/atomic"
 	"time"
 )
@@ -88,6 +89,18 @@ func (d *disk) hangError() error {
 
 // progress records that the disk has responded.
 func (op *operation) progress() { op.quiet.Store(0) }
+
+// preload reads a file into the page cache, until the first error or the end of the operation.
+func (op *operation) preload(path string) {
+	f, err := os.Open(path)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	for buffer := make([]byte, 1<<20); err == nil && op.ctx.Err() == nil; op.progress() {
+		_, err = f.Read(buffer)
+	}
+}
 
 // input is the data that an operation writes. A wait for them is no fault of the disk.
 type input struct {

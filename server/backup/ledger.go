@@ -74,8 +74,13 @@ func (s *saver) adopt(ctx context.Context, files []file) error {
 		if f.unconfirmed || f.revision > s.Data.Revision {
 			continue
 		}
-		// Opening a large file takes long, and shows no progress.
-		own, err := use(ctx, &s.disk, noLimit, func(*operation) (bool, error) { return s.Data.continues(filepath.Join(s.Dir, f.name)), nil })
+		// Opening a large file takes long, shows no progress, and maps the file. A disk that hangs in a page fault
+		// would stop the whole process at the next garbage collection. So the disk must first deliver the file.
+		path := filepath.Join(s.Dir, f.name)
+		if err := s.disk.do(ctx, func(op *operation) error { op.preload(path); return op.ctx.Err() }); err != nil {
+			return err
+		}
+		own, err := use(ctx, &s.disk, noLimit, func(*operation) (bool, error) { return s.Data.continues(path), nil })
 		if err != nil {
 			return err
 		}
