@@ -23,13 +23,16 @@ const (
 	holesPerLook = 256
 	// trimPatience is how long a trim waits for the readers of earlier commits.
 	trimPatience = 200 * time.Millisecond
+	// trimPause is the time after a failure in which no trim begins, and after a vain wait in which none waits.
+	trimPause = 2 * time.Second
 )
 
 // trimming is the state of trims. Except for calls, it belongs to the committer.
 type trimming struct {
-	calls chan chan<- struct{} // the committer closes each channel after a trim
-	freed int64                // upper bound of the bytes in free pages that are not holes
-	off   bool                 // a trim has failed, for example because the file system has no holes
+	calls          chan chan<- struct{} // the committer closes each channel after a trim
+	freed          int64                // upper bound of the bytes in free pages that are not holes
+	off            bool                 // the file system has no holes
+	failed, waited time.Time            // when a trim has last failed, and waited in vain
 }
 
 // Trim returns the space of free pages to the file system, see the package comment. It does nothing if that would
@@ -81,7 +84,7 @@ func (b *Backend) makeRoom(t *batch) {
 // trim implements Trim. The committer calls it, so there is no commit in progress.
 func (b *Backend) trim() {
 	total, used := b.Size()
-	if b.trims.off || b.o.ReadOnly || b.o.Mlock || b.Err() != nil { // mlock reads the holes, which fills them on tmpfs
+	if b.trims.off || time.Since(b.trims.failed) < trimPause || b.o.ReadOnly || b.o.Mlock || b.Err() != nil { // mlock reads the holes, which fills them on tmpfs
 		return
 	}
 	if free := b.freeSpace(); free >= ampleSpace || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
@@ -89,7 +92,11 @@ func (b *Backend) trim() {
 	}
 	db := b.db.Load()
 	for end := time.Now().Add(trimPatience); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
+		if time.Since(b.trims.waited) < trimPause { // a long reader must not delay every commit
+			return
+		}
 		if time.Now().After(end) {
+			b.trims.waited = time.Now()
 			return
 		}
 	}
@@ -97,9 +104,12 @@ func (b *Backend) trim() {
 	if errors.Is(err, errDamaged) {
 		b.failDamaged(err)
 	} else if err != nil {
-		b.trims.off = true
-		b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; only a defragmentation can",
-			zap.String("path", b.path), zap.Error(err))
+		if b.trims.failed.IsZero() {
+			b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; a defragmentation can",
+				zap.String("path", b.path), zap.Error(err))
+		}
+		// On XFS, a hole needs some space itself, so it may fail only until the WAL has been released.
+		b.trims.off, b.trims.failed = errors.Is(err, errors.ErrUnsupported), time.Now()
 	}
 }
 

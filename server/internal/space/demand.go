@@ -28,11 +28,14 @@ func (d demand) total() int64 { return d.bytes + d.tombstones }
 // demand returns the demand of a request that adds cost bytes of values or leases.
 func (r *Reserve) demand(cost int64, req request) demand {
 	d := demand{adds: cost > 0, bytes: max(cost, int64(req.SizeVT()))} // each request takes space in the WAL
+	u := r.last.Load()
 	switch req.(type) {
 	case *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest:
-		d.bytes += leasePage
+		if d.bytes += leasePage; !u.keepsReserve() { // the disk of such a leader must not keep the locks of a healthy majority
+			return d
+		}
 	}
-	if !r.last.Load().fitsAllTombstones() {
+	if !u.fitsAllTombstones() {
 		d.tombstones = r.tombstones(req)
 	}
 	return d

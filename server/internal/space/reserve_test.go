@@ -1,6 +1,10 @@
 package space
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/coordd/coordd/api/rpcpb"
+)
 
 const mb = 1 << 20
 
@@ -68,5 +72,18 @@ func TestTombstonesLeaveFloor(t *testing.T) {
 				t.Errorf("%+v: without history, a request may take %d bytes, and the floor is %d", u, u.maxTombstones(), u.floor())
 			}
 		}
+	}
+}
+
+// A member that admits values without a reserve also admits deletions, and never keeps a lease for lack of space.
+func TestTombstonesWithoutReserve(t *testing.T) {
+	u := disk(0, 100_000*mb, 10*mb, 10*mb, 3)
+	if u.maxTombstones() < largestKey || u.credit(demand{tombstones: 1}) != u.credit(demand{adds: true}) {
+		t.Errorf("a request may take %d bytes, with a credit of %d", u.maxTombstones(), u.credit(demand{tombstones: 1}))
+	}
+	r := &Reserve{}
+	r.last.Store(&u)
+	if d := r.demand(0, &rpcpb.LeaseRevokeRequest{ID: 1}); d.tombstones != 0 {
+		t.Errorf("%+v", d)
 	}
 }

@@ -76,7 +76,7 @@ func (u usage) keepsReserve() bool {
 // them on the same disk.
 func (u usage) credit(d demand) int64 {
 	share := amplification * u.voters * u.voters
-	if d.tombstones > 0 && !d.adds {
+	if d.tombstones > 0 && !d.adds && u.keepsReserve() {
 		return min(u.spare(), max(u.walFree, minCredit)) / share
 	}
 	return max(min(u.room(), u.walFree)/share, minCredit)
@@ -89,7 +89,10 @@ func (u usage) credit(d demand) int64 {
 // them, even if no key is left to delete.
 func (u usage) maxTombstones() int64 {
 	most := max(u.spare()/2/u.voters, min(u.spare()/2, largestKey))
-	if u.crowded() {
+	switch {
+	case !u.keepsReserve(): // it still admits values
+		return max(most, largestKey)
+	case u.crowded():
 		return min(most, max(u.free/4, minCredit))
 	}
 	return most
