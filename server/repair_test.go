@@ -15,7 +15,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/watch"
@@ -458,7 +457,6 @@ func TestInitialCheck(t *testing.T) {
 		for c.nodes[victim] == c.leader() {
 			victim++
 		}
-		testbed.Applied(t, c.nodes...) // a member that lags cannot compare its rows
 		c.stop(victim)
 		changeFile(t, c.cfgs[victim].dir().Data(), "some value", "none value")
 		c.cfgs[victim].InitialCheck = true

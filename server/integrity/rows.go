@@ -71,8 +71,7 @@ func (c *Checker) Initial(ctx context.Context) error {
 	}
 	var v verdict
 	if !damaged {
-		sums, _, _ := c.rowSums(ctx, e, own)
-		v = judge(e, sums)
+		_, _, v = c.judgeRows(ctx, e, own)
 	}
 	switch {
 	case damaged || slices.Contains(v.diverged, c.ID):
@@ -108,6 +107,22 @@ func ticker(every time.Duration) (ticks <-chan time.Time, stop func()) {
 	return t.C, t.Stop
 }
 
+// judgeRows compares own with the checksums of the others. While no majority agrees, it asks again for a while, since a
+// member that lags or is missing may decide.
+func (c *Checker) judgeRows(ctx context.Context, e electorate, own *rpcpb.HashKVResponse) (sums map[uint64]uint32, damaged []uint64, v verdict) {
+	for begun, complete := time.Now(), false; ; {
+		sums, damaged, complete = c.rowSums(ctx, e, own)
+		if v = judge(e, sums); !v.split || complete || time.Since(begun) > patience {
+			return sums, damaged, v
+		}
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return sums, damaged, v
+		}
+	}
+}
+
 // compareRows compares the rows of all members up to a revision, 0 for the current one.
 func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 	index := c.Member.AppliedIndex()
@@ -123,19 +138,9 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 		}
 		return
 	}
-	var sums map[uint64]uint32
-	var damaged []uint64
-	var v verdict
-	for begun, complete := time.Now(), false; ; {
-		sums, damaged, complete = c.rowSums(ctx, e, own)
-		if v = judge(e, sums); !v.split || complete || time.Since(begun) > patience {
-			break
-		}
-		select { // a missing member may decide
-		case <-time.After(interval):
-		case <-ctx.Done():
-			return
-		}
+	sums, damaged, v := c.judgeRows(ctx, e, own)
+	if ctx.Err() != nil {
+		return
 	}
 	if v.agreed {
 		v.diverged = append(v.diverged, damaged...)
