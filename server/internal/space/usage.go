@@ -77,7 +77,7 @@ func (u usage) keepsReserve() bool {
 func (u usage) credit(d demand) int64 {
 	share := amplification * u.voters * u.voters
 	if d.tombstones > 0 && !d.adds && u.keepsReserve() {
-		return min(u.spare(), max(u.walFree, minCredit)) / share
+		return min(min(u.spare(), max(u.walFree, minCredit))/share, u.maxTombstones())
 	}
 	return max(min(u.room(), u.walFree)/share, minCredit)
 }
