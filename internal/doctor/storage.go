@@ -75,7 +75,7 @@ func (e *exam) compact(alternative Step) []Step {
 func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
 	for _, m := range full {
-		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work.",
+		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work while they fit.",
 			e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)
 	}
 	near := e.those(func(m *member) bool {
