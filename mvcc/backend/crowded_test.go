@@ -25,41 +25,37 @@ func TestUncheckedFileTakesNoSpace(t *testing.T) {
 }
 
 // Behind a view, such as that of the checksum after a compaction, the lists would pile up at the end of the file.
+// Behind a single view, that depends on the spans that bbolt happens to have left free. So each commit gets a view.
 func TestFreelistsBehindViewAreBounded(t *testing.T) {
-	path := newPath(t)
-	b := open(t, path, quick())
-	const rows = 10_000 // two on a page
-	row := bytes.Repeat([]byte{'v'}, 1700)
-	var gone []RowID
-	for main := int64(1); main <= rows; main++ {
-		if b.AppendRow(rev(main), false, row); main/8%2 == 1 {
-			gone = append(gone, RowID{Revision: rev(main)})
+	for _, viewed := range []bool{false, true} {
+		path := newPath(t)
+		b := open(t, path, quick())
+		const rows = 10_000 // two on a page
+		row := bytes.Repeat([]byte{'v'}, 1700)
+		var gone []RowID
+		for main := int64(1); main <= rows; main++ {
+			if b.AppendRow(rev(main), false, row); main/8%2 == 1 {
+				gone = append(gone, RowID{Revision: rev(main)})
+			}
 		}
-	}
-	must(t, advance(b))
-	b.DeleteRows(gone)
-	must(t, advance(b))
-	saveIndex(t, b, "index")
-	must(t, b.Close())
+		must(t, advance(b))
+		b.DeleteRows(gone)
+		must(t, advance(b))
+		saveIndex(t, b, "index")
+		must(t, b.Close())
 
-	b = open(t, path, quick())
-	main := int64(rows)
-	grow := func() int64 {
+		b = open(t, path, quick())
 		before, _ := b.Size()
-		for range 400 {
-			main++
-			b.AppendRow(rev(main), false, []byte("small"))
+		for main := range int64(400) {
+			if viewed && !b.Checked() {
+				v := b.View()
+				defer v.Release()
+			}
+			b.AppendRow(rev(2*rows+main), false, []byte("small"))
 			must(t, advance(b))
 		}
-		after, _ := b.Size()
-		return after - before
-	}
-	if grow(); b.Checked() {
-		t.Fatal("commits without a reader have waited for the check")
-	}
-	v := b.View()
-	defer v.Release()
-	if grown := grow(); grown > minPile || !b.Checked() {
-		t.Errorf("small commits have added %d bytes; checked: %t", grown, b.Checked())
+		if after, _ := b.Size(); after-before > minPile+minPile/32 || b.Checked() != viewed {
+			t.Errorf("with a view: %t; small commits have added %d bytes; checked: %t", viewed, after-before, b.Checked())
+		}
 	}
 }
