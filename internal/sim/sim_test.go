@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -126,7 +127,7 @@ func runSeed(t *testing.T, parent string, o Options) (r *Result) {
 	case "die":
 		panic("injected")
 	case "hang":
-		select {}
+		time.Sleep(math.MaxInt64) // without cgo, the runtime would end an empty select as a deadlock
 	}
 	synctest.Test(t, func(*testing.T) { r, err = Run(o) })
 	if err != nil {
