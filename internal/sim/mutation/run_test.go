@@ -130,7 +130,7 @@ func (m Mutation) apply(dir string) (undo func(), err error) {
 func build(t *testing.T, dir string) string {
 	t.Helper()
 	out := filepath.Join(dir, "sim.test")
-	cmd := exec.Command("go", "test", "-c", "-o", out, "./internal/sim")
+	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-c", "-o", out, "./internal/sim")
 	cmd.Dir = dir
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutated module does not compile: %v\n%s", err, text)
@@ -183,7 +183,7 @@ var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 func (m Mutation) runOwn(dir string) (caught bool, r row) {
 	begin := time.Now()
 	pkg := path.Dir(m.File)
-	cmd := exec.Command("go", "test", "-count", "1", "-timeout", "5m", "./"+pkg)
+	cmd := exec.Command("go", "test", "-vet=off", "-failfast", "-count", "1", "-timeout", "5m", "./"+pkg)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
 	r.took = time.Since(begin)
