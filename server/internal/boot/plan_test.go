@@ -177,8 +177,10 @@ func TestOwnID(t *testing.T) {
 	cfg = founder(t)
 	cfg.Join, cfg.Expect = cfg.PeerURLs, 1
 	cfg.Network = new(alone)
-	if !startOnce(t, cfg).OwnID || !startOnce(t, cfg).OwnID {
-		t.Error("an id from --join does not count as made for the directory")
+	for _, start := range []string{"first", "second"} {
+		if !startOnce(t, cfg).OwnID {
+			t.Errorf("at the %s start, an id from --join does not count as made for the directory", start)
+		}
 	}
 
 	faults := new(vfs.Plan)
