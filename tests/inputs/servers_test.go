@@ -228,6 +228,10 @@ func TestRefused(t *testing.T) {
 		t.Run(c.flag, func(t *testing.T) {
 			x := newTrial(t, s, in)
 			theirs, err := x.start(t, etcd)
+			// etcd accepts a negative retention, but its first compaction then races with its start, and may panic.
+			for try := 0; try < 20 && err != nil && strings.Contains(err.Error(), "v3compactor"); try++ {
+				theirs, err = x.start(t, etcd)
+			}
 			must(t, err)
 			theirs.Kill()
 			if _, err := x.start(t, cluster.Program(t)); err == nil || !strings.Contains(err.Error(), "--"+c.flag) {

@@ -40,6 +40,14 @@ func TestRulesOfEtcd(t *testing.T) {
 		outdated := dial(t, e).as(ctx, "ann", "one")
 		c = login(t, c, "root", "secret")
 		must(c.UserChangePassword(ctx, "ann", "two"))(t)
+		// etcd 3.5 can deny root for a moment after such a change. No replay could repeat that, so wait with reads,
+		// which are not in the log. The token of c remains outdated.
+		reader := dial(t, e)
+		root := reader.as(ctx, "root", "secret")
+		cluster.Eventually(t, limit, func() error {
+			_, err := reader.Range(root, &pb.RangeRequest{Key: []byte("k")})
+			return err
+		})
 		cluster.Eventually(t, limit, func() error {
 			_, err := c.Put(ctx, "expires", "", clientv3.WithLease(must(c.Grant(ctx, 1))(t).ID))
 			return err
