@@ -104,8 +104,11 @@ check:
 	for m in $(modules); do (cd $$m && $(GO) vet ./... && $(GO) run $(STATICCHECK) ./...) || exit 1; done
 	$(GO) test -vet=off ./internal/archtest
 
+# In Go 1.26, all timers of a synctest bubble share one context of the race detector, which can crash if two threads
+# use it at once. So whole clusters in virtual time get one processor. The detector does not need parallel threads.
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -race $(core)
+	CGO_ENABLED=1 $(GO) test -vet=off -race $$($(GO) list $(core) | grep -vE '/server(/lock)?$$')
+	CGO_ENABLED=1 $(GO) test -vet=off -race -cpu 1 ./server ./server/lock
 
 # go test fuzzes one target of one package at a time.
 fuzz:
