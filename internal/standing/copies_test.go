@@ -5,9 +5,13 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"go.uber.org/zap/zaptest"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // twinAt returns the answer of a process with the id of member 1 on a machine.
@@ -84,6 +88,39 @@ func TestTwinsAreBounded(t *testing.T) {
 	if len(f.twins) != maxTwins {
 		t.Errorf("%d twins", len(f.twins))
 	}
+}
+
+// slowDisk renames no file until its channel is closed.
+type slowDisk struct {
+	vfs.FS
+	ready chan struct{}
+}
+
+func (d slowDisk) Rename(from, to string) error {
+	<-d.ready
+	return d.FS.Rename(from, to)
+}
+
+func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := slowDisk{vfs.NewMem(), make(chan struct{})}
+		k, err := New(Options{
+			FS: disk, Dir: "/", Logger: zaptest.NewLogger(t),
+			Self: func() *card { return cardOf(1, "good", "led") }, Found: func(map[uint64][]string) {},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = k.conclude([]answer{twinAt(4, "good", "aside")}) }() // an error leaves no twin
+		if synctest.Wait(); len(k.Copies()) != 0 {
+			t.Errorf("reported before it is stored: %v", k.Copies())
+		}
+		close(disk.ready)
+		synctest.Wait()
+		if r, err := load(disk, "/"); len(r.Twins) != 1 || len(k.Copies()) != 1 {
+			t.Errorf("stored: %v, %v; reported: %v", r.Twins, err, k.Copies())
+		}
+	})
 }
 
 func TestManualHasTheRulesInOrder(t *testing.T) {

@@ -30,6 +30,7 @@
 //   - A side that can have a quorum and has writes never yields to an intruder.
 //   - A directory that has met its original is a copy until an operator overrules that. It sends and receives no
 //     messages of Raft, and its card counts for no decision of others.
+//   - A member stores a twin before it reports it, so it remembers each twin that an operator has seen.
 //   - An answer that is no evidence holds back only a cluster that clients have never changed.
 //   - A member is removed only if kin list its id among the removed ones.
 //   - A rival has a leader only if it has confirmed that with its quorum during the question.

@@ -268,13 +268,15 @@ func (k *Keeper) conclude(answers []answer) error {
 	}
 	old := k.state.Load()
 	next := &state{decision: d, forked: f.forked(old.forked), configured: old.configured, predecessor: k.rec.Predecessor, overruled: k.rec.Overruled}
+	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
+		early := *next
+		early.twins, early.answering = old.twins, old.answering // an operator may stop the member as soon as it reports a twin
+		k.state.Store(&early)
+	}
 	if k.floor = d.floor; d.original == "" {
 		next.twins, next.answering = f.meet(time.Now())
 	}
 	k.rec.Twins = next.twins
-	if f.self.Served || d.original != "" { // the member must stop taking part even if its disk hangs
-		k.state.Store(next)
-	}
 	k.remember(f, d)
 	k.state.Store(next)
 	if d.verdict < Wait && !k.admitted {
