@@ -57,7 +57,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install cross interop conformance faults releases check race fuzz sim mutations bench gen
+.PHONY: build dist test test-long test-install cross interop conformance faults releases check race race-build fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -109,6 +109,10 @@ check:
 race:
 	CGO_ENABLED=1 $(GO) test -vet=off -race $$($(GO) list $(core) | grep -vE '/server(/lock)?$$')
 	CGO_ENABLED=1 $(GO) test -vet=off -race -cpu 1 ./server ./server/lock
+
+# Compiles the tests of make race into the build cache, so that .ci/run can do that while other tests wait.
+race-build:
+	CGO_ENABLED=1 $(GO) list -race -test -export -f '{{""}}' $(core) >/dev/null
 
 # go test fuzzes one target of one package at a time.
 fuzz:

@@ -14,8 +14,8 @@ import (
 	"testing"
 )
 
-// The default has a big-endian machine and another Unix. make cross compiles for the platforms with more users.
-var platforms = flag.String("platforms", "linux/s390x,freebsd/amd64",
+// The default has the platforms of make cross, a big-endian machine and another Unix.
+var platforms = flag.String("platforms", "linux/arm64,linux/arm,darwin/arm64,windows/amd64,linux/s390x,freebsd/amd64",
 	"platforms for which TestPlatforms checks the source")
 
 // TestPlatforms checks the types of the program and the client for each platform. That finds missing
@@ -26,7 +26,7 @@ func TestPlatforms(t *testing.T) {
 	for platform := range strings.SplitSeq(*platforms, ",") {
 		t.Run(platform, func(t *testing.T) {
 			system, arch, _ := strings.Cut(platform, "/")
-			list := command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap", "./cmd/coordd", "./client/...")
+			list := command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/coordd", "./client/...")
 			list.Dir, list.Env = root, append(list.Env, "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0")
 			checked := map[string]*types.Package{"unsafe": types.Unsafe}
 			for listed := json.NewDecoder(strings.NewReader(output(t, list))); ; { // imports come first
@@ -51,6 +51,7 @@ func TestPlatforms(t *testing.T) {
 type goPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
+	Standard        bool
 	ImportMap       map[string]string // the packages for imports that are vendored
 }
 
@@ -60,7 +61,7 @@ type checker struct {
 	parsed map[string]*ast.File // by path
 }
 
-// check reports the errors of a package whose imports are in checked. Of other modules, it checks
+// check reports the errors of a package whose imports are in checked. Of the standard library, it checks
 // only the declarations.
 func (c checker) check(t *testing.T, p goPackage, arch string, checked map[string]*types.Package) *types.Package {
 	var files []*ast.File
@@ -76,7 +77,7 @@ func (c checker) check(t *testing.T, p goPackage, arch string, checked map[strin
 		files = append(files, c.parsed[path])
 	}
 	config := types.Config{
-		IgnoreFuncBodies: !strings.HasPrefix(p.ImportPath, module+"/"),
+		IgnoreFuncBodies: p.Standard,
 		Sizes:            types.SizesFor("gc", arch),
 		Error:            func(err error) { t.Error(err) },
 		Importer: importer(func(path string) (*types.Package, error) {

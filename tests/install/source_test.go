@@ -24,7 +24,7 @@ func TestGoInstall(t *testing.T) {
 			"GOPROXY=file://"+downloads, "GONOPROXY="+module, "GOSUMDB=off", "GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1",
 			"GIT_CONFIG_KEY_0=url.file://"+filepath.Join(shared, "coordd.git")+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
 			// Other modules are built like in make dist, so they are in the build cache. Ours compiles faster without inlining.
-			"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath -buildvcs=false -ldflags=-s '-gcflags="+module+"/...=-l -dwarf=false'")
+			"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath -buildvcs=false -ldflags=-s -gcflags=all=-dwarf=false '-gcflags="+module+"/...=-l -dwarf=false'")
 		return cmd
 	}
 

@@ -122,7 +122,9 @@ func (s *source) build(platform string) (*program, error) {
 	p.path = filepath.Join(s.temp, p.system+"-"+p.arch, "coordd")
 	// The settings of the user must not change the program.
 	env := []string{"GOOS=" + p.system, "GOARCH=" + p.arch, "CGO_ENABLED=0", "GOAMD64=v1", "GOARM64=v8.0", "GOWORK=off", "GOFLAGS=-buildvcs=false"}
-	_, err := s.output(env, "go", "build", "-trimpath", "-ldflags=-s -w", "-overlay", filepath.Join(s.temp, "overlay.json"), "-o", p.path, "./cmd/coordd")
+	// The linker drops the information for debuggers, so the compiler need not make it.
+	_, err := s.output(env, "go", "build", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags=-s -w",
+		"-overlay", filepath.Join(s.temp, "overlay.json"), "-o", p.path, "./cmd/coordd")
 	if err != nil {
 		return nil, err
 	}
