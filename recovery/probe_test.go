@@ -15,7 +15,7 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close() //nolint:errcheck // closed below
+	defer ln.Close()
 	url := "https://" + ln.Addr().String()
 	n, err := datadir.ParseFounder("m1", "m1=http://127.0.0.1:1,m2=http://127.0.0.2:1,m2="+url+",m3=http://127.0.0.3:1", "", []string{"http://127.0.0.1:1"})
 	c := Recovery{To: datadir.Dir{Root: t.TempDir()}}

@@ -12,7 +12,8 @@ import (
 	"github.com/coordd/coordd/internal/test/testbed"
 )
 
-// clone returns a new member with a copy of the data directory of member i, which is stopped, and its flags but another address.
+// clone returns a new member with a copy of the data directory of member i, which is stopped, and its flags but
+// another address.
 func (c *cluster) clone(i int) int {
 	c.t.Helper()
 	cfg, machine := c.cfgs[i], c.another(1).cfgs[0]

@@ -28,8 +28,8 @@ func (n *Node) Health() health.State {
 	return s
 }
 
-// FollowHealth returns the state like [Node.Health], and a channel that is closed within a heartbeat after the state has
-// changed. A node that has stopped closes none, so wait for [Node.Ending], too.
+// FollowHealth returns the state like [Node.Health], and a channel that is closed within a heartbeat after the
+// state has changed. A node that has stopped closes none, so wait for [Node.Ending], too.
 func (n *Node) FollowHealth() (health.State, <-chan struct{}) { return n.monitor.Follow() }
 
 // presence returns the part of the state that decides whether this member is withdrawn.

@@ -75,7 +75,8 @@ func (d *drill) makeClones(originals []*member) (all []clone) {
 	return all
 }
 
-// bootClones starts copies, and gives them time to meet the originals that run. If they are hidden, each is alone at first.
+// bootClones starts copies, and gives them time to meet the originals that run. If they are hidden, each is alone
+// at first.
 func (d *drill) bootClones(machines []*member) {
 	if d.hidden {
 		hidden := func(host uint64) bool {
@@ -129,7 +130,8 @@ func (d *drill) takeOverAndBack(c clone) {
 	d.awaitServing(c.of)
 }
 
-// keepCopiesOut restarts originals and copies. The copies have met their originals, so none may serve or send a message of Raft.
+// keepCopiesOut restarts originals and copies. The copies have met their originals, so none may serve or send a
+// message of Raft.
 func (d *drill) keepCopiesOut(all []clone) {
 	spoken := map[*endpoint]int64{}
 	for _, c := range all {

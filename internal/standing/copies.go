@@ -15,7 +15,8 @@ import (
 // maxTwins limits the twins that a member remembers. Those that it has not seen for the longest time are dropped.
 const maxTwins = 16
 
-// watchTwins is how long a member asks whether a silent twin runs. Copies that have formed a cluster of their own do not call.
+// watchTwins is how long a member asks whether a silent twin runs. Copies that have formed a cluster of their own
+// do not call.
 const watchTwins = 24 * time.Hour
 
 // twin is another process with the data of this member, which this member has met as the original.
@@ -48,8 +49,9 @@ func (f facts) storedURLs(own side) []string {
 	return find(latest.Members, f.self.MemberId).GetPeerURLs()
 }
 
-// original returns the address of the process of which this member is a copy, or "". presumed is true if that process
-// has not answered there. An operator may then have stored the address to move this member, so the move ends the verdict.
+// original returns the address of the process of which this member is a copy, or "". presumed is true if that
+// process has not answered there. An operator may then have stored the address to move this member, so the move
+// ends the verdict.
 func (f facts) original(own side) (url string, presumed bool) {
 	if f.copyOf != "" && !(f.presumed && slices.Contains(f.self.PeerUrls, f.copyOf)) || f.fresh {
 		return f.copyOf, f.presumed

@@ -62,7 +62,8 @@ var rules = []rule{
 	// No client depends on our side yet.
 	{"starts late", func(c contest) bool { return c.starting() && (c.rivalServes() || c.successor()) }, contest.yields},
 
-	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose a side.
+	// An operator has replaced our side, which has not worked since. During the alarm, an election must not choose
+	// a side.
 	{"replaced", func(c contest) bool {
 		works := c.own.has(follows) || c.own.quorum(served)
 		return c.rivalServes() && c.successor() && !works && !c.own.has(func(a answer) bool { return a.Card.Split })
@@ -110,7 +111,8 @@ func (c contest) notes() decision {
 	return decision{notice: c.both(c.them, c.other.id), contested: true}
 }
 
-// continues lets our side serve, with the alarm if the rival serves, too. An election of the rival does not end the alarm.
+// continues lets our side serve, with the alarm if the rival serves, too. An election of the rival does not end the
+// alarm.
 func (c contest) continues() decision {
 	if c.own.has(served) && (c.rivalServes() || c.self.Split && c.other.quorum(served)) {
 		return decision{split: c.splitBy(c.them, c.other.id)}
@@ -129,8 +131,9 @@ func stale(a, b *card, id sideID) bool {
 	return id.Fork != 0 && a.Idle && a.Changes < b.Changes && len(voters(a)) == 1
 }
 
-// intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and is no
-// successor. That happens if their machines were wiped and founded anew, or have returned to a time before b had grown.
+// intrudes reports whether the cluster of a consists of a minority of the voters of b, by names and addresses, and
+// is no successor. That happens if their machines were wiped and founded anew, or have returned to a time before b
+// had grown.
 func intrudes(a, b *card, id sideID) bool {
 	if id.Fork != 0 && a.Changes >= b.Changes || id.Fork == 0 && (isSuccessor(a) || succeeds(b, a)) {
 		return false
@@ -138,8 +141,8 @@ func intrudes(a, b *card, id sideID) bool {
 	return within(a, b, func(ours, theirs string) bool { return ours == theirs })
 }
 
-// within reports whether all voters of a are at the addresses of a minority of the voters of b, whose names match. A member
-// gets its name when it runs, so an address that b has only listed does not count.
+// within reports whether all voters of a are at the addresses of a minority of the voters of b, whose names match.
+// A member gets its name when it runs, so an address that b has only listed does not count.
 func within(a, b *card, match func(ours, theirs string) bool) bool {
 	ours, theirs := voters(a), voters(b)
 	outside := func(m *rpcpb.Member) bool {

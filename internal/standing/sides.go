@@ -50,8 +50,8 @@ func used(a answer) bool      { return !a.Card.Unused }
 // raisedRevision is below the revision at which a successor continues, and above all that a cluster reaches by writes.
 const raisedRevision = 1 << 40
 
-// isSuccessor reports whether a cluster may have begun with the data of another. Release 0.2 has stored no predecessor, and
-// the record can be lost, but the raised revision remains. A release of level 1 answers neither.
+// isSuccessor reports whether a cluster may have begun with the data of another. Release 0.2 has stored no
+// predecessor, and the record can be lost, but the raised revision remains. A release of level 1 answers neither.
 func isSuccessor(c *card) bool {
 	return c.Predecessor != nil || c.Revision >= raisedRevision || c.Process == 0
 }
