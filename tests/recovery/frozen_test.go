@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -23,10 +24,8 @@ func TestFrozenBackupDisk(t *testing.T) {
 		}
 		return nil
 	}
-	_, noFreeze := exec.LookPath("fsfreeze")
-	if err := errors.Join(noFreeze, system("mkfs.ext4", "-q", image, "200M")); err != nil {
-		t.Skip("needs fsfreeze and mkfs.ext4:", err)
-	}
+	testprog.Debian(t, "fsfreeze", "util-linux")
+	must(0, system(testprog.Debian(t, "mkfs.ext4", "e2fsprogs"), "-q", image, "200M"))(t)
 	if err := system("mount", "-o", "loop", image, disk); err != nil {
 		t.Skip("needs root and loop devices:", err)
 	}
