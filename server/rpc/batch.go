@@ -335,5 +335,7 @@ func (b *batchStream) abandon() {
 	b.alarm.Stop()
 	b.mu.Unlock()
 	b.workers.Wait()
+	b.mu.Lock() // the receiver may still cancel answers
+	defer b.mu.Unlock()
 	b.answers.Discard()
 }
