@@ -78,6 +78,7 @@ type cluster struct {
 	maxApplying  uint64                   // Config.MaxApplyingBytes of restarted members
 	saveEach     uint64                   // a machine becomes durable every so many entries
 	waits        func(*raftpb.Entry) bool // the result of Config.Defer
+	inOrder      chan struct{}            // if set, it is closed when the last message has arrived
 }
 
 func newCluster(t *testing.T, voters ...uint64) *cluster {
@@ -335,9 +336,27 @@ func (c *cluster) send(from uint64, msgs []*raftpb.Message) {
 			if c.delay > 0 {
 				wait = time.Duration(c.rng.Int64N(int64(c.delay)))
 			}
-			go c.deliver(m.GetTo(), data, wait)
+			before, done := c.inOrder, make(chan struct{})
+			if before != nil {
+				c.inOrder = done
+			}
+			go func() {
+				defer close(done)
+				if before != nil {
+					<-before
+				}
+				c.deliver(m.GetTo(), data, wait)
+			}()
 		}
 	}
+}
+
+// keepOrder makes the network deliver all messages in the order in which they were sent.
+func (c *cluster) keepOrder() {
+	c.set(func() {
+		c.inOrder = make(chan struct{})
+		close(c.inOrder)
+	})
 }
 
 func (c *cluster) deliver(to uint64, data []byte, wait time.Duration) {

@@ -15,6 +15,7 @@ func TestAnswerToCommitWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 2, 3)
 		defer c.close()
+		c.keepOrder() // a commit index that overtakes its entry is sent again only with the next heartbeat
 		lead := c.leader()
 		time.Sleep(testSecond)
 		synctest.Wait()
@@ -28,7 +29,7 @@ func TestAnswerToCommitWaits(t *testing.T) {
 			synctest.Wait() // no time passes, so there is no tick
 		}
 		n := sent() - had
-		if n < 20 || n > 30 { // 20, but that this network may turn messages round, which makes some more
+		if n != 20 {
 			t.Errorf("%d acknowledgements of 10 commits by two followers", n)
 		}
 		for _, m := range c.members {
