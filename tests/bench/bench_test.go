@@ -139,6 +139,8 @@ func TestInterruptEndsMembers(t *testing.T) {
 func TestBadFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"-rounds 0":                     "must be positive",
+		"-nodes 0":                      "must be positive",
+		"-outage -1s":                   "must not be negative",
 		"-value 9999999":                "-value must be",
 		"-workloads put":                `unknown workload "put"`,
 		"-members 1 -workloads kills":   "at least 3 members",

@@ -11,6 +11,11 @@
 // A conn is one instance of a client, with one connection to each member that it knows. A worker is
 // a goroutine that makes one call at a time. Workers share conns.
 //
+// A plane is three simulated API servers of Kubernetes, for the workloads kube*. Its mix lists the
+// resources that it writes. Its background is the goroutines of its watch caches, compactions and
+// leases. A step is a task of an operator during the writes. Each write is recorded with its planned
+// time, and the figures of a period are computed from these records afterwards.
+//
 // # Clusters
 //
 // Each trial gets a new cluster, except with ZooKeeper. Java needs a long warm-up, so one cluster of

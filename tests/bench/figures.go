@@ -30,8 +30,25 @@ const (
 	deficit      = "versions below the acknowledged puts"
 )
 
+// Names of the figures of Kubernetes' workloads.
+const (
+	watchLag     = "p99 of the lag of watches, ms"
+	missedEvents = "missed events"
+	diskBytes    = "bytes to a member's disk per byte of values"
+	valueRate    = "values, MB/s"
+	mostNodes    = "most nodes within the objectives"
+	snapshots    = "snapshots for the new member"
+	elections    = "elections"
+	lostLeases   = "lost leases"
+	slowPuts     = "puts above 1 s"
+	failedSteps  = "failed steps"
+)
+
 // summed are the figures that tables show as the sum of all rounds. A median would hide a rare error.
-var summed = []string{errorCount, ackedPuts, failedPuts, unknownPuts, surplus, deficit, leaderKills}
+var summed = []string{
+	errorCount, ackedPuts, failedPuts, unknownPuts, surplus, deficit, leaderKills,
+	missedEvents, elections, lostLeases, slowPuts, failedSteps,
+}
 
 // median returns the median of at least one value.
 func median(values []float64) float64 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -40,6 +41,10 @@ type options struct {
 	time, warm                time.Duration
 	dir, profiles, page, json string
 	command                   string // repeats the run
+
+	// Options of Kubernetes' workloads.
+	kubeNodes, maxNodes, megabytes, putRate int
+	compaction, outage, stepLimit           time.Duration
 }
 
 const usage = `Usage, in the directory tests: go run ./bench [flags]
@@ -72,7 +77,8 @@ func parse(args []string, log io.Writer) (*options, error) {
 		f.PrintDefaults()
 	}
 	systems := f.String("systems", "coordd,coordd:etcd,etcd,zookeeper", "systems, separated by commas")
-	names := f.String("workloads", "table", `workloads, separated by commas; "table" stands for those of the summary, "all" for all`)
+	names := f.String("workloads", "table",
+		`workloads, separated by commas; "table" stands for those of the summary, "all" for all but kube*`)
 	f.IntVar(&o.rounds, "rounds", 5, "number of rounds")
 	f.DurationVar(&o.time, "time", 2*time.Second, "measured time of a trial that measures a rate")
 	f.DurationVar(&o.warm, "warm", 30*time.Second, "duration of the load that warms up ZooKeeper")
@@ -81,6 +87,13 @@ func parse(args []string, log io.Writer) (*options, error) {
 	f.IntVar(&o.keys, "keys", 200_000, "number of keys in workloads with many keys")
 	f.IntVar(&o.valueBytes, "value", 256, "size of values, in bytes")
 	f.IntVar(&o.kills, "kills", 10, "number of kills in a trial of the workload kills")
+	f.IntVar(&o.kubeNodes, "nodes", 5000, "number of Kubernetes nodes; in kube-max, that of the first step")
+	f.IntVar(&o.maxNodes, "max-nodes", 50_000, "number of nodes at which kube-max ends")
+	f.IntVar(&o.megabytes, "mb", 3000, "size of the pods in kube-join and kube-day, in millions of bytes")
+	f.IntVar(&o.putRate, "puts", 1000, "updates of pods of 10 kB per second in kube-join and kube-day")
+	f.DurationVar(&o.compaction, "compact", 0, "interval between compactions in kube*; 0 stands for a quarter of -time")
+	f.DurationVar(&o.outage, "outage", 2*time.Minute, "time for which a follower is down in kube-day")
+	f.DurationVar(&o.stepLimit, "limit", 10*time.Minute, "time after which a step of kube-join or kube-day has failed")
 	f.StringVar(&o.dir, "dir", "", "directory for the members' data; by default the system's temporary directory")
 	f.StringVar(&o.profiles, "profiles", "", "directory for profiles of the members and the load generator")
 	f.StringVar(&o.page, "page", "", "Markdown file whose marked part gets the summary; the plot is written beside it")
@@ -93,11 +106,14 @@ func parse(args []string, log io.Writer) (*options, error) {
 		return nil, fmt.Errorf("unexpected argument %q; see -help", f.Arg(0))
 	case min(o.rounds, o.members, o.keys, o.kills) < 1 || o.time <= 0 || o.warm <= 0:
 		return nil, errors.New("-rounds, -members, -keys, -kills, -time and -warm must be positive")
-	case o.conns < 0:
-		return nil, errors.New("-conns must not be negative")
+	case min(o.kubeNodes, o.maxNodes, o.megabytes, o.putRate) < 1 || o.stepLimit <= 0:
+		return nil, errors.New("-nodes, -max-nodes, -mb, -puts and -limit must be positive")
+	case o.conns < 0 || o.compaction < 0 || o.outage < 0:
+		return nil, errors.New("-conns, -compact and -outage must not be negative")
 	case o.valueBytes < 0 || o.valueBytes > batchBytes:
 		return nil, fmt.Errorf("-value must be between 0 and %d", batchBytes)
 	}
+	o.compaction = cmp.Or(o.compaction, o.time/4)
 	o.systems = strings.Split(*systems, ",")
 	var err error
 	if o.workloads, err = selectWorkloads(strings.Split(*names, ","), o.members); err != nil {

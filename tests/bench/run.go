@@ -69,7 +69,7 @@ func (r *run) measureRound(ctx context.Context, rep *report, w workload, round i
 		if s.only != nil && !slices.Contains(s.only, w.name) {
 			continue
 		}
-		if w.kind == ofServer && s != rep.systems[slices.IndexFunc(rep.systems, func(o *system) bool { return o.server == s.server })] {
+		if w.kind&ofServer != 0 && s != rep.systems[slices.IndexFunc(rep.systems, func(o *system) bool { return o.server == s.server })] {
 			continue
 		}
 		f, err := r.measure(ctx, w, s, round)

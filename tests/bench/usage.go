@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -11,6 +12,7 @@ import (
 type resources struct {
 	servers, generator time.Duration // processor time, including that in the kernel
 	megabytes          float64       // resident anonymous memory of the largest member
+	written            int64         // bytes that the members have sent to the disk or the page cache
 }
 
 // usage returns the resources of the members and this process. All members must be running.
@@ -24,6 +26,9 @@ func (c *cluster) usage() (u resources, err error) {
 		if _, err := fmt.Sscan(procValue(fmt.Sprintf("/proc/%d/status", m.cmd.Process.Pid), "RssAnon"), &kB); err != nil {
 			return u, fmt.Errorf("cannot read the memory of member %s: %w", m.name, err)
 		}
+		// A kernel without this counter leaves 0.
+		written, _ := strconv.ParseInt(procValue(fmt.Sprintf("/proc/%d/io", m.cmd.Process.Pid), "write_bytes"), 10, 64)
+		u.written += written
 		u.servers, u.megabytes = u.servers+used, max(u.megabytes, kB/1024)
 	}
 	u.generator, err = processorTime(os.Getpid())

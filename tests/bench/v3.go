@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,9 @@ func configureFlags(r *run, c *cluster) error {
 		peers, initial = append(peers, "http://"+address), append(initial, m.name+"=http://"+address)
 	}
 	quota := max(8<<30, 4*int64(r.keys)*int64(r.valueBytes))
+	if slices.ContainsFunc(r.workloads, func(w workload) bool { return w.kind&large != 0 }) {
+		quota = max(quota, 4*int64(r.megabytes)*1e6, 4*int64(max(r.kubeNodes, r.maxNodes))*busyMix.bytes())
+	}
 	for i, m := range c.nodes {
 		m.args = []string{
 			"--name", m.name, "--data-dir", m.dir,

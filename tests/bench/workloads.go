@@ -16,12 +16,16 @@ type workload struct {
 
 type runner func(ctx context.Context, t *trial) (figures, error)
 
+// kind is a set of properties of a workload.
 type kind int
 
 const (
-	plain    kind = iota
-	ofServer      // does not depend on the client, so only the first system with a server runs it
-	ofQuorum      // needs a quorum while a member is down
+	ofServer kind = 1 << iota // does not depend on the client, so only the first system with a server runs it
+	ofQuorum                  // needs a quorum while a member is down
+	large                     // writes gigabytes, so it runs only if it is named
+
+	plain kind = 0
+	kube       = ofServer | large // uses etcd's client, as API servers do
 )
 
 // workloads run in this order. Those that restart members of ZooKeeper come last.
@@ -52,6 +56,12 @@ var workloads = []workload{
 	{"failover-one", "like failover, for a client that knows one follower", ofQuorum, failover(true)},
 	{"rolling", "longest pause while each member restarts after SIGTERM, the leader first", ofQuorum, rolling},
 	{"kills", "32 workers count with puts while random members are killed and restarted", ofQuorum, kills},
+	{"kube", "-nodes Kubernetes nodes write at their real rates", kube, kubePaced},
+	{"kube-max", "like kube, with more and more nodes until writes or watches take over 1 s", kube, kubeMax},
+	{"kube-busy", "250 workers make the writes of kube without a pause", kube, kubeBusy(busyMix)},
+	{"kube-light", "like kube-busy, with few and small pods", kube, kubeBusy(lightMix)},
+	{"kube-join", "a member with -mb of pods is replaced during -puts updates per second", kube | ofQuorum, kubeJoin},
+	{"kube-day", "like kube-join, after compaction, defragmentation, backup and an outage", kube, kubeDay},
 }
 
 // selectWorkloads returns the workloads with these names.
@@ -71,10 +81,10 @@ func selectWorkloads(names []string, members int) ([]workload, error) {
 	}
 	var selected []workload
 	for _, w := range workloads {
-		if !wanted[w.name] && !wanted["all"] {
+		if !wanted[w.name] && (!wanted["all"] || w.kind&large != 0) {
 			continue
 		}
-		if w.kind == ofQuorum && members < 3 {
+		if w.kind&ofQuorum != 0 && members < 3 {
 			return nil, fmt.Errorf("workload %s needs at least 3 members; change -members or -workloads", w.name)
 		}
 		selected = append(selected, w)
