@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -36,6 +37,7 @@ const (
 type Members struct {
 	changes *membership.Changes
 	decider *standing.Keeper
+	leaving atomic.Bool // see ExpectRemoval
 }
 
 // newMembers returns the Members of n. n.members must be set.
@@ -72,6 +74,12 @@ func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member,
 	}
 	return members, err
 }
+
+// ExpectRemoval makes the removal of this member an orderly end, without an error.
+func (m *Members) ExpectRemoval() { m.leaving.Store(true) }
+
+// Removed reports whether this member has ended, or is ending, because the cluster has removed it.
+func (m *Members) Removed() bool { return m.decider.Removed() }
 
 // MemberUpdate replaces the peer URLs of a member.
 func (m *Members) MemberUpdate(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {

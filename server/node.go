@@ -250,6 +250,9 @@ func (n *Node) start() {
 		close(n.ending)
 		closed := n.transport.Close()
 		err := n.group.Wait()
+		if n.leaving.Load() && n.Removed() {
+			err = nil
+		}
 		n.err = errors.Join(err, closed, n.closeParts())
 		if err != nil {
 			n.lg.Error("member stopped", zap.Error(err))
