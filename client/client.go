@@ -25,6 +25,7 @@ type Client struct {
 	dials  bool // it opens its connections itself
 
 	largeReads largeReads
+	tracked    tracked
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
@@ -84,6 +85,7 @@ func newClient(list []Option) (*Client, error) {
 	}
 	c := &Client{opts: opts, outage: outage{log: opts.log}}
 	c.ctx, c.stop = context.WithCancel(context.Background())
+	c.tracked.ctx, c.tracked.stop = context.WithCancel(c.ctx)
 	c.pool = &pool{opts: &c.opts, ctx: c.ctx, wg: &c.wg, checkHealth: c.checkHealth}
 	c.tokens = c.newTokens()
 	c.watch = map[bool]*watchMux{true: newWatchMux(c, true), false: newWatchMux(c, false)}
@@ -92,8 +94,8 @@ func newClient(list []Option) (*Client, error) {
 }
 
 // Close ends all watchers and keepers with ErrClosed, cancels the calls in flight, closes the
-// connections and waits for all goroutines of the client. It does not revoke leases. Close may be
-// called more than once.
+// connections and waits for all goroutines of the client. It does not revoke leases, so call
+// [Client.Drain] first to pass locks on at once. Close may be called more than once.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true

@@ -98,6 +98,6 @@
 // probe for each endpoint that is set aside, one goroutine for each [Client.Lock] that waits, and
 // one for [WithAutoSync].
 //
-// Client.mu and pool.mu are taken last. watchMux.mu is taken before Watcher.mu, and leaseMux.mu
+// Client.mu, tracked.mu and pool.mu are taken last. watchMux.mu is taken before Watcher.mu, and leaseMux.mu
 // before Keeper.mu.
 package client

@@ -20,11 +20,14 @@ import (
 // If no server can be reached, Lead tries until ctx ends. It returns the cause of ctx if ctx ends
 // before f is called, and errors that another attempt cannot change, such as a missing permission.
 //
+// [client.Client.Drain], and so Close of an embedded node, ends the context of f, too. Lead then resigns
+// as soon as f has returned, and returns an error that wraps client.ErrClosed.
+//
 // If the process dies, another candidate leads after the time to live of the session; see [WithTTL].
 // Until then nobody leads. A paused process may not know that another one leads already, so
 // transactions of f should have the condition [Holds], and calls to other systems the [Token].
 func Lead(ctx context.Context, c *client.Client, name, value string, f func(ctx context.Context) error, opts ...SessionOption) error {
-	return hold(ctx, c, f, opts, func(s *Session) (*holder, error) {
+	return hold(ctx, c, f, opts, func(ctx context.Context, s *Session) (*holder, error) {
 		e := NewElection(s, name)
 		return &e.holder, e.Campaign(ctx, value)
 	})
@@ -37,7 +40,7 @@ func Lead(ctx context.Context, c *client.Client, name, value string, f func(ctx 
 // Each call of WithLock starts and ends a session. A program that locks often should keep a
 // [Session] and use a [Mutex].
 func WithLock(ctx context.Context, c *client.Client, name string, f func(ctx context.Context) error, opts ...SessionOption) error {
-	return hold(ctx, c, f, opts, func(s *Session) (*holder, error) {
+	return hold(ctx, c, f, opts, func(ctx context.Context, s *Session) (*holder, error) {
 		m := NewMutex(s, name)
 		return &m.holder, m.Lock(ctx)
 	})
@@ -65,8 +68,13 @@ func Holds(ctx context.Context) client.Cmp {
 	return client.CreateRevision("\x00").Less(0)
 }
 
+// acquirer waits until a session holds a lock or leads an election.
+type acquirer func(context.Context, *Session) (*holder, error)
+
 // hold calls f while this process holds what acquire acquires, and starts again after a loss.
-func hold(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire func(*Session) (*holder, error)) error {
+func hold(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) error {
+	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
+	defer done()
 	for n := 0; ; n++ {
 		called, again, err := holdOnce(ctx, c, f, opts, acquire)
 		if called && !again {
@@ -89,20 +97,21 @@ func hold(ctx context.Context, c *client.Client, f func(context.Context) error, 
 
 // holdOnce calls f at most once, in a session of its own. It reports whether it has called f, and
 // whether another attempt may have another result.
-func holdOnce(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire func(*Session) (*holder, error)) (called, again bool, err error) {
+func holdOnce(ctx context.Context, c *client.Client, f func(context.Context) error, opts []SessionOption, acquire acquirer) (called, again bool, err error) {
 	s, err := NewSession(ctx, c, opts...)
 	if err != nil {
 		return false, mayPass(err), err
 	}
+	s.singleUse = true
 	defer attempt.End(ctx, s)
-	h, err := acquire(s)
+	h, err := acquire(ctx, s)
 	if err != nil {
 		return false, mayPass(err), err
 	}
 	held, done := h.whileHeld(ctx, ErrLost)
 	defer done()
 	err = f(context.WithValue(held, heldKey{}, h.current()))
-	return true, held.Err() != nil && ctx.Err() == nil, err
+	return true, held.Err() != nil && ctx.Err() == nil, attempt.Interrupted(ctx, err)
 }
 
 // mayPass reports whether another attempt may succeed after an error.

@@ -60,7 +60,9 @@ type Session struct {
 	end     context.CancelCauseFunc
 	ended   chan struct{} // closed when follow has returned
 
-	slots slots
+	// singleUse means that the lease is revoked after the first failed call, which deletes its keys.
+	singleUse bool
+	slots     slots
 }
 
 // NewSession starts a session. The context only bounds the call. NewSession returns the errors of

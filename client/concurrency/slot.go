@@ -91,6 +91,9 @@ func (l *slots) release(sl *slot) {
 // cleanUp removes the key of a failed call with a function, and then releases the slot. ctx may
 // have ended. If that takes too long, cleanUp returns, and the session continues until it ends.
 func (s *Session) cleanUp(ctx context.Context, sl *slot, remove func(context.Context) error) {
+	if s.singleUse {
+		return
+	}
 	s.slots.mu.Lock()
 	sl.cleaned = make(chan struct{})
 	s.slots.mu.Unlock()

@@ -66,8 +66,11 @@ func (q *JobQueue) Add(ctx context.Context, value string) error {
 //
 // If no server can be reached, Work tries until ctx ends. It returns the cause of ctx, the error of
 // f, or an error that another attempt cannot change, such as a missing permission. To run several
-// jobs at a time, call Work in several goroutines.
+// jobs at a time, call Work in several goroutines. [client.Client.Drain] ends Work as ctx does, with
+// an error that wraps client.ErrClosed.
 func (q *JobQueue) Work(ctx context.Context, f func(ctx context.Context, job *Job) error, opts ...concurrency.SessionOption) error {
+	ctx, done := attempt.Track(ctx, q.c, concurrency.ErrSessionClosed)
+	defer done()
 	for n := 0; ; n++ {
 		finished, again, err := q.workSession(ctx, f, opts)
 		if !again {
@@ -103,7 +106,7 @@ func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job
 			return finished, ctx.Err() == nil, context.Cause(ctx)
 		}
 		if err != nil {
-			return finished, false, err
+			return finished, false, attempt.Interrupted(ctx, err)
 		}
 		if err := job.finish(s); err != nil {
 			return finished, mayPass(ctx, err), err
