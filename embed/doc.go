@@ -49,14 +49,15 @@
 // [Start] binds the listeners and opens the member (package server). Then it starts the goroutine
 // of Node.run, which waits until the member is ready and serves it to clients. Before that, health checks, Status
 // and metrics are answered, and other calls are refused with the reason (waiting.go). The node ends
-// when [Node.Close] is called. It also ends when the member is removed from the cluster, or cannot
+// when [Node.Close] or [Node.Leave] is called. It also ends when the member is removed from the cluster, or cannot
 // continue because of an error, such as a failed disk. It ends in this order:
 //
 //  1. The health service reports NOT_SERVING.
-//  2. Streams end, and their clients get the error that the server has stopped.
-//  3. The listeners close, and calls in progress have 2 s to finish.
-//  4. The member transfers leadership and closes.
-//  5. The remaining connections are closed.
+//  2. The calls of Lead and WithLock with [Node.Client] are canceled, and have 5 s to release their locks.
+//  3. Streams end, and their clients get the error that the server has stopped.
+//  4. The listeners close, and calls in progress have 2 s to finish.
+//  5. The member transfers leadership and closes.
+//  6. The remaining connections are closed.
 //
 // When the channel of [Node.Done] is closed, no goroutine, file or port of the node is in use.
 //

@@ -352,6 +352,7 @@ func (n *Node) wait() error {
 // shutdown ends the node in the order that the package comment describes.
 func (n *Node) shutdown() error {
 	n.services.SetServing(false)
+	n.warnOfLocks(n.releaseLocks(context.Background()))
 	n.drain.run()
 	n.services.EndWaits()
 	_ = n.client.Close() // returns nil
@@ -429,9 +430,18 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	}
 }
 
-// Close ends the node and waits until it has ended completely. It ends streams, gives calls in
-// progress 2 s to finish, and transfers leadership to another member. Close may be called at any
-// time, more than once, and on a nil Node. It returns the error of Err.
+// Close ends the node and waits until it has ended completely. The member stays in its cluster; see
+// [Node.Leave]. Close may be called at any time, more than once, and on a nil Node. It returns the
+// error of Err.
+//
+// Close first cancels the calls of concurrency.Lead and concurrency.WithLock that use [Node.Client].
+// Each releases its lock when its function has returned, so another process continues at once. Close
+// waits up to 5 s for that. Then it ends streams, gives calls in progress 2 s to finish, and
+// transfers the leadership of the cluster to another member.
+//
+// All other leases expire after their time to live, because their work may still run. That includes
+// the lock of a function that has not returned, such as one that calls Close itself. Without a
+// quorum, no lock can be released.
 func (n *Node) Close() error {
 	if n == nil {
 		return nil
