@@ -19,6 +19,7 @@ var layers = []layer{
 	{"internal/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/keytext", 0, "keys, values and their differences as text for a terminal"},
 	{"internal/memnet", 0, "a network in memory, for embedded members and tests"},
+	{"internal/pace", 0, "bulk work yields to the WAL"},
 	{"internal/statefile", 1, "small files with a checksum, which are replaced as a whole"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
