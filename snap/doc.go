@@ -16,6 +16,6 @@
 //
 // # Goroutines and locks
 //
-// The package starts no goroutines. Store.mu guards the set of indexes in use. It is not held during
-// file operations.
+// Receive flushes a file in pieces, on a goroutine that ends before it returns. Store.mu guards the set
+// of indexes in use. It is not held during file operations.
 package snap

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -30,16 +31,13 @@ const (
 	metaSuffix = ".snap.meta"
 	tempSuffix = ".tmp"
 	metaBytes  = headerBytes + 8 // header, checksum of the file, checksum of both
-	// syncEvery is the number of bytes after which Receive flushes the file. Otherwise the last flush
-	// would write the whole file at once. It would delay the WAL, and the sender could give up.
-	syncEvery = 8 << 20
 )
 
 // Options are the parameters of a Store. The zero value is usable.
 type Options struct {
 	// UnsafeNoSync omits every flush. For tests and temporary clusters.
 	UnsafeNoSync bool
-	// OnSync, if set, is called by Receive with the duration of each flush of a file.
+	// OnSync, if set, is called with the duration of each flush of a file, on any goroutine.
 	OnSync func(took time.Duration)
 }
 
@@ -169,15 +167,14 @@ func (s *Store) receive(ctx context.Context, want Header, r io.Reader) error {
 		if err := f.Preallocate(want.Size); err != nil {
 			return err
 		}
-		flushed := int64(0)
+		flusher := pace.Flusher{Sync: func() error { return s.syncFile(f) }}
 		crc, err = chunks(ctx, want, r, func(p []byte, off int64) error {
-			if _, err := f.WriteAt(p, off); err != nil || off < flushed+syncEvery {
+			if _, err := f.WriteAt(p, off); err != nil {
 				return err
 			}
-			flushed = off
-			return s.syncFile(f)
+			return flusher.Wrote(int64(len(p)))
 		})
-		return err
+		return errors.Join(err, flusher.Wait())
 	})
 	if err != nil {
 		return err

@@ -1,0 +1,106 @@
+// Package pace lets bulk work, such as a snapshot or a defragmentation, yield to the WAL.
+//
+// A fixed rate is too low for a fast disk and too high for a slow one. So a member has one [Pacer], which learns
+// the duration of each flush of the WAL. Each piece of bulk work is a [Job], which calls [Job.Yield] between its
+// steps. A job that writes a file also uses a [Flusher], since a flush of the WAL waits for what the disk is
+// writing already.
+//
+// # Terms
+//
+// The usual duration of a flush is the average of those while no job runs. The delay of a flush is the time that
+// it takes beyond twice the usual duration.
+//
+// # Invariants
+//
+//   - A job pauses for as long as flushes were delayed while it ran. Without writes, or on a disk with capacity
+//     to spare, it never pauses.
+//   - A pause is never longer than the step before it. So a job keeps half of its speed, also if the disk is
+//     slow for another reason, or if the usual duration is not known yet.
+//
+// # Goroutines and locks
+//
+// A Flusher has one goroutine while it flushes. Pacer.mu is held for a few instructions.
+package pace
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	// harmless is the duration up to which a flush is never delayed.
+	harmless = 2 * time.Millisecond
+	// settle is the time after the last step of any job from which flushes count as usual.
+	settle = 2 * time.Second
+	// memory is about the number of flushes that make up the usual duration.
+	memory = 64
+	// maxOwed is the longest delay for which a job still pauses. So it soon recovers from a disk that has hung.
+	maxOwed = time.Second
+	// minStep is the shortest time between two pauses. Timers are too coarse for shorter ones.
+	minStep = time.Millisecond
+)
+
+// Pacer measures how much bulk work delays the WAL. Any goroutine may call its methods. The zero value is
+// ready to use.
+type Pacer struct {
+	mu      sync.Mutex    // guards the fields below
+	usual   time.Duration // of a flush
+	flushes int           // that make up usual; at most memory
+	delayed time.Duration // sum of all delays
+	stepped time.Time     // end of the last step of any job
+}
+
+// Flushed records the duration of a flush of the WAL.
+func (p *Pacer) Flushed(took time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.delayed += max(took-max(2*p.usual, harmless), 0)
+	if time.Since(p.stepped) > settle+took {
+		p.flushes = min(p.flushes+1, memory)
+		p.usual += (took - p.usual) / time.Duration(p.flushes)
+	}
+}
+
+// step records that a job runs, and returns the sum of all delays.
+func (p *Pacer) step(now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stepped = now
+	return p.delayed
+}
+
+// Job is one piece of bulk work. It belongs to one goroutine at a time, and need not be ended.
+type Job struct {
+	pacer *Pacer
+	begin time.Time     // of the current step
+	seen  time.Duration // the pacer's sum of delays at that time
+	owed  time.Duration // delay for which the job has not paused yet
+}
+
+// Job begins a job.
+func (p *Pacer) Job() *Job {
+	now := time.Now()
+	return &Job{pacer: p, begin: now, seen: p.step(now)}
+}
+
+// Yield ends a step, and pauses if the WAL was delayed. A step should take a few milliseconds. Yield returns an
+// error if ctx has ended.
+func (j *Job) Yield(ctx context.Context) error {
+	now := time.Now()
+	worked := now.Sub(j.begin)
+	if worked < minStep {
+		return ctx.Err()
+	}
+	delayed := j.pacer.step(now)
+	j.owed, j.seen = min(j.owed+delayed-j.seen, maxOwed), delayed
+	if pause := min(j.owed, worked); pause > 0 {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+		j.owed -= pause
+	}
+	j.begin = time.Now()
+	return ctx.Err()
+}
