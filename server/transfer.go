@@ -10,28 +10,27 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/pace"
 )
 
 // burst is the number of bytes that a pacer lets through at once.
 const burst = 1 << 20
 
-// pacer limits the rate at which this member sends data files to the others, so that clients and Raft
-// get most of the disk and the network. The limit is for all files together.
-//
-// A data file is of no use if the log after its position is released before it arrives. So there is no
-// limit while Raft is in a hurry.
+// pacer sets the speed at which this member sends data files to the others. Each file yields to the WAL. The
+// operator's limit is for all files together.
 type pacer struct {
+	disk    *pace.Pacer
 	limit   *rate.Limiter // nil = none
 	leads   func() bool   // reports whether this member is the leader
 	hurried func() bool   // reports whether Raft needs the file soon, see raftnode.Node.Hurried
 }
 
 // newPacer returns a pacer for a number of bytes per second. 0 means no limit.
-func newPacer(bytesPerSecond int64) pacer {
+func newPacer(disk *pace.Pacer, bytesPerSecond int64) pacer {
 	if bytesPerSecond <= 0 {
-		return pacer{}
+		return pacer{disk: disk}
 	}
-	return pacer{limit: rate.NewLimiter(rate.Limit(bytesPerSecond), burst)}
+	return pacer{disk: disk, limit: rate.NewLimiter(rate.Limit(bytesPerSecond), burst)}
 }
 
 // pacedFile is a data file that is sent at the rate of a pacer. Sending ends with an error if ctx ends,
@@ -43,23 +42,28 @@ type pacedFile struct {
 }
 
 // WriteTo writes the data file to w.
-func (f pacedFile) WriteTo(w io.Writer) (int64, error) { return f.WriterTo.WriteTo(pacedWriter{f, w}) }
+func (f pacedFile) WriteTo(w io.Writer) (int64, error) {
+	return f.WriterTo.WriteTo(pacedWriter{f, f.pace.disk.Job(), w})
+}
 
 type pacedWriter struct {
 	file pacedFile
+	job  *pace.Job
 	w    io.Writer
 }
 
-// Write waits until the rate allows to write p.
+// Write waits until the WAL and the limit allow to write p.
 func (w pacedWriter) Write(p []byte) (written int, err error) {
-	pace := w.file.pace
 	for len(p) > 0 {
-		if !pace.leads() {
+		if !w.file.pace.leads() {
 			return written, errs.ErrLeaderChanged
 		}
+		if err := w.job.Yield(w.file.ctx); err != nil {
+			return written, err
+		}
 		part := p[:min(len(p), burst)]
-		if pace.limit != nil && !pace.hurried() {
-			if err := pace.limit.WaitN(w.file.ctx, len(part)); err != nil {
+		if limit := w.file.pace.limit; limit != nil {
+			if err := limit.WaitN(w.file.ctx, len(part)); err != nil {
 				return written, err
 			}
 		}

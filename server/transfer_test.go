@@ -15,17 +15,18 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/snap"
 )
 
-// A data file is sent at the configured rate, unless Raft needs it soon. Sending ends with the leadership.
+// A data file is sent at the configured rate, and yields to the WAL. Sending ends with the leadership.
 func TestPacer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		leads, hurried := true, false
-		p := newPacer(1 << 20)
-		p.leads, p.hurried = func() bool { return leads }, func() bool { return hurried }
+		leads := true
+		p := newPacer(new(pace.Pacer), 1<<20)
+		p.leads = func() bool { return leads }
 		send := func(ctx context.Context) (time.Duration, int, error) {
 			begin := time.Now()
 			var got bytes.Buffer
@@ -43,15 +44,29 @@ func TestPacer(t *testing.T) {
 		if _, n, err := send(ctx); err == nil || n > 3<<20 {
 			t.Errorf("sent %d bytes for a caller that had gone: %v", n, err)
 		}
-		hurried = true
+		p.limit = nil
 		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != 0 {
-			t.Errorf("in a hurry: sent %d bytes in %v: %v", n, took, err)
+			t.Errorf("without a limit: sent %d bytes in %v: %v", n, took, err)
+		}
+		begin := time.Now()
+		_, err := pacedFile{bytes.NewReader(make([]byte, 11<<20)), t.Context(), p}.WriteTo(delaysWAL{p.disk})
+		if took := time.Since(begin); err != nil || took != (11+10)*10*time.Millisecond {
+			t.Errorf("beside slow flushes: sent in %v: %v", took, err)
 		}
 		leads = false
 		if _, n, err := send(t.Context()); !errors.Is(err, errs.ErrLeaderChanged) || n != 0 {
 			t.Errorf("not the leader: sent %d bytes: %v", n, err)
 		}
 	})
+}
+
+// delaysWAL is a writer that takes 10 ms, and delays a flush of the WAL by more than that.
+type delaysWAL struct{ disk *pace.Pacer }
+
+func (d delaysWAL) Write(p []byte) (int, error) {
+	<-time.After(10 * time.Millisecond)
+	d.disk.Flushed(20 * time.Millisecond)
+	return len(p), nil
 }
 
 // behind starts a cluster whose last member is down and needs a snapshot, which the others send slowly.

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/snap"
 )
 
@@ -69,13 +70,27 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	return nil
 }
 
-// Receive stores a received data file. After success, the caller must call Done of files.
-func Receive(ctx context.Context, files *snap.Store, h snap.Header, data io.Reader) error {
+// yielding is a reader that yields to the WAL before each read.
+type yielding struct {
+	io.Reader
+	ctx context.Context
+	job *pace.Job
+}
+
+func (y yielding) Read(p []byte) (int, error) {
+	if err := y.job.Yield(y.ctx); err != nil {
+		return 0, err
+	}
+	return y.Reader.Read(p)
+}
+
+// Receive stores a received data file, and yields to the WAL. After success, the caller must call Done of files.
+func Receive(ctx context.Context, files *snap.Store, h snap.Header, data io.Reader, pacer *pace.Pacer) error {
 	r, w := io.Pipe()
 	sent := make(chan struct{})
 	go func() { // ends when Receive has read everything, or when the pipe is closed
 		defer close(sent)
-		w.CloseWithError(snap.Send(ctx, w, h, data))
+		w.CloseWithError(snap.Send(ctx, w, h, yielding{data, ctx, pacer.Job()}))
 	}()
 	_, err := files.Receive(ctx, h.Position, h.Size, r)
 	r.CloseWithError(errors.New("server: the snapshot is no longer wanted"))

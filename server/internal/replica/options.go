@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/schedule"
@@ -32,6 +33,7 @@ type Options struct {
 	BeforeApply func() // called before each batch; may be nil
 
 	Snaps *snap.Store // received data files
+	Pacer *pace.Pacer // for bulk work
 	// Install makes the file at path the data file of the member, and opens it.
 	Install func(path string) (*apply.Machine, error)
 	Jobs    *schedule.Queue // background jobs that wait for the disk

@@ -39,7 +39,7 @@ func (l *Loop) Replace(ctx context.Context, fetch func(applied uint64, store Sto
 		if pos.Index < applied {
 			return fmt.Errorf("server: the leader's data file is at entry %d, but this member has applied entry %d", pos.Index, applied)
 		}
-		return Receive(ctx, l.o.Snaps, snap.Header{Position: pos, Size: size}, data)
+		return Receive(ctx, l.o.Snaps, snap.Header{Position: pos, Size: size}, data, l.o.Pacer)
 	})
 	if err != nil {
 		return err
