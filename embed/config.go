@@ -280,7 +280,7 @@ func NewConfig() *Config {
 
 		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
 		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: 256 << 20,
-		MaxSnapshotRate: 64 << 20, MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
+		MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
 
 		ClusterState: "new", ClusterToken: "etcd-cluster", StrictReconfigCheck: true, MaxLearners: 1,
 		Discovery: DiscoveryOptions{

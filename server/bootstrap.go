@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
@@ -50,7 +51,11 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 func (c Config) walOptions(m *metrics) wal.Options {
 	return wal.Options{
 		SegmentBytes: c.SegmentBytes, UnsafeNoSync: c.UnsafeNoFsync, Logger: c.Logger,
-		OnSync: observeSeconds(m.disk.walSync), OnWrite: m.disk.wrote,
+		OnWrite: m.disk.wrote,
+		OnSync: func(took time.Duration) {
+			m.disk.walSync.Observe(took.Seconds())
+			c.pacer.Flushed(took)
+		},
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
@@ -144,6 +145,7 @@ type Config struct {
 
 	tuning  tuning
 	network peerNetwork // set by Open
+	pacer   *pace.Pacer // of bulk work; set by withDefaults
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
@@ -158,6 +160,7 @@ type tuning struct {
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
+	c.pacer = new(pace.Pacer)
 	c.Version = or(c.Version, APIVersion)
 	c.VersionInterval = or(c.VersionInterval, 5*time.Second)
 	c.Tick = or(c.Tick, 100*time.Millisecond)

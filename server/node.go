@@ -153,7 +153,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
 		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
-		pace:   newPacer(cfg.SnapshotRate), scrub: n.scrubber,
+		pace:   newPacer(cfg.pacer, cfg.SnapshotRate), scrub: n.scrubber,
 	}
 	n.snapshots.pace.leads = func() bool { return n.Leader() == n.id }
 	n.snapshots.pace.hurried = func() bool { return n.raft.Hurried() }

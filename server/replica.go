@@ -19,7 +19,7 @@ func (n *Node) newApplier() *replica.Loop {
 	return replica.NewLoop(n.data, replica.Options{
 		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.caller,
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply,
-		Snaps: n.store.Snaps, Install: n.install, Jobs: n.jobs,
+		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
 		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: n.cfg.tuning.maxStoppedBytes,
 		SaveIndexBytes: n.cfg.SaveIndexBytes, Ending: n.ending, Logger: n.lg,

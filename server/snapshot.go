@@ -99,7 +99,7 @@ func (s *snapshots) store(ctx context.Context, meta *raftpb.SnapshotMetadata, si
 	defer s.arriving.Store(nil)
 	h := snap.Header{Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}, Size: size}
 	begin := time.Now()
-	if err := replica.Receive(ctx, s.files, h, file); err != nil {
+	if err := replica.Receive(ctx, s.files, h, file, s.pace.disk); err != nil {
 		return err
 	}
 	s.saved.Observe(time.Since(begin).Seconds())
