@@ -24,6 +24,67 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Phase is what the catch-up waits for.
+type CatchUp_Phase int32
+
+const (
+	// WAITING means that a transfer has failed, and the next one has not begun.
+	CatchUp_WAITING CatchUp_Phase = 0
+	// CHECKING means that the leader checks its data file, and has sent nothing of it yet.
+	CatchUp_CHECKING CatchUp_Phase = 1
+	// TRANSFER means that the leader sends a snapshot, and the member receives it.
+	CatchUp_TRANSFER CatchUp_Phase = 2
+	// OPENING means that the member checks the snapshot, and builds its index.
+	CatchUp_OPENING CatchUp_Phase = 3
+	// ENTRIES means that the member receives and applies entries.
+	CatchUp_ENTRIES CatchUp_Phase = 4
+)
+
+// Enum value maps for CatchUp_Phase.
+var (
+	CatchUp_Phase_name = map[int32]string{
+		0: "WAITING",
+		1: "CHECKING",
+		2: "TRANSFER",
+		3: "OPENING",
+		4: "ENTRIES",
+	}
+	CatchUp_Phase_value = map[string]int32{
+		"WAITING":  0,
+		"CHECKING": 1,
+		"TRANSFER": 2,
+		"OPENING":  3,
+		"ENTRIES":  4,
+	}
+)
+
+func (x CatchUp_Phase) Enum() *CatchUp_Phase {
+	p := new(CatchUp_Phase)
+	*p = x
+	return p
+}
+
+func (x CatchUp_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CatchUp_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_coordd_native_diagnostics_proto_enumTypes[0].Descriptor()
+}
+
+func (CatchUp_Phase) Type() protoreflect.EnumType {
+	return &file_coordd_native_diagnostics_proto_enumTypes[0]
+}
+
+func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CatchUp_Phase.Descriptor instead.
+func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5, 0}
+}
+
 // DescribeRequest asks for the state of all members.
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -372,8 +433,10 @@ type MemberReport struct {
 	// supported_format_level is the highest format level of its release. It is 0 for a release that
 	// does not report it.
 	SupportedFormatLevel uint32 `protobuf:"varint,23,opt,name=supported_format_level,json=supportedFormatLevel,proto3" json:"supported_format_level,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// catch_ups contains its own catch-up, or those of the others if it is the leader.
+	CatchUps      []*CatchUp `protobuf:"bytes,50,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberReport) Reset() {
@@ -588,6 +651,151 @@ func (x *MemberReport) GetSupportedFormatLevel() uint32 {
 	return 0
 }
 
+func (x *MemberReport) GetCatchUps() []*CatchUp {
+	if x != nil {
+		return x.CatchUps
+	}
+	return nil
+}
+
+// CatchUp describes a member that lacks much of the leader's data, until it has them. That member and
+// the leader both report it.
+type CatchUp struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// member is the id of the member that catches up.
+	Member uint64 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
+	// phase is the current phase.
+	Phase CatchUp_Phase `protobuf:"varint,2,opt,name=phase,proto3,enum=coordd.native.CatchUp_Phase" json:"phase,omitempty"`
+	// age_ms is the time since the catch-up began.
+	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// phase_ms is the time since the phase began.
+	PhaseMs int64 `protobuf:"varint,4,opt,name=phase_ms,json=phaseMs,proto3" json:"phase_ms,omitempty"`
+	// snapshot_bytes is the size of the latest snapshot, or 0 if it is unknown.
+	SnapshotBytes int64 `protobuf:"varint,5,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`
+	// transferred_bytes is the part of it that was sent or received.
+	TransferredBytes int64 `protobuf:"varint,6,opt,name=transferred_bytes,json=transferredBytes,proto3" json:"transferred_bytes,omitempty"`
+	// snapshots is the number of snapshots that have arrived whole.
+	Snapshots uint32 `protobuf:"varint,7,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
+	// failures is the number of transfers that have failed since the last whole one.
+	Failures uint32 `protobuf:"varint,8,opt,name=failures,proto3" json:"failures,omitempty"`
+	// error is the reason why the last of them has failed.
+	Error string `protobuf:"bytes,9,opt,name=error,proto3" json:"error,omitempty"`
+	// no_room is true if that reason is the free space on the disk of the member.
+	NoRoom bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
+	// rate_limit is the --max-snapshot-rate of the leader in bytes per second, or 0 if it has none. Only
+	// the leader sets it.
+	RateLimit     int64 `protobuf:"varint,11,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatchUp) Reset() {
+	*x = CatchUp{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatchUp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatchUp) ProtoMessage() {}
+
+func (x *CatchUp) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
+func (*CatchUp) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CatchUp) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *CatchUp) GetPhase() CatchUp_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return CatchUp_WAITING
+}
+
+func (x *CatchUp) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *CatchUp) GetPhaseMs() int64 {
+	if x != nil {
+		return x.PhaseMs
+	}
+	return 0
+}
+
+func (x *CatchUp) GetSnapshotBytes() int64 {
+	if x != nil {
+		return x.SnapshotBytes
+	}
+	return 0
+}
+
+func (x *CatchUp) GetTransferredBytes() int64 {
+	if x != nil {
+		return x.TransferredBytes
+	}
+	return 0
+}
+
+func (x *CatchUp) GetSnapshots() uint32 {
+	if x != nil {
+		return x.Snapshots
+	}
+	return 0
+}
+
+func (x *CatchUp) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *CatchUp) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *CatchUp) GetNoRoom() bool {
+	if x != nil {
+		return x.NoRoom
+	}
+	return false
+}
+
+func (x *CatchUp) GetRateLimit() int64 {
+	if x != nil {
+		return x.RateLimit
+	}
+	return 0
+}
+
 // ClientsAhead describes the last time at which a member has found clients with revisions that the
 // cluster has not reached by far.
 type ClientsAhead struct {
@@ -606,7 +814,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +826,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +839,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -680,7 +888,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +900,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +913,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -753,7 +961,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +973,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +986,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -835,14 +1043,16 @@ type Sample struct {
 	// watchers is the number of watchers.
 	Watchers int64 `protobuf:"varint,11,opt,name=watchers,proto3" json:"watchers,omitempty"`
 	// slow_watchers is the number of watchers that are behind.
-	SlowWatchers  int64 `protobuf:"varint,12,opt,name=slow_watchers,json=slowWatchers,proto3" json:"slow_watchers,omitempty"`
+	SlowWatchers int64 `protobuf:"varint,12,opt,name=slow_watchers,json=slowWatchers,proto3" json:"slow_watchers,omitempty"`
+	// applied_bytes is the total size of the applied entries.
+	AppliedBytes  int64 `protobuf:"varint,20,opt,name=applied_bytes,json=appliedBytes,proto3" json:"applied_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1064,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1077,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -954,6 +1164,13 @@ func (x *Sample) GetSlowWatchers() int64 {
 	return 0
 }
 
+func (x *Sample) GetAppliedBytes() int64 {
+	if x != nil {
+		return x.AppliedBytes
+	}
+	return 0
+}
+
 // Space describes the data file of a member and its disk.
 type Space struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -973,7 +1190,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -985,7 +1202,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -998,7 +1215,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -1056,7 +1273,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1285,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1298,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -1132,7 +1349,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1361,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1374,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1206,7 +1423,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1435,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1448,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1323,7 +1540,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +1552,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +1565,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1400,7 +1617,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1629,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1642,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1469,7 +1686,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1698,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1711,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -1572,7 +1789,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1801,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1814,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -1648,7 +1865,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1877,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1890,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Tally) GetName() []byte {
@@ -1715,7 +1932,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd0\a\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\x85\b\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1743,7 +1960,28 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fauth_enabled\x18\x14 \x01(\bR\vauthEnabled\x127\n" +
 	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\x12@\n" +
 	"\rclients_ahead\x18\x16 \x01(\v2\x1b.coordd.native.ClientsAheadR\fclientsAhead\x124\n" +
-	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\"\x86\x01\n" +
+	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\x123\n" +
+	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\"\xaf\x03\n" +
+	"\aCatchUp\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\x04R\x06member\x122\n" +
+	"\x05phase\x18\x02 \x01(\x0e2\x1c.coordd.native.CatchUp.PhaseR\x05phase\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
+	"\bphase_ms\x18\x04 \x01(\x03R\aphaseMs\x12%\n" +
+	"\x0esnapshot_bytes\x18\x05 \x01(\x03R\rsnapshotBytes\x12+\n" +
+	"\x11transferred_bytes\x18\x06 \x01(\x03R\x10transferredBytes\x12\x1c\n" +
+	"\tsnapshots\x18\a \x01(\rR\tsnapshots\x12\x1a\n" +
+	"\bfailures\x18\b \x01(\rR\bfailures\x12\x14\n" +
+	"\x05error\x18\t \x01(\tR\x05error\x12\x17\n" +
+	"\ano_room\x18\n" +
+	" \x01(\bR\x06noRoom\x12\x1d\n" +
+	"\n" +
+	"rate_limit\x18\v \x01(\x03R\trateLimit\"J\n" +
+	"\x05Phase\x12\v\n" +
+	"\aWAITING\x10\x00\x12\f\n" +
+	"\bCHECKING\x10\x01\x12\f\n" +
+	"\bTRANSFER\x10\x02\x12\v\n" +
+	"\aOPENING\x10\x03\x12\v\n" +
+	"\aENTRIES\x10\x04\"\x86\x01\n" +
 	"\fClientsAhead\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
 	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
@@ -1759,7 +1997,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +
 	"\bdata_dir\x18\x02 \x01(\tR\adataDir\x12\x12\n" +
 	"\x04runs\x18\x03 \x01(\bR\x04runs\x12\x1b\n" +
-	"\tseen_unix\x18\x04 \x01(\x03R\bseenUnix\"\x9d\x03\n" +
+	"\tseen_unix\x18\x04 \x01(\x03R\bseenUnix\"\xc2\x03\n" +
 	"\x06Sample\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12!\n" +
 	"\fcommit_index\x18\x02 \x01(\x04R\vcommitIndex\x12#\n" +
@@ -1774,7 +2012,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0ereceived_bytes\x18\n" +
 	" \x01(\x03R\rreceivedBytes\x12\x1a\n" +
 	"\bwatchers\x18\v \x01(\x03R\bwatchers\x12#\n" +
-	"\rslow_watchers\x18\f \x01(\x03R\fslowWatchers\"\xae\x01\n" +
+	"\rslow_watchers\x18\f \x01(\x03R\fslowWatchers\x12#\n" +
+	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\xae\x01\n" +
 	"\x05Space\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x01 \x01(\x03R\tfileBytes\x12\x1f\n" +
@@ -1852,57 +2091,62 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 	return file_coordd_native_diagnostics_proto_rawDescData
 }
 
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
-	(*DescribeRequest)(nil),      // 0: coordd.native.DescribeRequest
-	(*DescribeResponse)(nil),     // 1: coordd.native.DescribeResponse
-	(*MemberDescription)(nil),    // 2: coordd.native.MemberDescription
-	(*StoredAlarm)(nil),          // 3: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 4: coordd.native.MemberReport
-	(*ClientsAhead)(nil),         // 5: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 6: coordd.native.Link
-	(*MemberCopy)(nil),           // 7: coordd.native.MemberCopy
-	(*Sample)(nil),               // 8: coordd.native.Sample
-	(*Space)(nil),                // 9: coordd.native.Space
-	(*Backups)(nil),              // 10: coordd.native.Backups
-	(*Refusal)(nil),              // 11: coordd.native.Refusal
-	(*Setup)(nil),                // 12: coordd.native.Setup
-	(*Certificate)(nil),          // 13: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 14: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 15: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 16: coordd.native.MethodActivity
-	(*Tally)(nil),                // 17: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 18: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 19: coordd.rpc.Member
+	(CatchUp_Phase)(0),           // 0: coordd.native.CatchUp.Phase
+	(*DescribeRequest)(nil),      // 1: coordd.native.DescribeRequest
+	(*DescribeResponse)(nil),     // 2: coordd.native.DescribeResponse
+	(*MemberDescription)(nil),    // 3: coordd.native.MemberDescription
+	(*StoredAlarm)(nil),          // 4: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 5: coordd.native.MemberReport
+	(*CatchUp)(nil),              // 6: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 7: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 8: coordd.native.Link
+	(*MemberCopy)(nil),           // 9: coordd.native.MemberCopy
+	(*Sample)(nil),               // 10: coordd.native.Sample
+	(*Space)(nil),                // 11: coordd.native.Space
+	(*Backups)(nil),              // 12: coordd.native.Backups
+	(*Refusal)(nil),              // 13: coordd.native.Refusal
+	(*Setup)(nil),                // 14: coordd.native.Setup
+	(*Certificate)(nil),          // 15: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 16: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 17: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 18: coordd.native.MethodActivity
+	(*Tally)(nil),                // 19: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 20: coordd.rpc.ResponseHeader
+	(*rpcpb.Member)(nil),         // 21: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	18, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
-	2,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	3,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	19, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	4,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	7,  // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	6,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	8,  // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	9,  // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	10, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	11, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	12, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	17, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	5,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	13, // 14: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	18, // 15: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	16, // 16: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	17, // 17: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	17, // 18: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	17, // 19: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	17, // 20: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	17, // 21: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	20, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
+	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	21, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	5,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	9,  // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	8,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	10, // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	11, // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	12, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	13, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	14, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	19, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	7,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	6,  // 14: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	0,  // 15: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	15, // 16: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	20, // 17: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	18, // 18: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	19, // 19: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	19, // 20: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	19, // 21: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	19, // 22: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	19, // 23: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -1915,13 +2159,14 @@ func file_coordd_native_diagnostics_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   18,
+			NumEnums:      1,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_coordd_native_diagnostics_proto_goTypes,
 		DependencyIndexes: file_coordd_native_diagnostics_proto_depIdxs,
+		EnumInfos:         file_coordd_native_diagnostics_proto_enumTypes,
 		MessageInfos:      file_coordd_native_diagnostics_proto_msgTypes,
 	}.Build()
 	File_coordd_native_diagnostics_proto = out.File

@@ -199,6 +199,7 @@ type SnapshotChunk struct {
 	//
 	//	*SnapshotChunk_Header
 	//	*SnapshotChunk_Data
+	//	*SnapshotChunk_Compressed
 	Part          isSnapshotChunk_Part `protobuf_oneof:"part"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -259,6 +260,15 @@ func (x *SnapshotChunk) GetData() []byte {
 	return nil
 }
 
+func (x *SnapshotChunk) GetCompressed() []byte {
+	if x != nil {
+		if x, ok := x.Part.(*SnapshotChunk_Compressed); ok {
+			return x.Compressed
+		}
+	}
+	return nil
+}
+
 type isSnapshotChunk_Part interface {
 	isSnapshotChunk_Part()
 }
@@ -273,9 +283,17 @@ type SnapshotChunk_Data struct {
 	Data []byte `protobuf:"bytes,2,opt,name=data,proto3,oneof"`
 }
 
+type SnapshotChunk_Compressed struct {
+	// compressed is the next part as a block of S2. It is sent only to a member that has accepted it
+	// in the metadata of the call.
+	Compressed []byte `protobuf:"bytes,3,opt,name=compressed,proto3,oneof"`
+}
+
 func (*SnapshotChunk_Header) isSnapshotChunk_Part() {}
 
 func (*SnapshotChunk_Data) isSnapshotChunk_Part() {}
+
+func (*SnapshotChunk_Compressed) isSnapshotChunk_Part() {}
 
 // SnapshotAck confirms that the receiver has stored the whole snapshot on its disk.
 type SnapshotAck struct {
@@ -1848,10 +1866,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x16coordd/peer/peer.proto\x12\vcoordd.peer\x1a\x1fcoordd/native/diagnostics.proto\x1a\x18coordd/rpc/cluster.proto\">\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\fR\amessage\x12\x12\n" +
-	"\x04size\x18\x02 \x01(\x04R\x04size\"d\n" +
+	"\x04size\x18\x02 \x01(\x04R\x04size\"\x86\x01\n" +
 	"\rSnapshotChunk\x125\n" +
 	"\x06header\x18\x01 \x01(\v2\x1b.coordd.peer.SnapshotHeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x12 \n" +
+	"\n" +
+	"compressed\x18\x03 \x01(\fH\x00R\n" +
+	"compressedB\x06\n" +
 	"\x04part\")\n" +
 	"\vSnapshotAck\x12\x1a\n" +
 	"\breceived\x18\x01 \x01(\x04R\breceived\"=\n" +
@@ -2059,6 +2080,7 @@ func file_coordd_peer_peer_proto_init() {
 	file_coordd_peer_peer_proto_msgTypes[1].OneofWrappers = []any{
 		(*SnapshotChunk_Header)(nil),
 		(*SnapshotChunk_Data)(nil),
+		(*SnapshotChunk_Compressed)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
