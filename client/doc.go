@@ -41,7 +41,7 @@
 // also have its cause in the request, such as HTTP 500 from a proxy, each endpoint is tried once.
 //
 // Put, Delete and every Txn that can write run exactly once. Each has an id, and the cluster remembers its outcome. So
-// the client repeats an interrupted write like a read, and gets the first result. docs/retries.md has the cases in
+// the client repeats an interrupted write like a read, and gets the first result. docs/clients.md has the cases in
 // which that is not possible, such as an ended context, or etcd as the server. Then these writes run at most once, as
 // Compact and membership changes always do. They are repeated only if the server certainly did not run them: the
 // request was never written to a connection, or the server refused it. Otherwise the error satisfies

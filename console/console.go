@@ -4,7 +4,7 @@
 //	cfg.ListenClientURLs = []string{"http://127.0.0.1:2379"}
 //	cfg.ConsoleHandler = console.Handler
 //
-// The member then serves the console at /console/ on its client listeners. docs/console.md describes it.
+// The member then serves the console at /console/ on its client listeners. docs/commands.md describes it.
 package console
 
 import (

@@ -31,7 +31,7 @@
 // those of etcd. [Load], [WriteHelp] and [WriteSample] use this table.
 //
 // Some settings of etcd have no effect, because coordd does not need them. The node warns if they are set.
-// docs/differences.md lists the differences from etcd.
+// docs/migration.md#differences-from-etcd lists the differences from etcd.
 //
 // # Tests
 //

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	smallDisk = 64 << 20 // the least that docs/limits.md allows
+	smallDisk = 64 << 20 // the least that docs/recovery.md allows
 	fillers   = 16       // number of clients that write at the same time
 )
 
@@ -140,7 +140,7 @@ func (c *fullCluster) compact() {
 	}
 }
 
-// wayOut follows docs/limits.md until the cluster accepts writes: compact, delete a part of the keys, and so on.
+// wayOut follows docs/recovery.md until the cluster accepts writes: compact, delete a part of the keys, and so on.
 func (c *fullCluster) wayOut() {
 	c.t.Helper()
 	before := len(c.keys())

@@ -20,5 +20,5 @@
 //
 // Each check is a method of exam, and is listed in checks. Those about members and their connections
 // are in members.go, those about files in storage.go, and those about settings and clients in
-// settings.go and revisions.go. docs/doctor.md lists the findings with their thresholds.
+// settings.go and revisions.go. docs/monitoring.md lists the findings with their thresholds.
 package doctor

@@ -207,8 +207,8 @@ func (e *exam) plainLinks() {
 	if unknown := e.those(func(m *member) bool { return m.Report.GetSupportedFormatLevel() == 0 }); len(unknown) > 0 {
 		seen = append(seen, fmt.Sprintf("The connections from %s are unknown, because of an older release or a missing answer.", names(unknown)))
 	}
-	check := Step{Text: "First check that TLS works between all members, as in step 2 of docs/enable-tls.md. If it does not, the cluster depends on the plain connections."}
-	restart := e.restart(e.those(func(m *member) bool { return slices.Contains(callers, m) }), "when TLS works, and then refuse plain connections as in step 5 of docs/enable-tls.md")
+	check := Step{Text: "First check that TLS works between all members, as in docs/tls.md#2-check-the-certificates. If it does not, the cluster depends on the plain connections."}
+	restart := e.restart(e.those(func(m *member) bool { return slices.Contains(callers, m) }), "when TLS works, and then refuse plain connections as in docs/tls.md#5-refuse-plain-connections")
 	e.add("peers-without-tls", Advice, strings.Join(seen, " "),
 		"Whoever sees the network traffic can read all data. After a failed connection, a member tries the other addresses that it knows, and keeps the one that works.",
 		slices.Concat([]Step{check}, updates, []Step{restart})...)
@@ -232,7 +232,7 @@ func (e *exam) clients() {
 			}
 			e.add("client-limited", Advice, fmt.Sprintf("%s has reached --%s on %s within the last minute.", who, r.Flag, m.name),
 				"Some of its calls were refused, which protects the other clients.",
-				Step{"Correct the client, or raise the limit (docs/limits.md). To see what it does:", top})
+				Step{"Correct the client, or raise the limit (docs/clients.md#limits). To see what it does:", top})
 		}
 	}
 }

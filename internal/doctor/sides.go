@@ -32,9 +32,9 @@ func (e *exam) sides() {
 		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
 				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
-				Step{Text: "Either side can be the right one. Compare their members and their keys. docs/split.md shows how to read those of a member that stands aside."},
+				Step{Text: "Either side can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
 				Step{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
-					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/split.md)."},
+					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
 				Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
 					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
 		}
@@ -42,13 +42,13 @@ func (e *exam) sides() {
 	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
 		e.add("place-contested", Urgent, fmt.Sprintf("%s knows of another cluster in the place of this one: %s", contested[0].name, sentence(contested[0].Report.Contested)),
 			"They do not both serve now. Clients that reach the wrong one read and write other data.",
-			Step{Text: "Compare the members and revisions of both, and choose one. Stop all members of the other for good, and start all those of the chosen one (docs/split.md)."})
+			Step{Text: "Compare the members and revisions of both, and choose one. Stop all members of the other for good, and start all those of the chosen one (docs/recovery.md#split-brain)."})
 	}
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
 			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "side-"+split[0].argument()+".db")},
-			Step{Text: "Choose one side, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen side still lists (docs/split.md)."})
+			Step{Text: "Choose one side, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen side still lists (docs/recovery.md#split-brain)."})
 	}
 }
 
@@ -92,7 +92,7 @@ func (e *exam) copied(severity Severity, name, original string, c *coorddpb.Memb
 	e.add("member-copied", severity,
 		fmt.Sprintf("Two processes have the data of %s. The cluster uses the one at %s. The one at %s %s.", name, original, at, state),
 		"A machine or its disk was copied. A copy that first starts while its member is down takes its place, so check which machine should be the member.",
-		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, and move its data directory and its WAL to a safe place (docs/split.md).", original, at)},
+		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, and move its data directory and its WAL to a safe place (docs/recovery.md#split-brain).", original, at)},
 		Step{fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. The other members must keep running, since only they have the later writes. "+
 			"Run this on the machine that you keep, and wait until it serves before you replace another member:", at, original),
 			keytext.Command("coordd", "overrule", "--data-dir", cmp.Or(c.DataDir, "DATA_DIR"))})

@@ -147,7 +147,7 @@ func (e *exam) integrity() {
 		case m.Report.GetRepairing():
 			e.add("member-repairs", Urgent, fmt.Sprintf("The data of %s are wrong, and it replaces them by those of the leader.", m.name),
 				"It serves no keys meanwhile. The repair needs a quorum, and no command. The data of a healthy machine do not change.",
-				Step{"Check the memory and the disk of its machine (docs/integrity.md):", "dmesg -T | tail -n 50"})
+				Step{"Check the memory and the disk of its machine (docs/recovery.md#corrupt-data):", "dmesg -T | tail -n 50"})
 		case m.Report.GetDamage() != "":
 			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
 				"No majority of other members can repair it. Its answers may be wrong.",
@@ -164,7 +164,7 @@ func (e *exam) integrity() {
 		case a.MemberId == 0:
 			e.add("data-differ", Broken, "The members have different data, and no majority agrees.", "The cluster refuses writes, and reads depend on the member.",
 				Step{Text: "Start the members that are down. Their answers can make a majority."},
-				Step{"Otherwise see which members differ, and choose the right ones as docs/integrity.md says:", e.command("endpoint", "hashkv", "--cluster")},
+				Step{"Otherwise see which members differ, and choose the right ones as docs/recovery.md#corrupt-data says:", e.command("endpoint", "hashkv", "--cluster")},
 				Step{"Remove each wrong member while it runs, and keep its data directory:", e.command("member", "remove", "WRONG_MEMBER")},
 				Step{"Then allow writes again, and add new members (docs/members.md):", e.command("alarm", "disarm")})
 		}

@@ -124,7 +124,7 @@ func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 }
 
 func TestManualHasTheRulesInOrder(t *testing.T) {
-	page, err := os.ReadFile("../../docs/split.md")
+	page, err := os.ReadFile("../../docs/recovery.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,7 @@
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
 // decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival, and
-// docs/split.md has a row for each of its rules.
+// docs/recovery.md has a row for each of its rules.
 //
 // # Terms
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// TestPatroni runs three PostgreSQL servers with the configuration of docs/patroni.md. There must
+// TestPatroni runs three PostgreSQL servers with the configuration of docs/clients.md. There must
 // never be two primaries, and no row may be lost that a replica has.
 func TestPatroni(t *testing.T) {
 	t.Parallel()
@@ -77,7 +77,7 @@ func TestPatroni(t *testing.T) {
 	insert(t, next, "the old primary is back", first, second, third)
 }
 
-// enableUsers executes the commands of docs/patroni.md that create a user for Patroni, and enables
+// enableUsers executes the commands of docs/clients.md that create a user for Patroni, and enables
 // authentication.
 func enableUsers(t *testing.T, store *cluster.Cluster, p *patroni) {
 	t.Helper()

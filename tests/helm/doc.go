@@ -1,7 +1,12 @@
 // Package helm tests the chart in examples/helm/coordd, and the commands in docs/helm.md.
 //
 // Helm works against a real API server and real controllers. The type kubelet runs the containers of
-// their pods as processes.
+// their pods as processes, with their arguments, variables and probes. It maps names and paths to
+// loopback and temporary directories. The tests imitate kubectl and cert-manager.
+//
+// These have not run: the image in a pod, the scheduler and evictions, DNS and Services, real volumes
+// with their owners, cert-manager, the Prometheus Operator, and other releases of Kubernetes than 1.34.
+// The objects for the two operators are not checked against their schemas.
 //
 // The tests need Helm and Kubernetes, which .ci/programs installs. Without them the tests are
 // skipped, unless COORDD_TEST_CLIENTS is "required".

@@ -7,4 +7,7 @@
 // files. The system itself does not change. The tests take the part of systemd and of a container
 // engine: they start the program with the user, the directories and the settings that the unit, the
 // image and the compose file name.
+//
+// These have not run: the unit under systemd, needrestart, dnf, SELinux, the commands that load the
+// image, a kubelet, and the image, the compose file or the Dockerfile in Docker.
 package install

@@ -93,10 +93,25 @@ func TestLocks(t *testing.T) {
 }
 
 func TestRetries(t *testing.T) {
-	eachSection(t, "docs/retries.md", func(t *testing.T, s section) {
-		c := cluster.New(t, 1, "--unsafe-no-fsync")
-		c.AwaitLevel(t)
-		address := strings.TrimPrefix(c.Members[0].ClientURL, "http://")
+	t.Parallel()
+	c := cluster.New(t, 1, "--unsafe-no-fsync")
+	c.AwaitLevel(t)
+	address := strings.TrimPrefix(c.Members[0].ClientURL, "http://")
+	for _, s := range subsections(t, "docs/clients.md", "Retry a write safely", "sh", "console") {
 		newTerminal(t, address, "localhost:2379", address).follow(s.blocks...)
-	})
+	}
+}
+
+// The sections of the page build on each other.
+func TestConcepts(t *testing.T) {
+	t.Parallel()
+	port := testport.Reserve(t, 22) // the members are ten ports apart
+	x := newTerminal(t, fmt.Sprintf("127.0.0.1:%d", port),
+		"coordd cluster", fmt.Sprint("coordd cluster --base-port ", port),
+		"lease=", "echo >lease ", "$lease", "$(cat lease)", // each command has a shell of its own
+		"coordd status", `until text=$(coordd status); do sleep 0.2; done; echo "$text"`, // a busy machine answers late
+	)
+	for _, s := range sections(t, "docs/concepts.md", "sh", "console") {
+		x.follow(s.blocks...)
+	}
 }

@@ -4,10 +4,15 @@
 //
 // A block of the language sh has commands that must succeed. A block of the language console has commands after
 // "$ ", each with its output, in which "…" stands for any text. A command with "^C" in its comment
-// or output keeps running until the end of the test. A block of the language yaml is written to the
-// file that its first line names.
+// or output keeps running until the end of the test. A command whose output begins with "Error: " must fail. One
+// that ends with <<'EOF' has the following lines as its input. A block of the language yaml is written to the file
+// that its first line names.
 //
 // The addresses of a page are replaced by reserved ports of the loopback interface.
+//
+// # Links
+//
+// Each link in a page, and each path of a page in any other file, must lead to an existing page and heading.
 //
 // # Code
 //

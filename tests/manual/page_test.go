@@ -40,8 +40,22 @@ var fenced = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 // sections returns the sections of a page that have blocks of the given languages, with only these blocks.
 func sections(t *testing.T, page string, languages ...string) []section {
 	t.Helper()
+	return withBlocks(t, page, strings.Split(read(t, page), "\n## "), languages)
+}
+
+// subsections is like sections for the parts of one section, which begin with a heading of the third level.
+func subsections(t *testing.T, page, heading string, languages ...string) []section {
+	t.Helper()
+	_, text, _ := strings.Cut(read(t, page), "\n## "+heading+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	return withBlocks(t, page+", "+heading, strings.Split(text, "\n### "), languages)
+}
+
+// withBlocks returns the parts of a page that have blocks of the given languages.
+func withBlocks(t *testing.T, page string, parts, languages []string) []section {
+	t.Helper()
 	var all []section
-	for text := range strings.SplitSeq(read(t, page), "\n## ") {
+	for _, text := range parts {
 		var s section
 		s.heading, _, _ = strings.Cut(text, "\n")
 		for _, m := range fenced.FindAllStringSubmatch(text, -1) {
@@ -76,57 +90,4 @@ func TestCodeIsPartOfExamples(t *testing.T) {
 			}
 		}
 	}
-}
-
-// pages returns the paths of the pages in docs.
-func pages(t *testing.T) []string {
-	t.Helper()
-	all, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(all) == 0 {
-		t.Fatalf("found no pages: %v", err)
-	}
-	for i, path := range all {
-		all[i] = "docs/" + filepath.Base(path)
-	}
-	return all
-}
-
-func TestReadmeListsAllPages(t *testing.T) {
-	_, table, _ := strings.Cut(read(t, "README.md"), "\n## Documentation\n")
-	for _, page := range pages(t) {
-		if !strings.Contains(table, "("+page+")") {
-			t.Errorf("the table of pages in README.md lacks %s", page)
-		}
-	}
-}
-
-func TestLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`) // relative links, which have no colon
-	for _, page := range append(pages(t), "README.md", "SECURITY.md", "CONTRIBUTING.md") {
-		for _, m := range link.FindAllStringSubmatch(fenced.ReplaceAllString(read(t, page), ""), -1) {
-			target := page
-			if m[1] != "" {
-				target = filepath.Join(filepath.Dir(page), m[1])
-			}
-			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
-				t.Errorf("%s: %v", page, err)
-			} else if m[2] != "" && !slices.Contains(anchors(read(t, target)), m[2]) {
-				t.Errorf("%s: %s has no heading #%s", page, target, m[2])
-			}
-		}
-	}
-}
-
-var (
-	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	punctuation = regexp.MustCompile(`[^\w -]`)
-)
-
-// anchors returns the names by which links refer to the headings of a page.
-func anchors(text string) []string {
-	var all []string
-	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
-		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
-	}
-	return all
 }

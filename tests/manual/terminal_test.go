@@ -39,6 +39,12 @@ func steps(b block) []step {
 	}
 	for _, part := range strings.Split("\n"+text, "\n$ ")[1:] {
 		command, output, _ := strings.Cut(part, "\n")
+		if input, rest, ok := strings.Cut(output, "\nEOF\n"); ok && strings.HasSuffix(command, "<<'EOF'") {
+			command, output = command+"\n"+input+"\nEOF", rest
+		}
+		if strings.HasPrefix(output, "Error: ") {
+			command = "! " + command + " 2>&1"
+		}
 		output, stays := strings.CutSuffix(strings.TrimSpace(output), "^C")
 		pattern := strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(output)), "…", ".*")
 		all = append(all, step{command, regexp.MustCompile(`(?s)^` + pattern + `\s*$`), stays})

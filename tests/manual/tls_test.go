@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// TestEnableTLS follows docs/enable-tls.md on three processes while a client writes.
+// TestEnableTLS follows docs/tls.md on three processes while a client writes.
 func TestEnableTLS(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"initial-cluster", "join"} {
@@ -28,7 +28,7 @@ func TestEnableTLS(t *testing.T) {
 }
 
 func enableTLS(t *testing.T, flag string) {
-	page := sections(t, "docs/enable-tls.md", "", "sh", "console")
+	page := subsections(t, "docs/tls.md", "Turn on TLS without downtime", "", "sh", "console")
 	if len(page) != 4 {
 		t.Fatalf("the page has %d steps with blocks, want 4", len(page))
 	}

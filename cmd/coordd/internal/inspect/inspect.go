@@ -139,7 +139,7 @@ func (in *inspection) readData(ctx context.Context) error {
 	}
 	if _, diverged := m.Alarms.Diverged(uint64(in.id)); diverged && in.id != 0 {
 		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not recover a cluster from them.",
-			doctor.Step{Text: "Start the member. It replaces its data by those of the leader (docs/integrity.md)."})
+			doctor.Step{Text: "Start the member. It replaces its data by those of the leader (docs/recovery.md#corrupt-data)."})
 	}
 	if err := m.Check(); err != nil {
 		return err
@@ -172,6 +172,6 @@ func (in *inspection) judge(walErr, dataErr error) {
 	if standing.HeldBack(vfs.OS(), in.dir.Member()) {
 		in.add("held-back", doctor.Urgent, "The member has stopped voting, because it has met another cluster or a leader with entries that it has lost.",
 			"It does not vote after its next start either. Its files may have the only copy of some writes.",
-			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/split.md has the choices."})
+			doctor.Step{Text: "Start it, and read the reason in its log or with coordd doctor. docs/recovery.md#split-brain has the choices."})
 	}
 }
