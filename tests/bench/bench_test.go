@@ -175,7 +175,8 @@ func TestTablePairsRoundsAndSumsErrors(t *testing.T) {
 		r.results = append(r.results,
 			result{"put-1", "a", round, figures{rate: v[0]}}, result{"put-1", "b", round, figures{rate: v[1], errorCount: v[2]}})
 	}
-	contains(t, r.summary(), "| puts/s, 1 writer | 2,000 | 1,000 (2.00×, 1.00–3.00) |", "7 operations of B failed")
+	contains(t, r.summary(), "| figure | A | B | A ÷ B |", "| puts/s, 1 writer | 2,000 | 1,000 | 2.00 (1.00–3.00) |",
+		"7 operations of B failed")
 }
 
 func TestLongestGapOverlapsFault(t *testing.T) {

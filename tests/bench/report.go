@@ -69,12 +69,16 @@ func (r *report) value(line row, s *system) (float64, bool) {
 	return median(values), true
 }
 
-// cell returns the value of a system, with the median and the range of its ratios to the first one.
+// cell returns the value of a system, or "" if it has none.
 func (r *report) cell(line row, s *system) string {
-	v, ok := r.value(line, s)
-	if !ok {
-		return ""
+	if v, ok := r.value(line, s); ok {
+		return number(v)
 	}
+	return ""
+}
+
+// ratio returns the median and the range of the first system's values divided by those of s, or "".
+func (r *report) ratio(line row, s *system) string {
 	var ratios []float64
 	first := r.values(line, r.systems[0])
 	for round, own := range r.values(line, s) {
@@ -82,13 +86,21 @@ func (r *report) cell(line row, s *system) string {
 			ratios = append(ratios, f/own)
 		}
 	}
-	if s == r.systems[0] || len(ratios) == 0 || slices.Contains(summed, line.figure) {
-		return number(v)
+	if len(ratios) == 0 || slices.Contains(summed, line.figure) {
+		return ""
 	}
 	if len(ratios) == 1 {
-		return fmt.Sprintf("%s (%.2f×)", number(v), ratios[0])
+		return fmt.Sprintf("%.2f", ratios[0])
 	}
-	return fmt.Sprintf("%s (%.2f×, %.2f–%.2f)", number(v), median(ratios), slices.Min(ratios), slices.Max(ratios))
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", median(ratios), slices.Min(ratios), slices.Max(ratios))
+}
+
+// operand returns the title of a system as a part of a quotient.
+func operand(s *system) string {
+	if strings.Contains(s.title, ",") {
+		return "(" + s.title + ")"
+	}
+	return s.title
 }
 
 // table returns a Markdown table of the rows that have a value, or "" if none has.
@@ -98,6 +110,9 @@ func (r *report) table(corner string, rows []row) string {
 		var cells []string
 		for _, s := range r.systems {
 			cells = append(cells, r.cell(line, s))
+		}
+		for _, s := range r.systems[1:] {
+			cells = append(cells, r.ratio(line, s))
 		}
 		if strings.Join(cells, "") != "" {
 			body += fmt.Sprintf("| %s | %s |\n", line.title, strings.Join(cells, " | "))
@@ -110,7 +125,10 @@ func (r *report) table(corner string, rows []row) string {
 	for _, s := range r.systems {
 		head += " | " + s.title
 	}
-	return fmt.Sprintf("%s |\n|---%s|\n%s\n", head, strings.Repeat("|--:", len(r.systems)), body)
+	for _, s := range r.systems[1:] {
+		head += " | " + operand(r.systems[0]) + " ÷ " + operand(s)
+	}
+	return fmt.Sprintf("%s |\n|---%s|\n%s\n", head, strings.Repeat("|--:", 2*len(r.systems)-1), body)
 }
 
 // details returns a table with all figures of a workload.
@@ -159,7 +177,7 @@ func (r *run) method(systems []*system, elapsed time.Duration) string {
 	}
 	var kB float64
 	_, _ = fmt.Sscan(procValue("/proc/meminfo", "MemTotal"), &kB) // a visible 0 is better than a lost run
-	return fmt.Sprintf(`In parentheses: the first column divided by this one, as the median and the range of the rounds.
+	return fmt.Sprintf(`A ratio is the median of the ratios of the rounds, with their range in parentheses.
 
 - Programs: %s; %s.
 - Hardware: %d cores of %s, %.0f GB of memory, for all members and the load generator.
