@@ -27,7 +27,7 @@ func (s *source) contains(other *source) error {
 		return nil
 	}
 	return fmt.Errorf("%s and %s have committed different entries, so each may have acknowledged writes that the other lacks; "+
-		"name only the directory whose data shall continue, and keep the other one", s.dir, other.dir)
+		"name only the directory whose data you want to use, and keep the other one", s.dir, other.dir)
 }
 
 // contradicts reports whether the WAL has another entry with the index of e.

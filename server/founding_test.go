@@ -308,7 +308,7 @@ func TestClaimWithoutCertificate(t *testing.T) {
 		c.ready(c.start(2))
 		put(t, c.nodes[2], "k", "v")
 		n := c.start(0)
-		testbed.Until(t, "a warning", func() bool { return logs.FilterMessageSnippet("this member continues").Len() > 0 })
+		testbed.Until(t, "a warning", func() bool { return logs.FilterMessageSnippet("this member does not stand aside").Len() > 0 })
 		select {
 		case <-n.Done():
 			t.Errorf("the member has stopped: %v", n.Err())

@@ -135,7 +135,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.info("etcd_server_go_version", "Version of Go that this program was built with.", "server_go_version", runtime.Version())
 	r.gaugeFunc("coordd_format_level", "Format level of the cluster.", func() float64 { return float64(n.FormatLevel()) })
 	r.gaugeFunc("coordd_format_level_max", "Highest format level to which this member lets the cluster rise.", func() float64 { return float64(n.cfg.acceptedLevel()) })
-	r.gaugeFunc("coordd_write_slots", "Number of slots of clients whose last write is remembered.", func() float64 { return float64(n.data.Outcomes().Slots) })
+	r.gaugeFunc("coordd_write_slots", "Number of concurrent writers of Go clients whose last write is remembered for retries.", func() float64 { return float64(n.data.Outcomes().Slots) })
 	r.gaugeFunc("coordd_idempotency_keys", "Number of idempotency keys that have not expired.", func() float64 { return float64(n.data.Outcomes().Keys) })
 	r.gaugeFunc("etcd_server_has_leader", "1 if a leader is known.", func() float64 { return bit(n.Leader() != 0) })
 	r.gaugeFunc("etcd_server_is_leader", "1 if this member is the leader.", func() float64 { return bit(n.Leader() == n.id) })

@@ -123,7 +123,7 @@ func (e *exam) silentMembers() {
 		}
 		severity, means := Urgent, "It is a learner, so the quorum does not depend on it."
 		if m.votes() {
-			severity, means = Broken, "The cluster continues, but it tolerates one failure less."
+			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
 		}
 		e.add("member-down", severity, seen, means,
 			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
@@ -141,7 +141,7 @@ func (e *exam) links() {
 		why := cmp.Or(from[0].link(to).Error, "the connection is not open yet")
 		e.add("member-unreachable", Urgent,
 			fmt.Sprintf("%s runs, but %s cannot reach it %s", to.name, names(from), failure(to, why)),
-			"The cluster continues as long as a majority reaches the leader. It may tolerate fewer failures.",
+			"The cluster keeps serving as long as a majority reaches the leader. It may tolerate fewer failures.",
 			Step{Text: linkAdvice(why, from[0], to)}, e.again())
 	}
 }

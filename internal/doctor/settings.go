@@ -140,7 +140,7 @@ func (e *exam) certificates() {
 			case left < expiresUrgently:
 				severity = Urgent
 			}
-			means := "Open connections continue after that time, but new ones fail."
+			means := "Open connections stay open after that time, but new ones fail."
 			next := Step{"Replace the file and its key. The member reads them without a restart (docs/tls.md). To see the dates, on its machine:",
 				keytext.Command("openssl", "x509", "-noout", "-dates", "-in", c.File)}
 			switch {

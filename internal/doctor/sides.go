@@ -32,7 +32,7 @@ func (e *exam) sides() {
 		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
 			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
 				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
-				Step{Text: "Either side can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
+				Step{Text: "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
 				Step{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
 					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
 				Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
@@ -47,8 +47,8 @@ func (e *exam) sides() {
 	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
-			Step{"Save a snapshot of each side, with an endpoint of that side alone:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "side-"+split[0].argument()+".db")},
-			Step{Text: "Choose one side, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen side still lists (docs/recovery.md#split-brain)."})
+			Step{"Save a snapshot of each cluster, with only its own endpoints:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "cluster-"+split[0].argument()+".db")},
+			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."})
 	}
 }
 

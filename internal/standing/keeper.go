@@ -438,7 +438,7 @@ func (k *Keeper) report(old, d decision) {
 		k.reminders.Do(func() { lg.Warn("this member waits for the others", zap.String("reason", d.reason)) })
 	case d.notice != "":
 		k.notices.Do(func() {
-			lg.Warn("another cluster claims the place of this one; this member continues", zap.String("reason", d.notice))
+			lg.Warn("another cluster claims the place of this one; this member does not stand aside", zap.String("reason", d.notice))
 		})
 	}
 }

@@ -48,7 +48,7 @@ func (f facts) yielded(a answer, id sideID) string {
 	if f.self.Unused {
 		kept = "This member has started empty, and has no writes"
 	}
-	return fmt.Sprintf("%s. %s. Compare both sides, and choose one. To use the other cluster, check that it is healthy, move %s to a safe place, and add this machine to it as a new member. "+
+	return fmt.Sprintf("%s. %s. Compare both clusters, and choose one. To use the other cluster, check that it is healthy, move %s to a safe place, and add this machine to it as a new member. "+
 		"To use the data of this member, stop the other cluster and run %s", f.both(a, id), kept, f.dir, f.overrule())
 }
 

@@ -218,7 +218,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		Long: "Creates the data directory of a member from a snapshot of coordd, or of etcd 3.5 or later. The member belongs to a new\n" +
 			"cluster with the keys, leases and users of the snapshot. For a cluster of several members, run the command for each of\n" +
 			"them with the same snapshot and the same --initial-cluster. Then start all members.\n\n" +
-			"The new cluster continues at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
+			"The new cluster starts at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
 			"must read again, and fencing tokens never repeat.",
 		Example: "  coordd snapshot restore backup.db --data-dir /var/lib/coordd\n" +
 			"  coordd snapshot restore backup.db --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
@@ -234,7 +234,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 	token := f.String("initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
 	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
-	keep := f.Bool("keep-revisions", false, "continue at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
+	keep := f.Bool("keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
 	var clock clockFlag
 	clock.register(f)
 	bump := f.Uint64("bump-revision", 0, "accepted for scripts; the revision is always raised")

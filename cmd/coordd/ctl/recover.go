@@ -47,7 +47,7 @@ func newImport(s *settings) *cobra.Command {
 			"read. The new member has all keys with their history, leases, users and roles. For a cluster of several members, run the\n" +
 			"command for each of them with the same --from and --initial-cluster. Then start all members.\n\n" +
 			"If etcd had several members, name the data directories of more than half of them, so that nothing can be missing.\n" +
-			"Otherwise, the new cluster has what the given members have, and continues at a higher revision.",
+			"Otherwise, the new cluster has what the given members have, and starts at a higher revision.",
 		Example: "  coordd import --from /var/lib/etcd --data-dir /var/lib/coordd\n" +
 			"  coordd import --from e1,e2 --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
 			"    --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380",
@@ -95,8 +95,8 @@ func newRecover(s *settings) *cobra.Command {
 	var r recovery.Recovery
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Continue after the loss of most members, or undo a restore",
-		Long: "Continues a cluster that has lost more than half of its members for good, as a new cluster of one member. The new member\n" +
+		Short: "Recover from a lost quorum, or undo a restore",
+		Long: "Recovers a cluster that has lost more than half of its members for good, as a new cluster of one member. The new member\n" +
 			"has all data of a stopped one, and takes its place in the data directory. The old files are kept in member.old. After\n" +
 			"that, start the member as before, and replace the others.\n\n" +
 			"If the data of further members is left, name their directories with --from. The most advanced data is used.\n\n" +
@@ -129,7 +129,7 @@ func newRecover(s *settings) *cobra.Command {
 		return s.printer(cmd).show(recoveredView(&report, self.ID, r.To.Root, func(w *lines) {
 			w.line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
 			if r.InsteadOf.Root != "" {
-				w.line("It continues above the revisions of the restored cluster in %s, and lacks the writes to that cluster", r.InsteadOf.Root)
+				w.line("It starts above the revisions of the restored cluster in %s, and lacks the writes to that cluster", r.InsteadOf.Root)
 			}
 			if _, err := os.Stat(r.To.Old()); err == nil {
 				w.line("The old files are in %s. Delete them when everything works", r.To.Old())
