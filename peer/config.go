@@ -25,7 +25,8 @@ const (
 	frameBytes = 1 << 20
 	// maxMessage is the largest accepted frame or gRPC message. It is well above the largest entry.
 	maxMessage = 256 << 20
-	// chunkBytes is the size of the file data in one message of a snapshot.
+	// chunkBytes is the size of the file data in one message of a snapshot. Receivers refuse a compressed
+	// message with more, so it must not grow.
 	chunkBytes = 128 << 10
 	// window is the flow-control window of a gRPC stream, connWindow that of a connection. Fixed
 	// windows disable gRPC's estimation, which would start at 64 KiB.
@@ -98,6 +99,8 @@ type Hooks struct {
 	// same for files from another member.
 	Sending   func(to uint64, change int)
 	Receiving func(from uint64, change int)
+	// Transfer is called when the transfer of a file begins, after each of its chunks, and when it ends.
+	Transfer func(Transfer)
 }
 
 // Dialing is how to connect to other members.

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -16,7 +17,7 @@ import (
 
 // Data asks the leader, member to, for the file of its state machine. It calls store with the position
 // and the size of the file. store must read all of data, and must not use it after an error.
-func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest, store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error) error {
+func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest, store func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error) (err error) {
 	r := (*t.remotes.Load())[to]
 	if r == nil {
 		return fmt.Errorf("%w: %x", ErrUnknownMember, to)
@@ -29,7 +30,7 @@ func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest
 	defer cancel()
 	stall := time.AfterFunc(stallTimeout, cancel)
 	defer stall.Stop()
-	s, err := client.Data(ctx, req)
+	s, err := client.Data(metadata.AppendToOutgoingContext(ctx, keyAccept, encodingS2), req)
 	if err != nil {
 		r.failed(conn)
 		return err
@@ -43,6 +44,9 @@ func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest
 		return err
 	}
 	data := &chunkReader{s: &progress{s, stall, stallTimeout + time.Duration(size/verifyRate)*time.Second}, left: size}
+	data.progress = t.observe(to, false)
+	data.progress.opened(m.GetSnapshot().GetMetadata().GetIndex(), size)
+	defer func() { data.progress.end(storeError(err)) }()
 	if err := store(m.GetSnapshot().GetMetadata(), size, data); err != nil {
 		return err
 	}
@@ -85,9 +89,11 @@ func (h handler) Data(req *peerpb.DataRequest, s grpc.ServerStreamingServer[peer
 		return storeError(err)
 	}
 	defer func() { _ = file.Close() }() // only read
-	w := &chunkWriter{s: s}
+	w := &chunkWriter{s: s, progress: h.t.observe(to, true)}
+	w.compress.Store(acceptsCompressed(incoming(s.Context())))
 	kind := raftpb.MsgSnap
 	err = w.file(s.Context(), &raftpb.Message{Type: &kind, To: &to, From: &h.t.cfg.MemberID}, file)
+	w.progress.end(err)
 	if hook := h.t.cfg.Hooks.SnapshotSent; hook != nil {
 		hook(to, w.sent, time.Since(begin), err)
 	}

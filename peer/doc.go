@@ -52,6 +52,10 @@
 // stores the file durably (Config.Store), passes the message to Raft, and then acknowledges. The sender reports the
 // outcome to Raft once.
 //
+// The receiver accepts compression in the metadata of the call. From then on, the sender compresses chunks
+// with S2 where samples shrink (compress.go). So members of earlier releases get and send plain chunks. The
+// checksum is that of the plain file.
+//
 // A member whose data are wrong keeps its log, so Raft sends it no snapshot. It asks the leader for the
 // file (Transport.Data).
 //

@@ -1,30 +1,54 @@
 package peer
 
 import (
-	"time"
-
-	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
-// progressInterval is the interval of log lines about the progress of a snapshot.
-const progressInterval = 10 * time.Second
-
-// progressLog logs the beginning of the transfer of a snapshot, and then its progress.
-type progressLog struct {
-	log  *zap.Logger
-	what string
-	size int64
-	next time.Time
+// Transfer is the state of a file that this member sends or receives.
+type Transfer struct {
+	Member   uint64 // at the other end
+	Outgoing bool   // this member sends the file
+	Index    uint64 // position of the file; 0 until the sender has opened it
+	Size     int64  // of the file, in bytes; 0 until then, too
+	Done     int64  // bytes of the file that were sent or received
+	Ended    bool
+	Err      error // why the transfer has failed
 }
 
-// reached records that done bytes have been transferred. The first call should have done = 0.
-func (p *progressLog) reached(done int64) {
-	if p == nil {
-		return
+// NoRoom reports whether the transfer has failed because the disk of the receiver is too full.
+func (t Transfer) NoRoom() bool { return status.Code(t.Err) == codes.ResourceExhausted }
+
+// reporter passes each change of one transfer to Hooks.Transfer.
+type reporter struct {
+	hook  func(Transfer) // nil = none
+	state Transfer
+	begun bool
+}
+
+func (t *Transport) observe(member uint64, outgoing bool) *reporter {
+	return &reporter{hook: t.cfg.Hooks.Transfer, state: Transfer{Member: member, Outgoing: outgoing}}
+}
+
+// opened records the position and the size of the file.
+func (r *reporter) opened(index uint64, size int64) {
+	r.state.Index, r.state.Size = index, size
+	r.advance(0)
+}
+
+// advance records that n more bytes were transferred.
+func (r *reporter) advance(n int) {
+	r.state.Done += int64(n)
+	if r.begun = true; r.hook != nil {
+		r.hook(r.state)
 	}
-	if now := time.Now(); !now.Before(p.next) {
-		p.next = now.Add(progressInterval)
-		p.log.Info(p.what, zap.Int64("bytes", done), zap.Int64("total-bytes", p.size), zap.Int64("percent", 100*done/p.size))
+}
+
+// end records the result of a transfer that has begun.
+func (r *reporter) end(err error) {
+	if r.begun {
+		r.state.Ended, r.state.Err = true, err
+		r.advance(0)
 	}
 }
 

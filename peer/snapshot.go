@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -92,12 +94,16 @@ func (r *remote) sendSnapshot(m *raftpb.Message) (sent int64, err error) {
 	}
 	stall := time.AfterFunc(stallTimeout, cancel)
 	defer stall.Stop()
+	w := &chunkWriter{s: s, stall: stall, progress: r.t.observe(r.id, true)}
+	w.progress.advance(0)
+	defer func() { w.progress.end(err) }()
 	ack, answer := new(peerpb.SnapshotAck), make(chan error, 1)
 	r.t.wg.Go(func() { // ends with ctx
+		md, _ := s.Header() // earlier releases send it only with their answer; RecvMsg returns the error
+		w.compress.Store(acceptsCompressed(md.Get))
 		answer <- s.RecvMsg(ack)
 		cancel() // if the member refuses the file, nobody needs to read it
 	})
-	w := &chunkWriter{s: s, stall: stall}
 	err = r.sendFile(ctx, w, m)
 	if err == nil {
 		err = s.CloseSend()
@@ -126,8 +132,6 @@ func (r *remote) sendFile(ctx context.Context, w *chunkWriter, m *raftpb.Message
 	if have, want := snap.Metadata.GetIndex(), m.GetSnapshot().GetMetadata().GetIndex(); have < want {
 		return fmt.Errorf("peer: the file to send is at index %d, Raft needs index %d", have, want)
 	}
-	w.progress = &progressLog{log: r.t.cfg.Logger.With(zap.String("member", hex(r.id))), what: "sending a snapshot", size: snap.Size}
-	w.progress.reached(0)
 	return w.file(ctx, m, snap)
 }
 
@@ -142,14 +146,17 @@ type chunkWriter struct {
 	stall *time.Timer // cancels the stream when the receiver makes no progress; nil if the receiver does that
 	buf   []byte
 	crc   uint32
-	sent  int64
+	sent  int64 // bytes of the file
 
-	progress *progressLog // nil = none
+	compress   atomic.Bool // the receiver accepts compressed chunks
+	compressor compressor
+	progress   *reporter
 }
 
 // file sends a header for m, and then the file and its checksum. It verifies the file after the header, so that a
 // member without space can refuse the file before that.
 func (w *chunkWriter) file(ctx context.Context, m *raftpb.Message, snap *Snapshot) error {
+	w.progress.opened(snap.Metadata.GetIndex(), snap.Size)
 	if err := w.header(m, snap); err != nil {
 		return err
 	}
@@ -200,20 +207,24 @@ func (w *chunkWriter) flush() error {
 		return nil
 	}
 	w.crc = crc32.Update(w.crc, castagnoli, w.buf)
-	if err := w.send(w.buf); err != nil {
+	chunk := plainChunk
+	if w.compress.Load() {
+		chunk = w.compressor.chunk
+	}
+	if err := w.send(chunk(w.buf)); err != nil {
 		return err
 	}
 	w.sent += int64(len(w.buf))
-	w.progress.reached(w.sent)
+	w.progress.advance(len(w.buf))
 	w.buf = w.buf[:0] // Send has copied the data
 	return nil
 }
 
-func (w *chunkWriter) send(data []byte) error {
+func (w *chunkWriter) send(c *peerpb.SnapshotChunk) error {
 	if w.stall != nil {
 		w.stall.Reset(stallTimeout)
 	}
-	return w.s.Send(&peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Data{Data: data}})
+	return w.s.Send(c)
 }
 
 // finish sends the rest of the file and the checksum.
@@ -224,7 +235,7 @@ func (w *chunkWriter) finish(size int64) error {
 	if w.sent != size {
 		return fmt.Errorf("peer: the file to send has %d bytes instead of %d", w.sent, size)
 	}
-	return w.send(binary.LittleEndian.AppendUint32(nil, w.crc))
+	return w.send(plainChunk(binary.LittleEndian.AppendUint32(nil, w.crc)))
 }
 
 // Snapshot receives a file and its MsgSnap.
@@ -250,7 +261,10 @@ func (h handler) Snapshot(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, pee
 }
 
 // receive stores the file and then passes the message to Raft.
-func (h handler) receive(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotAck], from uint64) (int64, error) {
+func (h handler) receive(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peerpb.SnapshotAck], from uint64) (_ int64, err error) {
+	if err := s.SendHeader(metadata.Pairs(keyAccept, encodingS2)); err != nil {
+		return 0, err
+	}
 	first, err := s.Recv()
 	if err != nil {
 		return 0, err
@@ -262,9 +276,9 @@ func (h handler) receive(s grpc.ClientStreamingServer[peerpb.SnapshotChunk, peer
 	// The stream's own context may end at any time. Reading fails then, too.
 	ctx, settled := context.WithCancel(context.WithoutCancel(s.Context()))
 	defer settled()
-	r := &chunkReader{s: s, left: size}
-	r.progress = &progressLog{log: h.t.cfg.Logger.With(zap.String("member", hex(from))), what: "receiving a snapshot", size: size}
-	r.progress.reached(0)
+	r := &chunkReader{s: s, left: size, progress: h.t.observe(from, false)}
+	r.progress.opened(m.GetSnapshot().GetMetadata().GetIndex(), size)
+	defer func() { r.progress.end(err) }()
 	if err := h.t.cfg.Store(ctx, m.GetSnapshot().GetMetadata(), size, r); err != nil {
 		return size - r.left, storeError(err)
 	}
@@ -312,7 +326,8 @@ type chunkReader struct {
 	checked bool
 	err     error
 
-	progress *progressLog // nil = none
+	expander expander
+	progress *reporter
 }
 
 func (r *chunkReader) Read(p []byte) (int, error) {
@@ -343,14 +358,14 @@ func (r *chunkReader) next() error {
 		if err != nil {
 			return fmt.Errorf("peer: receive a snapshot, %d bytes before its end: %w", r.left, err)
 		}
-		data = c.GetData()
+		if data, err = r.expander.data(c); err != nil {
+			return err
+		}
 		if len(data) == 0 || int64(len(data)) > r.left {
 			return status.Errorf(codes.DataLoss, "peer: received a piece of %d bytes of a snapshot, expected 1 to %d", len(data), r.left)
 		}
 		r.left -= int64(len(data))
-		if r.progress != nil {
-			r.progress.reached(r.progress.size - r.left)
-		}
+		r.progress.advance(len(data))
 		r.crc = crc32.Update(r.crc, castagnoli, data)
 	}
 	if r.left == 0 {

@@ -1,0 +1,75 @@
+package peer
+
+import (
+	"slices"
+
+	"github.com/klauspost/compress/s2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/peerpb"
+)
+
+const (
+	// keyAccept is the key in the metadata of a call by which the receiver of a file accepts compressed chunks. Its
+	// value is encodingS2. Releases up to 0.3 neither send nor read it.
+	keyAccept  = "coordd-accept"
+	encodingS2 = "s2"
+	// plainChunks is the number of chunks that are not tried after one that has not shrunk.
+	plainChunks = 31
+)
+
+// acceptsCompressed reports whether the metadata of the receiver of a file allow compressed chunks.
+func acceptsCompressed(md values) bool { return slices.Contains(md(keyAccept), encodingS2) }
+
+// compressor compresses the chunks of one file where that is worth the time. Parts of a file may differ, so it
+// keeps taking samples.
+type compressor struct {
+	skip int // chunks until the next sample
+	buf  []byte
+}
+
+// chunk returns the message for data, which is compressed if that saves an eighth. The message is valid until the
+// next call.
+func (c *compressor) chunk(data []byte) *peerpb.SnapshotChunk {
+	if c.skip > 0 {
+		c.skip--
+		return plainChunk(data)
+	}
+	if c.buf == nil {
+		c.buf = make([]byte, s2.MaxEncodedLen(chunkBytes))
+	}
+	small := s2.Encode(c.buf, data)
+	if len(small) >= len(data)-len(data)/8 {
+		c.skip = plainChunks
+		return plainChunk(data)
+	}
+	return &peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Compressed{Compressed: small}}
+}
+
+func plainChunk(data []byte) *peerpb.SnapshotChunk {
+	return &peerpb.SnapshotChunk{Part: &peerpb.SnapshotChunk_Data{Data: data}}
+}
+
+// expander returns the data in the chunks of one file.
+type expander struct{ buf []byte }
+
+// data returns the data in c, which are valid until the next call. A compressed chunk expands to at most chunkBytes.
+func (e *expander) data(c *peerpb.SnapshotChunk) ([]byte, error) {
+	small := c.GetCompressed()
+	if small == nil {
+		return c.GetData(), nil
+	}
+	if n, err := s2.DecodedLen(small); err == nil && n > chunkBytes {
+		return nil, status.Errorf(codes.DataLoss,
+			"peer: a piece of a snapshot expands to %d bytes, expected at most %d", n, chunkBytes)
+	}
+	if e.buf == nil {
+		e.buf = make([]byte, chunkBytes)
+	}
+	data, err := s2.Decode(e.buf, small)
+	if err != nil {
+		return nil, status.Errorf(codes.DataLoss, "peer: the network has damaged the snapshot: %v", err)
+	}
+	return data, nil
+}
