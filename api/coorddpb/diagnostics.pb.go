@@ -684,7 +684,9 @@ type CatchUp struct {
 	NoRoom bool `protobuf:"varint,10,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"`
 	// rate_limit is the --max-snapshot-rate of the leader in bytes per second, or 0 if it has none. Only
 	// the leader sets it.
-	RateLimit     int64 `protobuf:"varint,11,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
+	RateLimit int64 `protobuf:"varint,11,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
+	// snapshot_index is the index of the last entry that the latest snapshot includes.
+	SnapshotIndex uint64 `protobuf:"varint,12,opt,name=snapshot_index,json=snapshotIndex,proto3" json:"snapshot_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -792,6 +794,13 @@ func (x *CatchUp) GetNoRoom() bool {
 func (x *CatchUp) GetRateLimit() int64 {
 	if x != nil {
 		return x.RateLimit
+	}
+	return 0
+}
+
+func (x *CatchUp) GetSnapshotIndex() uint64 {
+	if x != nil {
+		return x.SnapshotIndex
 	}
 	return 0
 }
@@ -1961,7 +1970,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\x12@\n" +
 	"\rclients_ahead\x18\x16 \x01(\v2\x1b.coordd.native.ClientsAheadR\fclientsAhead\x124\n" +
 	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\x123\n" +
-	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\"\xaf\x03\n" +
+	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\"\xd6\x03\n" +
 	"\aCatchUp\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x122\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1c.coordd.native.CatchUp.PhaseR\x05phase\x12\x15\n" +
@@ -1975,7 +1984,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\ano_room\x18\n" +
 	" \x01(\bR\x06noRoom\x12\x1d\n" +
 	"\n" +
-	"rate_limit\x18\v \x01(\x03R\trateLimit\"J\n" +
+	"rate_limit\x18\v \x01(\x03R\trateLimit\x12%\n" +
+	"\x0esnapshot_index\x18\f \x01(\x04R\rsnapshotIndex\"J\n" +
 	"\x05Phase\x12\v\n" +
 	"\aWAITING\x10\x00\x12\f\n" +
 	"\bCHECKING\x10\x01\x12\f\n" +

@@ -595,6 +595,11 @@ func (m *CatchUp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.SnapshotIndex != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SnapshotIndex))
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.RateLimit != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RateLimit))
 		i--
@@ -1831,6 +1836,9 @@ func (m *CatchUp) SizeVT() (n int) {
 	}
 	if m.RateLimit != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.RateLimit))
+	}
+	if m.SnapshotIndex != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SnapshotIndex))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3938,6 +3946,25 @@ func (m *CatchUp) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.RateLimit |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SnapshotIndex", wireType)
+			}
+			m.SnapshotIndex = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SnapshotIndex |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -8103,6 +8130,25 @@ func (m *CatchUp) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.RateLimit |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SnapshotIndex", wireType)
+			}
+			m.SnapshotIndex = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SnapshotIndex |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
