@@ -14,6 +14,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/server/internal/catchup"
 	"github.com/coordd/coordd/server/internal/report"
 	"github.com/coordd/coordd/server/retention"
 )
@@ -21,6 +23,7 @@ import (
 // reporting is the state from which a member makes its report, besides that of its parts.
 type reporting struct {
 	samples    report.Samples
+	catchUps   catchup.Tracker
 	lastBackup atomic.Pointer[backupAttempt] // nil before the first
 
 	mu        sync.Mutex // guards additions
@@ -73,7 +76,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(), Contested: n.place.Keeper.Contested(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
-		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(),
+		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(),
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
 			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
@@ -102,6 +105,26 @@ func (n *Node) detectClientsAhead(ctx context.Context) error {
 	return d.Run(ctx)
 }
 
+// peerHooks returns the functions by which the peer layer records its metrics and its transfers.
+func (n *Node) peerHooks() peer.Hooks {
+	t := &n.reporting.catchUps
+	t.ID, t.RateLimit, t.Logger = n.id, max(n.cfg.SnapshotRate, 0), n.lg
+	hooks := n.metrics.network.hooks(n.id)
+	hooks.Transfer = t.Transferred
+	return hooks
+}
+
+// followCatchUps logs the progress of members that are behind, until ctx ends.
+func (n *Node) followCatchUps(ctx context.Context) error {
+	t := &n.reporting.catchUps
+	t.Leader, t.Applied, t.Peers = n.Leader, n.data.AppliedIndex, n.transport
+	t.Members = func() []uint64 {
+		all := n.data.Members().ConfState()
+		return slices.Concat(all.GetVoters(), all.GetLearners())
+	}
+	return t.Run(ctx)
+}
+
 // links returns the connections to the other members.
 func (n *Node) links() (links []*coorddpb.Link) {
 	failures, _ := n.transport.(interface{ Failure(id uint64) error })
@@ -127,7 +150,7 @@ func (n *Node) links() (links []*coorddpb.Link) {
 func (n *Node) sample() *coorddpb.Sample {
 	watchers, syncs := n.hub.Stats(), valueOf(n.metrics.disk.walSync).GetHistogram()
 	s := &coorddpb.Sample{
-		CommitIndex: n.raft.Status().Commit, AppliedIndex: n.data.AppliedIndex(),
+		CommitIndex: n.raft.Status().Commit, AppliedIndex: n.data.AppliedIndex(), AppliedBytes: n.data.AppliedBytes(),
 		Revision: n.Revision(), CompactedRevision: max(n.data.CompactedRevision(), 0),
 		WalSyncs: syncs.GetSampleCount(), WalSyncUs: int64(syncs.GetSampleSum() * 1e6),
 		Watchers: watchers.Watchers, SlowWatchers: watchers.Slow,

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -361,4 +362,38 @@ func holdApplyLoop(t *testing.T, n *Node) (free func()) {
 	}()
 	<-held
 	return sync.OnceFunc(func() { close(release) })
+}
+
+// A member that serves nothing yet has no room for its snapshot. The others say so, until somebody makes room.
+func TestDescribeNoRoomForSnapshot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, away := behind(t)
+		c.hasten()
+		leader := c.leader()
+		var free atomic.Int64
+		free.Store(2 << 20)
+		c.cfgs[away].NewTransport = func(p peer.Config) (Transport, error) {
+			store := p.Store
+			p.Store = func(ctx context.Context, at *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
+				if err := vfs.CheckSpace(fullDisk{free: free.Load()}.Free, "snap", size); err != nil {
+					return err
+				}
+				return store(ctx, at, size, data)
+			}
+			return realTransport(p)
+		}
+		n := c.start(away)
+		if f := c.finds(leader, "snapshot-no-room", true); !strings.Contains(f.Seen, "has 2 MB free") {
+			t.Error(f.Seen)
+		}
+		free.Store(1 << 30)
+		c.ready(n)
+		c.eventually("the end of the catch-up", func() error {
+			if left := slices.Concat(leader.report().CatchUps, n.report().CatchUps); len(left) > 0 {
+				return fmt.Errorf("%v", left)
+			}
+			return nil
+		})
+	})
 }

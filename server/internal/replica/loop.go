@@ -140,6 +140,7 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	answers := l.answers[:0]
 	for _, e := range entries {
 		l.releaser.bytes += len(e.GetData())
+		l.state.appliedBytes.Add(int64(len(e.GetData())))
 		a, err := l.applyEntry(m, e)
 		if err != nil {
 			return err

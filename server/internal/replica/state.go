@@ -20,6 +20,7 @@ type State struct {
 	self         uint64 // id of this member
 	machine      atomic.Pointer[apply.Machine]
 	appliedIndex atomic.Uint64
+	appliedBytes atomic.Int64
 	applied      *wait.WaitTime
 	replacedAt   atomic.Uint64
 	suspect      atomic.Pointer[Damage]
@@ -48,6 +49,9 @@ func (s *State) ID() uint64 { return s.self }
 
 // AppliedIndex returns the index of the last entry whose effect can be read.
 func (s *State) AppliedIndex() uint64 { return s.appliedIndex.Load() }
+
+// AppliedBytes returns the size of the entries that were applied since the start.
+func (s *State) AppliedBytes() int64 { return s.appliedBytes.Load() }
 
 // Applied lets callers wait for an applied index.
 func (s *State) Applied() *wait.WaitTime { return s.applied }

@@ -1,0 +1,255 @@
+// Package catchup follows members that lack much of the leader's data, for the logs and the reports. It only
+// observes: Raft decides what a member gets. Package doctor draws the conclusions.
+//
+// # Terms
+//
+// A catch-up begins with the transfer of a snapshot, or when a member that has connected stays behind for more
+// than a second. It ends when the member has applied what the leader had a second before. coorddpb.CatchUp
+// names the phases.
+//
+// The partners of a member are the other members if it leads, and the leader otherwise. Both ends follow a
+// catch-up by themselves. The peer layer reports the transfers. For the other phases, a look asks the partner
+// for its applied index, which all releases answer. There are no looks while all members keep up.
+//
+// # Goroutines and locks
+//
+// [Tracker.Run] is the only goroutine. Tracker.mu is never held during a call to another member.
+package catchup
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+const (
+	// lookInterval is the time between two looks, and the longest wait for an answer.
+	lookInterval = time.Second
+	// logInterval is the time between two lines about the same phase.
+	logInterval = 5 * time.Second
+	// forgetAfter is the time without a transfer or an answer after which a catch-up is given up. It outlasts a
+	// restart, so that the leader counts the snapshots for a member that fails with each.
+	forgetAfter = time.Minute
+)
+
+// Peers are the other members.
+type Peers interface {
+	// ActiveSince returns the time since which a member is connected, or the zero time.
+	ActiveSince(id uint64) time.Time
+	Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+}
+
+// Tracker follows the catch-ups in which a member takes part. Any goroutine may call its methods.
+// Only Run uses Leader, Members, Applied and Peers.
+type Tracker struct {
+	ID        uint64          // of this member
+	Leader    func() uint64   // returns 0 if there is none
+	Members   func() []uint64 // returns the ids of all members
+	Applied   func() uint64   // returns the applied index of this member
+	Peers     Peers
+	RateLimit int64 // of the snapshots that this member sends, in bytes per second
+	Logger    *zap.Logger
+
+	mu      sync.Mutex          // guards running and its values
+	running map[uint64]*catchUp // by the member that catches up
+}
+
+// catchUp is the state of one catch-up.
+type catchUp struct {
+	facts        *coorddpb.CatchUp // without the durations
+	begin, phase time.Time         // of the catch-up and of its phase
+	heard        time.Time         // of the last news
+	logged       time.Time         // of the last line
+	indexes      indexes           // of the last look
+}
+
+// indexes are the applied indexes of a member and of the leader.
+type indexes struct{ member, leader uint64 }
+
+// transfers reports whether a file is on its way.
+func (c *catchUp) transfers() bool {
+	return c.facts.Phase == coorddpb.CatchUp_CHECKING || c.facts.Phase == coorddpb.CatchUp_TRANSFER
+}
+
+// get returns the catch-up of a member, which begins if there is none. The caller must hold t.mu.
+func (t *Tracker) get(member uint64) *catchUp {
+	c := t.running[member]
+	if c == nil {
+		c = &catchUp{facts: &coorddpb.CatchUp{Member: member}, begin: time.Now(), phase: time.Now()}
+		if member != t.ID {
+			c.facts.RateLimit = t.RateLimit
+		}
+		if t.running == nil {
+			t.running = map[uint64]*catchUp{}
+		}
+		t.running[member] = c
+	}
+	c.heard = time.Now()
+	return c
+}
+
+// enter sets the phase of c, and logs a change. The caller must hold t.mu.
+func (t *Tracker) enter(c *catchUp, phase coorddpb.CatchUp_Phase) {
+	if c.facts.Phase != phase {
+		c.facts.Phase, c.phase = phase, time.Now()
+		t.log(c)
+	}
+}
+
+// Transferred records a change of a transfer, see peer.Hooks.
+func (t *Tracker) Transferred(x peer.Transfer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	member := t.ID
+	if x.Outgoing {
+		member = x.Member
+	}
+	c := t.get(member)
+	f := c.facts
+	f.SnapshotIndex, f.SnapshotBytes, f.TransferredBytes = x.Index, x.Size, x.Done
+	switch {
+	case x.Err != nil:
+		f.Failures, f.Error, f.NoRoom = f.Failures+1, status.Convert(x.Err).Message(), x.NoRoom()
+		t.enter(c, coorddpb.CatchUp_WAITING)
+	case x.Ended:
+		f.Snapshots, f.Failures, f.Error, f.NoRoom = f.Snapshots+1, 0, "", false
+		t.enter(c, coorddpb.CatchUp_OPENING)
+	case x.Done == 0:
+		t.enter(c, coorddpb.CatchUp_CHECKING)
+	default:
+		t.enter(c, coorddpb.CatchUp_TRANSFER)
+	}
+}
+
+// Report returns the catch-ups, ordered by member.
+func (t *Tracker) Report() (list []*coorddpb.CatchUp) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.running {
+		f := proto.CloneOf(c.facts)
+		f.AgeMs, f.PhaseMs = time.Since(c.begin).Milliseconds(), time.Since(c.phase).Milliseconds()
+		list = append(list, f)
+	}
+	slices.SortFunc(list, func(a, b *coorddpb.CatchUp) int { return cmp.Compare(a.Member, b.Member) })
+	return list
+}
+
+// contact is what Run knows about a connected partner.
+type contact struct {
+	since   time.Time // of the connection
+	leads   bool      // the partner is the leader
+	goal    uint64    // the leader's applied index at the last look; 0 before the first
+	keepsUp bool      // the result of the last look
+}
+
+// Run looks at the partners that may be behind, and logs the progress, until ctx ends. It returns nil.
+func (t *Tracker) Run(ctx context.Context) error {
+	var contacts map[uint64]*contact
+	for backoff.Sleep(ctx, lookInterval) == nil {
+		leader, before := t.Leader(), contacts
+		partners := []uint64{leader}
+		if leader == t.ID {
+			partners = t.Members()
+		}
+		contacts = map[uint64]*contact{}
+		for _, id := range partners {
+			since := t.Peers.ActiveSince(id)
+			if id == 0 || id == t.ID || since.IsZero() {
+				continue
+			}
+			c := before[id]
+			if c == nil || !c.since.Equal(since) || c.leads != (id == leader) {
+				c = &contact{since: since, leads: id == leader}
+			}
+			contacts[id] = c
+			t.look(ctx, id, c)
+		}
+		t.upkeep(leader, partners)
+	}
+	return nil
+}
+
+// look compares the applied indexes of this member and a partner, if one of them may be behind.
+func (t *Tracker) look(ctx context.Context, partner uint64, with *contact) {
+	member := partner
+	if with.leads {
+		member = t.ID
+	}
+	t.mu.Lock()
+	c := t.running[member]
+	needless := c == nil && with.keepsUp || c != nil && c.transfers()
+	t.mu.Unlock()
+	if needless {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookInterval)
+	defer cancel()
+	card, err := t.Peers.Info(ctx, partner, &peerpb.InfoRequest{})
+	if err != nil {
+		return // the next look tries again
+	}
+	now := indexes{member: card.AppliedIndex, leader: t.Applied()}
+	if with.leads {
+		now = indexes{member: now.leader, leader: now.member}
+	}
+	first := with.goal == 0 || with.keepsUp
+	if first {
+		with.goal = now.leader
+	}
+	with.keepsUp, with.goal = now.member >= with.goal, now.leader
+	t.looked(member, now, with.keepsUp, first)
+}
+
+// looked records the result of a look. A first look begins no catch-up, since each member of a busy cluster is a
+// little behind.
+func (t *Tracker) looked(member uint64, now indexes, keepsUp, first bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := t.running[member]
+	if c == nil && (keepsUp || first) || c != nil && c.transfers() { // a transfer may have begun meanwhile
+		return
+	}
+	c = t.get(member)
+	before, f := c.indexes, c.facts
+	c.indexes = now
+	switch {
+	case keepsUp:
+		delete(t.running, member)
+		t.logEnd(c)
+	case f.Phase == coorddpb.CatchUp_OPENING && now.member < f.SnapshotIndex:
+	case f.Phase == coorddpb.CatchUp_WAITING && f.Failures > 0 && (before == indexes{} || now.member == before.member):
+	default:
+		f.Failures, f.Error, f.NoRoom = 0, "", false // another leader may have the entries
+		t.enter(c, coorddpb.CatchUp_ENTRIES)
+	}
+}
+
+// upkeep forgets the catch-ups in which this member takes no part any more, and logs the progress of the others.
+func (t *Tracker) upkeep(leader uint64, partners []uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.running, func(member uint64, c *catchUp) bool {
+		ours := leader != t.ID
+		if member != t.ID {
+			ours = leader == t.ID && slices.Contains(partners, member)
+		}
+		return !c.transfers() && (!ours || time.Since(c.heard) >= forgetAfter)
+	})
+	for _, c := range t.running {
+		if time.Since(c.logged) >= logInterval && (c.transfers() || c.heard.After(c.logged)) {
+			t.log(c)
+		}
+	}
+}
