@@ -50,7 +50,13 @@ func (s ownSide) Info(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*p
 func (n *Node) Advertise(peerURLs, clientURLs []string) { n.place.Advertise(peerURLs, clientURLs) }
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.
-func (n *Node) Waiting() string { return n.place.Waiting() }
+func (n *Node) Waiting() string {
+	why := n.place.Waiting()
+	if why != "" && n.place.Connected(n.Leader()) {
+		return or(n.reporting.catchUps.Reason(), why)
+	}
+	return why
+}
 
 // storeSnapshot stores the data file of the leader if it may replace that of this member.
 func (n *Node) storeSnapshot(ctx context.Context, meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {

@@ -58,7 +58,7 @@ func (n *Node) peerConfig() peer.Config {
 		Level:   n.FormatLevel,
 		Gone:    n.failover.ReportGone,
 		Dialing: n.dialing(),
-		Hooks:   n.metrics.network.hooks(n.id),
+		Hooks:   n.peerHooks(),
 		Logger:  n.lg.Named("peer"),
 	}
 }
