@@ -104,6 +104,12 @@ func (c *cluster) behind(m *member) bool {
 	return m.Report != nil && c.leader != nil && m.now().GetAppliedIndex() < c.leader.before(patience).GetCommitIndex()
 }
 
+// follows reports whether m has answered, is connected with the leader, and can apply entries. There must be a leader.
+func (c *cluster) follows(m *member) bool {
+	r := m.Report
+	return r != nil && r.Aside == "" && r.HangingDisk == "" && !r.Repairing && !c.leader.misses(m) && !m.misses(c.leader)
+}
+
 // lag returns the number of committed entries that m has not applied.
 func (c *cluster) lag(m *member) uint64 {
 	var newest uint64
@@ -115,7 +121,7 @@ func (c *cluster) lag(m *member) uint64 {
 
 // trouble returns why m does not work, or "" if it does.
 func (c *cluster) trouble(m *member) string {
-	r := m.Report
+	r, u := m.Report, c.catchUp(m)
 	switch {
 	case r == nil && m.Member.GetName() == "":
 		return "has never started"
@@ -133,10 +139,9 @@ func (c *cluster) trouble(m *member) string {
 		return "has damaged data"
 	case r.Leader == 0:
 		return "has no leader"
-	case m.now().GetIncomingBytes() > 0:
-		return fmt.Sprintf("receives a snapshot (%d %%)", 100*m.now().ReceivedBytes/m.now().IncomingBytes)
-	case c.behind(m):
-		return "is behind"
+	case u != nil:
+		_, state := u.phase()
+		return state
 	case r.Absent != "":
 		return "is starting"
 	}

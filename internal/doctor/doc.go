@@ -19,6 +19,6 @@
 // # Checks
 //
 // Each check is a method of exam, and is listed in checks. Those about members and their connections
-// are in members.go, those about files in storage.go, and those about settings and clients in
+// are in members.go and catchup.go, those about files in storage.go, and those about settings and clients in
 // settings.go and revisions.go. docs/monitoring.md lists the findings with their thresholds.
 package doctor

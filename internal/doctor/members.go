@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/keytext"
 )
 
@@ -168,27 +169,20 @@ func (e *exam) progress() {
 		return
 	}
 	for _, m := range e.members {
-		r, now, earlier := m.Report, m.now(), m.before(patience)
-		if earlier == nil || r.Aside != "" || r.HangingDisk != "" || r.Repairing || e.leader.misses(m) || m.misses(e.leader) {
-			continue // it has only just started, or another finding has the cause
+		r, now, earlier, u := m.Report, m.now(), m.before(patience), e.catchUp(m)
+		if !e.follows(m) {
+			continue // another finding has the cause
 		}
-		restart := e.restart([]*member{m}, "with its data, unless its log names another cause")
-		switch stands := Span(millis(earlier.AgeMs)); {
-		case now.IncomingBytes > 0 && now.IncomingBytes == earlier.IncomingBytes && now.ReceivedBytes == earlier.ReceivedBytes:
-			e.add("transfer-stuck", Urgent, fmt.Sprintf("%s has received %s of a snapshot of %s, and nothing for %s.", m.name, size(now.ReceivedBytes), size(now.IncomingBytes), stands),
-				"It cannot catch up until the snapshot has arrived.",
-				Step{Text: fmt.Sprintf("Check the network from %s to %s, the disks of both, and --max-snapshot-rate of %[1]s.", e.leader.name, m.name)}, restart)
-		case now.IncomingBytes > 0:
+		switch {
+		case u != nil && u.Phase != coorddpb.CatchUp_ENTRIES && (u.Phase != coorddpb.CatchUp_OPENING || !u.overdue()):
+			e.catchingUp(u)
+		case earlier == nil: // it has only just started
 		case now.AppliedIndex == earlier.AppliedIndex && earlier.AppliedIndex < earlier.CommitIndex:
-			e.add("apply-stuck", Broken, fmt.Sprintf("%s has applied no entry for %s, although %d are committed and wait.", m.name, stands, now.CommitIndex-now.AppliedIndex),
-				"Its data are old, and its clients wait. Usual causes are a disk that does not read, and a machine without free memory.", restart)
-		case e.behind(m):
-			means := "Its clients wait or read old data. If another voter fails, writes wait for this one."
-			if !m.votes() {
-				means = "It cannot become a voter until it has caught up."
-			}
-			e.add("member-behind", Urgent, fmt.Sprintf("%s lacks %d entries, some of which were committed more than %s ago.", m.name, e.lag(m), Span(patience)), means,
-				Step{"Check the disk, the processor time and the network of its machine. Its lag should fall in:", e.command("status")})
+			e.add("apply-stuck", Broken, fmt.Sprintf("%s has applied no entry for %s, although %d are committed and wait.", m.name, Span(millis(earlier.AgeMs)), now.CommitIndex-now.AppliedIndex),
+				"Its data are old, and its clients wait. Usual causes are a disk that does not read, and a machine without free memory.",
+				e.restart([]*member{m}, "with its data, unless its log names another cause"))
+		case u != nil:
+			e.catchingUp(u)
 		case r.Absent != "":
 			e.add("member-not-ready", Urgent, fmt.Sprintf("%s has run for %s, and serves no keys: %s", m.name, Span(millis(r.UptimeMs)), sentence(r.Absent)),
 				"Its clients must use the other members.", Step{"Look into its log and that of " + e.leader.name + ". Then check again:", e.command("doctor")})

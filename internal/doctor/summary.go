@@ -49,6 +49,7 @@ type Member struct {
 	QuotaBytes int64    `json:"quota_bytes"`
 	FreeBytes  int64    `json:"disk_free_bytes"`
 	ClientURLs []string `json:"client_urls"`
+	CatchUp    *CatchUp `json:"catch_up,omitempty"` // nil unless it is behind
 }
 
 // Summarize returns the summary of a description.
@@ -97,6 +98,9 @@ func (c *cluster) summarize(m *member) Member {
 	}
 	if row.Answers {
 		row.Lag = c.lag(m)
+	}
+	if u := c.catchUp(m); u != nil && c.serves() && c.follows(m) {
+		row.CatchUp = u.summary()
 	}
 	for _, u := range m.Member.GetClientURLs() {
 		row.ClientURLs = append(row.ClientURLs, keytext.Printable(u))

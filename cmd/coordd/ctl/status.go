@@ -62,6 +62,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 		fmt.Fprintln(table, strings.Join(row, "\t")) //nolint:errcheck // writes to memory
 	}
 	table.Flush() //nolint:errcheck // likewise
+	writeCatchUps(w, s.Members)
 	var restartable []string
 	for _, m := range s.Members {
 		if m.MayRestart {
@@ -87,6 +88,19 @@ func writeStatus(w *lines, s doctor.Summary) {
 	w.line("Last backup:  %s", backup)
 	if s.Condition != doctor.Healthy {
 		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
+	}
+}
+
+// writeCatchUps writes a paragraph about each member that is behind.
+func writeCatchUps(w *lines, members []doctor.Member) {
+	for _, m := range members {
+		if m.CatchUp == nil {
+			continue
+		}
+		w.line("\n%s", m.CatchUp.Progress)
+		if m.CatchUp.Obstacle != "" {
+			w.line("%s\nNext: %s", m.CatchUp.Obstacle, m.CatchUp.Next)
+		}
 	}
 }
 
