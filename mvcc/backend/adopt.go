@@ -30,7 +30,10 @@ func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	if err != nil {
 		return fmt.Errorf("cannot open data file: %w", err)
 	}
-	size, err := claim(f, o, checkFile)
+	size, err := claim(f, o, func(f *os.File, size int64) error {
+		_, err := sweepFile(f, size, o)
+		return err
+	})
 	if err == nil && size == 0 {
 		err = describe(path, fmt.Errorf("%w: it is empty", errDamaged))
 	}

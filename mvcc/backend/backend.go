@@ -69,6 +69,7 @@ type Backend struct {
 
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
 	index     indexFile
+	opened    opening // constant after Open
 
 	mu      sync.Mutex // guards replacing state
 	state   atomic.Pointer[state]
@@ -95,6 +96,8 @@ func Open(path string, o Options) (_ *Backend, err error) {
 	flags := os.O_RDWR | os.O_CREATE
 	if o.ReadOnly {
 		flags = os.O_RDONLY
+	} else if o.Adopt {
+		flags = os.O_RDWR
 	}
 	f, err := os.OpenFile(path, flags, 0o600)
 	if err != nil {
@@ -112,7 +115,8 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		}
 	}()
 	size, err := claim(f, o, b.checkAtOpen)
-	if err == nil && o.ReadOnly && size == 0 {
+	b.o.OnRow, b.o.Sweep = nil, Sweep{} // they may refer to much memory
+	if err == nil && (o.ReadOnly || o.Adopt) && size == 0 {
 		err = describe(path, fmt.Errorf("%w: it is empty", errDamaged))
 	}
 	if err == nil && !o.ReadOnly {
@@ -218,6 +222,11 @@ func openBolt(f *os.File, o Options, mapped int) (db *bbolt.DB, err error) {
 
 // load creates missing buckets and reads what is kept in memory.
 func (b *Backend) load() error {
+	if b.o.Adopt {
+		if err := update(b.db.Load().DB, adopt); err != nil {
+			return err
+		}
+	}
 	if err := b.createBuckets(); err != nil {
 		return err
 	}
@@ -244,6 +253,9 @@ func (b *Backend) load() error {
 	}
 	b.mark = readMark(metaOf(file.tx))
 	b.index.opened = b.mark
+	if b.o.ReadOnly {
+		return nil
+	}
 	v := b.View()
 	defer v.Release()
 	if _, last, ok := v.Bounds(); ok {

@@ -3,10 +3,9 @@ package backend
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/fnv"
-	"os"
+	"io"
 	"runtime/debug"
 )
 
@@ -41,44 +40,31 @@ const (
 
 var native = binary.NativeEndian
 
+// maxRead is the largest page, with its overflow, that a checker reads without a memory map.
+const maxRead = 256 << 20
+
 // checker walks over the pages of one file.
 type checker struct {
-	data     []byte
+	data     []byte      // the mapped file, or nil
+	from     io.ReaderAt // the same file
+	size     uint64
 	pageSize uint64
-	unused   uint64 // the first page number that is not in use
-	seen     []bool // pages reached
-	ahead    *readAhead
-	record   []byte // of the newer meta page
+	unused   uint64  // the first page number that is not in use
+	root     uint64  // page of the root bucket; 0 until the meta pages have been read
+	seen     pageSet // pages reached
+	record   []byte  // of the newer meta page
 
-	// A survey sets these fields.
-	skipRows bool                                  // set rowsRoot instead of checking the pages of BucketKey
-	rowsRoot uint64                                // 0 if the bucket has no pages of its own
-	within   []byte                                // name of the bucket whose pages are checked
-	visit    func(bucket, key, value []byte) error // called for each key that is not a bucket
-}
+	// Surveys and sweeps set these fields.
+	skipRows   bool                                  // set rowsRoot instead of checking the pages of BucketKey
+	skipTables bool                                  // ignore all other buckets
+	skipFree   bool                                  // the pages on the freelist do not count as seen
+	exact      bool                                  // the first key of a branch must equal that in its parent
+	visit      func(bucket, key, value []byte) error // called for each key of a bucket below the root
+	onPage     func(size int) error                  // called for each page that is reached
 
-// checkFile checks the file f, size bytes long. An empty file is good. Errors are errDamaged with what was found.
-func checkFile(f *os.File, size int64) error {
-	if size == 0 {
-		return nil
-	}
-	if size < 2*minPageSize {
-		return fmt.Errorf("%w: only %d bytes long", errDamaged, size)
-	}
-	data, unmap, err := mapFile(f, size)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer unmap()
-	return checkData(data, newReadAhead(data))
-}
-
-// checkData checks the contents of a file. ahead is nil if data is not a mapped file.
-func checkData(data []byte, ahead *readAhead) error {
-	return guard((&checker{data: data, ahead: ahead}).file)
+	rowsRoot uint64 // 0 if the bucket has no pages of its own
+	within   []byte // name of the bucket whose pages are checked
+	nested   bool   // that bucket is within another one
 }
 
 // guard calls f, which reads a mapped file, and returns a fault or a panic as errDamaged.
@@ -92,16 +78,38 @@ func guard(f func() error) (err error) {
 	return f()
 }
 
-// file checks all pages that the newer meta page refers to.
+// file checks all pages below c.root. Without a root, it begins with the newer meta page.
 func (c *checker) file() error {
-	root, freelist, err := c.meta()
-	if err != nil {
-		return err
+	if c.root == 0 {
+		freelist, err := c.meta()
+		if err != nil {
+			return err
+		}
+		if err := c.freelist(freelist); err != nil {
+			return err
+		}
 	}
-	if err := c.freelist(freelist); err != nil {
-		return err
+	return c.bucket(c.root)
+}
+
+// readAt fills p from an offset of the file. A disk that cannot read is damaged, as after a fault in the memory map.
+func (c *checker) readAt(p []byte, at uint64) error {
+	if _, err := c.from.ReadAt(p, int64(at)); err != nil {
+		return damaged("cannot be read: %v", err)
 	}
-	return c.bucket(root)
+	return nil
+}
+
+// read returns n bytes at an offset of the file.
+func (c *checker) read(at, n uint64) ([]byte, error) {
+	if c.data != nil {
+		return c.data[at:][:n:n], nil
+	}
+	if n > maxRead {
+		return nil, damaged("it has a page of %d bytes", n)
+	}
+	p := make([]byte, n)
+	return p, c.readAt(p, at)
 }
 
 func damaged(format string, args ...any) error {
@@ -110,50 +118,64 @@ func damaged(format string, args ...any) error {
 
 // meta finds the newer valid meta page, as bbolt does: the first page tells the page size; if it is broken, the
 // second is searched at all sizes.
-func (c *checker) meta() (root, freelist uint64, err error) {
-	best := validMeta(c.data, 0)
+func (c *checker) meta() (freelist uint64, err error) {
+	if c.size < 2*minPageSize {
+		return 0, damaged("only %d bytes long", c.size)
+	}
+	best, err := c.validMeta(0)
 	if best != nil {
-		if second := validMeta(c.data, uint64(native.Uint32(best[8:]))); second != nil && native.Uint64(second[48:]) > native.Uint64(best[48:]) {
+		var second []byte
+		second, err = c.validMeta(uint64(native.Uint32(best[8:])))
+		if second != nil && native.Uint64(second[48:]) > native.Uint64(best[48:]) {
 			best = second
 		}
 	}
-	for at := uint64(minPageSize); best == nil && at <= maxPageSize; at *= 2 {
-		best = validMeta(c.data, at)
+	for at := uint64(minPageSize); err == nil && best == nil && at <= maxPageSize; at *= 2 {
+		best, err = c.validMeta(at)
+	}
+	if err != nil {
+		return 0, err
 	}
 	if best == nil {
-		return 0, 0, damaged("it has no valid meta page")
+		return 0, damaged("it has no valid meta page")
 	}
 	c.pageSize, c.unused = uint64(native.Uint32(best[8:])), native.Uint64(best[40:])
-	switch have := uint64(len(c.data)) / max(c.pageSize, 1); {
+	switch have := c.size / max(c.pageSize, 1); {
 	case c.pageSize < minPageSize || c.pageSize > maxPageSize || c.pageSize&(c.pageSize-1) != 0:
-		return 0, 0, damaged("its page size is %d", c.pageSize)
+		return 0, damaged("its page size is %d", c.pageSize)
 	case c.unused > have:
-		return 0, 0, damaged("it has been cut off: %d pages of %d bytes are in use, %d are there", c.unused, c.pageSize, have)
+		return 0, damaged("it has been cut off: %d pages of %d bytes are in use, %d are there", c.unused, c.pageSize, have)
 	case c.unused < 4:
-		return 0, 0, damaged("only %d pages are in use", c.unused)
+		return 0, damaged("only %d pages are in use", c.unused)
 	}
-	c.seen, c.record = make([]bool, c.unused), best
-	return native.Uint64(best[16:]), native.Uint64(best[32:]), nil
+	c.seen, c.record, c.root = newPageSet(c.unused), best, native.Uint64(best[16:])
+	return native.Uint64(best[32:]), nil
 }
 
 // validMeta gives the meta record in the page at offset at, or nil if there is no valid one.
-func validMeta(data []byte, at uint64) []byte {
-	if at+pageHeader+metaSize > uint64(len(data)) {
-		return nil
+func (c *checker) validMeta(at uint64) ([]byte, error) {
+	if at+pageHeader+metaSize > c.size {
+		return nil, nil
 	}
-	m := data[at+pageHeader:][:metaSize]
+	m, err := c.read(at+pageHeader, metaSize)
+	if err != nil {
+		return nil, err
+	}
 	sum := fnv.New64a()
 	sum.Write(m[:metaSize-8])
 	if native.Uint32(m) != metaMagic || native.Uint32(m[4:]) != metaVersion || native.Uint64(m[metaSize-8:]) != sum.Sum64() {
-		return nil
+		return nil, nil
 	}
-	return m
+	return m, nil
 }
 
 // page gives the bytes of page id with its overflow, having checked that its header makes sense and that it
 // is reached for the first time.
 func (c *checker) page(id uint64) ([]byte, error) {
 	p, err := c.span(id)
+	if err == nil && c.onPage != nil {
+		err = c.onPage(len(p))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -161,11 +183,16 @@ func (c *checker) page(id uint64) ([]byte, error) {
 }
 
 // span returns the bytes of page id with its overflow, after a check of its header.
-func (c *checker) span(id uint64) ([]byte, error) {
-	if id < 2 || id >= c.unused {
-		return nil, damaged("page %d is out of bounds", id)
+func (c *checker) span(id uint64) ([]byte, error) { return c.spanIn(id, nil) }
+
+// spanIn is like span. p is nil, or contains the file from that page on, as far as it has been read.
+func (c *checker) spanIn(id uint64, p []byte) (_ []byte, err error) {
+	if err = c.inBounds(id); err == nil && p == nil {
+		p, err = c.read(id*c.pageSize, c.pageSize)
 	}
-	p := c.data[id*c.pageSize:]
+	if err != nil {
+		return nil, err
+	}
 	if got := native.Uint64(p); got != id {
 		return nil, damaged("page %d says it is page %d", id, got)
 	}
@@ -173,16 +200,28 @@ func (c *checker) span(id uint64) ([]byte, error) {
 	if end > c.unused {
 		return nil, damaged("page %d goes on to page %d, out of bounds", id, end-1)
 	}
-	return p[:(end-id)*c.pageSize], nil
+	n := (end - id) * c.pageSize
+	if n > uint64(len(p)) {
+		return c.read(id*c.pageSize, n)
+	}
+	return p[:n], nil
+}
+
+// inBounds returns an error unless id is the number of a page after the meta pages.
+func (c *checker) inBounds(id uint64) error {
+	if id < 2 || id >= c.unused {
+		return damaged("page %d is out of bounds", id)
+	}
+	return nil
 }
 
 // reach records that the pages before end, from id on, are in use.
 func (c *checker) reach(id, end uint64) error {
 	for i := id; i < end; i++ {
-		if c.seen[i] {
+		if c.seen.has(i) {
 			return damaged("page %d is used twice", i)
 		}
-		c.seen[i] = true
+		c.seen.add(i)
 	}
 	return nil
 }
@@ -211,7 +250,7 @@ func (c *checker) freelist(id uint64) error {
 		if free < 2 || free >= c.unused {
 			return damaged("the freelist names page %d, out of bounds", free)
 		}
-		if c.skipRows { // a survey replaces the list
+		if c.skipFree { // a survey replaces the list
 			continue
 		}
 		if err := c.reach(free, free+1); err != nil {
@@ -232,6 +271,7 @@ func (c *checker) tree(id uint64, low, high []byte) error {
 	}
 	switch native.Uint16(p[8:]) {
 	case flagBranch:
+		c.fetchChildren(p)
 		return c.branch(id, p, low, high, c.tree)
 	case flagLeaf:
 		return c.leaf(id, p, low, high)
@@ -278,12 +318,12 @@ func (c *checker) branch(id uint64, p, low, high []byte, below func(id uint64, l
 		}
 		return rest[:size], native.Uint64(e[8:]), nil
 	}
-	if c.ahead != nil {
-		c.ahead.children(p, n, c.pageSize)
-	}
 	k, child, err := key(0)
 	if err != nil {
 		return err
+	}
+	if c.exact && low != nil && !bytes.Equal(k, low) { // a search would not find the rows in between
+		return damaged("page %d begins with another key than its parent has", id)
 	}
 	var before []byte
 	for i := range n {
@@ -322,7 +362,7 @@ func (c *checker) leaf(id uint64, p, low, high []byte) error {
 		before = key
 		if native.Uint32(e)&elementBucket != 0 {
 			err = c.child(id, i, key, value)
-		} else if c.visit != nil {
+		} else if c.visit != nil && !c.nested {
 			err = c.visit(c.within, key, value)
 		}
 		if err != nil {
@@ -334,17 +374,21 @@ func (c *checker) leaf(id uint64, p, low, high []byte) error {
 
 // child checks the bucket whose record is value, element i of page id.
 func (c *checker) child(id uint64, i int, name, value []byte) error {
-	outer := c.within
+	outer, nested := c.within, c.nested
 	if string(outer) == BucketKey.String() {
 		return damaged("page %d: element %d is a bucket instead of a row", id, i)
 	}
-	c.within = name
-	defer func() { c.within = outer }()
+	rows := outer == nil && string(name) == BucketKey.String()
+	if c.skipTables && !rows {
+		return nil
+	}
+	c.within, c.nested = name, outer != nil
+	defer func() { c.within, c.nested = outer, nested }()
 	if len(value) < bucketHeader {
 		return damaged("page %d: bucket %d has a record of %d bytes", id, i, len(value))
 	}
 	if root := native.Uint64(value); root != 0 {
-		if c.skipRows && outer == nil && string(name) == BucketKey.String() {
+		if c.skipRows && rows {
 			c.rowsRoot = root
 			return nil
 		}

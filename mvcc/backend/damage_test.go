@@ -167,7 +167,7 @@ func TestDamageIsAnErrorNotAPanic(t *testing.T) {
 func FuzzCheckData(f *testing.F) {
 	f.Add(imageOf(f, open(f, newPath(f), Options{NoSync: true})))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if err := checkData(data, &readAhead{data: data}); err != nil && !strings.Contains(err.Error(), errDamaged.Error()) {
+		if err := checkData(data); err != nil && !strings.Contains(err.Error(), errDamaged.Error()) {
 			t.Fatal(err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -100,14 +101,50 @@ func (b *Backend) removable(rows []RowID, limit int64) (n int) {
 		return len(rows)
 	}
 	defer db.end(tx)
+	c := txChecker(db, tx)
+	fetch := c.removalFetcher(uint64(tx.Bucket([]byte(BucketKey.String())).Root()))
+	fetched := fetch(rows)
 	var removed int64
 	for i, r := range removals(tx, rows) {
+		if i+1 == fetched {
+			fetched += fetch(rows[fetched:])
+		}
 		if limit -= r.copies; r.restarts || limit < 0 && !r.inRun || removed > maxRemoved {
 			return i
 		}
 		removed += r.size
 	}
 	return len(rows)
+}
+
+// removalFetcher returns a function that has the system read the leaves of the first rows, and the leaves beside
+// them. The function returns the number of these rows. Otherwise bbolt would wait for each page. root is that of
+// BucketKey. It panics on a damaged file.
+func (c *checker) removalFetcher(root uint64) func(rows []RowID) int {
+	height, _ := c.height(root) // 0 if the rows have no branch
+	f := finder{root: root, height: height}
+	return func(rows []RowID) int {
+		var ids []uint64
+		var needs []int // for each row, the number of ids up to its last one
+		for i := 0; height > 0 && i < len(rows) && len(ids) < leafBatch; i++ {
+			key := EncodeRowKey(rows[i])
+			t, at, err := f.find(c, key.Bytes())
+			if err != nil {
+				break
+			}
+			for j := max(at-1, 0); j < min(at+2, t.count()); j++ {
+				if id := t.child(j).id; id < c.unused && !slices.Contains(ids[max(len(ids)-3, 0):], id) {
+					ids = append(ids, id)
+				}
+			}
+			needs = append(needs, len(ids))
+		}
+		if len(ids) == 0 {
+			return len(rows)
+		}
+		n, _ := slices.BinarySearch(needs, c.fetchLeaves(ids, true)+1)
+		return max(n, 1)
+	}
 }
 
 // removal is the estimate for the removal of one row, in the same commit as the rows before it.

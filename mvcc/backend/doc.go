@@ -38,6 +38,27 @@
 // readers wait for that commit. This is very rare, since the map has at least 10 GiB and four times the size
 // of the file. It has one consequence for readers: a goroutine that holds a View must not take another one.
 //
+// # Sweeps
+//
+// Everything that reads all rows does so in a sweep (sweep.go): Open, [Snapshot.Verify], a snapshot that is verified
+// while it is written, the hashes and a trim. After some churn, the leaves lie in no order. A cursor would then wait
+// for the disk at each page.
+//
+//  1. The sweep checks the small buckets and the branch pages of the bucket key, about 1 % of the file. It notes
+//     the first page of each leaf.
+//  2. It reads the file from its beginning, in pieces of 1 MiB that end with a leaf. It checks each leaf, visits
+//     its rows, and may then pass the piece on. If it needs only a small part of the file, it asks the system for
+//     just those blocks, many at a time.
+//
+// A search for the first key of a leaf must end at that leaf, and finds its bounds. So a sweep needs two bits for
+// each page, and three buffers. The checksum of the contents does not depend on the order of rows. The hashes do:
+// they keep 8 bytes for each leaf, and combine them at the end (rows.go).
+//
+// Open also passes the rows to the index, computes a missing checksum, and writes the free pages of a large file
+// as bbolt's freelist. So it reads the file once.
+//
+// A sweep has one goroutine that reads ahead, and ends with it. The caller paces a sweep through [Sweep].
+//
 // # Defragmentation
 //
 // bbolt reuses free pages, but its file never shrinks. [Backend.Defragment] copies the data to a new file

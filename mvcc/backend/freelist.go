@@ -6,27 +6,27 @@ import (
 	"os"
 )
 
-// putFreelist writes the free pages of a surveyed file to f, as a commit of bbolt would. Without a
+// putFreelist writes the free pages of a surveyed or swept file to f, as a commit of bbolt would. Without a
 // freelist in the file, bbolt reads all leaves to find them.
 //
 // The list goes to free pages, or after the last page. Then the older meta page is replaced. So
 // the file has the same contents after an error or a crash.
-func (s *survey) putFreelist(f *os.File, noSync bool) error {
+func (c *checker) putFreelist(f *os.File, noSync bool) error {
 	free := uint64(0)
-	for _, used := range s.seen[2:] {
-		if !used {
+	for id := uint64(2); id < c.unused; id++ {
+		if !c.seen.has(id) {
 			free++
 		}
 	}
 	var old, oldPages uint64 // the previous list is free as soon as the new one counts
-	if old = native.Uint64(s.record[32:]); old != noFreelist {
-		oldPages = 1 + uint64(native.Uint32(s.data[old*s.pageSize+12:]))
+	if old = native.Uint64(c.record[32:]); old != noFreelist {
+		oldPages = 1 + uint64(native.Uint32(c.data[old*c.pageSize+12:]))
 	}
-	pages := (pageHeader+8*(1+free+oldPages))/s.pageSize + 1
-	at := s.freeRun(pages)
-	list := make([]byte, pageHeader+8, pages*s.pageSize)
-	for id := uint64(2); id < s.unused; id++ {
-		if (!s.seen[id] || id >= old && id-old < oldPages) && (id < at || id >= at+pages) {
+	pages := (pageHeader+8*(1+free+oldPages))/c.pageSize + 1
+	at := c.freeRun(pages)
+	list := make([]byte, pageHeader+8, pages*c.pageSize)
+	for id := uint64(2); id < c.unused; id++ {
+		if (!c.seen.has(id) || id >= old && id-old < oldPages) && (id < at || id >= at+pages) {
 			list = native.AppendUint64(list, id)
 		}
 	}
@@ -36,15 +36,15 @@ func (s *survey) putFreelist(f *os.File, noSync bool) error {
 	native.PutUint32(list[12:], uint32(pages-1))
 	native.PutUint64(list[pageHeader:], uint64(len(list)-pageHeader)/8-1)
 
-	record := bytes.Clone(s.record)
+	record := bytes.Clone(c.record)
 	txid := native.Uint64(record[48:]) + 1
 	native.PutUint64(record[32:], at)
-	native.PutUint64(record[40:], max(s.unused, at+pages))
+	native.PutUint64(record[40:], max(c.unused, at+pages))
 	native.PutUint64(record[48:], txid)
 	sum := fnv.New64a()
 	sum.Write(record[:metaSize-8])
 	native.PutUint64(record[metaSize-8:], sum.Sum64())
-	meta := make([]byte, s.pageSize)
+	meta := make([]byte, c.pageSize)
 	native.PutUint64(meta, txid%2)
 	native.PutUint16(meta[8:], flagMeta)
 	copy(meta[pageHeader:], record)
@@ -54,23 +54,23 @@ func (s *survey) putFreelist(f *os.File, noSync bool) error {
 	if err := syncFile(f, noSync); err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(list[:cap(list)], int64(at*s.pageSize)); err != nil {
+	if _, err := f.WriteAt(list[:cap(list)], int64(at*c.pageSize)); err != nil {
 		return err
 	}
 	if err := syncFile(f, noSync); err != nil {
 		return err
 	}
-	if _, err := f.WriteAt(meta, int64(txid%2*s.pageSize)); err != nil {
+	if _, err := f.WriteAt(meta, int64(txid%2*c.pageSize)); err != nil {
 		return err
 	}
 	return syncFile(f, noSync)
 }
 
 // freeRun returns the first of n free pages in a row. They may extend beyond the pages in use.
-func (s *survey) freeRun(n uint64) uint64 {
+func (c *checker) freeRun(n uint64) uint64 {
 	at := uint64(2)
-	for id := at; id < s.unused && id-at < n; id++ {
-		if s.seen[id] {
+	for id := at; id < c.unused && id-at < n; id++ {
+		if c.seen.has(id) {
 			at = id + 1
 		}
 	}

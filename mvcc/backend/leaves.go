@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"encoding/binary"
 	"hash/crc32"
 	"slices"
@@ -36,11 +37,16 @@ func (l *leaves) bounds(i int) (low, high RowKey) {
 	return EncodeRowKey(l.list[i].low), high
 }
 
+// sortByPage sorts indexes of leaves into the order of the file.
+func (l *leaves) sortByPage(indexes []int) {
+	slices.SortFunc(indexes, func(i, j int) int { return cmp.Compare(l.list[i].id, l.list[j].id) })
+}
+
 // check checks the leaves with the given indexes. It reads them from the disk together.
 func (l *leaves) check(indexes []int) error {
 	return guard(func() error {
 		l.fetch(indexes)
-		c := &checker{data: l.data, pageSize: l.pageSize, unused: l.unused, within: []byte(BucketKey.String())}
+		c := &checker{data: l.data, size: uint64(len(l.data)), pageSize: l.pageSize, unused: l.unused, within: []byte(BucketKey.String())}
 		for _, i := range indexes {
 			if err := l.checkOne(c, i); err != nil {
 				return err

@@ -10,11 +10,10 @@ import (
 // tryLock leaves the locking to bbolt, whose lock on these systems cannot be taken twice.
 func tryLock(*os.File, bool) (ok bool, err error) { return true, nil }
 
-// mapFile is not there on these systems: the structure of the file is not checked before bbolt uses it.
+// mapFile is not there on these systems: a checker reads each page that it needs.
 func mapFile(*os.File, int64) (data []byte, unmap func(), err error) {
 	return nil, nil, errors.ErrUnsupported
 }
 
 func adviseRandom([]byte) {}
-func adviseNormal([]byte) {}
 func adviseSoon([]byte)   {}

@@ -37,8 +37,5 @@ func mapFile(f *os.File, size int64) (data []byte, unmap func(), err error) {
 // adviseRandom has the system read nothing but what is looked at.
 func adviseRandom(data []byte) { _ = unix.Madvise(data, unix.MADV_RANDOM) }
 
-// adviseNormal has the system read around what is looked at.
-func adviseNormal(data []byte) { _ = unix.Madvise(data, unix.MADV_NORMAL) }
-
 // adviseSoon has the system begin to read data, which begins at a page.
 func adviseSoon(data []byte) { _ = unix.Madvise(data, unix.MADV_WILLNEED) }

@@ -48,6 +48,19 @@ type Options struct {
 	// CheckRow, if set, returns an error for a row that cannot be read. With it, Open uses a saved index and
 	// leaves most pages to [Backend.Check], which the caller must call. It may be called concurrently.
 	CheckRow func(id RowID, row []byte) error
+	// OnRow, if set, is called by Open with the key and the bytes of each row, in no order, unless Open uses a saved
+	// index (see [Backend.Swept]). Both are valid during the call only.
+	OnRow func(key, row []byte)
+	// Sweep contains the hooks of that sweep.
+	Sweep Sweep
+	// ReadValues makes that sweep compute the checksum of the contents. [Snapshot.Verify] of a ReadOnly file then
+	// reads nothing.
+	ReadValues bool
+	// TablesOnly, with ReadOnly, neither checks nor reads BucketKey. The caller must not read any row. Open
+	// reads the other buckets with system calls first, so a disk that hangs blocks no page fault.
+	TablesOnly bool
+	// Adopt does the changes of [Adopt] first, without a sweep of its own.
+	Adopt bool
 	// CommitBy, if set, is called on the committer's goroutine for each commit. It must call write, which
 	// writes the file, or return an error, which fails the commit. It may delay both, as a slow disk does.
 	CommitBy func(write func() error) error

@@ -45,7 +45,7 @@ func read(path string, f func(tx *bbolt.Tx) error) (err error) {
 	if err != nil {
 		return err
 	}
-	err = checkFile(file, info.Size())
+	_, err = sweepFile(file, info.Size(), Options{ReadOnly: true})
 	_ = file.Close() // only read
 	if err != nil {
 		return describe(path, err)

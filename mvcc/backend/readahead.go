@@ -9,11 +9,13 @@ import (
 const (
 	// block is the unit in which the system reads a file.
 	block = 4 << 10
-	// largeLeaf is the average size of leaves, in blocks, from which on reading only the keys is
+	// largeLeaf is the size of a leaf, in blocks, from which on reading only the keys is
 	// faster than reading all.
 	largeLeaf = 8
-	// leafSample is how many leaves that average is taken of.
-	leafSample = 16
+	// maxAhead is the number of blocks that are requested at a time, unless one leaf needs more.
+	maxAhead = 2048
+	// maxAdvice is the number of blocks in one request. Linux ignores those beyond its limit for reading ahead.
+	maxAdvice = 32
 	// largeRow is the size, in bytes, from which on asking for a row costs little beside reading it.
 	largeRow = 12 << 10
 )
@@ -29,79 +31,72 @@ func Prefetch(row []byte) {
 	}
 }
 
-// readAhead keeps the check of a file from reading the values. By default, the system reads far
-// around each page that is looked at: the best way to read a file of small values, but all of a
-// file of large ones. For these, readAhead asks for just the blocks that the check needs, many at a
-// time, because a disk takes long for one but is quick with many.
+// readAhead asks the system for blocks of a mapped file, many at a time. A disk takes long for one
+// block, but is quick with many.
 type readAhead struct {
-	data    []byte // the mapped file
-	decided bool
-	large   bool     // the file has large leaves
-	blocks  []uint64 // reused
+	data   []byte // the mapped file
+	blocks []uint64
 }
 
-// newReadAhead returns the readAhead of a mapped file.
-func newReadAhead(data []byte) *readAhead {
-	adviseRandom(data)
-	return &readAhead{data: data}
+// fetchChildren has the system read the first blocks of the children of the branch page p. Nothing
+// in p can be trusted yet.
+func (c *checker) fetchChildren(p []byte) {
+	var ids []uint64
+	for i := range min(int(native.Uint16(p[10:])), (len(p)-pageHeader)/elementSize) {
+		ids = append(ids, native.Uint64(p[pageHeader+elementSize*i+8:]))
+	}
+	c.fetchHeaders(ids)
 }
 
-// children is called before the n children of the branch page p are checked. Nothing in p or in the
-// children can be trusted yet.
-func (r *readAhead) children(p []byte, n int, pageSize uint64) {
-	pages := r.childPages(p, n, pageSize)
-	if r.decided && !r.large {
-		return
-	}
-	r.blocks = r.blocks[:0]
-	for _, at := range pages {
-		r.blocks = append(r.blocks, at/block)
-	}
-	r.fetch()
-	if !r.decided {
-		r.decide(pages)
-	}
-	if !r.large {
-		return
-	}
-	r.blocks = r.blocks[:0]
-	for _, at := range pages {
-		r.keys(at, pageSize)
+// fetchHeaders has the system read the first blocks of some pages.
+func (c *checker) fetchHeaders(ids []uint64) {
+	r := readAhead{data: c.data}
+	for _, id := range ids {
+		if id < c.unused && c.data != nil {
+			r.blocks = append(r.blocks, id*c.pageSize/block)
+		}
 	}
 	r.fetch()
 }
 
-// childPages returns the offsets of the n children of the branch page p.
-func (r *readAhead) childPages(p []byte, n int, pageSize uint64) (pages []uint64) {
-	for i := range n {
-		e := pageHeader + elementSize*i
-		if e+elementSize > len(p) {
-			return nil // the check will find that
-		}
-		if id := native.Uint64(p[e+8:]); id < uint64(len(r.data))/pageSize {
-			pages = append(pages, id*pageSize)
-		}
-	}
-	return pages
+// blocksOf returns the number of blocks of the leaf at page id, as far as they are in the file.
+func (c *checker) blocksOf(id uint64) uint64 {
+	pages := min(1+uint64(native.Uint32(c.data[id*c.pageSize+12:])), c.unused-id)
+	return max(pages*c.pageSize/block, 1)
 }
 
-// decide looks at some of the pages. If there are too few leaves among them, it leaves the decision
-// to the next call.
-func (r *readAhead) decide(pages []uint64) {
-	leaves, blocks := 0, uint64(0)
-	for _, at := range pages[:min(len(pages), leafSample)] {
-		if p := r.data[at:]; native.Uint16(p[8:]) == flagLeaf {
-			leaves++
-			blocks += 1 + uint64(native.Uint32(p[12:]))
+// neededBlocks returns the number of blocks of the leaf at page id that have keys, or values if these are needed.
+func (c *checker) neededBlocks(id uint64, values bool) uint64 {
+	n := c.blocksOf(id)
+	if values || n < largeLeaf {
+		return n
+	}
+	return min(n, uint64(native.Uint16(c.data[id*c.pageSize+10:])))
+}
+
+// fetchLeaves has the system read the needed blocks of the first leaves, and returns their number.
+// That is at least one. It waits for the headers of these leaves.
+func (c *checker) fetchLeaves(ids []uint64, values bool) (n int) {
+	if c.data == nil {
+		return len(ids)
+	}
+	r := readAhead{data: c.data}
+	c.fetchHeaders(ids)
+	_ = guard(func() error { // the reader of the leaf reports damage
+		for ; n < len(ids) && len(r.blocks) < maxAhead; n++ {
+			at, all := ids[n]*c.pageSize, c.blocksOf(ids[n])
+			if !values && all >= largeLeaf {
+				r.keys(at, c.pageSize)
+				continue
+			}
+			for i := uint64(1); i < min(all, 2*maxAhead); i++ {
+				r.blocks = append(r.blocks, at/block+i)
+			}
 		}
-	}
-	if leaves < leafSample {
-		return
-	}
-	r.decided = true
-	if r.large = blocks/leafSample >= largeLeaf; !r.large {
-		adviseNormal(r.data)
-	}
+		return nil
+	})
+	r.fetch()
+	return max(n, 1)
 }
 
 // keys adds the blocks in which the keys of the page at an offset begin, as far as its first block
@@ -124,7 +119,7 @@ func (r *readAhead) fetch() {
 	slices.Sort(r.blocks)
 	for i := 0; i < len(r.blocks); {
 		from, end := r.blocks[i], r.blocks[i]+1
-		for i++; i < len(r.blocks) && r.blocks[i] <= end; i++ {
+		for i++; i < len(r.blocks) && r.blocks[i] <= end && end-from < maxAdvice; i++ {
 			end = r.blocks[i] + 1
 		}
 		adviseSoon(r.data[from*block : min(end*block, uint64(len(r.data)))])

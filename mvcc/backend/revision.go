@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"math"
 )
 
@@ -55,6 +56,15 @@ func EncodeRowKey(id RowID) RowKey {
 
 // Bytes returns the encoded key, which is a part of k.
 func (k *RowKey) Bytes() []byte { return k.buf[:k.n] }
+
+// ParseRowKey is like [DecodeRowKey], but returns an error for a key in a data file that is malformed.
+func ParseRowKey(key []byte) (RowID, error) {
+	id, ok := DecodeRowKey(key)
+	if !ok {
+		return id, fmt.Errorf("bucket %s has a malformed row key %x: %s", BucketKey, key, adviceDamaged)
+	}
+	return id, nil
+}
 
 // DecodeRowKey is the inverse of [EncodeRowKey]. ok is false if key is not the key of a row.
 func DecodeRowKey(key []byte) (id RowID, ok bool) {

@@ -174,7 +174,7 @@ func TestDamageWithSavedIndex(t *testing.T) {
 			clear(page)
 		}
 		must(r, errors.Join(os.WriteFile(path, data, 0o600), os.WriteFile(path+indexSuffix, index, 0o600)))
-		broken := checkData(data, nil) != nil
+		broken := checkData(data) != nil
 		b, err := Open(path, quick())
 		if err == nil {
 			v := b.View()
@@ -443,7 +443,7 @@ func FuzzSurvey(f *testing.F) {
 	b := open(f, savedFile(f, 12, func(int64) int { return 1500 }), quick())
 	f.Add(imageOf(f, b))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := &survey{checker: checker{data: data, skipRows: true}}
+		s := &survey{checker: checker{data: data, size: uint64(len(data)), skipRows: true, skipFree: true}}
 		err := guard(s.file)
 		if err == nil {
 			err = s.surveyRows(t.Context(), s.rowsRoot, nil, nil)
@@ -451,7 +451,7 @@ func FuzzSurvey(f *testing.F) {
 		for i := 0; err == nil && i < len(s.rows.list); i++ {
 			err = s.rows.check([]int{i})
 		}
-		if full := checkData(data, nil); err == nil && full != nil && native.Uint64(s.record[32:]) == noFreelist {
+		if full := checkData(data); err == nil && full != nil && native.Uint64(s.record[32:]) == noFreelist {
 			t.Fatalf("only the full check finds this: %v", full)
 		}
 	})

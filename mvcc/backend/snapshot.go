@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -19,6 +21,9 @@ type Snapshot struct {
 	pos    Position
 	begin  time.Time
 	closed func(took time.Duration)
+	opened opening // of a file that cannot change; otherwise zero
+	// verify is set by VerifyOnWrite.
+	verify func(to io.Writer) error
 }
 
 // Snapshot returns an image of the last commit. Call Commit or Flush before to include everything that was
@@ -38,7 +43,11 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 		db.end(tx)
 		return nil, describe(b.path, err)
 	}
-	return &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}, nil
+	s := &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}
+	if b.o.ReadOnly {
+		s.opened = b.opened
+	}
+	return s, nil
 }
 
 // Position returns the position of the data in the image.
@@ -52,8 +61,73 @@ func (s *Snapshot) StorageVersion() string {
 	return string(s.tx.Bucket([]byte(BucketMeta.String())).Get([]byte(MetaStorageVersion)))
 }
 
+// VerifyOnWrite makes WriteTo verify the image in the same pass, as [Snapshot.VerifyWith] does. WriteTo sets
+// hooks.To. It calls judge with nil, or with an error that wraps [ErrChanged], before it writes the last bytes. If
+// judge returns an error, WriteTo ends with that error. Otherwise it writes the rest, also of damaged data.
+func (s *Snapshot) VerifyOnWrite(ctx context.Context, hooks Sweep, judge func(damage error) error) {
+	s.verify = func(to io.Writer) error {
+		hooks.To = to
+		err := s.VerifyWith(ctx, hooks)
+		if err == nil || errors.Is(err, ErrChanged) {
+			return judge(err)
+		}
+		return err
+	}
+}
+
 // WriteTo writes the image, a bbolt file, to w.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.tx.WriteTo(w) }
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
+	out := &countingWriter{to: w}
+	if s.verify != nil {
+		if err := s.verify(out); err != nil {
+			return out.n, err
+		}
+	}
+	if out.n == 0 {
+		if _, err := out.Write(s.metaPages()); err != nil {
+			return out.n, err
+		}
+	}
+	rest := s.Size() - out.n
+	_, err := io.CopyBuffer(out, io.NewSectionReader(s.db.file, out.n, rest), make([]byte, min(rest, pieceSize)))
+	if err == nil && out.n < s.Size() {
+		err = fmt.Errorf("data file %s: %w", s.db.Path(), io.ErrUnexpectedEOF)
+	}
+	return out.n, err
+}
+
+// countingWriter counts the bytes that were written.
+type countingWriter struct {
+	to io.Writer
+	n  int64
+}
+
+func (w *countingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	w.n += int64(n)
+	return n, err
+}
+
+// metaPages returns the first two pages of the image. Those in the file may belong to later commits.
+func (s *Snapshot) metaPages() []byte {
+	w := &headWriter{size: 2 * s.db.pageSize}
+	_, _ = s.tx.WriteTo(w) // writes them from memory, and then fails
+	return w.head.Bytes()
+}
+
+// headWriter keeps what is written, and fails as soon as it has size bytes.
+type headWriter struct {
+	size int
+	head bytes.Buffer
+}
+
+func (w *headWriter) Write(p []byte) (int, error) {
+	n, _ := w.head.Write(p[:min(len(p), w.size-w.head.Len())]) // never fails
+	if w.head.Len() == w.size {
+		return n, io.ErrShortWrite
+	}
+	return n, nil
+}
 
 // Close ends the snapshot. Further calls have no effect.
 func (s *Snapshot) Close() error {
@@ -102,22 +176,23 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
 	}
 	defer db.end(tx)
-	sum := crc32.New(castagnoli)
+	rows, err := checksumRows(newSweep(ctx, txChecker(db, tx), Sweep{}), nil)
+	if err != nil {
+		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
+	}
+	var sum uint32
 	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
 		if len(without) > 0 && string(name) == BucketOutcomes.String() {
 			return nil // members of earlier releases lack it
 		}
-		sum.Write(name)
+		if sum = crc32.Update(sum, castagnoli, name); string(name) == BucketKey.String() {
+			sum = rows.after(sum)
+			return nil
+		}
 		meta := string(name) == BucketMeta.String()
-		n := 0
 		return bucket.ForEach(func(k, v []byte) error {
-			if n++; n%checkEvery == 0 && ctx.Err() != nil {
-				return ctx.Err()
-			}
 			if !meta || !slices.Contains(without, string(k)) {
-				Prefetch(v)
-				sum.Write(k)
-				sum.Write(v)
+				sum = crc32.Update(crc32.Update(sum, castagnoli, k), castagnoli, v)
 			}
 			return nil
 		})
@@ -125,8 +200,5 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	if err != nil {
 		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
 	}
-	return sum.Sum32(), nil
+	return sum, nil
 }
-
-// checkEvery is the number of rows that Hash reads between two looks at its context.
-const checkEvery = 64

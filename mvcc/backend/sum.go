@@ -1,12 +1,12 @@
 package backend
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"runtime/debug"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -51,69 +51,72 @@ func putSum(tx *bbolt.Tx, s contentSum, pos Position) error {
 
 // readSum returns the contentSum that the file had at its last commit, and whether it has one.
 func readSum(tx *bbolt.Tx) (s contentSum, ok bool) {
-	meta := tx.Bucket([]byte(BucketMeta.String()))
-	if meta == nil {
+	if tx.Bucket([]byte(BucketMeta.String())) == nil {
 		return 0, false
 	}
-	v := meta.Get([]byte(metaSum))
-	pos, err := readPosition(tx)
-	if err != nil || len(v) != 24 || binary.BigEndian.Uint64(v) != pos.Index || binary.BigEndian.Uint64(v[8:]) != pos.Term {
+	return sumIn(metaOf(tx))
+}
+
+// sumIn is like readSum. meta returns the values of BucketMeta.
+func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
+	v := meta(metaSum)
+	if len(v) != 24 {
 		return 0, false
+	}
+	for i, key := range []string{MetaConsistentIndex, MetaTerm} {
+		n := meta(key)
+		if n == nil {
+			n = make([]byte, 8)
+		}
+		if !bytes.Equal(n, v[8*i:][:8]) {
+			return 0, false
+		}
 	}
 	return contentSum(binary.BigEndian.Uint64(v[16:])), true
 }
 
-// sumOf computes the contentSum of a file. pauses may be nil. It returns a panic of bbolt, which means a damaged
-// file, as an error.
-func sumOf(ctx context.Context, tx *bbolt.Tx, pauses *schedule.Pauses) (s contentSum, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, p)
+// sumOf checks all pages of a read transaction, and computes its contentSum. head is for hooks.To.
+func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (sum contentSum, err error) {
+	s := newSweep(ctx, txChecker(db, tx), hooks)
+	s.values, s.head = true, head
+	s.each = func(b Bucket, key, value []byte) error {
+		if b != BucketMeta {
+			sum.add(b, key, value)
 		}
-	}()
-	for b := range bucketCount {
-		bucket := tx.Bucket([]byte(b.String()))
-		if b == BucketMeta || bucket == nil {
-			continue
-		}
-		n := 0
-		c := bucket.Cursor()
-		for k, v := c.First(); k != nil; k, v = c.Next() {
-			if n++; n%checkEvery == 0 {
-				if pauses != nil {
-					pauses.Check(ctx)
-				}
-				if ctx.Err() != nil {
-					return 0, context.Cause(ctx)
-				}
-			}
-			Prefetch(v)
-			s.add(b, k, v)
-		}
+		return nil
 	}
-	return s, nil
+	err = s.run()
+	return sum, err
 }
 
-// Verify reads all data of the image. It returns an error that wraps [ErrChanged] if they are not what was
-// written. pauses, if it is not nil, leaves processor time to others. A file that was last written by another
-// program has no checksum, and is correct. Verify calls [Backend.Check] first.
+// Verify reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they are
+// not what was written. pauses, if it is not nil, leaves processor time to others. A file that was last written by
+// another program has no checksum, and is correct.
 func (s *Snapshot) Verify(ctx context.Context, pauses *schedule.Pauses) error {
+	return s.VerifyWith(ctx, Paused(ctx, pauses))
+}
+
+// VerifyWith is like Verify, but calls hooks.
+func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	want, ok := readSum(s.tx)
 	if !ok {
 		return nil
 	}
-	got, err := sumOf(ctx, s.tx, pauses)
-	if ctx.Err() != nil {
+	got, err := s.opened.sum, error(nil)
+	if !s.opened.summed || hooks.To != nil {
+		got, err = sumOf(ctx, s.db, s.tx, hooks, s.metaPages())
+	}
+	switch {
+	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	}
-	if err == nil && got != want {
+	case err == nil && got == want:
+		return nil
+	case err == nil:
 		err = fmt.Errorf("expected checksum %016x, found %016x", uint64(want), uint64(got))
+	case !errors.Is(err, errDamaged):
+		return err // of a hook
 	}
-	if err != nil {
-		return fmt.Errorf("data file %s: %w: %w", s.db.Path(), ErrChanged, err)
-	}
-	return nil
+	return fmt.Errorf("data file %s: %w: %w", s.db.Path(), ErrChanged, err)
 }
 
 // Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.Verify].
@@ -129,13 +132,12 @@ func (b *Backend) Image() (*Snapshot, error) {
 // That member has verified the file before it sent it. If the checksum was wrong nevertheless, no majority had better
 // data. All copies of the file would have the same wrong checksum, and their members would replace them for ever.
 func (b *Backend) forgetSum() error {
-	if b.o.ReadOnly || b.window.member == 0 {
+	if b.o.ReadOnly {
 		return nil
 	}
 	foreign := false
 	err := b.db.Load().View(func(tx *bbolt.Tx) error {
-		v := readWindow(tx)
-		foreign = len(v) == windowLen && binary.BigEndian.Uint64(v[1:]) != b.window.member
+		foreign = isForeign(readWindow(tx), b.window.member)
 		return nil
 	})
 	if err != nil || !foreign {
@@ -144,6 +146,11 @@ func (b *Backend) forgetSum() error {
 	return update(b.db.Load().DB, func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(BucketMeta.String())).Delete([]byte(metaSum))
 	})
+}
+
+// isForeign reports whether another member has written a file. window is its value of metaWindow.
+func isForeign(window []byte, member uint64) bool {
+	return member != 0 && len(window) == windowLen && binary.BigEndian.Uint64(window[1:]) != member
 }
 
 // loadSum reads the contentSum of the file, or computes it if another program has changed the file.
@@ -155,11 +162,8 @@ func (b *Backend) loadSum(tx *bbolt.Tx) (err error) {
 	if ok {
 		return nil
 	}
-	if u := b.unchecked.Load(); u != nil { // bbolt is going to read all leaves
-		if err := u.checkAll(context.Background(), nil); err != nil {
-			return err
-		}
+	if b.sum = b.opened.sum; !b.opened.summed {
+		b.sum, err = sumOf(context.Background(), b.db.Load(), tx, Sweep{}, nil)
 	}
-	b.sum, err = sumOf(context.Background(), tx, nil)
 	return err
 }

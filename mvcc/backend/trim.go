@@ -125,16 +125,14 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 	if err := punchHole(db.file, total, max(info.Size()-total, 1)); err != nil {
 		return err
 	}
-	used, err := usedPages(db)
+	used, end, err := usedPages(db)
 	if err != nil {
 		return err
 	}
 	size := int64(db.pageSize)
-	for holes, id := 0, 2; id < len(used); id++ {
+	for holes, id := 0, uint64(2); id < end; id++ {
 		first := id
-		for id < len(used) && !used[id] {
-			id++
-		}
+		id = used.next(id, end)
 		if id == first {
 			continue
 		}
@@ -149,34 +147,30 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 	return nil
 }
 
-// usedPages checks all pages of the last commit, and reports for each whether it is in use. It does not use a
-// survey, because a wrong result destroys data.
-func usedPages(db *dataFile) ([]bool, error) {
+// usedPages checks all pages of the last commit, and returns those in use, and the first page after them. It does
+// not use a survey, because a wrong result destroys data.
+func usedPages(db *dataFile) (used pageSet, end uint64, err error) {
 	tx, err := db.begin()
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer db.end(tx)
-	data, unmap, err := mapFile(db.file, tx.Size())
-	if err != nil {
-		return nil, err
-	}
-	defer unmap()
-	c := &checker{data: data, ahead: newReadAhead(data)}
+	s := newSweep(context.Background(), txChecker(db, tx), Sweep{})
 	err = guard(func() error {
-		root, freelist, err := c.meta()
+		freelist, err := s.meta()
 		if err != nil {
 			return err
 		}
-		if native.Uint64(c.record[48:]) != uint64(tx.ID()) {
+		if native.Uint64(s.record[48:]) != uint64(tx.ID()) {
 			return damaged("the meta page of its last commit is not valid")
 		}
 		if freelist != noFreelist {
-			if _, err := c.page(freelist); err != nil {
-				return err
-			}
+			_, err = s.page(freelist)
 		}
-		return c.bucket(root)
+		return err
 	})
-	return c.seen, err
+	if err == nil {
+		err = s.run()
+	}
+	return s.seen, s.unused, err
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"sync"
 
@@ -35,20 +36,19 @@ type unchecked struct {
 }
 
 // checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves.
-func (b *Backend) checkAtOpen(f *os.File, size int64) error {
-	if b.o.CheckRow == nil || b.o.ReadOnly || !b.findIndex() {
-		return checkFile(f, size)
+func (b *Backend) checkAtOpen(f *os.File, size int64) (err error) {
+	if b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.findIndex() {
+		// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
+		if err = vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size)); err == nil {
+			err = b.skipLeaves(f, size)
+		}
+		if err == nil {
+			return nil
+		}
+		b.refuseIndex(err) // the sweep names the damage, if that was the reason
 	}
-	// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
-	err := vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size))
-	if err == nil {
-		err = b.skipLeaves(f, size)
-	}
-	if err != nil {
-		b.refuseIndex(err)
-		return checkFile(f, size) // names the damage, if that was the reason
-	}
-	return nil
+	b.opened, err = sweepFile(f, size, b.o)
+	return err
 }
 
 // skipLeaves surveys f with the saved index, and prepares it for bbolt.
@@ -63,7 +63,9 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 		}
 	}()
 	meta := map[string][]byte{}
-	s := &survey{checker: checker{data: data, ahead: newReadAhead(data), skipRows: true}, rows: leaves{checkRow: b.o.CheckRow}}
+	adviseRandom(data)
+	s := &survey{checker: checker{data: data, size: uint64(size), skipRows: true, skipFree: true}}
+	s.rows.checkRow = b.o.CheckRow
 	s.visit = func(bucket, key, value []byte) error {
 		if string(bucket) == BucketMeta.String() {
 			meta[string(key)] = value
@@ -137,16 +139,23 @@ func (b *Backend) dropUnchecked() {
 	}
 }
 
-// checkAll checks all leaves, and ends u if they are good.
+// checkAll checks all leaves in the order of the file, and ends u if they are good.
 func (u *unchecked) checkAll(ctx context.Context, pauses *schedule.Pauses) error {
-	for from, more := 0, true; more; from += leafBatch {
+	var todo []int
+	err := u.use(func(l *leaves) error {
+		todo = l.unchecked(0, len(l.list))
+		l.sortByPage(todo)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(todo, leafBatch) {
 		if err := pause(ctx, pauses); err != nil {
 			return err
 		}
-		more = false
-		err := u.use(func(l *leaves) error {
-			more = from+leafBatch < len(l.list)
-			return u.check(l, from, from+leafBatch)
+		err := u.use(func(l *leaves) error { // readers, or another call, may have checked some meanwhile
+			return u.check(l, slices.DeleteFunc(batch, func(i int) bool { return l.list[i].pages.Load() != 0 }))
 		})
 		if err != nil {
 			return err
@@ -173,7 +182,7 @@ func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
 		if last < len(l.list)-1 {
 			safe = l.list[last].low.Revision
 		}
-		return u.check(l, from, last+1)
+		return u.check(l, l.unchecked(from, last+1))
 	})
 	if errors.Is(err, errDamaged) {
 		err = fmt.Errorf("%w; %s", err, adviceDamaged)
@@ -191,15 +200,18 @@ func (u *unchecked) use(f func(l *leaves) error) error {
 	return f(u.rows)
 }
 
-// check checks the leaves with from ≤ index < to that have not been checked. Damage stops the
-// backend.
-func (u *unchecked) check(l *leaves, from, to int) error {
-	var todo []int
+// unchecked returns the indexes of the leaves with from ≤ index < to that have not been checked.
+func (l *leaves) unchecked(from, to int) (todo []int) {
 	for i := from; i < min(to, len(l.list)); i++ {
 		if l.list[i].pages.Load() == 0 {
 			todo = append(todo, i)
 		}
 	}
+	return todo
+}
+
+// check checks the leaves with the given indexes. Damage stops the backend.
+func (u *unchecked) check(l *leaves, todo []int) error {
 	if len(todo) == 0 {
 		return nil
 	}

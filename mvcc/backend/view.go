@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"fmt"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -195,6 +194,12 @@ func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) er
 	if more, err := v.scanFile(from, to, visit); !more || err != nil {
 		return err
 	}
+	v.scanTail(from, to, visit)
+	return nil
+}
+
+// scanTail is Scan for the rows in memory.
+func (v *View) scanTail(from, to Revision, visit func(id RowID, row []byte) bool) {
 	tail := v.tail
 	if v.live != nil {
 		tail = v.live.rows
@@ -202,11 +207,10 @@ func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) er
 	for _, rows := range [2][]tailRow{v.sealed, tail} {
 		for _, r := range rows[searchRows(rows, from):] {
 			if r.rev.Compare(to) > 0 || !visit(RowID{r.rev, r.tombstone}, r.row) {
-				return nil
+				return
 			}
 		}
 	}
-	return nil
 }
 
 // scanFile is Scan for the rows in the file. more is false if visit returned false.
@@ -223,9 +227,9 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 	}
 	start := EncodeRowKey(RowID{Revision: from})
 	for k, row := c.Seek(start.Bytes()); k != nil; k, row = c.Next() {
-		id, ok := DecodeRowKey(k)
-		if !ok {
-			return false, fmt.Errorf("bucket %s has a malformed row key %x: %s", BucketKey, k, adviceDamaged)
+		id, err := ParseRowKey(k)
+		if err != nil {
+			return false, err
 		}
 		if id.Compare(to) > 0 {
 			break

@@ -1,0 +1,131 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+
+	"github.com/coordd/coordd/pkg/schedule"
+)
+
+// SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are
+// valid during the call only. It is fast if visit reads no value. The error names a damaged page.
+func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error {
+	err := v.sweep(ctx, nil, func(s *sweep) error {
+		s.each = func(_ Bucket, key, row []byte) error { visit(key, row); return nil }
+		return s.run()
+	})
+	if err != nil {
+		return err
+	}
+	var key RowKey
+	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(id RowID, row []byte) bool {
+		key = EncodeRowKey(id)
+		visit(key.Bytes(), row)
+		return true
+	})
+	return nil
+}
+
+// Checksum continues the CRC-32 (Castagnoli) crc with the key and the bytes of each row up to the
+// revision last, in the order of revisions. It leaves out the rows for which counts returns false.
+// counts is called in no order, and its error is the result. pauses may be nil.
+func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *schedule.Pauses,
+	counts func(id RowID, row []byte) (bool, error),
+) (uint32, error) {
+	err := v.sweep(ctx, pauses, func(s *sweep) error {
+		until := EncodeRowKey(RowID{last, true})
+		s.until = until.Bytes()
+		parts, err := checksumRows(s, func(key, row []byte) (bool, error) {
+			id, err := ParseRowKey(key)
+			if err != nil || id.Compare(last) > 0 {
+				return false, err
+			}
+			return counts(id, row)
+		})
+		crc = parts.after(crc)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	var key RowKey
+	v.scanTail(Revision{}, last, func(id RowID, row []byte) bool {
+		var ok bool
+		if ok, err = counts(id, row); ok {
+			key = EncodeRowKey(id)
+			crc = crc32.Update(crc32.Update(crc, castagnoli, key.Bytes()), castagnoli, row)
+		}
+		if err == nil {
+			err = pause(ctx, pauses)
+		}
+		return err == nil
+	})
+	return crc, err
+}
+
+// sweep calls run with a sweep of the rows in the file, unless the view is closed.
+func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *sweep) error) (err error) {
+	if v.file == nil {
+		return nil
+	}
+	if v.unchecked != nil { // damage in these leaves must stop the backend
+		err = v.unchecked.checkAll(ctx, pauses)
+	}
+	if err == nil {
+		s := newSweep(ctx, txChecker(v.file.db, v.file.tx), Paused(ctx, pauses))
+		s.skipTables = true
+		err = run(s)
+	}
+	if errors.Is(err, errDamaged) {
+		return fmt.Errorf("%w; %s", err, adviceDamaged)
+	}
+	return err
+}
+
+// crcParts are the CRC-32 and the lengths of consecutive byte strings. They can be computed in any order.
+type crcParts []struct{ crc, size uint32 }
+
+// zeros is only read.
+var zeros [8 << 10]byte
+
+// after continues crc with all parts. A CRC is linear: the effect of the earlier bytes on the result
+// is the same as if the part consisted of zeros.
+func (parts crcParts) after(crc uint32) uint32 {
+	for _, p := range parts {
+		crc = ^crc
+		for n := p.size; n > 0; n -= min(n, uint32(len(zeros))) {
+			crc = crc32.Update(crc, castagnoli, zeros[:min(n, uint32(len(zeros)))])
+		}
+		crc = ^crc ^ p.crc
+	}
+	return crc
+}
+
+// checksumRows runs s, and returns one part for each leaf, with the keys and the bytes of its rows.
+// counts may be nil for all rows.
+func checksumRows(s *sweep, counts func(key, row []byte) (bool, error)) (crcParts, error) {
+	parts := make(crcParts, 1) // for rows that are inline
+	s.values, s.ordinals = true, map[uint64]int{}
+	s.each = func(b Bucket, key, row []byte) (err error) {
+		ok := b == BucketKey
+		if ok && counts != nil {
+			ok, err = counts(key, row)
+		}
+		if ok {
+			p := &parts[s.ordinal]
+			p.crc = crc32.Update(crc32.Update(p.crc, castagnoli, key), castagnoli, row)
+			p.size += uint32(len(key) + len(row))
+		}
+		return err
+	}
+	if err := s.walk(); err != nil {
+		return nil, err
+	}
+	if s.count > 0 {
+		parts = make(crcParts, s.count)
+	}
+	return parts, s.readLeaves()
+}

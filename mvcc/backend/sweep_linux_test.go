@@ -1,0 +1,94 @@
+package backend
+
+import (
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// evict removes the file of b from the page cache. b may be closed.
+func evict(t *testing.T, b *Backend) *os.File {
+	if db, tx, err := b.beginRead(); err == nil {
+		must(t, unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED))
+		db.end(tx)
+	}
+	f, err := os.Open(b.Path())
+	must(t, err)
+	t.Cleanup(func() { _ = f.Close() })
+	must(t, f.Sync())
+	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil || cached(t, f) > 0.01 {
+		t.Skip("the system keeps the file in memory")
+	}
+	return f
+}
+
+// With a cold cache, nothing that reads all rows waits for the disk at each page.
+func TestColdSweepsTakeFewFaults(t *testing.T) {
+	rng := newRand(t)
+	b, _ := scattered(t, rng, freelistFrom, mixed(rng))
+	_, used := b.Size()
+	cold := func(name string, work func() error) {
+		evict(t, b)
+		var before, after unix.Rusage
+		must(t, errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before), work(), unix.Getrusage(unix.RUSAGE_SELF, &after)))
+		if faults, pages := int64(after.Majflt-before.Majflt), used/int64(os.Getpagesize()); faults > pages/8 {
+			t.Errorf("%s has waited for %d of %d pages", name, faults, pages)
+		}
+	}
+	cold("Verify", func() error { return verified(t, b) })
+	cold("Hash", func() error { _, err := b.Hash(t.Context()); return err })
+	cold("WriteTo", func() error {
+		s, err := b.Snapshot()
+		must(t, err)
+		s.VerifyOnWrite(t.Context(), Sweep{}, refuse)
+		_, err = s.WriteTo(io.Discard)
+		return errors.Join(err, s.Close())
+	})
+	must(t, b.Close())
+	cold("Open by another member", func() error { return open(t, b.Path(), Options{NoSync: true, Member: 2}).Close() })
+}
+
+// Before rows are removed, the system is asked for their leaves, a bounded amount at a time.
+func TestRemovalsAreFetched(t *testing.T) {
+	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 20_000 })
+	f := evict(t, b)
+	db, tx, err := b.beginRead()
+	must(t, err)
+	defer db.end(tx)
+	c := txChecker(db, tx)
+	n := c.removalFetcher(uint64(tx.Bucket([]byte(BucketKey.String())).Root()))(ids)
+	if n*20_000 < maxAhead*block/2 || n*20_000 > maxAhead*block*9/8 {
+		t.Fatalf("%d of %d rows were fetched", n, len(ids))
+	}
+	info, err := f.Stat()
+	must(t, err)
+	for limit := time.Now().Add(time.Minute); cached(t, f)*float64(info.Size()) < 0.8*float64(n*20_000); {
+		if time.Sleep(time.Millisecond); time.Now().After(limit) {
+			t.Fatal("the rows do not arrive")
+		}
+	}
+}
+
+// The small buckets can be read without the rows, and are checked.
+func TestOpenTablesOnly(t *testing.T) {
+	rng := newRand(t)
+	b, _ := scattered(t, rng, 4<<20, mixed(rng))
+	want, lease := b.Position(), int64(b.state.Load().file.tx.Bucket([]byte(BucketLease.String())).Root())
+	must(t, b.Close())
+	f := evict(t, b)
+	o := Options{ReadOnly: true, TablesOnly: true}
+	c := open(t, b.Path(), o)
+	if _, ok := c.Get(BucketLease, []byte("00000299")); !ok || c.Position().Index != want.Index || cached(t, f) > 0.1 {
+		t.Errorf("position %+v, lease found: %t; %.0f %% of the file was read", c.Position(), ok, 100*cached(t, f))
+	}
+	w, err := os.OpenFile(b.Path(), os.O_WRONLY, 0)
+	must(t, err)
+	_, err = w.WriteAt(make([]byte, 8), lease*int64(os.Getpagesize()))
+	must(t, errors.Join(err, w.Close()))
+	_, err = Open(b.Path(), o)
+	must(t, named(err, b.Path()))
+}
