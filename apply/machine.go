@@ -24,7 +24,7 @@ import (
 // Options are the options of a Machine.
 type Options struct {
 	Backend backend.Options
-	// Store holds the options of the key-value store. [Open] sets OnLive.
+	// Store holds the options of the key-value store. [Open] sets OnLive and Rows, and OnRow of Backend.
 	Store mvcc.Options
 	// Verify enables checks that read all data, for tests.
 	Verify verify.Level
@@ -49,6 +49,7 @@ type Machine struct {
 	events []mvcc.Event     // since the last Publish
 	broken error            // the reason why the machine stopped, see Err
 	damage error            // see Damage
+	orphan error            // names a key whose lease is missing, see CheckFile
 
 	unknown bool // the entry after pos is unknown, see stopAt
 
@@ -60,6 +61,8 @@ type Machine struct {
 // last durable position. The entries after it must be applied again. path names the member's own
 // data file at boot, and a received file after a snapshot from the leader.
 func Open(path string, o Options) (*Machine, error) {
+	o.Store.Rows = new(mvcc.Rows)
+	o.Backend.OnRow = o.Store.Rows.Add
 	b, err := backend.Open(path, o.Backend)
 	if err != nil {
 		return nil, err
@@ -79,7 +82,12 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 	m.Members, failed[1] = member.Open(b)
 	m.Auth, failed[2] = auth.Open(b)
 	if m.Leases, failed[3] = lease.Open(b); failed[3] == nil {
-		o.Store.OnLive = func(key []byte, id int64) { m.Leases.Attach(lease.ID(id), key) }
+		o.Store.OnLive = func(key []byte, id int64) {
+			m.Leases.Attach(lease.ID(id), key)
+			if o.Backend.ReadOnly && m.orphan == nil {
+				m.orphan = m.checkAttached(key, id)
+			}
+		}
 	}
 	m.KV, failed[4] = mvcc.Open(b, o.Store)
 	m.Outcomes, failed[5] = outcome.Open(b)

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -15,8 +16,8 @@ func (m *Machine) Check() error {
 	attached := map[lease.ID]int{}
 	var bad error
 	err := m.KV.Verify(func(key []byte, id int64) {
-		if bad == nil && !m.Leases.Attached(lease.ID(id), key) {
-			bad = fmt.Errorf("key %q has lease %x, which does not exist or does not list it", key, uint64(id))
+		if bad == nil {
+			bad = m.checkAttached(key, id)
 		}
 		attached[lease.ID(id)]++
 	})
@@ -29,6 +30,28 @@ func (m *Machine) Check() error {
 		}
 	}
 	return nil
+}
+
+// checkAttached returns an error unless key is attached to its lease.
+func (m *Machine) checkAttached(key []byte, id int64) error {
+	if m.Leases.Attached(lease.ID(id), key) {
+		return nil
+	}
+	return fmt.Errorf("key %q has lease %x, which does not exist or does not list it", key, uint64(id))
+}
+
+// CheckFile is for a machine that was opened with the option ReadOnly. It returns an error if parts of the
+// file contradict each other, or if they are not what the member has written. Open has built the index from
+// these rows, so CheckFile does not read them again to compare both. With the option ReadValues, it reads nothing.
+func (m *Machine) CheckFile(ctx context.Context) error {
+	if err := errors.Join(m.KV.Flaw(), m.orphan); err != nil {
+		return err
+	}
+	image, err := m.Backend.Snapshot()
+	if err != nil {
+		return err
+	}
+	return errors.Join(image.Verify(ctx, nil), image.Close())
 }
 
 // verifyAll panics if Check returns an error. It runs after Open and after each compaction, if

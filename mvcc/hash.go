@@ -49,56 +49,36 @@ func (s *Store) HashKV(ctx context.Context, rev int64) (Hash, error) {
 // of each row's key and value as they are in the file. At and before the compacted revision, the
 // row that a key had at that revision is the only one that counts.
 func (s *Store) hash(ctx context.Context, v *backend.View, keys index.Snapshot, h Hash, pauses *schedule.Pauses) (Hash, error) {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	h.Sum = crc32.Update(0, table, []byte(backend.BucketKey.String()))
-	var bad error
-	n := 0
-	err := v.Scan(Revision{}, backend.EndOf(h.Rev), func(id backend.RowID, row []byte) bool {
-		if n++; n%checkEvery == 0 {
-			if pauses != nil {
-				pauses.Check(ctx)
-			}
-			if ctx.Err() != nil {
-				bad = context.Cause(ctx)
-				return false
-			}
+	name := crc32.Checksum([]byte(backend.BucketKey.String()), crc32.MakeTable(crc32.Castagnoli))
+	sum, err := v.Checksum(ctx, name, backend.EndOf(h.Rev), pauses, func(id backend.RowID, row []byte) (bool, error) {
+		if id.Main > h.Compacted {
+			return true, nil
 		}
-		if id.Main <= h.Compacted {
-			key, err := readHead(row)
-			if err != nil {
-				bad = s.damaged(badRow(id, err))
-				return false
-			}
-			e := keys.Get(key.key)
-			if e == nil {
-				return true
-			}
-			if rev, ok := e.At(h.Rev); !ok || rev != id.Revision {
-				return true
-			}
+		key, err := readHead(row)
+		if err != nil {
+			return false, badRow(id, err)
 		}
-		backend.Prefetch(row)
-		key := backend.EncodeRowKey(id)
-		h.Sum = crc32.Update(h.Sum, table, key.Bytes())
-		h.Sum = crc32.Update(h.Sum, table, row)
-		return true
+		e := keys.Get(key.key)
+		if e == nil {
+			return false, nil
+		}
+		rev, ok := e.At(h.Rev)
+		return ok && rev == id.Revision, nil
 	})
-	if err != nil {
-		bad = s.damaged(err)
+	switch {
+	case err == nil:
+		h.Sum = sum
+		return h, nil
+	case ctx.Err() != nil:
+		return Hash{}, context.Cause(ctx)
 	}
-	if bad != nil {
-		return Hash{}, bad
-	}
-	return h, nil
+	return Hash{}, s.damaged(err)
 }
 
 // damaged adds the name of the data file to an error about its content.
 func (s *Store) damaged(err error) error {
 	return Damage{fmt.Errorf("data file %s: %w", s.b.Path(), err)}
 }
-
-// checkEvery is the number of rows read between two looks at the context.
-const checkEvery = 64
 
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.
 // It is computed on a goroutine of its own, which reads the rows as they were before their removal.

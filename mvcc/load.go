@@ -3,7 +3,10 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/binary"
+	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"sort"
@@ -22,8 +25,6 @@ const (
 	// partsEach parts for each of them, so that the goroutines end at about the same time.
 	loaders   = 8
 	partsEach = 4
-	// smallLoad is the number of revisions below which one goroutine is enough.
-	smallLoad = 4096
 )
 
 // chunkRows is the number of rows that a loader allocates memory for at a time.
@@ -32,7 +33,7 @@ const chunkRows = 4096
 // keyChunk is the number of bytes that a loader allocates at a time for copies of keys.
 const keyChunk = 256 << 10
 
-// run is the list of rows that one loader has read, in the order of revisions.
+// run is the list of rows that one loader has read.
 type run struct {
 	chunks [][]index.Change // all chunks but the last are full
 	bytes  int64            // size of the rows
@@ -50,29 +51,81 @@ type sortKey struct {
 	row  int32
 }
 
-// load builds the index and returns the main revision of the last row. Several goroutines read the
-// rows, each one some intervals of revisions, and sort what they have read by key. Then several
-// goroutines merge these runs, each one an interval of keys.
-func (s *Store) load(onLive func(key []byte, lease int64)) (last int64, err error) {
-	v := s.b.View()
-	low, high, ok := v.Bounds()
-	v.Release()
-	if !ok {
-		s.tree = new(index.Tree)
-		return 0, nil
+// Rows collects what the index needs of all rows, in any order. The zero value is ready to use. Pass
+// its Add as [backend.Options].OnRow, and itself as [Options].Rows. Then the file is read only once.
+type Rows struct {
+	runs []run // each gets chunkRows rows in turn
+	at   int   // index of the current run
+	n    int
+	prev Revision // of the last row
+	last int64    // the highest main revision
+
+	unreadable error // of one of the rows
+	flaw       error // see Store.Flaw
+}
+
+// Add adds a row of the data file with its key.
+func (r *Rows) Add(key, row []byte) {
+	if r.unreadable != nil {
+		return
 	}
-	n := min(runtime.GOMAXPROCS(0), loaders)
-	if high.Main-low.Main < smallLoad {
-		n = 1
-	}
-	views, release := s.views(n)
-	defer release() // when the keys are copied
-	runs, err := readRuns(views, splitRevisions(low.Main, high.Main, n*partsEach), false)
+	id, err := backend.ParseRowKey(key)
 	if err != nil {
-		return 0, err
+		r.unreadable = err
+		return
 	}
-	s.tree = merge(runs, sortRuns(runs), n, onLive)
-	return high.Main, nil
+	h, err := readRow(id, row)
+	if err != nil {
+		r.unreadable = badRow(id, err)
+		return
+	}
+	switch {
+	case r.flaw != nil:
+	case !id.Tombstone && len(row) > 0 && h.mod != id.Main:
+		r.flaw = wrongRevision(id, h)
+	case id.Sub > math.MaxInt32 || r.n > 0 && id.Revision == r.prev:
+		r.flaw = fmt.Errorf("row %d.%d of key %q has a revision that no change can have", id.Main, id.Sub, h.key)
+	}
+	if r.n%chunkRows == 0 {
+		if r.at = r.n / chunkRows % min(runtime.GOMAXPROCS(0), loaders); r.at >= len(r.runs) {
+			r.at, r.runs = len(r.runs), append(r.runs, run{})
+		}
+	}
+	r.n, r.prev, r.last = r.n+1, id.Revision, max(r.last, id.Main)
+	into := &r.runs[r.at]
+	h.key = into.copyKey(h.key)
+	into.add(changeOf(id, h))
+}
+
+// load builds the index and returns the main revision of the last row. rows are those that the
+// backend has passed on, or nil. Several goroutines sort the runs by key. Then several goroutines
+// merge these runs, each one an interval of keys.
+func (s *Store) load(rows *Rows, onLive func(key []byte, lease int64)) (last int64, err error) {
+	if rows == nil || !s.b.Swept() {
+		rows = new(Rows)
+		v := s.b.View()
+		defer v.Release()
+		if err := v.SweepRows(context.Background(), rows.Add); err != nil {
+			return 0, err
+		}
+	}
+	defer func() { *rows = Rows{} }() // the caller may keep it
+	if rows.unreadable != nil {
+		return 0, rows.unreadable
+	}
+	if s.tree, s.flaw = new(index.Tree), rows.flaw; rows.n > 0 {
+		s.tree = merge(rows.runs, sortRuns(rows.runs), len(rows.runs), onLive)
+	}
+	return rows.last, nil
+}
+
+// Flaw returns an error if Open has read a row that contradicts its revision. The store works
+// nevertheless. Open looks for such rows unless it uses a saved index.
+func (s *Store) Flaw() error {
+	if s.flaw == nil {
+		return nil
+	}
+	return fmt.Errorf("data file %s: %w", s.b.Path(), s.flaw)
 }
 
 // views returns n views, and a function that releases them. The writer must do nothing meanwhile.
@@ -95,16 +148,15 @@ func sortRuns(runs []run) (skip int) {
 	return skip
 }
 
-// readRuns reads all parts, with one goroutine for each view. Without copyKeys, the keys refer to
-// the memory of the views.
-func readRuns(views []backend.View, parts []part, copyKeys bool) ([]run, error) {
+// readRuns reads all parts, with one goroutine for each view.
+func readRuns(views []backend.View, parts []part) ([]run, error) {
 	runs := make([]run, len(views))
 	var next atomic.Int64
 	var g errgroup.Group
 	for i := range runs {
 		g.Go(func() error {
 			for p := next.Add(1) - 1; p < int64(len(parts)); p = next.Add(1) - 1 {
-				if err := runs[i].read(&views[i], parts[p].from, parts[p].to, copyKeys); err != nil {
+				if err := runs[i].read(&views[i], parts[p].from, parts[p].to); err != nil {
 					return err
 				}
 			}
@@ -135,12 +187,10 @@ func splitRevisions(low, high int64, n int) []part {
 	return parts
 }
 
-// read appends the rows from one revision to another. They must come after the rows read before.
-func (r *run) read(v *backend.View, from, to Revision, copyKeys bool) error {
+// read appends the rows from one revision to another.
+func (r *run) read(v *backend.View, from, to Revision) error {
 	return scanChanges(v, from, to, func(c index.Change, row []byte) {
-		if copyKeys {
-			c.Key = r.copyKey(c.Key)
-		}
+		c.Key = r.copyKey(c.Key)
 		r.bytes += int64(len(row))
 		r.add(c)
 	})
@@ -164,17 +214,22 @@ func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, ro
 			bad = badRow(id, err)
 			return false
 		}
-		c := index.Change{Key: h.key, RowID: id}
-		if !id.Tombstone {
-			c.Create, c.Version, c.Lease = h.create, h.version, h.lease
-		}
-		add(c, row)
+		add(changeOf(id, h), row)
 		return true
 	})
 	if err == nil {
 		err = bad
 	}
 	return err
+}
+
+// changeOf returns what the index needs of a row.
+func changeOf(id backend.RowID, h head) index.Change {
+	c := index.Change{Key: h.key, RowID: id}
+	if !id.Tombstone {
+		c.Create, c.Version, c.Lease = h.create, h.version, h.lease
+	}
+	return c
 }
 
 // readRow is readHead for a row of the data file.
@@ -257,7 +312,11 @@ func (r *run) sort(skip int) {
 		if a.part != b.part {
 			return cmp.Compare(a.part, b.part)
 		}
-		if c := bytes.Compare(r.at(a).Key[skip:], r.at(b).Key[skip:]); c != 0 {
+		x, y := r.at(a), r.at(b)
+		if c := bytes.Compare(x.Key[skip:], y.Key[skip:]); c != 0 {
+			return c
+		}
+		if c := x.Compare(y.Revision); c != 0 {
 			return c
 		}
 		return cmp.Compare(a.row, b.row)

@@ -34,14 +34,14 @@ func CheckRow(id backend.RowID, row []byte) error {
 }
 
 // loadIndex builds the index, and returns the last main revision that has had rows.
-func (s *Store) loadIndex(onLive func(key []byte, lease int64)) (last int64, err error) {
+func (s *Store) loadIndex(o Options) (last int64, err error) {
 	err = s.b.ReadIndex(func(r *bufio.Reader) (err error) {
 		last, err = s.loadSaved(r)
 		return err
 	})
 	if err == nil {
-		if onLive != nil {
-			s.visitLeased(onLive)
+		if o.OnLive != nil {
+			s.visitLeased(o.OnLive)
 		}
 		return last, nil
 	}
@@ -50,7 +50,7 @@ func (s *Store) loadIndex(onLive func(key []byte, lease int64)) (last int64, err
 	if err := s.b.Check(context.Background(), nil); err != nil {
 		return 0, err
 	}
-	if last, err = s.load(onLive); err != nil {
+	if last, err = s.load(o.Rows, o.OnLive); err != nil {
 		return 0, fmt.Errorf("data file %s: %w", s.b.Path(), err)
 	}
 	return last, nil
@@ -89,7 +89,7 @@ func (s *Store) readAfter(rev int64) (rows []index.Change, minus backend.Amount,
 	if !ok || high.Compare(from) < 0 {
 		return nil, minus, nil
 	}
-	runs, err := readRuns(views, splitRevisions(max(from.Main, low.Main), high.Main, len(views)*partsEach), true)
+	runs, err := readRuns(views, splitRevisions(max(from.Main, low.Main), high.Main, len(views)*partsEach))
 	if err != nil {
 		return nil, minus, err
 	}

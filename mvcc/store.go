@@ -27,7 +27,8 @@ type state struct {
 // Store is a store of keys with their versions. The package comment says which goroutine may call
 // what.
 type Store struct {
-	b *backend.Backend
+	b    *backend.Backend
+	flaw error // see Flaw
 
 	// The fields up to past belong to the writer.
 	tree      *index.Tree
@@ -65,7 +66,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 		return nil, err
 	}
 	s.compacted = max(scheduled, finished)
-	last, err := s.loadIndex(o.OnLive)
+	last, err := s.loadIndex(o)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,9 @@ type Options struct {
 	// OnLive, if set, is called by Open for each key that is attached to a lease, in the order of
 	// keys. key is valid during the call only.
 	OnLive func(key []byte, lease int64)
+	// Rows, if set, has received the rows when the backend was opened. Nothing must have been written
+	// since. Open empties it.
+	Rows *Rows
 	// Pages is the number of index snapshots that the store remembers for the next pages of
 	// listings; 0 = 32. A snapshot needs memory for what has changed since it was taken.
 	Pages int

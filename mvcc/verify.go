@@ -30,7 +30,7 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 		case id.Tombstone:
 			delete(newest, string(h.key))
 		case h.mod != id.Main:
-			bad = fmt.Errorf("row %d.%d says that it is of revision %d", id.Main, id.Sub, h.mod)
+			bad = wrongRevision(id, h)
 		default:
 			h.key = bytes.Clone(h.key)
 			newest[string(h.key)] = h
@@ -66,6 +66,10 @@ func (s *Store) Verify(onLive func(key []byte, lease int64)) error {
 		}
 	}
 	return nil
+}
+
+func wrongRevision(id backend.RowID, h head) error {
+	return fmt.Errorf("row %d.%d says that it is of revision %d", id.Main, id.Sub, h.mod)
 }
 
 // equal reports whether two rows of one key agree on all but the value.
