@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/snap"
@@ -64,23 +63,16 @@ func (s *snapshots) open(ctx context.Context) (*peer.Snapshot, error) {
 	return s.prepare(ctx, of, file)
 }
 
-// longestPause is the longest pause while a data file is verified that another member waits for.
-const longestPause = 10 * time.Millisecond
-
-// prepare returns an image of a data file for the peer layer, which verifies it, and sends it until ctx ends.
+// prepare returns an image of a data file for the peer layer, which sends it until ctx ends. The image is verified
+// meanwhile. Damage ends the transfer before its checksum, so the receiver drops the file.
 func (s *snapshots) prepare(ctx context.Context, of replica.File, file *backend.Snapshot) (*peer.Snapshot, error) {
 	at, err := positionSnapshot(file.Position())
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	verify := func(ctx context.Context) error {
-		var pauses *schedule.Pauses
-		if !s.pace.hurried() {
-			pauses = &schedule.Pauses{Longest: longestPause} // the receiver waits
-		}
-		return s.scrub.Verify(ctx, of, file, pauses)
-	}
-	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: pacedFile{file, ctx, s.pace}, Verify: verify, Close: file.Close}, nil
+	s.scrub.VerifyOnWrite(ctx, of, file)
+	data := pacedFile{file, ctx, s.pace}
+	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: data, Close: file.Close}, nil
 }
 
 // store stores a received data file. The peer layer ends ctx when it has passed the MsgSnap to

@@ -1,6 +1,6 @@
 // Package scrub finds data that have changed on the disk of this member since they were written. It reads the whole
 // data file and compares it with the checksum that the file contains. It does so after the start, after the file was
-// replaced, once a day, and before the file is sent to another member. So wrong data cannot spread.
+// replaced, once a day, and while the file is sent to another member. So wrong data cannot spread.
 //
 // If the data have changed, it raises the alarm CORRUPT for this member. Package repair then replaces them. Without
 // a healthy majority there is no alarm, because nobody has better data. The member continues, and reports the
@@ -106,7 +106,18 @@ func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
 // repaired, or if the cluster cannot decide about that now.
 func (s *Scrubber) Verify(ctx context.Context, file replica.File, image *backend.Snapshot, pauses *schedule.Pauses) error {
 	begun := time.Now()
-	err := image.Verify(ctx, pauses)
+	return s.judge(ctx, file, begun, image.Verify(ctx, pauses))
+}
+
+// VerifyOnWrite makes image.WriteTo verify the image while it writes. If Verify would return an error, WriteTo
+// returns that error instead of writing the last bytes. ctx must last until then.
+func (s *Scrubber) VerifyOnWrite(ctx context.Context, file replica.File, image *backend.Snapshot) {
+	begun := time.Now()
+	image.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return s.judge(ctx, file, begun, damage) })
+}
+
+// judge returns the result of Verify for the result of a verification, which has begun at the given time.
+func (s *Scrubber) judge(ctx context.Context, file replica.File, begun time.Time, err error) error {
 	known := s.lasting.Load()
 	if err == nil && known != nil && !known.at.After(begun) { // the disk could not be read for a while
 		s.lasting.CompareAndSwap(known, nil)
