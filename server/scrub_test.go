@@ -25,6 +25,7 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 		}
 		c.run()
 		leader := c.leader()
+		put(t, leader, "large", strings.Repeat("v", 1200<<10)) // the transfer begins before the damage is found
 		put(t, leader, "k", "some value")
 		led, away := 0, 0
 		for i, n := range c.nodes {
