@@ -124,9 +124,7 @@ func (d Dir) createData(n New, o apply.Options) error {
 		if err := n.Fill(temp); err != nil {
 			return err
 		}
-		if err := backend.Adopt(temp, o.Backend); err != nil {
-			return err
-		}
+		o.Backend.Adopt = true
 	}
 	data, err := apply.Open(temp, o)
 	if err != nil {
