@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"syscall"
 	"time"
+
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // ErrDamaged is wrapped by the errors for a snapshot whose checksum or contents are wrong.
@@ -14,8 +16,17 @@ var ErrDamaged = errors.New("is damaged")
 
 // Check opens the file at path and calls [File.Check]. The SHA-256 of a snapshot cannot replace that: it also
 // matches data that were damaged before the snapshot was saved.
-func Check(ctx context.Context, path string) error {
-	f, err := Open(path, time.Second)
+func Check(ctx context.Context, path string) error { return CheckProgress(ctx, path, nil) }
+
+// CheckProgress is like [Check], but calls progress unless it is nil.
+func CheckProgress(ctx context.Context, path string, progress Progress) error {
+	return check(ctx, path, backend.Sweep{Progress: progress})
+}
+
+// check is Check with the hooks of its only sweep.
+func check(ctx context.Context, path string, hooks backend.Sweep) error {
+	hooks.Pace = func(int) error { return context.Cause(ctx) }
+	f, err := open(path, time.Second, hooks)
 	if err == nil {
 		err = errors.Join(f.Check(ctx), f.Close())
 	}

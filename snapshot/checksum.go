@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 
@@ -81,31 +82,70 @@ func openSource(path string) (*source, error) {
 	return s, nil
 }
 
-// copyData copies the data of the file at path to w, and returns its SHA-256. If needSum is set, that
-// must be the checksum in the file. The error wraps ErrNoChecksum if there is none.
-func copyData(w io.Writer, path string, needSum bool, progress Progress) ([]byte, error) {
+// copier copies the data of a file, and computes their SHA-256. A sweep of the same file may write their
+// beginning to it. Then finish reads only the rest.
+type copier struct {
+	from     *source
+	to       io.Writer
+	needSum  bool // the checksum in the file must be that of the data
+	progress Progress
+	hash     hash.Hash
+	done     int64
+	failed   error // of a write
+}
+
+// newCopier opens the file at path. The caller must call finish. With needSum, the error wraps ErrNoChecksum if the
+// file has no checksum.
+func newCopier(w io.Writer, path string, needSum bool, progress Progress) (*copier, error) {
 	f, err := openSource(path)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
 	if needSum && f.sum == nil {
+		_ = f.Close() // only read
 		return nil, withoutSum(path, f.size)
 	}
-	hash := sha256.New()
-	from := &counter{r: io.LimitReader(f, f.size), size: f.size, report: progress}
-	n, err := io.CopyBuffer(io.MultiWriter(w, hash), from, make([]byte, 1<<20))
-	if err == nil && n != f.size {
-		err = errors.New("it became shorter meanwhile")
+	return &copier{from: f, to: w, needSum: needSum, progress: progress, hash: sha256.New()}, nil
+}
+
+// Write copies the next bytes of the data.
+func (c *copier) Write(p []byte) (n int, _ error) {
+	n, c.failed = c.to.Write(p)
+	c.hash.Write(p[:n])
+	if c.done += int64(n); c.progress != nil {
+		c.progress(c.done, c.from.size)
+	}
+	return n, c.failed
+}
+
+// finish copies the rest, closes the file, and returns the SHA-256 of the data.
+func (c *copier) finish() ([]byte, error) {
+	f, err := c.from, c.failed
+	defer func() { _ = f.Close() }() // only read
+	if err == nil {
+		_, err = io.CopyBuffer(c, io.NewSectionReader(f, c.done, f.size-c.done), make([]byte, 1<<20))
+	}
+	if err == nil && c.done != f.size {
+		err = errors.New("its size has changed meanwhile")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot copy the snapshot %s: %w", path, err)
+		return nil, fmt.Errorf("cannot copy the snapshot %s: %w", f.Name(), err)
 	}
-	sum := hash.Sum(nil)
-	if needSum && !bytes.Equal(sum, f.sum) {
-		return nil, fmt.Errorf("snapshot %s %w: expected sha256 %x, got %x; use another one", path, ErrDamaged, f.sum, sum)
+	sum := c.hash.Sum(nil)
+	if c.needSum && !bytes.Equal(sum, f.sum) {
+		return nil, fmt.Errorf("snapshot %s %w: expected sha256 %x, got %x; use another one",
+			f.Name(), ErrDamaged, f.sum, sum)
 	}
 	return sum, nil
+}
+
+// copyData copies all data of the file at path with a copier.
+func copyData(w io.Writer, path string, needSum bool, progress Progress) ([]byte, error) {
+	c, err := newCopier(w, path, needSum, progress)
+	if err != nil {
+		return nil, err
+	}
+	return c.finish()
 }
 
 // withoutSum returns the error for a file without a checksum. It wraps ErrNoChecksum only if the data is complete.
@@ -133,20 +173,4 @@ func sumOf(path string, progress Progress) ([]byte, error) {
 		return f.sum, nil
 	}
 	return copyData(io.Discard, path, false, progress)
-}
-
-// counter reports the progress of a reader.
-type counter struct {
-	r          io.Reader
-	done, size int64
-	report     Progress
-}
-
-func (c *counter) Read(p []byte) (int, error) {
-	n, err := c.r.Read(p)
-	c.done += int64(n)
-	if c.report != nil {
-		c.report(c.done, c.size)
-	}
-	return n, err
 }

@@ -26,12 +26,18 @@ type File struct {
 // writing to the file, Open waits for it up to timeout. It does not verify the checksum. The error names
 // the damaged parts of the file, if there are any.
 func Open(path string, timeout time.Duration) (*File, error) {
+	return open(path, timeout, backend.Sweep{})
+}
+
+// open is Open with the hooks of its sweep.
+func open(path string, timeout time.Duration, hooks backend.Sweep) (*File, error) {
 	info, err := os.Stat(path)
 	ofMember := err == nil && info.IsDir()
 	if ofMember {
 		path = datadir.Dir{Root: path}.Data()
 	}
-	m, err := apply.Open(path, apply.Options{Backend: backend.Options{ReadOnly: true, LockTimeout: timeout}})
+	o := backend.Options{ReadOnly: true, ReadValues: true, LockTimeout: timeout, Sweep: hooks}
+	m, err := apply.Open(path, apply.Options{Backend: o})
 	if err != nil && !ofMember {
 		err = useAnother(err)
 	}
@@ -105,16 +111,6 @@ func (f *File) HashKV(ctx context.Context, revision int64) (mvcc.Hash, error) {
 	return f.m.KV.HashKV(ctx, revision)
 }
 
-// Check reads all data. It returns an error if parts of it contradict each other, or if they are not what the member
-// has written.
-func (f *File) Check(ctx context.Context) error {
-	if err := f.m.Check(); err != nil {
-		return err
-	}
-	image, err := f.m.Backend.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = image.Close() }() // only read
-	return image.Verify(ctx, nil)
-}
+// Check returns an error if parts of the data contradict each other, or if they are not what the member has
+// written. Open has read all of them already.
+func (f *File) Check(ctx context.Context) error { return f.m.CheckFile(ctx) }

@@ -1,9 +1,11 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -40,7 +42,7 @@ type Restoring struct {
 // has created.
 func Restore(r Restoring) (_ datadir.New, err error) {
 	if r.NoSum { // a member that writes to the file meanwhile would damage the copy, and nothing would show it
-		b, openErr := backend.Open(r.Path, backend.Options{ReadOnly: true})
+		b, openErr := backend.Open(r.Path, backend.Options{ReadOnly: true, TablesOnly: true})
 		if openErr != nil {
 			return datadir.New{}, useAnother(openErr)
 		}
@@ -62,19 +64,28 @@ func Restore(r Restoring) (_ datadir.New, err error) {
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 
-// fill copies the data of the snapshot to path, and checks them.
+// fill copies the data of the snapshot to path, and checks them in the same pass.
 func (r Restoring) fill(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = copyData(f, r.Path, !r.NoSum, r.Progress)
-	if failed := f.Close(); failed != nil {
-		return failed
+	var copied, checked error
+	err = complete(f, func(w io.Writer) error {
+		c, err := newCopier(w, r.Path, !r.NoSum, r.Progress)
+		if err != nil {
+			return err
+		}
+		checked = check(context.Background(), r.Path, backend.Sweep{To: c})
+		if _, copied = c.finish(); errors.Is(copied, ErrDamaged) {
+			return nil // the copy is complete, and Force may accept it
+		}
+		return copied
+	})
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = Check(context.Background(), r.Path)
-	}
+	err = cmp.Or(copied, checked)
 	if r.Force == nil || !errors.Is(err, ErrDamaged) {
 		return err
 	}

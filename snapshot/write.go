@@ -1,11 +1,14 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/coordd/coordd/internal/pace"
 )
 
 // Write creates or replaces the file at path with what fill writes. The file appears when it is
@@ -57,27 +60,25 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 
 // complete fills a new file, makes it durable and closes it.
 func complete(f *os.File, fill func(w io.Writer) error) error {
-	err := fill(&steady{to: f})
-	if err == nil {
+	w := &steady{to: f, flusher: pace.Flusher{Sync: f.Sync}}
+	err := fill(w)
+	if err = cmp.Or(err, w.flusher.Wait()); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }
 
-// syncBytes is the number of bytes after which a file is synced while it is written. Otherwise the system would write
-// much at once, and delay the fsyncs of a member on the same disk.
-const syncBytes = 8 << 20
-
-// steady writes to a file, and syncs it from time to time.
+// steady writes to a file, and flushes it in pieces meanwhile. Otherwise the system would write much at once, and
+// delay the fsyncs of a member on the same disk.
 type steady struct {
 	to      *os.File
-	pending int // bytes since the last sync
+	flusher pace.Flusher
 }
 
 func (s *steady) Write(p []byte) (int, error) {
 	n, err := s.to.Write(p)
-	if s.pending += n; err == nil && s.pending >= syncBytes {
-		s.pending, err = 0, s.to.Sync()
+	if err == nil {
+		err = s.flusher.Wrote(int64(n))
 	}
 	return n, err
 }
