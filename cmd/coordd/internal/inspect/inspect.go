@@ -113,7 +113,7 @@ func (in *inspection) readWAL(exists bool) error {
 }
 
 func (in *inspection) readData(ctx context.Context) error {
-	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{ReadOnly: true}})
+	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{ReadOnly: true, ReadValues: true}})
 	if err != nil {
 		return err
 	}
@@ -141,14 +141,7 @@ func (in *inspection) readData(ctx context.Context) error {
 		in.add("data-differ", doctor.Urgent, "The cluster has found that the data of this member differ from those of the majority.", "Do not recover a cluster from them.",
 			doctor.Step{Text: "Start the member. It replaces its data by those of the leader (docs/recovery.md#corrupt-data)."})
 	}
-	if err := m.Check(); err != nil {
-		return err
-	}
-	image, err := m.Backend.Snapshot()
-	if err != nil {
-		return err
-	}
-	return errors.Join(image.Verify(ctx, nil), image.Close())
+	return m.CheckFile(ctx)
 }
 
 // judge adds the findings for the errors of the two files.
