@@ -64,7 +64,8 @@ type Options struct {
 	Member  string    // name of the member
 	Cluster member.ID // id of its cluster
 	Data    Data
-	// Snapshot opens a snapshot of the member's data, and returns its revision. The caller closes it.
+	// Snapshot opens a snapshot of the member's data, and returns its revision. The caller closes it. An error of
+	// its WriteTo, such as damage, fails the attempt and leaves no file.
 	Snapshot func(ctx context.Context) (image *backend.Snapshot, revision int64, err error)
 	// CatchUp waits until the member has applied all writes that its cluster has acknowledged. It returns the
 	// applied index, also with an error. If CatchUp is nil, the data always count as current.
@@ -91,6 +92,8 @@ const (
 	timeFormat        = "20060102T150405Z"
 	// longestRetry is the longest time after which a failed attempt is repeated.
 	longestRetry = 10 * time.Minute
+	// copyBuffer is the size of the writes to a file.
+	copyBuffer = 1 << 20
 )
 
 // saver is the state of Run.
@@ -184,7 +187,7 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 		return 0, nil
 	}
 	newest := files[len(files)-1]
-	info, err := use(ctx, &s.disk, hangLimit, func(*operation) (os.FileInfo, error) { return os.Stat(filepath.Join(s.Dir, newest.name)) })
+	info, err := use(ctx, &s.disk, func(*operation) (os.FileInfo, error) { return os.Stat(filepath.Join(s.Dir, newest.name)) })
 	if err != nil {
 		return 0, nil // a new backup is due, and its attempt reports a bad disk
 	}
@@ -195,7 +198,7 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 
 // compareDisks calls OnDisk.
 func (s *saver) compareDisks(ctx context.Context) error {
-	shared, err := use(ctx, &s.disk, hangLimit, func(*operation) (bool, error) { return vfs.SameFileSystem(s.Dir, s.Data.Dir), nil })
+	shared, err := use(ctx, &s.disk, func(*operation) (bool, error) { return vfs.SameFileSystem(s.Dir, s.Data.Dir), nil })
 	if err == nil {
 		s.OnDisk(shared)
 	}
@@ -261,7 +264,7 @@ func (s *saver) write(ctx context.Context, path string, image io.WriterTo) error
 	sending.Go(func() { w.CloseWithError(snapshot.WriteSum(w, image)) })
 	return s.disk.do(ctx, func(op *operation) error {
 		return snapshot.WriteChecked(path, func(to io.Writer) error {
-			_, err := io.Copy(to, input{op, r})
+			_, err := io.CopyBuffer(to, input{op, r}, make([]byte, copyBuffer))
 			return err
 		}, func(temp string) error {
 			return snapshot.VerifyContext(op.ctx, temp, func(_, _ int64) { op.progress() })
@@ -297,7 +300,7 @@ func (s *saver) rotate(ctx context.Context, path string, now time.Time) {
 
 // list calls files on the disk.
 func (s *saver) list(ctx context.Context, now time.Time) ([]file, error) {
-	return use(ctx, &s.disk, hangLimit, func(*operation) ([]file, error) { return s.files(now) })
+	return use(ctx, &s.disk, func(*operation) ([]file, error) { return s.files(now) })
 }
 
 // prefix returns the beginning of the names of this member's files. A cluster that was restored has a new

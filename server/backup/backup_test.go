@@ -164,3 +164,24 @@ func TestFailure(t *testing.T) {
 		}
 	})
 }
+
+// Damage that is found while the snapshot is written leaves no file, and deletes none.
+func TestDamageDuringBackup(t *testing.T) {
+	o := newOptions(t, t.TempDir())
+	o.Keep = 1
+	synctest.Test(t, func(t *testing.T) {
+		runFor(t, o, time.Minute)
+		good := o.Snapshot
+		o.Snapshot = func(ctx context.Context) (*backend.Snapshot, int64, error) {
+			image, revision, err := good(ctx)
+			image.VerifyOnWrite(ctx, backend.Sweep{}, func(error) error { return backend.ErrChanged })
+			return image, revision, err
+		}
+		var last error
+		o.OnState = func(err error) { last = err }
+		runFor(t, o, 65*time.Minute)
+		if equal(t, names(t, o.Dir), "m1-c1-20000101T000000Z-42.db"); !errors.Is(last, backend.ErrChanged) {
+			t.Errorf("the attempt has ended with %v", last)
+		}
+	})
+}

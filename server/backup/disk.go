@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"sync/atomic"
 	"time"
 )
@@ -15,7 +14,6 @@ import (
 const (
 	hangLimit = 60
 	stopLimit = 3 // after the context has ended
-	noLimit   = math.MaxInt64
 )
 
 // disk runs operations on the directory of the backups, and abandons one that hangs. It belongs to one goroutine.
@@ -31,9 +29,9 @@ type operation struct {
 	done  chan struct{}
 }
 
-// use runs f and returns its result. If f makes no progress for limit seconds, use returns an error and leaves f
+// use runs f and returns its result. If f makes no progress for hangLimit seconds, use returns an error and leaves f
 // running. Later calls fail until f has returned. So f must not use what belongs to the caller.
-func use[T any](ctx context.Context, d *disk, limit int64, f func(*operation) (T, error)) (none T, _ error) {
+func use[T any](ctx context.Context, d *disk, f func(*operation) (T, error)) (none T, _ error) {
 	if err := ctx.Err(); err != nil {
 		return none, err
 	}
@@ -57,7 +55,7 @@ func use[T any](ctx context.Context, d *disk, limit int64, f func(*operation) (T
 			return result, err
 		case <-tick.C:
 		}
-		if quiet := op.quiet.Add(1); quiet >= limit || quiet >= stopLimit && ctx.Err() != nil {
+		if quiet := op.quiet.Add(1); quiet >= hangLimit || quiet >= stopLimit && ctx.Err() != nil {
 			d.abandoned = op
 			return none, d.hangError()
 		}
@@ -66,7 +64,7 @@ func use[T any](ctx context.Context, d *disk, limit int64, f func(*operation) (T
 
 // do is like use, for a function without a result.
 func (d *disk) do(ctx context.Context, f func(*operation) error) error {
-	_, err := use(ctx, d, hangLimit, func(op *operation) (struct{}, error) { return struct{}{}, f(op) })
+	_, err := use(ctx, d, func(op *operation) (struct{}, error) { return struct{}{}, f(op) })
 	return err
 }
 
@@ -89,18 +87,6 @@ func (d *disk) hangError() error {
 
 // progress records that the disk has responded.
 func (op *operation) progress() { op.quiet.Store(0) }
-
-// preload reads a file into the page cache, until the first error or the end of the operation.
-func (op *operation) preload(path string) {
-	f, err := os.Open(path)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	for buffer := make([]byte, 1<<20); err == nil && op.ctx.Err() == nil; op.progress() {
-		_, err = f.Read(buffer)
-	}
-}
 
 // input is the data that an operation writes. A wait for them is no fault of the disk.
 type input struct {

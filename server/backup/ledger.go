@@ -74,13 +74,10 @@ func (s *saver) adopt(ctx context.Context, files []file) error {
 		if f.unconfirmed || f.revision > s.Data.Revision {
 			continue
 		}
-		// Opening a large file takes long, shows no progress, and maps the file. A disk that hangs in a page fault
-		// would stop the whole process at the next garbage collection. So the disk must first deliver the file.
 		path := filepath.Join(s.Dir, f.name)
-		if err := s.disk.do(ctx, func(op *operation) error { op.preload(path); return op.ctx.Err() }); err != nil {
-			return err
-		}
-		own, err := use(ctx, &s.disk, noLimit, func(*operation) (bool, error) { return s.Data.continues(path), nil })
+		own, err := use(ctx, &s.disk, func(op *operation) (bool, error) {
+			return s.Data.continues(op, path), op.ctx.Err()
+		})
 		if err != nil {
 			return err
 		}
@@ -91,9 +88,12 @@ func (s *saver) adopt(ctx context.Context, files []file) error {
 	return nil
 }
 
-// continues reports whether the snapshot at path has the origin of d, and no later entries.
-func (d Data) continues(path string) bool {
-	b, err := backend.Open(path, backend.Options{ReadOnly: true})
+// continues reports whether the snapshot at path has the origin of d, and no later entries. It reads no rows.
+// A disk that hangs in a page fault would stop the whole process at the next garbage collection, so the disk must
+// first deliver the other pages to system calls. TablesOnly does that.
+func (d Data) continues(op *operation, path string) bool {
+	responds := backend.Sweep{Pace: func(int) error { op.progress(); return op.ctx.Err() }}
+	b, err := backend.Open(path, backend.Options{ReadOnly: true, TablesOnly: true, Sweep: responds})
 	if err != nil {
 		return false
 	}
