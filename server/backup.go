@@ -9,8 +9,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/server/backup"
+	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // backUp saves snapshots of this member, if that is configured, until ctx ends.
@@ -35,7 +35,7 @@ func (n *Node) backUp(ctx context.Context) error {
 		},
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {
 			revision := n.Revision()
-			image, err := n.VerifiedSnapshot(ctx)
+			image, err := n.GuardedSnapshot(ctx)
 			return image, revision, err
 		},
 	})
@@ -69,15 +69,40 @@ func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err = image.Verify(ctx, new(schedule.Pauses)); err == nil {
-		return image, nil
+	if err = n.refuseDamage(ctx, file, image, image.VerifyWith(ctx, n.yielding(ctx))); err != nil {
+		_ = image.Close() // only read
+		return nil, err
 	}
-	if errors.Is(err, backend.ErrChanged) {
-		_ = n.scrubber.Verify(ctx, file, image, nil) // reports the damage, and logs its errors
-		err = cmp.Or(n.data.Trusted(), err)
+	return image, nil
+}
+
+// GuardedSnapshot is like VerifiedSnapshot, but the data are compared while WriteTo of the snapshot writes them. So
+// they are read once. WriteTo returns the error instead of writing the last bytes. ctx must last until then.
+func (n *Node) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
+	if n.scrubber.Unrepaired() != nil { // no transfer in vain; and --force of release 0.3 needs the error at once
+		return n.VerifiedSnapshot(ctx)
 	}
-	_ = image.Close() // only read
-	return nil, err
+	image, file, err := n.applier.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	image.VerifyOnWrite(ctx, n.yielding(ctx), func(err error) error { return n.refuseDamage(ctx, file, image, err) })
+	return image, nil
+}
+
+// yielding returns the hooks of a sweep that yields to the WAL.
+func (n *Node) yielding(ctx context.Context) backend.Sweep {
+	job := n.cfg.pacer.Job()
+	return backend.Sweep{Pace: func(int) error { return job.Yield(ctx) }}
+}
+
+// refuseDamage returns the error for a client after the verification of an image has ended with err.
+func (n *Node) refuseDamage(ctx context.Context, file replica.File, image *backend.Snapshot, err error) error {
+	if !errors.Is(err, backend.ErrChanged) {
+		return err
+	}
+	_ = n.scrubber.Verify(ctx, file, image, nil) // reports the damage, and logs its errors
+	return cmp.Or(n.data.Trusted(), err)
 }
 
 // Origin returns the origin of this member's data, or 0 if they have none. See [member.Set.Origin].

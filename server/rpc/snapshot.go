@@ -22,13 +22,14 @@ import (
 const snapshotChunk = 64 << 10
 
 // Snapshot sends a snapshot of the data file. Each message says how many bytes remain. The last
-// message contains the SHA-256 sum of the file. The messages have no headers.
+// message contains the SHA-256 sum of the file. Damaged data end the stream with an error instead.
+// The messages have no headers.
 func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	snap, err := s.openSnapshot(ctx)
 	if err != nil {
 		cancel()
-		return err
+		return snapshotError(err)
 	}
 	out := &snapshotSender{stream: stream, left: uint64(snap.Size()), sum: sha256.New(), version: snap.StorageVersion()}
 	in := newSnapshotReader(ctx)
@@ -45,7 +46,7 @@ func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.Serv
 		in.empty <- chunk[:0]
 	}
 	if in.err != nil {
-		return in.err
+		return snapshotError(in.err)
 	}
 	if err := out.finish(); err != nil {
 		return err
@@ -54,23 +55,38 @@ func (s *MaintenanceService) Snapshot(_ *rpcpb.SnapshotRequest, stream grpc.Serv
 	return nil
 }
 
-// verifier is an optional method of [Snapshots].
-type verifier interface {
-	VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error)
-}
+// verifier and guarder are optional methods of [Snapshots]. The first verifies the data before it returns, the
+// second while they are written.
+type (
+	verifier interface {
+		VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error)
+	}
+	guarder interface {
+		GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error)
+	}
+)
 
-// openSnapshot opens a snapshot. It refuses damaged data unless the client asks for them, because their SHA-256
+// openSnapshot opens a snapshot. Damaged data are refused unless the client asks for them, because their SHA-256
 // would be correct.
 func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapshot, error) {
-	v, ok := s.snapshots.(verifier)
-	if !ok || slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, headers.AcceptDamage), "true") {
 		return s.snapshots.Snapshot(ctx)
 	}
-	snap, err := v.VerifiedSnapshot(ctx)
-	if errors.Is(err, backend.ErrChanged) {
-		return nil, status.Errorf(codes.DataLoss, "coordd: the data of this member are damaged: %v", err)
+	switch from := s.snapshots.(type) {
+	case guarder:
+		return from.GuardedSnapshot(ctx)
+	case verifier:
+		return from.VerifiedSnapshot(ctx)
 	}
-	return snap, err
+	return s.snapshots.Snapshot(ctx)
+}
+
+// snapshotError gives the code DataLoss to an error about damaged data.
+func snapshotError(err error) error {
+	if errors.Is(err, backend.ErrChanged) {
+		return status.Errorf(codes.DataLoss, "coordd: the data of this member are damaged: %v", err)
+	}
+	return err
 }
 
 // snapshotReader reads the data file in a goroutine of its own. The file cannot be closed during a

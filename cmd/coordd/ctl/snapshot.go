@@ -90,12 +90,28 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, force bo
 		warned = true
 		return nil
 	}
-	snap, err := c.Snapshot(ctx, endpoint)
-	if status.Code(err) == codes.DataLoss {
-		if err = accept(err); err == nil {
-			snap, err = c.Snapshot(metadata.AppendToOutgoingContext(ctx, headers.AcceptDamage, "true"), endpoint)
-		}
+	// A member finds damage while it sends, and a stream cannot be written again. So --force tries without it first.
+	first := path
+	if force && isStream(path) {
+		first = os.DevNull
 	}
+	version, err = receiveSnapshot(ctx, c, endpoint, first, accept, cmd)
+	if status.Code(err) == codes.DataLoss {
+		ctx, err = metadata.AppendToOutgoingContext(ctx, headers.AcceptDamage, "true"), accept(err)
+	} else if first == path {
+		return version, err
+	}
+	if err != nil {
+		return "", err
+	}
+	return receiveSnapshot(ctx, c, endpoint, path, accept, cmd)
+}
+
+// receiveSnapshot is one attempt of save. It calls accept with the damage that it finds in the received file.
+func receiveSnapshot(
+	ctx context.Context, c *client.Client, endpoint, path string, accept func(damage error) error, cmd *cobra.Command,
+) (version string, err error) {
+	snap, err := c.Snapshot(ctx, endpoint)
 	if err != nil {
 		return "", err
 	}
@@ -103,7 +119,7 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, force bo
 	p := newProgress(cmd)
 	defer p.end()
 	receive := func(w io.Writer) error {
-		_, err := io.Copy(w, &received{snap, p, 0})
+		_, err := io.CopyBuffer(w, &received{snap, p, 0}, make([]byte, 1<<20))
 		return err
 	}
 	if path == "-" {
@@ -111,7 +127,9 @@ func save(ctx context.Context, c *client.Client, endpoint, path string, force bo
 	}
 	check := func(temp string) error { // etcd and older members send their data unchecked
 		p.end()
-		err := snapshot.Check(ctx, temp)
+		checking := newProgress(cmd)
+		err := snapshot.CheckProgress(ctx, temp, checking.update)
+		checking.end()
 		if err != nil && ctx.Err() == nil {
 			return accept(err)
 		}

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,4 +51,45 @@ func TestRescueDamagedData(t *testing.T) {
 	start("new")
 	expect("get k", 0, "BANARY")
 	expect("snapshot save DIR/s.db", 0, "saved")
+}
+
+// Damage that a member finds only while it sends ends the stream before its checksum. --force gets the data whole.
+func TestDamageFoundDuringSave(t *testing.T) {
+	for _, args := range []string{"FILE", "FILE --force", "-", "- --force"} {
+		tl := newTool(t)
+		run := func(stdin, line string) (out, errOut string, code int) {
+			return tl.run(t.Context(), stdin, strings.Fields(strings.ReplaceAll(line, "FILE", filepath.Join(tl.dir, "s.db")))...)
+		}
+		for _, key := range []string{"a", "b", "c"} {
+			run(key+"CANARY"+strings.Repeat("v", 800_000), "put "+key)
+		}
+		good, errOut, code := run("", "snapshot save -") // commits the keys
+		if code != 0 || len(good) < 2<<20 {
+			t.Fatalf("%d bytes: %s", len(good), errOut)
+		}
+		f, err := os.OpenFile(datadir.Dir{Root: filepath.Join(tl.dir, "data")}.Data(), os.O_WRONLY, 0)
+		testnode.Must(t, err)
+		for at := range len(good) {
+			if strings.HasPrefix(good[at:], "CANARY") {
+				_, err = f.WriteAt([]byte("B"), int64(at))
+				testnode.Must(t, err)
+			}
+		}
+		testnode.Must(t, f.Close())
+
+		out, errOut, code := run("", "snapshot save "+args)
+		if args[0] != '-' {
+			saved, _ := os.ReadFile(filepath.Join(tl.dir, "s.db")) // empty if there is no file
+			out = string(saved)
+		}
+		force := strings.Contains(args, "--force")
+		whole := len(out) > sha256.Size && len(out)%512 == sha256.Size
+		if whole {
+			sum := sha256.Sum256([]byte(out[:len(out)-sha256.Size]))
+			whole = strings.HasSuffix(out, string(sum[:])) && strings.Contains(out, "cBANARY")
+		}
+		if whole != force || (code == 0) != force || args == "FILE" && out != "" || !strings.Contains(errOut, "have changed") {
+			t.Errorf("%s: exit code %d and %d bytes: %s", args, code, len(out), errOut)
+		}
+	}
 }
