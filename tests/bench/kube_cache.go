@@ -3,6 +3,8 @@ package main
 // This file has the watch caches of API servers.
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -24,6 +26,7 @@ type cache struct {
 	seen  atomic.Int64 // revision of the last event
 
 	mu        sync.Mutex // guards the following fields
+	key       []byte     // of the last event
 	revisions []int64    // of the valid events, in ascending order
 	puts      []span     // from the planned time of a put to the arrival of its event
 	repeated  int        // events that came twice or out of order
@@ -81,11 +84,13 @@ func (c *cache) follow(p *plane, client *clientv3.Client) {
 func (c *cache) record(e *clientv3.Event, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e.Kv.ModRevision < c.seen.Load() || e.Kv.ModRevision == c.seen.Load() && e.Kv.Version != 1 {
-		c.repeated++ // only a fill has several events in one revision, and it creates keys
+	// Only a fill has several events in one revision, and their keys ascend.
+	if cmp.Or(cmp.Compare(e.Kv.ModRevision, c.seen.Load()), bytes.Compare(e.Kv.Key, c.key)) <= 0 {
+		c.repeated++
 		return
 	}
 	c.seen.Store(e.Kv.ModRevision)
+	c.key = e.Kv.Key
 	if e.Kv.Version == 1 || e.PrevKv != nil && len(e.PrevKv.Value) == c.store.bytes {
 		c.revisions = append(c.revisions, e.Kv.ModRevision)
 	}

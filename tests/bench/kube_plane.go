@@ -39,7 +39,7 @@ type plane struct {
 	failed  failures
 	written atomic.Int64 // acknowledged writes
 	payload atomic.Int64 // bytes of their values
-	latest  atomic.Int64 // the revision of one of the last writes
+	latest  atomic.Int64 // the highest revision of these writes
 
 	ctx        context.Context // of the background
 	stop       context.CancelFunc
@@ -193,7 +193,9 @@ func (p *plane) write(ctx context.Context, s *store, server int, planned time.Du
 	if err == nil {
 		p.written.Add(1)
 		p.payload.Add(int64(size))
-		p.latest.Store(max(revision, p.latest.Load()))
+		for old := p.latest.Load(); old < revision && !p.latest.CompareAndSwap(old, revision); {
+			old = p.latest.Load()
+		}
 	}
 	return revision, err
 }
