@@ -22,10 +22,12 @@
 // # Delivery
 //
 // Publish encodes each event once, in the form that it has inside a WatchResponse, and appends it to the ring of recent
-// events. If a watcher asked for previous pairs, Publish makes a second encoding with that pair. All watchers share the
-// two encodings. An index finds the watchers of a key: a map for single keys, and an interval tree for ranges. Each match
-// adds an entry to the queue of the watcher's stream. At the end of the batch, Publish wakes each stream with new entries
-// once. While the hub has no watchers, Publish does nothing but count revisions. If a previous pair cannot be read, the
+// events. If a watcher asked for previous pairs, Publish makes a second encoding with that pair. A long one refers to
+// the first encoding instead of copying it. All watchers share the two encodings.
+//
+// An index finds the watchers of a key: a map for single keys, and an interval tree for ranges. Each match adds an
+// entry to the queue of the watcher's stream. At the end of the batch, Publish wakes each stream with new entries once.
+// While the hub has no watchers, Publish does nothing but count revisions. If a previous pair cannot be read, the
 // streams that need it end with that error.
 //
 // Next takes the whole queue at once. If a watcher has events of several batches in it, Next joins them into one response,

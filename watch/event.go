@@ -14,23 +14,46 @@ const typeDelete = 1
 
 // event is one encoded change. All queues that hold it share it, and nobody changes it.
 //
-// Each event and each wire form is an allocation of its own. So a queued event does not keep the rest of its batch in
-// memory.
+// Events share no memory with other changes. So a queued event does not keep the rest of its batch in memory.
 type event struct {
 	rev       int64
 	wire      []byte // field 11 of a WatchResponse: tag, length and kvpb.Event
+	rest      *rest  // continues wire in a long result of withPrev; otherwise nil
 	key       []byte // part of wire, or a copy; nil in a result of withPrev
 	body      uint8  // offset of the kvpb.Event in wire
 	tombstone bool
 	created   bool // the put created the key, so there is no previous pair
 }
 
-// eventOverhead is the memory of an event besides its wire form: the struct, a pointer to it, and rounding by the
-// allocator.
-const eventOverhead = 80
+// rest is the parts of a long event with a previous pair: the event without that pair, the tag and length of the pair,
+// and the pair.
+type rest [3][]byte
+
+// splitFrom is the length from which an event with a previous pair consists of parts. For a shorter one, the parts cost
+// more than a copy.
+const splitFrom = 2 << 10
+
+// eventOverhead is the memory of an event besides its wire form: the struct as the allocator rounds it, and a pointer.
+const eventOverhead = 88
 
 // size returns the memory that e takes, in bytes.
-func (e *event) size() int { return len(e.wire) + eventOverhead }
+func (e *event) size() int { return e.wireSize() + eventOverhead }
+
+// wireSize returns the number of bytes that appendWire appends.
+func (e *event) wireSize() int {
+	if r := e.rest; r != nil {
+		return len(e.wire) + len(r[0]) + len(r[1]) + len(r[2])
+	}
+	return len(e.wire)
+}
+
+// appendWire appends the parts of the wire form.
+func (e *event) appendWire(parts [][]byte) [][]byte {
+	if parts = append(parts, e.wire); e.rest != nil {
+		return append(parts, e.rest[:]...)
+	}
+	return parts
+}
 
 // withPrev returns a copy of e with the previous pair. It returns e itself if there is none, or if it is compacted.
 // If the pair cannot be read, it ends the stream s that needs it, and returns nil.
@@ -49,10 +72,16 @@ func (e *event) withPrev(store *mvcc.Store, s *Stream) *event {
 	return e.addPrev(row)
 }
 
-// addPrev returns a copy of e with row, a marshalled kvpb.KeyValue, as prev_kv.
+// addPrev returns a copy of e with row, a marshalled kvpb.KeyValue, as prev_kv. The result may keep row.
 func (e *event) addPrev(row []byte) *event {
 	body := e.wire[e.body:]
 	size := len(body) + sizeField(fieldnum.EventPrevKV, len(row))
+	if size >= splitFrom {
+		heads := appendHead(make([]byte, 0, 16), fieldnum.WatchResponseEvents, size)
+		n := len(heads)
+		heads = appendHead(heads, fieldnum.EventPrevKV, len(row))
+		return &event{rev: e.rev, wire: heads[:n], rest: &rest{body, heads[n:], row}}
+	}
 	b := make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, size))
 	b = appendHead(b, fieldnum.WatchResponseEvents, size)
 	b = append(b, body...)

@@ -51,8 +51,12 @@ func (r *Response) Progress() bool { return len(r.events) == 0 && !r.Created && 
 func (r *Response) Events() ([]*kvpb.Event, error) {
 	out := make([]*kvpb.Event, len(r.events))
 	for i, e := range r.events {
-		_, _, tag := protowire.ConsumeTag(e.wire)
-		body, n := protowire.ConsumeBytes(e.wire[tag:])
+		wire := e.wire
+		if e.rest != nil {
+			wire = slices.Concat(e.appendWire(nil)...)
+		}
+		_, _, tag := protowire.ConsumeTag(wire)
+		body, n := protowire.ConsumeBytes(wire[tag:])
 		if n < 0 {
 			return nil, fmt.Errorf("watch: decode event at revision %d: %w", e.rev, protowire.ParseError(n))
 		}
@@ -65,13 +69,13 @@ func (r *Response) Events() ([]*kvpb.Event, error) {
 }
 
 // AppendWire appends the encoding of r as an rpcpb.WatchResponse, without the header, to parts: at most one part for all
-// other fields, and one for each event. Streams share the parts, so the caller must not change them.
+// other fields, and up to four for each event. Streams share the parts, so the caller must not change them.
 func (r *Response) AppendWire(parts [][]byte) [][]byte {
 	if id := r.ownFields(); len(id) > 0 {
 		parts = append(parts, id)
 	}
 	for _, e := range r.events {
-		parts = append(parts, e.wire)
+		parts = e.appendWire(parts)
 	}
 	return parts
 }
@@ -80,7 +84,7 @@ func (r *Response) AppendWire(parts [][]byte) [][]byte {
 func (r *Response) wireSize() int {
 	n := len(r.ownFields())
 	for _, e := range r.events {
-		n += len(e.wire)
+		n += e.wireSize()
 	}
 	return n
 }
@@ -197,7 +201,7 @@ func (c *converter) join(out []Response, run []entry) []Response {
 	}
 	begin := len(out)
 	for i := range run {
-		e, size := &run[i], len(run[i].event.wire)
+		e, size := &run[i], run[i].event.wireSize()
 		j := c.of(e.w)
 		fresh := j.slot < 0 || j.batches < mergeFrom && out[j.slot].Revision != e.rev
 		if fresh || j.rev != e.event.rev {
@@ -266,9 +270,9 @@ func splitLarge(out []Response, begin, limit int) []Response {
 func split(out []Response, r *Response, limit int) []Response {
 	events := r.events
 	for len(events) > 0 {
-		n, size := 1, headRoom+len(events[0].wire)
-		for n < len(events) && size+len(events[n].wire) < limit {
-			size += len(events[n].wire)
+		n, size := 1, headRoom+events[0].wireSize()
+		for n < len(events) && size+events[n].wireSize() < limit {
+			size += events[n].wireSize()
 			n++
 		}
 		part := *r

@@ -14,11 +14,12 @@ import (
 	"github.com/coordd/coordd/mvcc"
 )
 
-// drawPair returns a random stored pair.
+// drawPair returns a random stored pair. Some are so long that their events consist of parts.
 func drawPair(t *rapid.T, label string) *kvpb.KeyValue {
+	value := rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, label+" value")
 	return &kvpb.KeyValue{
 		Key:            rapid.SliceOfN(rapid.Byte(), 1, 200).Draw(t, label+" key"),
-		Value:          rapid.SliceOfN(rapid.Byte(), 0, 300).Draw(t, label+" value"),
+		Value:          bytes.Repeat(value, rapid.SampledFrom([]int{1, splitFrom}).Draw(t, label+" repeats")),
 		CreateRevision: rapid.Int64Range(1, 1<<40).Draw(t, label+" create"),
 		ModRevision:    rapid.Int64Range(1, 1<<62).Draw(t, label+" mod"),
 		Version:        rapid.Int64Range(1, 1000).Draw(t, label+" version"),
