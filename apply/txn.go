@@ -140,9 +140,12 @@ func (r *runner) plan(p *plan) *rpcpb.TxnResponse {
 }
 
 func (r *runner) op(op *rpcpb.RequestOp) (*rpcpb.ResponseOp, error) {
-	switch {
-	case op.GetRequestPut() != nil:
-		resp := putIn(r.write, op.GetRequestPut(), r.wanted)
+	switch put := op.GetRequestPut(); {
+	case put != nil && !r.wanted && !put.GetIgnoreValue() && !put.GetIgnoreLease(): // as on most members
+		r.write.Put(put.GetKey(), put.GetValue(), put.GetLease())
+		return nil, nil
+	case put != nil:
+		resp := putIn(r.write, put, r.wanted)
 		var err error
 		if r.wanted && resp.PrevKv != nil {
 			err = budget.FromContext(r.ctx).Take(resp.PrevKv.SizeVT())

@@ -35,6 +35,10 @@ type decoded struct {
 	requestpb.InternalRaftRequest
 	header requestpb.RequestHeader
 	put    rpcpb.PutRequest
+	txn    rpcpb.TxnRequest
+	// The lists of txn begin here, since most have one element.
+	compare          [1]*rpcpb.Compare
+	success, failure [1]*rpcpb.RequestOp
 }
 
 // decode decodes the data of an entry into d, and returns an error if the entry is unknown.
@@ -43,8 +47,13 @@ type decoded struct {
 func (d *decoded) decode(data []byte) error {
 	*d = decoded{}
 	r := &d.InternalRaftRequest
-	if number, typ, _ := protowire.ConsumeTag(data); number == fieldnum.InternalRaftRequestPut && typ == protowire.BytesType {
+	switch number, typ, _ := protowire.ConsumeTag(data); {
+	case typ != protowire.BytesType:
+	case number == fieldnum.InternalRaftRequestPut:
 		r.Header, r.Put = &d.header, &d.put
+	case number == fieldnum.InternalRaftRequestTxn:
+		r.Header, r.Txn = &d.header, &d.txn
+		d.txn.Compare, d.txn.Success, d.txn.Failure = d.compare[:0], d.success[:0], d.failure[:0]
 	}
 	if r.UnmarshalVTUnsafe(data) != nil {
 		r.Reset()

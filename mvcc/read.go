@@ -128,17 +128,18 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 
 func (r *reader) readOne(key []byte, o RangeOptions, visit func(row []byte) error) (RangeResult, error) {
 	res := RangeResult{Rev: r.rev}
-	if o.CountOnly {
-		if _, _, ok := r.find(key); ok {
-			res.Count = 1
-		}
+	e, rev, ok := r.find(key)
+	if !ok {
 		return res, nil
 	}
-	row, ok, err := r.get(key)
-	if err != nil || !ok {
+	if res.Count = 1; o.CountOnly {
+		return res, nil
+	}
+	var buf []byte
+	row, err := r.row(e, rev, o.KeysOnly, &buf)
+	if err != nil {
 		return res, err
 	}
-	res.Count = 1
 	return res, visit(row)
 }
 
@@ -171,7 +172,7 @@ func (r *reader) get(key []byte) (row []byte, ok bool, err error) {
 func (r *reader) row(e *index.Entry, rev Revision, keysOnly bool, buf *[]byte) ([]byte, error) {
 	if keysOnly && rev == e.Rev() {
 		h := head{create: e.Create(), mod: rev.Main, version: e.Version(), lease: e.Lease()}
-		*buf = appendRow((*buf)[:0], e.Key(), &h, nil)
+		*buf = appendRow(slices.Grow((*buf)[:0], rowSize(len(e.Key()), 0, &h)), e.Key(), &h, nil)
 		return *buf, nil
 	}
 	row, ok := r.view.Row(rev)
