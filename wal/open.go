@@ -1,8 +1,6 @@
 package wal
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -13,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -66,8 +63,7 @@ type opener struct {
 	*Log
 	start   Position
 	entries []*raftpb.Entry
-	arena   []byte  // payloads of records are gathered here, many per allocation
-	in      *window // the segment that is read
+	scanner
 
 	tornFile   string
 	tornOffset int64
@@ -287,7 +283,10 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 	}
 	o.off, o.chain, o.seed, o.unsynced = segmentHeader, s.crc, recordSeed(s.meta, s.seq), 0
 	for next == nil || o.off < next.prevEnd {
-		r, written, err := o.recordAt(s.seq)
+		r, written, err := o.recordAt(o.off, o.seed, o.chain)
+		if d, ok := err.(damage); ok {
+			return o.corrupt(s.seq, d.off, "%s", d.what)
+		}
 		if err != nil {
 			return err
 		}
@@ -309,89 +308,12 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 	return nil
 }
 
-// record is a record that was read from a segment.
-type record struct {
-	header
-	payload []byte
-	next    int64 // offset of the record after it
-}
-
-// recordAt reads the record at off. written is false if the record is absent or
-// incomplete, which means that a byte is zero that never is in a complete record.
-func (o *opener) recordAt(seq uint64) (r record, written bool, err error) {
-	headEnd := physicalEnd(o.off, recordHeader)
-	if o.off >= o.in.size || headEnd > o.in.size {
-		return r, false, nil
-	}
-	data, at, err := o.in.load(o.off, headEnd)
-	if err != nil {
-		return r, false, err
-	}
-	nonZero := func(b byte) bool { return b != 0 }
-	var buf [recordHeader]byte
-	h := gather(buf[:0], data, at, recordHeader)
-	if h[0] == 0 || h[recordHeader-1] == 0 || !marksIn(data, at, at+headEnd-o.off, nonZero) {
-		return r, false, nil
-	}
-	var ok bool
-	if r.header, ok = parseHeader(h, o.off, o.seed); !ok {
-		return r, true, o.corrupt(seq, o.off, "the checksum of the record header does not match")
-	}
-	n := recordHeader + r.length + recordEnd
-	fileEnd := physicalEnd(o.off, n)
-	if fileEnd > o.in.size {
-		return r, true, o.corrupt(seq, o.off, "expected a record within the file, found one that ends at offset %d", fileEnd)
-	}
-	r.next = min(alignUp(fileEnd, recordAlign), o.in.size)
-	if data, at, err = o.in.load(o.off, r.next); err != nil {
-		return r, false, err
-	}
-	end := at + fileEnd - o.off
-	if data[end-1] == 0 || !marksIn(data, at, end-1, nonZero) {
-		return r, false, nil
-	}
-	isMark := func(b byte) bool { return b == mark }
-	body := o.gather(data, at, n)
-	if data[end-1] != mark || !marksIn(data, at, end-1, isMark) || chainCRC(o.chain, body) != r.bodyCRC {
-		return r, true, o.corrupt(seq, o.off, "the checksum of the record of %d bytes does not match", fileEnd-o.off)
-	}
-	if behind := data[end : at+r.next-o.off]; len(bytes.Trim(behind, "\x00")) != 0 {
-		return r, true, o.corrupt(seq, fileEnd, "expected zeros behind the record, found %x", behind)
-	}
-	r.payload = body[recordHeader : n-recordEnd]
-	return r, true, nil
-}
-
-// gather copies the n bytes of body that begin at data[at] into memory that outlives the window.
-func (o *opener) gather(data []byte, at int64, n int) []byte {
-	const chunk = 256 << 10
-	if cap(o.arena)-len(o.arena) < n {
-		o.arena = make([]byte, 0, max(n, chunk))
-	}
-	from := len(o.arena)
-	o.arena = gather(o.arena, data, at, n)
-	return o.arena[from:len(o.arena):len(o.arena)]
-}
-
 // apply applies the content of a record to the state of the log.
 func (o *opener) apply(r record) error {
-	rest, hard, reset := r.payload, o.hard, Position{}
-	ok := true
-	if r.flags&flagHardState != 0 {
-		rest, ok = uvarints(rest, &hard.term, &hard.vote, &hard.commit)
-	}
-	if ok && r.flags&flagReset != 0 {
-		rest, ok = uvarints(rest, &reset.Index, &reset.Term)
-	}
-	if !ok {
-		return errors.New("expected a hard state or position, found bytes that are none")
-	}
-	ents, n, err := raftcodec.DecodeEntries(rest)
+	hard := o.hard
+	reset, ents, err := r.decode(&hard)
 	if err != nil {
 		return err
-	}
-	if n != len(rest) {
-		return fmt.Errorf("expected %d bytes of entries, found %d", n, len(rest))
 	}
 	o.hard = hard
 	if r.flags&flagReset != 0 {
@@ -403,17 +325,6 @@ func (o *opener) apply(r record) error {
 		}
 	}
 	return nil
-}
-
-func uvarints(src []byte, dst ...*uint64) (rest []byte, ok bool) {
-	for _, d := range dst {
-		v, n := binary.Uvarint(src)
-		if n <= 0 {
-			return nil, false
-		}
-		*d, src = v, src[n:]
-	}
-	return src, true
 }
 
 // add appends an entry, replacing those from its index on.
