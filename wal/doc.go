@@ -9,6 +9,18 @@
 // segments whose entries are not needed any more. An entry replaces an earlier one with the same
 // index and everything after that.
 //
+// # Held segments
+//
+// Other members may need entries that this one has released. [Log.ReleaseHolding] keeps their segments
+// under another name. Such held segments are not part of the log: Open neither reads nor checks them,
+// and their loss or damage costs only a snapshot.
+//
+// Segments also contain replaced entries and resets. So an index in memory lists the valid entries, in
+// spans of about a megabyte ([Span]). Appends and Open build it. [Log.ReadSpan] reads only what the index
+// lists, and checks each record.
+//
+// # Callers
+//
 // The drive loop of package raftnode writes the log. A background job of the server calls Release.
 // The package does not interpret entries.
 //
@@ -32,4 +44,5 @@
 //
 // Log.releaseMu serialises Release and Close. Log.mu guards all state. It is held during writes and
 // flushes, but not while Release deletes files. releaseMu is acquired before mu.
+// index.mu guards the index. It is acquired last, and never held during a disk operation.
 package wal

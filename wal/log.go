@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -94,6 +95,9 @@ type Log struct {
 	dir  string
 	opts Options
 	lock io.Closer
+	meta Metadata
+
+	index index // has its own lock
 
 	// releaseMu serialises Release and Close. It is taken before mu.
 	releaseMu turn
@@ -101,13 +105,14 @@ type Log struct {
 	// mu guards everything below.
 	mu     turn
 	err    error // the first failure, or ErrClosed: the log takes no more
-	closed bool
+	closed bool  // set with releaseMu held, too
 
 	current segmentInfo
 	file    vfs.File
 	older   []segmentInfo // segments before current, oldest first
 	next    chan prepared // receives the next segment; nil if none was begun
 
+	latest  place  // of the last record that was written
 	off     int64  // where the next record goes in the current segment
 	durable int64  // bytes of the current segment known to be durable
 	chain   uint32 // running checksum up to off
@@ -169,7 +174,7 @@ func Create(fs vfs.FS, dir string, meta Metadata, opts Options) (*Log, error) {
 	} else if found {
 		return nil, errors.Join(fmt.Errorf("wal: %s: %w: open it, or choose another data directory", dir, ErrExists), lock.Close())
 	}
-	l := &Log{fs: fs, dir: dir, opts: opts, lock: lock, mu: newTurn(), releaseMu: newTurn()}
+	l := &Log{fs: fs, dir: dir, opts: opts, lock: lock, meta: meta, mu: newTurn(), releaseMu: newTurn()}
 	l.current = segmentInfo{seq: 1, size: firstSize(opts.SegmentBytes), meta: meta}
 	l.tail = l.current.encode(nil)
 	l.file, err = buildSegment(fs, dir, 1, l.current.size, l.tail, opts.UnsafeNoSync)
@@ -183,6 +188,7 @@ func Create(fs vfs.FS, dir string, meta Metadata, opts Options) (*Log, error) {
 	}
 	l.off, l.durable = segmentHeader, segmentHeader
 	l.chain, l.seed = l.current.crc, recordSeed(meta, 1)
+	l.loadHeld(l.current)
 	return l, nil
 }
 
@@ -229,6 +235,7 @@ func (l *Log) Append(hs *raftpb.HardState, ents []*raftpb.Entry, sync bool) erro
 		l.hard = hard
 		if n := len(ents); n > 0 {
 			l.last = Position{Index: ents[n-1].GetIndex(), Term: ents[n-1].GetTerm()}
+			l.index.add(l.latest, ents)
 		}
 	}
 	if !sync {
@@ -274,6 +281,7 @@ func (l *Log) Reset(pos Position, hs *raftpb.HardState) error {
 		return err
 	}
 	l.hard, l.last, l.floor = hard, pos, pos.Index
+	l.index.reset(pos)
 	return nil
 }
 
@@ -317,23 +325,39 @@ func (l *Log) fail(format string, args ...any) error {
 
 func (l *Log) path(seq uint64) string { return filepath.Join(l.dir, segmentName(seq)) }
 
-// Release deletes the segments that contain only entries up to index. It may wait
+// Release deletes the segments that contain only entries up to index, also held ones. It may wait
 // for the file system, but Append does not wait for Release. After an error the
 // remaining segments are still there.
-func (l *Log) Release(index uint64) error {
+func (l *Log) Release(index uint64) error { return l.ReleaseHolding(index, max(index, index+1)) }
+
+// ReleaseHolding is Release, but holds the segments that have entries from the index from on. They are
+// no longer part of the log, and ReadSpan can still read them. It deletes older held segments. The entries
+// up to index, and those before from, must be committed.
+func (l *Log) ReleaseHolding(index, from uint64) error {
 	l.releaseMu.Lock()
 	defer l.releaseMu.Unlock()
+	if l.closed {
+		return ErrClosed
+	}
+	needed := l.index.forget(from)
+	failed := l.deleteHeld(needed)
 	for {
 		victim, ok, err := l.releasable(index)
 		if !ok || err != nil {
-			return err
+			return cmp.Or(err, failed)
 		}
-		if err := ignoreMissing(l.fs.Remove(l.path(victim))); err != nil {
-			return fmt.Errorf("wal: remove %s, which is not needed any more: %w", l.path(victim), err)
+		if victim >= needed {
+			err = l.hold(victim)
+		} else if err = ignoreMissing(l.fs.Remove(l.path(victim))); err != nil {
+			err = fmt.Errorf("wal: remove %s, which is not needed any more: %w", l.path(victim), err)
+		}
+		if err != nil {
+			return err
 		}
 		if err := l.released(); err != nil {
 			return err
 		}
+		l.index.released(victim >= needed)
 	}
 }
 
@@ -385,7 +409,7 @@ func (l *Log) Last() Position {
 
 // Close makes everything that was appended durable and closes the log. It waits
 // for calls in progress. It returns the error that had ended the log, if there is
-// one. Further calls have no effect.
+// one. On a nearly full disk, it deletes the held segments. Further calls have no effect.
 func (l *Log) Close() error {
 	l.releaseMu.Lock()
 	defer l.releaseMu.Unlock()
@@ -400,6 +424,7 @@ func (l *Log) Close() error {
 		err = l.syncLocked()
 	}
 	l.err = ErrClosed
+	l.yieldSpace()
 	if l.next != nil {
 		if p := <-l.next; p.file != nil {
 			err = errors.Join(err, p.file.Close())

@@ -97,6 +97,12 @@ func (o *opener) open() (*Recovered, error) {
 	if err := o.repair(); err != nil {
 		return nil, err
 	}
+	first := o.current
+	if len(o.older) > 0 {
+		first = o.older[0]
+	}
+	o.meta = first.meta
+	o.loadHeld(first)
 	return o.recovered(), nil
 }
 
@@ -110,10 +116,12 @@ func (o *opener) read() error {
 		o.opts.OnMetadata(segs[0].meta)
 	}
 	o.start, o.last, o.hard = segs[0].start, segs[0].start, segs[0].hard
+	o.index.reset(o.start)
 	for i := range segs {
 		var next *segmentInfo
 		if i+1 < len(segs) {
 			next = &segs[i+1]
+			o.index.finish(segs[i], *next)
 		}
 		if err := o.replay(segs[i], next); err != nil {
 			return err
@@ -296,7 +304,7 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 		if !written {
 			return o.corrupt(s.seq, o.off, "expected a record, found none, although the next segment says that this one ends at offset %d", next.prevEnd)
 		}
-		if err := o.apply(r); err != nil {
+		if err := o.apply(s.seq, r); err != nil {
 			return o.corrupt(s.seq, o.off, "%v", err)
 		}
 		o.off, o.chain, o.unsynced = r.next, r.bodyCRC, r.durable
@@ -308,8 +316,8 @@ func (o *opener) replay(s segmentInfo, next *segmentInfo) error {
 	return nil
 }
 
-// apply applies the content of a record to the state of the log.
-func (o *opener) apply(r record) error {
+// apply applies the content of a record of segment seq to the state of the log.
+func (o *opener) apply(seq uint64, r record) error {
 	hard := o.hard
 	reset, ents, err := r.decode(&hard)
 	if err != nil {
@@ -318,12 +326,14 @@ func (o *opener) apply(r record) error {
 	o.hard = hard
 	if r.flags&flagReset != 0 {
 		o.start, o.last, o.entries = reset, reset, nil
+		o.index.reset(reset)
 	}
 	for _, e := range ents {
 		if err := o.add(e); err != nil {
 			return err
 		}
 	}
+	o.index.add(place{Segment: seq, Offset: o.off, Chain: o.chain}, ents)
 	return nil
 }
 

@@ -83,7 +83,7 @@ func (s *scanner) recordAt(off int64, seed, chain uint32) (r record, written boo
 func (s *scanner) gather(data []byte, at int64, n int) []byte {
 	const chunk = 256 << 10
 	if cap(s.arena)-len(s.arena) < n {
-		s.arena = make([]byte, 0, max(n, chunk))
+		s.arena = make([]byte, 0, max(n, int(min(chunk, s.in.size))))
 	}
 	from := len(s.arena)
 	s.arena = gather(s.arena, data, at, n)

@@ -50,7 +50,7 @@ func (w *window) load(off, end int64) (data []byte, at int64, err error) {
 func (w *window) fill(base, end int64) error {
 	n := max(end-base, min(windowBytes, w.size-base))
 	if int64(cap(w.data)) < n {
-		w.data = make([]byte, max(n, windowBytes))
+		w.data = make([]byte, max(n, min(windowBytes, w.size)))
 	}
 	w.base, w.data = base, w.data[:n]
 	got, err := w.file.ReadAt(w.data, base)

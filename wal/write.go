@@ -45,6 +45,7 @@ func (l *Log) write(flags byte, sync bool) error {
 		}
 	}
 	at := l.off - int64(len(l.tail))
+	l.latest = place{Segment: l.current.seq, Offset: l.off, Chain: l.chain}
 	chain := seal(l.body, flags, l.off, l.durable, l.seed, l.chain)
 	end := physicalEnd(l.off, len(l.body))
 	l.fillDisk(at, end)
@@ -138,6 +139,7 @@ func (l *Log) cut(n int) error {
 	}
 	l.tail = next.encode(l.tail[:0])
 	l.older = append(l.older, l.current)
+	l.index.finish(l.current, next)
 	l.current, l.file = next, file
 	l.off, l.durable = segmentHeader, 0
 	l.chain, l.seed = next.crc, recordSeed(next.meta, next.seq)
