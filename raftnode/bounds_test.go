@@ -17,7 +17,7 @@ import (
 // logBytes returns the size of the entries that a member holds in memory.
 func (m *member) logBytes() (total int) {
 	must(m.c.t, m.node.wait(context.Background(), func() {
-		first, err := m.node.mem.FirstIndex()
+		first, err := m.node.mem.MemoryStorage.FirstIndex()
 		must(m.c.t, err)
 		last, err := m.node.mem.LastIndex()
 		must(m.c.t, err)
@@ -33,49 +33,8 @@ func (m *member) logBytes() (total int) {
 	return total
 }
 
-// While a leader sends a snapshot, it keeps the entries after the snapshot, up to a bound. If the
-// member receives the snapshot too late, it gets another one.
-func TestLogDuringSnapshotIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 2, 3)
-		defer c.close()
-		lead := c.leader()
-		late := c.members[lead.id%3+1]
-		must(t, late.stop())
-		c.propose(lead, "a")
-		lead.node.cfg.CatchUpEntries, lead.node.cfg.SnapshotBytes = 0, 1<<20
-		must(t, lead.node.Compact(lead.state().index))
-		c.set(func() { c.snapshotTime = 3 * testSecond })
-		late.restart()
-		c.eventually("a snapshot is on its way", func() (sent bool) {
-			c.set(func() { sent = c.sent[raftpb.MsgSnap] > 0 })
-			return sent
-		})
-		time.Sleep(2 * testTick) // the file is read
-		largest := 0
-		for i := range 100 {
-			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
-			must(t, lead.node.Compact(lead.state().index))
-			if used := lead.logBytes(); lead.node.Hurried() != (used > 256<<10) && (used < 200<<10 || used > 350<<10) && i < 20 {
-				t.Errorf("with %d bytes in the log, a hurry is %v", used, lead.node.Hurried())
-			}
-			largest = max(largest, lead.logBytes())
-		}
-		if largest < 512<<10 || largest > 1<<20 {
-			t.Errorf("the log in memory grew to %d bytes, want nearly 1 MiB", largest)
-		}
-		c.same()
-		time.Sleep(4 * testSecond) // until the last snapshot has been reported
-		c.set(func() {
-			if n := c.sent[raftpb.MsgSnap]; n < 2 {
-				t.Errorf("%d snapshots were sent", n)
-			}
-		})
-	})
-}
-
 // A leader keeps the entries that a connected member lacks, up to a bound, so the member needs no snapshot.
-// It does not keep them for a member that is down.
+// Without HoldWhileDown, it does not keep them for a member that is down.
 func TestLogForMembersThatCatchUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 2, 3)
@@ -94,8 +53,8 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 			must(t, lead.node.Compact(lead.state().index))
 		}
-		if n := lead.logBytes(); n < 300<<10 {
-			t.Errorf("the log in memory has %d bytes, but a member needs more", n)
+		if n := lead.keptBytes(); n < 300<<10 {
+			t.Errorf("the log has %d bytes, but a member needs more", n)
 		}
 		slow.mu.Lock()
 		slow.hold = nil
@@ -113,36 +72,36 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 			must(t, lead.node.Compact(lead.state().index))
 		}
-		if n := lead.logBytes(); n > 100<<10 {
-			t.Errorf("the log in memory has %d bytes for a member that is down", n)
+		if n := lead.keptBytes(); n > 100<<10 {
+			t.Errorf("the log has %d bytes for a member that is down", n)
 		}
 	})
 }
 
-// On a tight disk, the calls follow each other fast. A member is down only after a whole election timeout of silence.
+// On a tight disk, the calls follow each other fast. A member is down only after two election timeouts of silence.
 func TestTightDiskWaitsForSilentMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 2, 3)
+		c := newTunedCluster(t, func(cfg *Config) {
+			cfg.HoldWhileDown, cfg.DataBytes, cfg.Spare = true, constant(1<<30), constant(-1<<20)
+		}, 1, 2, 3)
 		defer c.close()
 		lead := c.leader()
 		c.propose(lead, "a")
 		c.same()
-		lead.node.cfg.CatchUpEntries, lead.node.cfg.SnapshotBytes = 1, 1<<20
 		must(t, c.members[lead.id%3+1].stop())
-		time.Sleep(3 * testSecond)
 		for i := range 10 {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 		}
 		for range 3 {
 			must(t, lead.node.CompactWithin(lead.state().index, 1))
 		}
-		if n := lead.logBytes(); n < 300<<10 {
-			t.Errorf("the log in memory has only %d bytes after the first silence", n)
+		if n := lead.keptBytes(); n < 300<<10 {
+			t.Errorf("the log has only %d bytes after the first silence", n)
 		}
 		time.Sleep(2 * testSecond)
 		must(t, lead.node.CompactWithin(lead.state().index, 1))
-		if n := lead.logBytes(); n > 100<<10 {
-			t.Errorf("the log in memory has %d bytes for a member that is down", n)
+		if n := lead.keptBytes(); n > 100<<10 {
+			t.Errorf("the log has %d bytes for a member that is down", n)
 		}
 	})
 }

@@ -62,6 +62,7 @@ type member struct {
 type cluster struct {
 	t       *testing.T
 	members map[uint64]*member
+	tune    func(*Config)
 
 	mu           sync.Mutex // guards all below
 	rng          *rand.Rand
@@ -82,8 +83,13 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, voters ...uint64) *cluster {
+	return newTunedCluster(t, func(*Config) {}, voters...)
+}
+
+// newTunedCluster returns a cluster whose members start with a configuration that tune has changed.
+func newTunedCluster(t *testing.T, tune func(*Config), voters ...uint64) *cluster {
 	c := &cluster{t: t, members: map[uint64]*member{}, rng: rand.New(rand.NewPCG(1, 1)),
-		down: map[uint64]bool{}, sent: map[raftpb.MessageType]int{}, saveEach: 1}
+		down: map[uint64]bool{}, sent: map[raftpb.MessageType]int{}, saveEach: 1, tune: tune}
 	for _, id := range voters {
 		m := c.add(id)
 		start := Bootstrap(voters)
@@ -124,7 +130,7 @@ func (m *member) create(start Start) {
 // run starts the goroutines of a member: drive loop, apply loop and ticker.
 func (m *member) run(start Start) {
 	c := m.c
-	node, err := New(Config{
+	cfg := Config{
 		ID: m.id, ElectionTicks: 10, HeartbeatTicks: 1, PreVote: true, CheckQuorum: true,
 		CatchUpEntries: c.catchUp, Log: m.log, Start: start,
 		MaxSizePerMsg: 4 << 10, MaxInflight: 16, MaxApplyingBytes: c.maxApplying,
@@ -153,7 +159,9 @@ func (m *member) run(start Start) {
 			}
 			m.leaders = append(m.leaders, Status{Leader: leader, Term: term})
 		},
-	})
+	}
+	c.tune(&cfg)
+	node, err := New(cfg)
 	must(c.t, err)
 	c.set(func() {
 		m.node = node

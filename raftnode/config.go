@@ -3,6 +3,7 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -48,7 +49,15 @@ type Config struct {
 	MaxInboxBytes    int    // received entries that wait for the drive loop; more are dropped; 0 = 64 MiB
 	CatchUpEntries   uint64 // number of applied entries kept for slow members; 0 = 5000, NoCatchUp = none
 	CatchUpBytes     uint64 // applied entries kept for slow members, but at least one; 0 = 16 MiB
-	SnapshotBytes    uint64 // entries kept for a member that catches up or receives a snapshot; 0 = 256 MiB
+	SnapshotBytes    uint64 // entries held for a member that answers, even if the data are smaller; 0 = 256 MiB
+
+	// HoldWhileDown makes the member hold entries for members that are down, also across its own restarts.
+	HoldWhileDown bool
+	// DataBytes returns the size of the data in a snapshot. nil = 0.
+	DataBytes func() int64
+	// Spare returns the bytes by which held segments may grow, or must shrink if it is negative. It may wait for
+	// the disk. nil = no limit.
+	Spare func() int64
 
 	// Log is the WAL, opened to append after Start. Only the drive loop writes to it. The caller
 	// closes it after Run.
@@ -107,6 +116,12 @@ func (c Config) withDefaults() Config {
 	c.MaxLagBytes = or(c.MaxLagBytes, 128<<20)
 	if c.CatchUpEntries == NoCatchUp {
 		c.CatchUpEntries = 0
+	}
+	if c.DataBytes == nil {
+		c.DataBytes = func() int64 { return 0 }
+	}
+	if c.Spare == nil {
+		c.Spare = func() int64 { return math.MaxInt64 }
 	}
 	if c.OnRead == nil {
 		c.OnRead = func(uint64, uint64) {}

@@ -18,8 +18,8 @@
 // # Who calls what
 //
 // Package server creates a [Node] from a [Start], the stored state of the member, and runs it. Any
-// goroutine may call the methods of Node. Only ApplyConf, Compact and Progress wait for the drive
-// loop.
+// goroutine may call the methods of Node. Only ApplyConf, Compact, FreeHeld and Progress wait for the
+// drive loop.
 //
 // Package peer passes received messages to [Node.Step], and sends the messages that it gets from
 // Config.Send.
@@ -179,6 +179,34 @@
 // raft answers all other questions with a round of heartbeats: those of learners, in larger groups,
 // during joint configurations, and of a follower in another term.
 //
+// # Holds
+//
+// Each member keeps its last applied entries (CatchUpEntries, CatchUpBytes). Older ones stay only while
+// a hold needs them, and then on disk, as held segments of the WAL. The floor is the index up to which
+// entries are gone. It only rises.
+//
+// The leader has a hold for each other member: the entries after those that the member has
+// acknowledged, or after the snapshot that it is receiving. The type holds has the rule. A hold ends:
+//
+//   - When its entries are larger than the data, so that a snapshot costs less. A member that answers
+//     may lack at least SnapshotBytes. The entries that are written during a snapshot do not count until
+//     the member has caught up, or the next snapshot would end in the same way.
+//   - When its segments exceed the room on the disk (Config.Spare). A member that answers may still
+//     lack CatchUpBytes more than others, because a snapshot would not fit on a full disk either.
+//   - When the member is down, unless HoldWhileDown is set.
+//   - When its entries cannot be read.
+//
+// Heartbeats contain the oldest hold of the leader, in the field Index, which raft and earlier releases
+// ignore. Followers keep the same entries if their disks have room. A new leader assumes that each
+// member needs all entries after the floor, until the member answers. So it continues a catch-up.
+//
+// raft reads its log in the drive loop, and starts a snapshot after any error. So terms come from
+// the index of the WAL, which is in memory. Other goroutines read entries ahead of each member that needs
+// them (readahead.go). Until they arrive, raft gets no entries and no error. A read that fails or hangs
+// raises the floor, and has no other effect.
+//
+// [Node.Followers] describes how each member catches up.
+//
 // # Snapshots
 //
 // A member that needs entries which the leader no longer has gets a snapshot. raft asks
@@ -188,10 +216,7 @@
 //
 // The newer position is safe. It is never beyond the leader's commit index. After a snapshot, the
 // leader continues from any acknowledged index whose next entry is still in its log (see stepLeader
-// in raft, at StateSnapshot). [Node.Compact] keeps the entries after a snapshot that is being sent,
-// and those that a connected member lacks, up to SnapshotBytes. If a member needs more, it gets another
-// snapshot. [Node.Hurried] prevents that: the sender of a snapshot ignores its rate limit before the
-// log grows too much.
+// in raft, at StateSnapshot). A hold keeps these entries.
 //
 // The receiver stores the file durably before it calls Step with the MsgSnap. The drive loop then
 // restarts the WAL at the position of the snapshot, hands the snapshot to the apply loop, and
@@ -217,9 +242,11 @@
 //
 // # Goroutines and locks
 //
-// The caller runs Run in a goroutine. The package starts no others. inbox.mu guards the input of
-// the drive loop, and outbox.mu the batches for the apply loop. Both are held only briefly, and
-// never while functions of other packages are called.
+// The caller runs Run in a goroutine. Run starts one that deletes held segments, and waits for its
+// end. It starts another for each read of entries, at most maxSpanReads at once, and does not wait for these.
+//
+// inbox.mu guards the input of the drive loop, and outbox.mu the batches for the apply loop. Both are
+// held only briefly, and never while functions of other packages are called.
 //
 // The package reads no clock and starts no timer. Time passes only by [Node.Tick], so tests can run
 // in virtual time.

@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 )
@@ -35,11 +34,7 @@ type loopState struct {
 	reads       reads
 	handed      uint64 // index of the last entry handed to the apply loop
 	handedTerm  uint64 // term of that entry
-	// silent contains the members from which the leader had not heard lately at the last call of compact, with the
-	// value of ticks at the first such call. raft forgets regularly whom it has heard from. So only a member that is
-	// silent twice is down.
-	silent      map[uint64]int
-	ticks       int // since the start
+	released    uint64 // index up to which Compact has released the WAL
 	lastAck     lastAck
 	behind      behind
 	vacancy     vacancy
@@ -96,11 +91,12 @@ func (n *Node) turn() error {
 	}
 	if w.tick {
 		n.loop.blocked = false
-		n.loop.ticks++
+		n.tickHolds()
 		n.loop.vacancy.ticks = max(0, n.loop.vacancy.ticks-1)
 		n.requeueDeferred()
 		n.tick()
 	}
+	n.readAhead()
 	n.sendAnswers()
 	n.askReads(w.reads, w.tick)
 	n.propose(props, w.tick)
@@ -123,6 +119,10 @@ func isSnapshot(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgSnap }
 // queue.
 func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 	for _, m := range msgs {
+		n.holds.hear(m.GetFrom())
+		if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= n.loop.term {
+			n.holds.follow(m.GetIndex(), n.mem.floor.Index)
+		}
 		if m.GetType() == raftpb.MsgProp {
 			props = append(props, received(m)...)
 			continue
@@ -208,50 +208,6 @@ func (n *Node) applyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 	cs := n.rn.ApplyConfChange(cc)
 	n.setConf(cs, now.restored)
 	return cs, nil
-}
-
-// compact does the part of Compact that belongs to the drive loop. It returns the index up to which
-// the WAL can be released, or 0 if there is nothing to release.
-func (n *Node) compact(index, catchUpBytes uint64) uint64 {
-	cfg := n.cfg
-	cfg.CatchUpBytes = min(cfg.CatchUpBytes, catchUpBytes)
-	index = n.mem.catchUp(min(index, n.loop.applied), cfg)
-	if index == 0 {
-		return 0
-	}
-	hurried := false
-	if n.role.Load().state == raft.StateLeader {
-		silent, patience := map[uint64]int{}, 0
-		if catchUpBytes < n.cfg.CatchUpBytes { // these calls follow each other faster than a slow member answers
-			patience = n.cfg.ElectionTicks
-		}
-		n.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			since, twice := n.loop.silent[id]
-			if !twice {
-				since = n.loop.ticks
-			}
-			if !pr.RecentActive {
-				silent[id] = since
-			}
-			down := !pr.RecentActive && twice && n.loop.ticks-since >= patience
-			needed := pr.Match
-			if pr.State == tracker.StateSnapshot {
-				needed = pr.PendingSnapshot
-				hurried = hurried || n.mem.sizes.after(needed) > n.cfg.SnapshotBytes/4
-			} else if n.cfg.CatchUpEntries == 0 || down {
-				return
-			}
-			if n.mem.keeps(needed, n.cfg.SnapshotBytes) {
-				index = min(index, needed)
-			}
-		})
-		n.loop.silent = silent
-	}
-	n.hurried.Store(hurried)
-	if err := n.mem.Compact(index); err != nil {
-		return 0 // already compacted past this index
-	}
-	return index
 }
 
 // flushCommit writes a commit index that is not in the WAL yet, when Run ends without an error. So

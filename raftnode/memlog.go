@@ -7,13 +7,18 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/wal"
 )
 
-// memlog holds recent entries in memory, where raft reads them. All of them are also in the WAL.
-// Only the drive loop uses it.
+// memlog is the log that raft reads. The entries after base are in memory, and also in the WAL. Those
+// between floor and base are only on disk, unless they were read ahead. Only the drive loop uses it.
 type memlog struct {
 	*raft.MemoryStorage
-	sizes    sizes
+	floor    wal.Position // before the first entry
+	disk     *wal.Log
+	ahead    chunks
+	sizes    sizes // of the entries in memory
 	start    Start
 	snapshot func() (*raftpb.Snapshot, error)
 	logger   *zap.Logger
@@ -24,7 +29,7 @@ func newMemlog(c Config) (*memlog, error) {
 	if s.ConfState == nil {
 		s.ConfState = &raftpb.ConfState{}
 	}
-	l := &memlog{MemoryStorage: raft.NewMemoryStorage(), snapshot: c.Snapshot, logger: c.Logger}
+	l := &memlog{MemoryStorage: raft.NewMemoryStorage(), disk: c.Log, snapshot: c.Snapshot, logger: c.Logger}
 	l.sizes.reset(s.Index)
 	if s.Index > 0 {
 		index, term := s.Index, s.Term
@@ -46,12 +51,53 @@ func newMemlog(c Config) (*memlog, error) {
 	}
 	s.Entries = nil
 	l.start = s
-	if cut := l.catchUp(s.Applied, c); cut > s.Index {
-		if err := l.Compact(cut); err != nil {
-			return nil, err
+	cut := max(l.catchUp(s.Applied, c), s.Index)
+	if !c.HoldWhileDown {
+		l.trim(cut, cut)
+		return l, nil
+	}
+	if first, _ := c.Log.Finished(); first > 0 && first <= s.Index { // which entries are needed is not known yet
+		span, _ := c.Log.SpanAt(first)
+		if l.floor = (wal.Position{Index: first - 1, Term: span.Prior}); span.Prior == 0 {
+			l.floor = wal.Position{Index: first, Term: span.Term}
 		}
 	}
+	l.trim(l.floor.Index, cut)
 	return l, nil
+}
+
+// base returns the index before the first entry in memory.
+func (l *memlog) base() uint64 {
+	first, _ := l.MemoryStorage.FirstIndex() // never fails
+	return first - 1
+}
+
+// FirstIndex returns the index of the first entry, which may be on disk.
+func (l *memlog) FirstIndex() (uint64, error) { return l.floor.Index + 1, nil }
+
+// Term returns the term of an entry. It does not read the disk.
+func (l *memlog) Term(index uint64) (uint64, error) {
+	if index == l.floor.Index {
+		return l.floor.Term, nil
+	}
+	term, err := l.MemoryStorage.Term(index)
+	if err == raft.ErrCompacted && index > l.floor.Index {
+		if span, found := l.disk.SpanAt(index); found {
+			return span.Term, nil
+		}
+	}
+	return term, err
+}
+
+// Entries returns the entries from lo to before hi, up to maxSize bytes. It returns no entries and no error if the
+// first one is only on disk. raft then sends an empty message or none, and tries again after the next answer. It
+// asks for such entries only to send them, since they are applied.
+func (l *memlog) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
+	ents, err := l.MemoryStorage.Entries(lo, hi, maxSize)
+	if err == raft.ErrCompacted && lo > l.floor.Index {
+		return l.ahead.entries(lo, hi, maxSize), nil
+	}
+	return ents, err
 }
 
 // Append adds entries. They replace the entries from the first new index on.
@@ -62,21 +108,35 @@ func (l *memlog) Append(ents []*raftpb.Entry) error {
 
 // ApplySnapshot removes all entries. The log then continues after the snapshot.
 func (l *memlog) ApplySnapshot(s *raftpb.Snapshot) error {
-	l.sizes.reset(s.GetMetadata().GetIndex())
+	l.floor = wal.Position{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
+	l.sizes.reset(l.floor.Index)
 	return l.MemoryStorage.ApplySnapshot(s)
 }
 
-// Compact removes the entries up to an index.
-func (l *memlog) Compact(index uint64) error {
-	l.sizes.drop(index)
-	return l.MemoryStorage.Compact(index)
+// trim gives up the entries up to floor, and removes those up to cut from memory if they can be read from
+// disk. The segment that is being written is never read, because its writes bypass the page cache.
+func (l *memlog) trim(floor, cut uint64) {
+	if floor > l.floor.Index {
+		term, _ := l.Term(floor) // it is an applied entry
+		l.floor = wal.Position{Index: floor, Term: term}
+	}
+	base := l.floor.Index
+	if base < cut {
+		if first, last := l.disk.Finished(); first <= max(base, l.base())+1 {
+			base = max(base, min(cut, last))
+		}
+	}
+	if base > l.base() {
+		l.sizes.drop(base)
+		_ = l.Compact(base) // fails only if these entries are gone
+	}
 }
 
 // catchUp returns the index up to which entries can be removed, or 0 if there is nothing to remove.
 // durable is the position of the data file. The entries that Config keeps for slow members remain.
 func (l *memlog) catchUp(durable uint64, c Config) uint64 {
-	first, err := l.FirstIndex()
-	if err != nil || durable < first {
+	first := l.base() + 1
+	if durable < first {
 		return 0
 	}
 	if durable-first >= c.CatchUpEntries {
@@ -98,13 +158,6 @@ func (l *memlog) catchUp(durable uint64, c Config) uint64 {
 		kept++
 	}
 	return durable - kept
-}
-
-// keeps reports whether the log still has all entries after index, and they have at most the given
-// size.
-func (l *memlog) keeps(index, bytes uint64) bool {
-	first, err := l.FirstIndex()
-	return err == nil && index+1 >= first && l.sizes.after(index) <= bytes
 }
 
 // InitialState returns the state at the start. raft.NewRawNode calls it once.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
@@ -24,16 +25,20 @@ type Node struct {
 	cfg    Config
 	rn     *raft.RawNode // used by the drive loop only
 	mem    *memlog       // used by the drive loop only
+	holds  holds         // used by the drive loop only
 	inbox  *inbox
 	outbox *outbox
 	ran    atomic.Bool
-	done   chan struct{} // closed when Run has ended
+	review chan struct{} // holds a token while reviewHolds has work
+	done   chan struct{} // closed when the drive loop has ended
 
 	role    atomic.Pointer[role] // written by the drive loop
 	conf    atomic.Pointer[conf] // written by the drive loop
 	commit  atomic.Uint64        // written by the drive loop
 	applied atomic.Uint64        // written by Applied
 	hurried atomic.Bool          // written by the drive loop
+
+	followers atomic.Pointer[[]Follower] // written by the drive loop
 
 	loop loopState
 }
@@ -72,8 +77,10 @@ func New(cfg Config) (*Node, error) {
 		mem:    mem,
 		inbox:  newInbox(cfg.MaxQueueBytes, cfg.MaxInboxBytes),
 		outbox: newOutbox(),
+		review: make(chan struct{}, 1),
 		done:   make(chan struct{}),
 	}
+	n.holds = holds{cfg: &n.cfg, log: cfg.Log, shared: hold{need: mem.floor.Index}}
 	if n.rn, err = newRawNode(cfg, mem); err != nil {
 		return nil, err
 	}
@@ -130,6 +137,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if n.ran.Swap(true) {
 		return ErrStopped
 	}
+	var reviewer sync.WaitGroup
+	reviewer.Go(n.reviewHolds)
+	defer reviewer.Wait()
 	defer n.outbox.close()
 	defer close(n.done)
 	defer n.inbox.close()
@@ -241,8 +251,8 @@ func (n *Node) ReportSnapshot(id uint64, ok bool) {
 	_ = n.inbox.call(func() { n.rn.ReportSnapshot(id, status) })
 }
 
-// Hurried reports whether a snapshot that is being sent must arrive soon: a quarter of the entries that
-// Compact keeps for it, by size, have been added to the log meanwhile.
+// Hurried reports whether a snapshot that is being sent should arrive soon: the entries that were written meanwhile
+// have a quarter of Config.SnapshotBytes, or of the room on the disk.
 func (n *Node) Hurried() bool { return n.hurried.Load() }
 
 // ApplyConf makes raft use the configuration after cc, a committed change of members, and returns
@@ -258,28 +268,6 @@ func (n *Node) ApplyConf(cc raftpb.ConfChangeI) (*raftpb.ConfState, error) {
 		return nil, e
 	}
 	return cs, err
-}
-
-// Compact removes entries that are no longer needed, from memory and from the WAL. index is the
-// durable position of the data file. Two kinds of entries before it remain: those for members that are
-// down, within Config.CatchUpEntries and CatchUpBytes, and those for members that are catching up or
-// receive a snapshot, within SnapshotBytes. Compact waits for the drive loop and deletes files. An error
-// of the WAL also ends Run.
-func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg.CatchUpBytes) }
-
-// CompactWithin is Compact for a nearly full disk. It keeps at most catchUpBytes for members that are down.
-func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
-	var release uint64
-	if err := n.wait(context.Background(), func() { release = n.compact(index, catchUpBytes) }); err != nil {
-		return err
-	}
-	if release == 0 {
-		return nil
-	}
-	if err := n.cfg.Log.Release(release); err != nil {
-		return fmt.Errorf("raftnode: %w", err)
-	}
-	return nil
 }
 
 // Status returns the status of the member. It does not wait.

@@ -37,7 +37,10 @@ func (n *Node) serve(rd raft.Ready) error {
 		case raftpb.MsgReadIndex:
 			n.addTerm(m)
 			early = append(early, m)
-		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
+		case raftpb.MsgHeartbeat:
+			m.Index = new(n.holds.shared.need) // raft does not use this field of heartbeats
+			early = append(early, m)
+		case raftpb.MsgApp, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
 			early = append(early, m)
 		case raftpb.MsgPreVote, raftpb.MsgVote:
 			if len(m.GetContext()) > 0 { // raft's mark of a transfer
@@ -155,6 +158,7 @@ func (n *Node) storeSnapshot(s *raftpb.Snapshot) error {
 	if err := n.mem.ApplySnapshot(s); err != nil {
 		return fmt.Errorf("raftnode: log in memory: %w", err)
 	}
+	n.holds.shared.need = meta.GetIndex()
 	n.loop.applied = max(n.loop.applied, meta.GetIndex())
 	n.loop.handed = max(n.loop.handed, meta.GetIndex())
 	n.setConf(meta.GetConfState(), meta.GetIndex())

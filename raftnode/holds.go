@@ -1,0 +1,207 @@
+package raftnode
+
+import (
+	"math"
+
+	"go.etcd.io/raft/v3/tracker"
+	"go.uber.org/zap"
+)
+
+// HoldEnd is the reason why entries that a member needs were not kept. Its text completes the sentence "It needs a
+// snapshot because".
+type HoldEnd string
+
+// The reasons for the end of a hold.
+const (
+	EndCost       HoldEnd = "the entries that it lacks are larger than a snapshot"
+	EndDisk       HoldEnd = "the disk has no room for the entries that it lacks"
+	EndUnreadable HoldEnd = "the entries that it lacks cannot be read from the disk"
+	EndSetting    HoldEnd = "it lacks more entries than --snapshot-catchup-entries keeps"
+	EndReleased   HoldEnd = "the leader does not have the entries that it lacks"
+)
+
+// hold keeps the entries after an index. It has ended if that index is below the floor.
+type hold struct {
+	need     uint64  // the index
+	heard    int     // tick of the member's last message
+	snapshot bool    // the member is receiving a snapshot
+	backlog  int64   // bytes that were written during its snapshot; 0 when it has caught up
+	reported bool    // its catch-up from disk was logged
+	ended    HoldEnd // why the last hold ended; "" when the member has caught up
+}
+
+// ledger is the part of the WAL that measures holds.
+type ledger interface {
+	BytesAfter(index uint64) int64
+	BytesToHold(index, from uint64) int64
+}
+
+// holds decides which applied entries a member keeps for others. The package comment has the rule. Only the drive loop
+// uses it.
+type holds struct {
+	cfg *Config
+	log ledger
+
+	ticks   int              // since the start
+	term    uint64           // in which this member has led last
+	members map[uint64]*hold // of the other members, in that term
+	// shared is the oldest hold of the leader. The leader announces it, and each follower has it as its only hold.
+	shared hold
+}
+
+// budget is what the holds may use at one moment.
+type budget struct {
+	floor uint64 // the entries up to this index are gone
+	cut   uint64 // the entries after this index stay without a hold
+	held  int64  // bytes that held segments take
+	disk  int64  // bytes that held segments may take
+	data  int64  // bytes of a snapshot
+}
+
+// hear records a message of another member.
+func (h *holds) hear(id uint64) {
+	if m := h.members[id]; m != nil {
+		m.heard = h.ticks
+	}
+}
+
+// follow takes over the hold that a leader has announced. Leaders of release 0.3 and earlier announce 0.
+func (h *holds) follow(need, floor uint64) {
+	switch {
+	case need == 0:
+		h.shared.need = math.MaxUint64
+	case need >= floor || h.shared.need >= floor: // a hold that has ended here does not begin again
+		h.shared.need = max(need, floor)
+	}
+}
+
+// observe updates the holds of a leader from the progress of the other members.
+func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress) {
+	first := uint64(0) // a member that is added has no entries
+	if term != h.term {
+		h.term, h.members, first = term, map[uint64]*hold{}, floor // until a member answers, it may need everything
+	}
+	for id := range h.members {
+		if _, ok := progress[id]; !ok {
+			delete(h.members, id)
+		}
+	}
+	h.shared.need = math.MaxUint64
+	for id, pr := range progress {
+		m := h.members[id]
+		if m == nil {
+			m = &hold{need: first, heard: h.ticks}
+			h.members[id] = m
+		}
+		m.need, m.snapshot = max(m.need, pr.Match, pr.PendingSnapshot), pr.State == tracker.StateSnapshot
+		if pr.State == tracker.StateProbe && pr.Next <= floor && m.need >= floor { // or its snapshot has failed
+			m.need = pr.Next - 1
+			if m.ended == "" {
+				m.ended = EndReleased
+			}
+		}
+		if m.need >= floor {
+			h.shared.need = min(h.shared.need, m.need)
+		}
+	}
+}
+
+// down reports whether a member has been silent for two election timeouts, or for one if the log must be short.
+func (h *holds) down(m *hold) bool {
+	limit := h.cfg.ElectionTicks
+	if h.cfg.HoldWhileDown {
+		limit *= 2
+	}
+	return !m.snapshot && h.ticks-m.heard > limit
+}
+
+// lead returns the new floor of a leader, and whether a snapshot must hurry.
+func (h *holds) lead(b budget) (floor uint64, hurried bool) {
+	floor = b.cut
+	ends := map[uint64]HoldEnd{}
+	for id, m := range h.members {
+		if m.need >= b.cut && !m.snapshot {
+			m.backlog, m.reported, m.ended = 0, false, ""
+		}
+		if m.need < b.floor {
+			continue
+		}
+		if m.snapshot {
+			m.backlog = h.log.BytesAfter(m.need)
+			hurried = hurried || m.backlog > min(int64(h.cfg.SnapshotBytes), max(b.disk, int64(h.cfg.CatchUpBytes)))/4
+		}
+		if ends[id] = h.judge(m, b); ends[id] == "" {
+			floor = min(floor, m.need)
+		}
+	}
+	for id, why := range ends {
+		if m := h.members[id]; m.need < floor { // otherwise an older hold keeps its entries
+			h.end(id, m, why, nil)
+		}
+	}
+	return floor, hurried
+}
+
+// judge returns the reason to end the hold of a member, or "".
+func (h *holds) judge(m *hold, b budget) HoldEnd {
+	down, cost, worth := h.down(m), h.log.BytesAfter(m.need), b.data
+	if !down {
+		worth = max(worth, int64(h.cfg.SnapshotBytes))
+	}
+	switch {
+	case !m.snapshot && (h.cfg.CatchUpEntries == 0 || down && !h.cfg.HoldWhileDown):
+		return EndSetting
+	case h.exceedsDisk(m, b) && (down || cost-h.log.BytesAfter(b.cut) > int64(h.cfg.CatchUpBytes)):
+		return EndDisk
+	case cost > m.backlog+worth:
+		return EndCost
+	}
+	return ""
+}
+
+func (h *holds) exceedsDisk(m *hold, b budget) bool { return h.log.BytesToHold(b.cut, m.need) > b.disk }
+
+// mirror returns the new floor of a member that does not lead.
+func (h *holds) mirror(b budget) (floor uint64) {
+	m := &h.shared
+	if m.need < b.floor || m.need >= b.cut || h.cfg.CatchUpEntries == 0 {
+		return b.cut
+	}
+	if !h.exceedsDisk(m, b) {
+		return m.need
+	}
+	if b.held > 0 {
+		h.cfg.Logger.Warn("the disk has no room for the entries that the leader holds for another member; "+
+			"if this member becomes the leader, it sends a snapshot", zap.Int64("held-bytes", b.held))
+	}
+	return b.cut
+}
+
+// serve logs that a member gets entries from disk, once for each catch-up.
+func (h *holds) serve(id uint64) {
+	if m := h.members[id]; m != nil && !m.reported && h.ticks-m.heard <= 1 {
+		m.reported = true
+		h.cfg.Logger.Info("sending entries from disk to a member that is behind",
+			zap.String("member", hex(id)), zap.Int64("lacking-bytes", h.log.BytesAfter(m.need)))
+	}
+}
+
+// lose ends the holds that need entries between two floors, which cannot be read.
+func (h *holds) lose(old, floor uint64, err error) {
+	for id, m := range h.members {
+		if old <= m.need && m.need < floor {
+			h.end(id, m, EndUnreadable, err)
+		}
+	}
+}
+
+// end records why the entries of a hold are gone.
+func (h *holds) end(id uint64, m *hold, why HoldEnd, err error) {
+	level := zap.WarnLevel
+	if why == EndSetting {
+		level = zap.InfoLevel
+	}
+	m.ended = why
+	h.cfg.Logger.Log(level, "stopped holding entries for a member; it needs a snapshot because "+string(why),
+		zap.String("member", hex(id)), zap.Int64("lacking-bytes", h.log.BytesAfter(m.need)), zap.Error(err))
+}
