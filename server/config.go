@@ -51,6 +51,7 @@ type Config struct {
 
 	SnapshotCount  uint64 // applied entries between two releases of the WAL; 0 = 10000
 	CatchUpEntries uint64 // applied entries kept for slow members; 0 = 5000
+	HoldWhileDown  bool   // hold entries for members that are down even if CatchUpEntries is below its default
 	SnapshotRate   int64  // bytes per second of the data files sent to other members, together; 0 = no limit
 
 	QuotaBytes      int64 // maximum size of live data in the data file; 0 = 2 GiB, negative = none
@@ -166,7 +167,7 @@ func (c Config) withDefaults() Config {
 	c.Tick = or(c.Tick, 100*time.Millisecond)
 	c.ElectionTicks = or(c.ElectionTicks, 10)
 	c.SnapshotCount = or(c.SnapshotCount, 10_000)
-	c.CatchUpEntries = or(c.CatchUpEntries, 5_000)
+	c.CatchUpEntries = or(c.CatchUpEntries, defaultCatchUp)
 	c.QuotaBytes = or(c.QuotaBytes, 2<<30)
 	c.MaxRequestBytes = or(c.MaxRequestBytes, 1536<<10)
 	c.MaxLearners = or(c.MaxLearners, 1)

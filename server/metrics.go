@@ -127,6 +127,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.add(alarmsCollector{n})
 	r.add(versionCollector{n})
 	n.registerQueues(r)
+	n.registerHolds(r)
 	n.registerHealth(r)
 	registerProcess(r)
 	registerUnused(r)

@@ -54,6 +54,8 @@ func (m spaceMember) ReleaseWAL(keep int64) error {
 	return proposeErr(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
 }
 
+func (m spaceMember) FreeHeld(bytes int64) error { return m.n.raft.FreeHeld(bytes) }
+
 func (m spaceMember) WALFree() (int64, error) { return m.n.cfg.FS.Free(m.n.cfg.dir().WALDir()) }
 
 // defragmenter gives a Node its method Defragment.
@@ -61,7 +63,7 @@ type defragmenter struct{ defrag *space.Defragmenter }
 
 func (n *Node) newDefragmenter() *defragmenter {
 	return &defragmenter{space.NewDefragmenter(space.DefragOptions{
-		File: func() space.File { return n.data.File() }, AtStart: n.cfg.StartDefrag, Ending: n.ending,
+		File: func() space.File { return roomyFile{n.data.File(), n} }, AtStart: n.cfg.StartDefrag, Ending: n.ending,
 		Inflight: n.metrics.disk.defragInflight, Took: n.metrics.disk.defrag, Logger: n.lg,
 	})}
 }

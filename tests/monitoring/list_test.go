@@ -150,6 +150,8 @@ coordd_data_file_lag_entries gauge
 coordd_disk_hangs gauge
 coordd_stands_aside gauge
 coordd_lock_waiting_calls gauge
+coordd_follower_behind_bytes gauge To,source
+coordd_wal_held_bytes gauge
 coordd_format_level gauge
 coordd_idempotency_keys gauge
 coordd_write_slots gauge

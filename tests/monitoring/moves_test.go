@@ -41,6 +41,8 @@ var still = map[string]string{
 	"coordd_client_calls_refused_total":                     "see TestClientCalls in package server/rpc",
 	"coordd_disk_hangs":                                     "see TestHangingDisk in package server",
 	"coordd_stands_aside":                                   "see TestAnswersAside in package server",
+	"coordd_follower_behind_bytes":                          "see TestMemberCatchesUpFromHeldSegments in package server",
+	"coordd_wal_held_bytes":                                 "see TestMemberCatchesUpFromHeldSegments in package server",
 	"coordd_peer_queue_bytes":                               "needs a slow network; see TestQueue in package peer",
 	"coordd_proposals_queued":                               "needs many writes without a leader; see TestQueueMetrics in package server",
 	"coordd_proposals_queued_bytes":                         "needs many writes without a leader; see TestQueueMetrics in package server",

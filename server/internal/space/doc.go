@@ -24,8 +24,9 @@
 // On a nearly full disk, the member also releases the WAL early and trims the data file (package backend). It
 // defragments the file as soon as the copy fits. Without holes in the file system, only that returns free pages.
 //
-// Three other parts leave the reserve alone. The WAL makes smaller segments on a nearly full disk, the committer
-// divides large removals, and copies of the data file are made only if vfs.CheckSpace allows them.
+// Four other parts leave the reserve alone. The WAL makes smaller segments on a nearly full disk, the committer
+// divides large removals, and copies of the data file are made only if vfs.CheckSpace allows them. WAL segments
+// are held for other members only within [Reserve.Spare].
 //
 // # Goroutines and locks
 //

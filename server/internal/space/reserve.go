@@ -30,6 +30,8 @@ type Member interface {
 	WaitCompacted(ctx context.Context) error
 	// ReleaseWAL releases the entries that are in the data file, but keeps some bytes for members that are down.
 	ReleaseWAL(keep int64) error
+	// FreeHeld deletes WAL segments that are held for other members, of at least the given size if there are enough.
+	FreeHeld(bytes int64) error
 	// WALFree returns the free space of the disk with the WAL, in bytes.
 	WALFree() (int64, error)
 }
@@ -160,6 +162,9 @@ func (r *Reserve) settle(ctx context.Context) (usage, error) {
 // reclaim measures the usage. On a nearly full disk, it first frees the space that the WAL and the data file do
 // not need.
 func (r *Reserve) reclaim(ctx context.Context) (usage, error) {
+	if spare := r.Spare(); spare < 0 { // before the measurement, or held segments could raise the alarm
+		_ = r.member.FreeHeld(-spare) // the measurement shows what has remained
+	}
 	u := r.measure()
 	if u.walFree < tightWAL/catchUpFraction { // entries that change nothing cause no commit by themselves
 		if err := r.member.Flush(ctx); err != nil {
@@ -217,6 +222,16 @@ func newRefusal(req request, d demand, u usage) error {
 		"coordd: %s needs %d KB until the next compaction, but the disk can spare %d KB: compact the history and, if that is not enough, %s, "+
 			"or make room on the disk, at least %d MB",
 		what, (d.tombstones+1023)>>10, u.maxTombstones()>>10, next, vfs.Megabytes(2*u.voters*d.tombstones+u.floor()-u.usable()))}
+}
+
+// Spare returns the bytes by which the WAL segments that are held for other members may grow. It is negative if they
+// must shrink.
+func (r *Reserve) Spare() int64 {
+	free, err := r.member.WALFree()
+	if err != nil {
+		return unknown
+	}
+	return free - r.last.Load().reserve() - holdMargin
 }
 
 // Disk returns the free and the whole space of the disk at the last measurement, or zeros if they are unknown.

@@ -18,6 +18,8 @@ const (
 	// divided by catchUpFraction for members that are down.
 	tightWAL        = 64 << 20
 	catchUpFraction = 4
+	// holdMargin is the free space above the reserve that held segments leave to the writes between two measurements.
+	holdMargin = 2 * tightWAL
 )
 
 // usage is one measurement of the disks and the data file, in bytes.

@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/replica"
+)
+
+// defaultCatchUp is the default of Config.CatchUpEntries.
+const defaultCatchUp = 5_000
+
+// holdsWhileDown reports whether entries are held for members that are down. An operator who has lowered
+// CatchUpEntries wants a short log, for example to test snapshots.
+func (c Config) holdsWhileDown() bool {
+	return c.HoldWhileDown || c.CatchUpEntries >= defaultCatchUp && c.CatchUpEntries != raftnode.NoCatchUp
+}
+
+// dataBytes returns the size of the live data.
+func (n *Node) dataBytes() int64 {
+	_, inUse := n.data.File().Size()
+	return inUse
+}
+
+// makeRoom deletes held WAL segments if a copy of the data fits into dir only without them. Such a copy must not fail
+// because another member is down.
+func (n *Node) makeRoom(dir string, size int64) {
+	held := n.store.Log.HeldBytes()
+	if held == 0 || !vfs.SameFileSystem(dir, n.cfg.dir().WALDir()) {
+		return
+	}
+	free, err := n.cfg.FS.Free(n.cfg.dir().WALDir())
+	if lack := size + vfs.Reserve(size) - free; err == nil && lack > 0 && lack <= held {
+		_ = n.raft.FreeHeld(lack) // the caller reports a lack of space
+	}
+}
+
+// roomyFile is a data file that makes room for its defragmentation.
+type roomyFile struct {
+	replica.File
+	n *Node
+}
+
+// Defragment implements space.File.
+func (f roomyFile) Defragment(ctx context.Context) error {
+	_, inUse := f.Size()
+	f.n.makeRoom(filepath.Dir(f.Path()), inUse)
+	return f.File.Defragment(ctx)
+}
+
+// registerHolds registers the metrics of members that catch up.
+func (n *Node) registerHolds(r *registry) {
+	r.add(followerLag{n.raft})
+	r.gaugeFunc("coordd_wal_held_bytes", "Size of the WAL segments that are kept only for other members.",
+		func() float64 { return float64(n.store.Log.HeldBytes()) })
+}
+
+// followerLag collects how far the other members are behind a leader.
+type followerLag struct{ raft *raftnode.Node }
+
+func followerLagDesc() *prometheus.Desc {
+	return prometheus.NewDesc("coordd_follower_behind_bytes",
+		"Size of the entries that another member lacks, by their source: memory, disk or snapshot. Only the leader has it.",
+		[]string{"To", "source"}, nil)
+}
+
+// Describe implements prometheus.Collector.
+func (c followerLag) Describe(out chan<- *prometheus.Desc) { out <- followerLagDesc() }
+
+// Collect implements prometheus.Collector.
+func (c followerLag) Collect(out chan<- prometheus.Metric) {
+	for _, f := range c.raft.Followers() {
+		out <- prometheus.MustNewConstMetric(followerLagDesc(), prometheus.GaugeValue, float64(f.BehindBytes),
+			member.ID(f.ID).String(), string(f.Source))
+	}
+}
