@@ -113,6 +113,10 @@
 // leader and a minority causes no election. A living leader behind a firewall contradicts nothing that its successor
 // does with leases.
 //
+// A third drill, [CatchUp], lets one member at a time miss writes. It must get entries from disk and no snapshot, also
+// after a restart of all others or a change of the leader. If the entries outgrow the data, if the disks fill up, or if
+// a held segment is damaged or hangs, one snapshot must be enough. No segment stays held without need.
+//
 // [Rare] counts the combinations that these checks depend on.
 //
 // # What a seed determines

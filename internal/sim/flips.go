@@ -135,6 +135,9 @@ func readWAL(fs *vfs.Mem, dir string) (*written, error) {
 	}
 	slices.Sort(names)
 	for _, name := range names {
+		if strings.Contains(name, "held") { // not a part of the WAL, see CatchUp
+			continue
+		}
 		data, err := readFile(fs, filepath.Join(dir, name))
 		if err != nil {
 			return nil, err

@@ -84,6 +84,7 @@ type shape struct {
 	members       int
 	snapshotCount uint64
 	catchUp       uint64
+	holds         bool          // entries are held for members that are down
 	segment       int64         // size of a WAL segment in bytes
 	batch         time.Duration // longest age of applied changes that are not in the data file
 	slowDisk      time.Duration // longest duration of an fsync; 0 means none

@@ -3,6 +3,8 @@ package sim
 import (
 	"fmt"
 	"strings"
+
+	"github.com/coordd/coordd/raftnode"
 )
 
 // combination is a rare state that runs must reach, or their checks prove nothing about it.
@@ -26,6 +28,12 @@ const (
 	renewedAfterElection
 	killedBelowTheLevel
 	indexLoaded
+	entriesFromDisk
+	heldAcrossRestart
+	leaderChangedInCatchUp
+	holdTooCostly
+	holdWithoutRoom
+	holdUnreadable
 	combinations // their number
 )
 
@@ -47,6 +55,13 @@ var combinationNames = [combinations]string{
 	writeRepeated:        "write that is answered twice",
 	outcomeDropped:       "write whose outcome was dropped",
 	indexLoaded:          "start from a saved index",
+
+	entriesFromDisk:        "member gets entries from disk",
+	heldAcrossRestart:      "held segments outlast a restart",
+	leaderChangedInCatchUp: "leader changes during a catch-up",
+	holdTooCostly:          "hold ends at the cost of a snapshot",
+	holdWithoutRoom:        "hold ends on a full disk",
+	holdUnreadable:         "hold ends at a damaged or hanging segment",
 }
 
 // Rare counts how often each rare combination was reached.
@@ -84,6 +99,14 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(quickElection)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
+	case message == "sending entries from disk to a member that is behind":
+		m.c.reached(entriesFromDisk)
+	case strings.HasSuffix(message, string(raftnode.EndCost)):
+		m.c.reached(holdTooCostly)
+	case strings.HasSuffix(message, string(raftnode.EndDisk)):
+		m.c.reached(holdWithoutRoom)
+	case strings.HasSuffix(message, string(raftnode.EndUnreadable)):
+		m.c.reached(holdUnreadable)
 	case message == "this member stands aside":
 		m.c.reached(stoodAside)
 	case strings.HasPrefix(message, "this member lacks entries that it has acknowledged"):

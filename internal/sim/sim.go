@@ -150,6 +150,7 @@ func Run(o Options) (*Result, error) {
 		o.Length = 30 * time.Second
 	}
 	shape := newShape(rng, o.Members)
+	shape.holds = o.Seed%3 == 0
 	plan := o.Plan
 	if plan == nil {
 		plan = Plan(rng, shape.members, o.Length)

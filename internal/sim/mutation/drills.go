@@ -4,7 +4,7 @@ package mutation
 // election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
 	const decide, rivals, copies = "internal/standing/decide.go", "internal/standing/rivals.go", "internal/standing/copies.go"
-	return []Mutation{
+	return append([]Mutation{
 		{"drill-apply-a-change-over-a-newer-snapshot", "raftnode/loop.go",
 			"	if n.overtaken(now) {\n",
 			"	if n.overtaken(now) && n.loop.sole {\n"},
@@ -62,5 +62,5 @@ func drillMutations() []Mutation {
 		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
-	}
+	}, holdMutations()...)
 }

@@ -1,0 +1,32 @@
+package mutation
+
+// holdMutations returns bugs in the way in which a member catches up. The drills must find each of them.
+func holdMutations() []Mutation {
+	const holds = "raftnode/holds.go"
+	return []Mutation{
+		{"drill-hold-snapshot-instead-of-waiting", "raftnode/memlog.go",
+			"	if err == raft.ErrCompacted && lo > l.floor.Index {\n",
+			"	if err == raft.ErrCompacted && lo > l.floor.Index && l.ahead.entries(lo, hi, maxSize) != nil {\n"},
+		{"drill-hold-only-on-the-leader", "raftnode/ready.go",
+			"m.Index = new(n.holds.shared.need)",
+			"m.Index = new(n.commit.Load())"},
+		{"drill-hold-forgotten-by-a-new-leader", holds,
+			"map[uint64]*hold{}, floor //",
+			"map[uint64]*hold{}, 0 //"},
+		{"drill-hold-nothing-during-a-snapshot", holds,
+			"max(m.need, pr.Match, pr.PendingSnapshot)",
+			"max(m.need, pr.Match)"},
+		{"drill-hold-at-any-cost", holds,
+			"	case cost > m.backlog+worth:\n",
+			"	case cost > m.backlog+worth && !down:\n"},
+		{"drill-hold-on-a-full-disk", holds,
+			"m.need) > b.disk }",
+			"m.need) > max(b.disk, b.data) }"},
+		{"drill-hold-read-damage-again-and-again", "raftnode/readahead.go",
+			"false; err != nil {\n",
+			"false; err != nil && ents != nil {\n"},
+		{"drill-hold-send-damaged-entries", "wal/scan.go",
+			" || chainCRC(chain, body) != r.bodyCRC {",
+			" {"},
+	}
+}
