@@ -115,8 +115,8 @@ func (h *holds) down(m *hold) bool {
 	return !m.snapshot && h.ticks-m.heard > limit
 }
 
-// lead returns the new floor of a leader, and whether a snapshot must hurry.
-func (h *holds) lead(b budget) (floor uint64, hurried bool) {
+// lead returns the new floor of a leader.
+func (h *holds) lead(b budget) (floor uint64) {
 	floor = b.cut
 	ends := map[uint64]HoldEnd{}
 	for id, m := range h.members {
@@ -128,7 +128,6 @@ func (h *holds) lead(b budget) (floor uint64, hurried bool) {
 		}
 		if m.snapshot {
 			m.backlog = h.log.BytesAfter(m.need)
-			hurried = hurried || m.backlog > min(int64(h.cfg.SnapshotBytes), max(b.disk, int64(h.cfg.CatchUpBytes)))/4
 		}
 		if ends[id] = h.judge(m, b); ends[id] == "" {
 			floor = min(floor, m.need)
@@ -139,7 +138,7 @@ func (h *holds) lead(b budget) (floor uint64, hurried bool) {
 			h.end(id, m, why, nil)
 		}
 	}
-	return floor, hurried
+	return floor
 }
 
 // judge returns the reason to end the hold of a member, or "".

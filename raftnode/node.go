@@ -32,12 +32,10 @@ type Node struct {
 	review chan struct{} // holds a token while reviewHolds has work
 	done   chan struct{} // closed when the drive loop has ended
 
-	role    atomic.Pointer[role] // written by the drive loop
-	conf    atomic.Pointer[conf] // written by the drive loop
-	commit  atomic.Uint64        // written by the drive loop
-	applied atomic.Uint64        // written by Applied
-	hurried atomic.Bool          // written by the drive loop
-
+	role      atomic.Pointer[role]       // written by the drive loop
+	conf      atomic.Pointer[conf]       // written by the drive loop
+	commit    atomic.Uint64              // written by the drive loop
+	applied   atomic.Uint64              // written by Applied
 	followers atomic.Pointer[[]Follower] // written by the drive loop
 
 	loop loopState
@@ -251,9 +249,10 @@ func (n *Node) ReportSnapshot(id uint64, ok bool) {
 	_ = n.inbox.call(func() { n.rn.ReportSnapshot(id, status) })
 }
 
-// Hurried reports whether a snapshot that is being sent should arrive soon: the entries that were written meanwhile
-// have a quarter of Config.SnapshotBytes, or of the room on the disk.
-func (n *Node) Hurried() bool { return n.hurried.Load() }
+// Hurried returns false.
+//
+// Deprecated: The entries after a snapshot are held on disk, so its sender need not hurry.
+func (n *Node) Hurried() bool { return false }
 
 // ApplyConf makes raft use the configuration after cc, a committed change of members, and returns
 // that configuration. The apply loop calls it before Applied, unless it refuses the change.

@@ -50,14 +50,13 @@ func (n *Node) compact(index, catchUpBytes uint64, b budget) (released, from uin
 	cfg.CatchUpBytes = min(cfg.CatchUpBytes, catchUpBytes)
 	n.loop.released = max(n.loop.released, n.mem.catchUp(min(index, n.loop.applied), cfg))
 	b.floor, b.cut = n.mem.floor.Index, max(n.loop.released, n.mem.base())
-	floor, hurried := uint64(0), false
+	var floor uint64
 	if n.role.Load().state == raft.StateLeader {
 		n.observe()
-		floor, hurried = n.holds.lead(b)
+		floor = n.holds.lead(b)
 	} else {
 		floor = n.holds.mirror(b)
 	}
-	n.hurried.Store(hurried)
 	n.mem.trim(floor, b.cut)
 	return n.loop.released, floor + 1
 }
@@ -85,7 +84,7 @@ func (n *Node) tickHolds() {
 	if n.holds.ticks%n.cfg.ElectionTicks != 0 {
 		return
 	}
-	if n.mem.floor.Index < max(n.loop.released, n.mem.base()) || n.hurried.Load() || n.cfg.Log.HeldBytes() > 0 {
+	if n.mem.floor.Index < max(n.loop.released, n.mem.base()) || n.cfg.Log.HeldBytes() > 0 {
 		select {
 		case n.review <- struct{}{}:
 		default:
