@@ -36,6 +36,9 @@ func (n *Node) backUp(ctx context.Context) error {
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {
 			revision := n.Revision()
 			image, err := n.GuardedSnapshot(ctx)
+			if err == nil {
+				n.makeRoom(n.cfg.Backup.Dir, image.Size())
+			}
 			return image, revision, err
 		},
 	})

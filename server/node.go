@@ -156,7 +156,6 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		pace:   newPacer(cfg.pacer, cfg.SnapshotRate), scrub: n.scrubber,
 	}
 	n.snapshots.pace.leads = func() bool { return n.Leader() == n.id }
-	n.snapshots.pace.hurried = func() bool { return n.raft.Hurried() }
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
 	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
 	n.proposer.advance(appliedTerm{term: store.Machine.Position().Term})

@@ -19,10 +19,9 @@ const burst = 1 << 20
 // pacer sets the speed at which this member sends data files to the others. Each file yields to the WAL. The
 // operator's limit is for all files together.
 type pacer struct {
-	disk    *pace.Pacer
-	limit   *rate.Limiter // nil = none
-	leads   func() bool   // reports whether this member is the leader
-	hurried func() bool   // reports whether Raft needs the file soon, see raftnode.Node.Hurried
+	disk  *pace.Pacer
+	limit *rate.Limiter // nil = none
+	leads func() bool   // reports whether this member is the leader
 }
 
 // newPacer returns a pacer for a number of bytes per second. 0 means no limit.

@@ -27,7 +27,6 @@ var exportedAnyway = map[string]string{
 	"api/errs Error.WireCode": "tests compare every error with the reference",
 	"auth Root":               "tests of several packages need the user root",
 	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
-	"raftnode NoCatchUp":      "tests of several packages force snapshots",
 
 	"internal/statefile Encode": "tests of the packages that own a file need its bytes",
 	"internal/statefile Decode": "tests of the packages that own a file fuzz it",
