@@ -76,7 +76,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(), Contested: n.place.Keeper.Contested(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
-		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(),
+		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(), Holds: n.holds(),
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
 			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),

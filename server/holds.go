@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -51,6 +52,21 @@ func (f roomyFile) Defragment(ctx context.Context) error {
 	_, inUse := f.Size()
 	f.n.makeRoom(filepath.Dir(f.Path()), inUse)
 	return f.File.Defragment(ctx)
+}
+
+// holds describes the members that lack more than the entries in the memory of this leader.
+func (n *Node) holds() (list []*coorddpb.Hold) {
+	for _, f := range n.raft.Followers() {
+		if f.Source == raftnode.FromMemory {
+			continue
+		}
+		h := &coorddpb.Hold{Member: f.ID, HeldBytes: f.BehindBytes}
+		if f.Source == raftnode.FromSnapshot {
+			h.NeedsSnapshot, h.Reason = !f.Receiving || f.Again, string(f.Ended)
+		}
+		list = append(list, h)
+	}
+	return list
 }
 
 // registerHolds registers the metrics of members that catch up.

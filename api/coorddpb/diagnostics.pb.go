@@ -82,7 +82,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -434,7 +434,9 @@ type MemberReport struct {
 	// does not report it.
 	SupportedFormatLevel uint32 `protobuf:"varint,23,opt,name=supported_format_level,json=supportedFormatLevel,proto3" json:"supported_format_level,omitempty"`
 	// catch_ups contains its own catch-up, or those of the others if it is the leader.
-	CatchUps      []*CatchUp `protobuf:"bytes,50,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
+	CatchUps []*CatchUp `protobuf:"bytes,50,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
+	// holds describes the members that lack more than the recent entries. Only the leader sets it.
+	Holds         []*Hold `protobuf:"bytes,51,rep,name=holds,proto3" json:"holds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -658,6 +660,86 @@ func (x *MemberReport) GetCatchUps() []*CatchUp {
 	return nil
 }
 
+func (x *MemberReport) GetHolds() []*Hold {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
+}
+
+// Hold describes what the leader keeps for a member that is behind or down.
+type Hold struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// member is the id of that member.
+	Member uint64 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`
+	// held_bytes is the size of the entries that it lacks and the leader has.
+	HeldBytes int64 `protobuf:"varint,2,opt,name=held_bytes,json=heldBytes,proto3" json:"held_bytes,omitempty"`
+	// needs_snapshot is true if the leader lacks some of them, also after a snapshot that is on its way.
+	NeedsSnapshot bool `protobuf:"varint,3,opt,name=needs_snapshot,json=needsSnapshot,proto3" json:"needs_snapshot,omitempty"`
+	// reason is why the member needs or receives a snapshot, as a clause. It is empty for a new member.
+	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hold) Reset() {
+	*x = Hold{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hold) ProtoMessage() {}
+
+func (x *Hold) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hold.ProtoReflect.Descriptor instead.
+func (*Hold) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Hold) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *Hold) GetHeldBytes() int64 {
+	if x != nil {
+		return x.HeldBytes
+	}
+	return 0
+}
+
+func (x *Hold) GetNeedsSnapshot() bool {
+	if x != nil {
+		return x.NeedsSnapshot
+	}
+	return false
+}
+
+func (x *Hold) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // CatchUp describes a member that lacks much of the leader's data, until it has them. That member and
 // the leader both report it.
 type CatchUp struct {
@@ -693,7 +775,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -705,7 +787,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -718,7 +800,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -823,7 +905,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +917,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +930,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -897,7 +979,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +991,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1004,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -970,7 +1052,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1064,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1077,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -1061,7 +1143,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1155,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1168,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -1199,7 +1281,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1293,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1306,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -1282,7 +1364,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1376,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1389,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -1358,7 +1440,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1452,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1465,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1432,7 +1514,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1526,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1539,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1549,7 +1631,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1643,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1656,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1626,7 +1708,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1720,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1733,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1695,7 +1777,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1789,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1802,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -1798,7 +1880,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +1892,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +1905,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -1874,7 +1956,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1968,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +1981,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Tally) GetName() []byte {
@@ -1941,7 +2023,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\x85\b\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xb0\b\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -1970,7 +2052,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fslow_clients\x18\x15 \x03(\v2\x14.coordd.native.TallyR\vslowClients\x12@\n" +
 	"\rclients_ahead\x18\x16 \x01(\v2\x1b.coordd.native.ClientsAheadR\fclientsAhead\x124\n" +
 	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\x123\n" +
-	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\"\xd6\x03\n" +
+	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\x12)\n" +
+	"\x05holds\x183 \x03(\v2\x13.coordd.native.HoldR\x05holds\"|\n" +
+	"\x04Hold\x12\x16\n" +
+	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x1d\n" +
+	"\n" +
+	"held_bytes\x18\x02 \x01(\x03R\theldBytes\x12%\n" +
+	"\x0eneeds_snapshot\x18\x03 \x01(\bR\rneedsSnapshot\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xd6\x03\n" +
 	"\aCatchUp\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x122\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1c.coordd.native.CatchUp.PhaseR\x05phase\x12\x15\n" +
@@ -2102,7 +2191,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(CatchUp_Phase)(0),           // 0: coordd.native.CatchUp.Phase
 	(*DescribeRequest)(nil),      // 1: coordd.native.DescribeRequest
@@ -2110,53 +2199,55 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*MemberDescription)(nil),    // 3: coordd.native.MemberDescription
 	(*StoredAlarm)(nil),          // 4: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 5: coordd.native.MemberReport
-	(*CatchUp)(nil),              // 6: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 7: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 8: coordd.native.Link
-	(*MemberCopy)(nil),           // 9: coordd.native.MemberCopy
-	(*Sample)(nil),               // 10: coordd.native.Sample
-	(*Space)(nil),                // 11: coordd.native.Space
-	(*Backups)(nil),              // 12: coordd.native.Backups
-	(*Refusal)(nil),              // 13: coordd.native.Refusal
-	(*Setup)(nil),                // 14: coordd.native.Setup
-	(*Certificate)(nil),          // 15: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 16: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 17: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 18: coordd.native.MethodActivity
-	(*Tally)(nil),                // 19: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 20: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 21: coordd.rpc.Member
+	(*Hold)(nil),                 // 6: coordd.native.Hold
+	(*CatchUp)(nil),              // 7: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 8: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 9: coordd.native.Link
+	(*MemberCopy)(nil),           // 10: coordd.native.MemberCopy
+	(*Sample)(nil),               // 11: coordd.native.Sample
+	(*Space)(nil),                // 12: coordd.native.Space
+	(*Backups)(nil),              // 13: coordd.native.Backups
+	(*Refusal)(nil),              // 14: coordd.native.Refusal
+	(*Setup)(nil),                // 15: coordd.native.Setup
+	(*Certificate)(nil),          // 16: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 17: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 18: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 19: coordd.native.MethodActivity
+	(*Tally)(nil),                // 20: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 21: coordd.rpc.ResponseHeader
+	(*rpcpb.Member)(nil),         // 22: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	20, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	21, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	21, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	22, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	5,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	9,  // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	8,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	10, // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	11, // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	12, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	13, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	14, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	19, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	7,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	6,  // 14: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	0,  // 15: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	15, // 16: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	20, // 17: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	18, // 18: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	19, // 19: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	19, // 20: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	19, // 21: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	19, // 22: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	19, // 23: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	10, // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	9,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	11, // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	12, // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	13, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	14, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	15, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	20, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	8,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	7,  // 14: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	6,  // 15: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	0,  // 16: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	16, // 17: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	21, // 18: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	19, // 19: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	20, // 20: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	20, // 21: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	20, // 22: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	20, // 23: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	20, // 24: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -2170,7 +2261,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

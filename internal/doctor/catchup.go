@@ -80,7 +80,7 @@ func (u *catchUp) phase() (name, state string) {
 }
 
 func (u *catchUp) summary() *CatchUp {
-	s := &CatchUp{Progress: keytext.Printable(u.progress())}
+	s := &CatchUp{Progress: keytext.Printable(u.progress()) + u.c.held(u.m)}
 	s.Phase, _ = u.phase()
 	if o := u.obstacle(); o != nil {
 		s.Obstacle, s.Next = keytext.Printable(o.seen), keytext.Printable(o.next)
@@ -160,7 +160,7 @@ type obstacle struct {
 
 // obstacle returns why the member does not catch up, or nil. A cause comes before its effects.
 func (u *catchUp) obstacle() *obstacle {
-	return cmp.Or(u.fails(), u.stuck(), u.tooSlow(), u.repeats(), u.fallsBehind())
+	return cmp.Or(u.fails(), u.stuck(), u.tooSlow(), u.outdated(), u.repeats(), u.fallsBehind())
 }
 
 // fails returns the obstacle of transfers that fail, unless the current one has got further.
@@ -269,10 +269,10 @@ func (e *exam) catchingUp(u *catchUp) {
 	case o != nil:
 		e.add(o.check, Urgent, o.seen, means, Step{Text: o.next}, follow)
 	case u.Phase == coorddpb.CatchUp_ENTRIES:
-		e.add("member-behind", Urgent, u.progress(), means,
+		e.add("member-behind", Urgent, u.progress()+e.held(u.m), means,
 			Step{"Check the disk, the processor time and the network of its machine. Its lag should fall in:", e.command("status")})
 	default:
-		e.add("member-catching-up", Advice, u.progress(), means,
+		e.add("member-catching-up", Advice, u.progress()+e.held(u.m), means,
 			Step{"Wait. A restart of it or of " + e.leader.name + " may begin the snapshot again. Follow its progress in:", e.command("status")})
 	}
 }

@@ -126,7 +126,7 @@ func (e *exam) silentMembers() {
 		if m.votes() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
 		}
-		e.add("member-down", severity, seen, means,
+		e.add("member-down", severity, seen+e.held(m), means,
 			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
 			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})
 	}
