@@ -143,14 +143,15 @@ func (h *holds) lead(b budget) (floor uint64) {
 
 // judge returns the reason to end the hold of a member, or "".
 func (h *holds) judge(m *hold, b budget) HoldEnd {
-	down, cost, worth := h.down(m), h.log.BytesAfter(m.need), b.data
+	cost := h.log.BytesAfter(m.need) - h.log.BytesAfter(b.cut) // later entries may not be in a snapshot
+	down, worth := h.down(m), b.data
 	if !down {
 		worth = max(worth, int64(h.cfg.SnapshotBytes))
 	}
 	switch {
 	case !m.snapshot && (h.cfg.CatchUpEntries == 0 || down && !h.cfg.HoldWhileDown):
 		return EndSetting
-	case h.exceedsDisk(m, b) && (down || cost-h.log.BytesAfter(b.cut) > int64(h.cfg.CatchUpBytes)):
+	case h.exceedsDisk(m, b) && (down || cost > int64(h.cfg.CatchUpBytes)):
 		return EndDisk
 	case cost > m.backlog+worth:
 		return EndCost

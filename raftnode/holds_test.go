@@ -178,7 +178,7 @@ func TestHoldEndsAtTheCostOfASnapshot(t *testing.T) {
 		h.data.Store(500 << 10)
 		h.write(23)
 		h.wantFollower(FromDisk, "")
-		h.write(4)
+		h.write(5)
 		h.wantFollower(FromSnapshot, EndCost)
 		h.write(20)
 		h.awaitNothingHeld()
