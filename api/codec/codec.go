@@ -59,7 +59,11 @@ func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 	})
 }
 
-// fill returns a buffer of size bytes that encode has written. Large buffers come from gRPC's pool.
+// pool has buffers of each power of two from 2 KiB to 1 MiB. gRPC's own pool has none between 32 KiB and 1 MiB,
+// and clears a whole buffer for each message.
+var pool, _ = mem.NewBinaryTieredBufferPool(11, 12, 13, 14, 15, 16, 17, 18, 19, 20) // fails for absurd sizes only
+
+// fill returns a buffer of size bytes that encode has written. Large buffers come from pool.
 // encode returns the number of bytes written, which must be size.
 func fill(size int, encode func(data []byte) (int, error)) (mem.BufferSlice, error) {
 	if mem.IsBelowBufferPoolingThreshold(size) {
@@ -69,7 +73,6 @@ func fill(size int, encode func(data []byte) (int, error)) (mem.BufferSlice, err
 		}
 		return mem.BufferSlice{mem.SliceBuffer(data)}, nil
 	}
-	pool := mem.DefaultBufferPool()
 	data := pool.Get(size)
 	if n, err := encode(*data); err != nil || n != size {
 		pool.Put(data)
