@@ -108,6 +108,11 @@ func (s *Snapshot) Remaining() int64 { return int64(s.left) + int64(len(s.blob))
 func (s *Snapshot) take(m *rpcpb.SnapshotResponse) {
 	blob := m.GetBlob()
 	s.blob, s.left = blob, m.GetRemainingBytes()
+	if over := len(blob) - sha256.Size; over > 0 { // so that the data are not copied
+		s.sum.Write(s.tail)
+		s.sum.Write(blob[:over])
+		s.tail, blob = s.tail[:0], blob[over:]
+	}
 	s.tail = append(s.tail, blob...)
 	if over := len(s.tail) - sha256.Size; over > 0 {
 		s.sum.Write(s.tail[:over])
