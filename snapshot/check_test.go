@@ -105,7 +105,8 @@ func TestCheckAgainstComparison(t *testing.T) {
 		"":        good,
 		"lease 2": bytes.ReplaceAll(good, []byte("v\x30\x01"), []byte("v\x30\x02")),
 	} {
-		if err := Check(t.Context(), withSum(t, data)); (err == nil) != (name == "") || !strings.Contains(fmt.Sprint(err), name) {
+		err := Check(t.Context(), withSum(t, data))
+		if (err == nil) != (name == "") || !strings.Contains(fmt.Sprint(err), name) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}

@@ -46,7 +46,8 @@ func (l *leaves) sortByPage(indexes []int) {
 func (l *leaves) check(indexes []int) error {
 	return guard(func() error {
 		l.fetch(indexes)
-		c := &checker{data: l.data, size: uint64(len(l.data)), pageSize: l.pageSize, unused: l.unused, within: []byte(BucketKey.String())}
+		c := &checker{data: l.data, size: uint64(len(l.data)), pageSize: l.pageSize, unused: l.unused}
+		c.within = []byte(BucketKey.String())
 		for _, i := range indexes {
 			if err := l.checkOne(c, i); err != nil {
 				return err

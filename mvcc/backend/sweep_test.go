@@ -100,7 +100,8 @@ func compareWithModel(t testing.TB, data []byte) error {
 	t.Helper()
 	sum, used, damage := walked(data)
 	for name, way := range sweepWays {
-		s := newSweep(context.Background(), checker{data: data, from: bytes.NewReader(data), size: uint64(len(data))}, Sweep{})
+		c := checker{data: data, from: bytes.NewReader(data), size: uint64(len(data))}
+		s := newSweep(context.Background(), c, Sweep{})
 		way(s)
 		found, err := s.open(Options{ReadValues: true})
 		text := fmt.Sprint(err)

@@ -187,7 +187,9 @@ func (s *saver) open(ctx context.Context) (time.Duration, error) {
 		return 0, nil
 	}
 	newest := files[len(files)-1]
-	info, err := use(ctx, &s.disk, func(*operation) (os.FileInfo, error) { return os.Stat(filepath.Join(s.Dir, newest.name)) })
+	info, err := use(ctx, &s.disk, func(*operation) (os.FileInfo, error) {
+		return os.Stat(filepath.Join(s.Dir, newest.name))
+	})
 	if err != nil {
 		return 0, nil // a new backup is due, and its attempt reports a bad disk
 	}

@@ -88,7 +88,8 @@ func TestDamageFoundDuringSave(t *testing.T) {
 			sum := sha256.Sum256([]byte(out[:len(out)-sha256.Size]))
 			whole = strings.HasSuffix(out, string(sum[:])) && strings.Contains(out, "cBANARY")
 		}
-		if whole != force || (code == 0) != force || args == "FILE" && out != "" || !strings.Contains(errOut, "have changed") {
+		leftOver := args == "FILE" && out != ""
+		if whole != force || (code == 0) != force || leftOver || !strings.Contains(errOut, "have changed") {
 			t.Errorf("%s: exit code %d and %d bytes: %s", args, code, len(out), errOut)
 		}
 	}

@@ -28,7 +28,7 @@ var (
 	megabytes  = flag.Int("mb", 300, "size of the values, in millions of bytes")
 	valueBytes = flag.Int("value", 10_000, "size of a value, in bytes")
 	rounds     = flag.Int("rounds", 3, "number of measurements")
-	kept       = flag.String("snapshot", "", "snapshot to use and keep; created if it is missing (default a temporary one)")
+	kept       = flag.String("snapshot", "", "snapshot to use and keep; created if it is missing")
 )
 
 func TestMain(m *testing.M) { cluster.Main(m) }
