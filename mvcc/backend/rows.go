@@ -75,7 +75,7 @@ func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *s
 		err = v.unchecked.checkAll(ctx, pauses)
 	}
 	if err == nil {
-		s := newSweep(ctx, txChecker(v.file.db, v.file.tx), Paused(ctx, pauses))
+		s := newSweep(ctx, txChecker(v.file.db, v.file.tx), paused(ctx, pauses))
 		s.skipTables = true
 		err = run(s)
 	}

@@ -93,7 +93,7 @@ func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []
 // not what was written. pauses, if it is not nil, leaves processor time to others. A file that was last written by
 // another program has no checksum, and is correct.
 func (s *Snapshot) Verify(ctx context.Context, pauses *schedule.Pauses) error {
-	return s.VerifyWith(ctx, Paused(ctx, pauses))
+	return s.VerifyWith(ctx, paused(ctx, pauses))
 }
 
 // VerifyWith is like Verify, but calls hooks.

@@ -129,7 +129,7 @@ func (b *Backend) surveyNow(ctx context.Context, known leafSizes, pauses *schedu
 	}
 	err = s.surveyRows(ctx, s.rowsRoot, known, pauses)
 	if errors.Is(err, errDamaged) {
-		return nil, confirm(newSweep(ctx, txChecker(db, tx), Paused(ctx, pauses)), err)
+		return nil, confirm(newSweep(ctx, txChecker(db, tx), paused(ctx, pauses)), err)
 	}
 	if err != nil {
 		return nil, err

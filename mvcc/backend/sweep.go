@@ -44,8 +44,8 @@ type Sweep struct {
 	To io.Writer
 }
 
-// Paused returns hooks that leave processor time to others, unless pauses is nil.
-func Paused(ctx context.Context, pauses *schedule.Pauses) Sweep {
+// paused returns hooks that leave processor time to others, unless pauses is nil.
+func paused(ctx context.Context, pauses *schedule.Pauses) Sweep {
 	return Sweep{Pace: func(int) error { return pause(ctx, pauses) }}
 }
 

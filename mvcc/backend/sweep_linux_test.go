@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -55,7 +54,9 @@ func TestColdSweepsTakeFewFaults(t *testing.T) {
 // Before rows are removed, the system is asked for their leaves, a bounded amount at a time.
 func TestRemovalsAreFetched(t *testing.T) {
 	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 20_000 })
-	f := evict(t, b)
+	evict(t, b)
+	var before, after unix.Rusage
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
 	db, tx, err := b.beginRead()
 	must(t, err)
 	defer db.end(tx)
@@ -64,12 +65,12 @@ func TestRemovalsAreFetched(t *testing.T) {
 	if n*20_000 < maxAhead*block/2 || n*20_000 > maxAhead*block*9/8 {
 		t.Fatalf("%d of %d rows were fetched", n, len(ids))
 	}
-	info, err := f.Stat()
-	must(t, err)
-	for limit := time.Now().Add(time.Minute); cached(t, f)*float64(info.Size()) < 0.8*float64(n*20_000); {
-		if time.Sleep(time.Millisecond); time.Now().After(limit) {
-			t.Fatal("the rows do not arrive")
-		}
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	if after.Inblock == 0 {
+		t.Skip("the system does not count what is read")
+	}
+	if asked := int(after.Inblock-before.Inblock) * 512; asked < n*20_000*9/10 {
+		t.Errorf("the disk was asked for %d bytes of %d rows", asked, n)
 	}
 }
 

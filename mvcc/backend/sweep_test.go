@@ -26,14 +26,15 @@ func newRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(testseed.Or(
 func scattered(t testing.TB, rng *rand.Rand, size int, value func() int) (b *Backend, ids []RowID) {
 	b = open(t, newPath(t), Options{NoSync: true, Member: 1})
 	sizes, total, main := map[RowID]int{}, 0, int64(1)
+	noise := rand.NewChaCha8([32]byte{})
 	for i := range 300 {
 		b.Put(BucketLease, fmt.Appendf(nil, "%08d", i), make([]byte, 30))
 	}
 	for round := range 3 {
 		for total < size {
 			main++
-			id, row := RowID{rev(main), main%9 == 0}, fmt.Appendf(nil, "<%d>", main)
-			row = append(row, bytes.Repeat([]byte{byte(main)}, value())...)
+			id, row := RowID{rev(main), main%9 == 0}, make([]byte, 1+value())
+			_, _ = noise.Read(row) // a file system cannot compress it
 			b.AppendRow(id.Revision, id.Tombstone, row)
 			ids, sizes[id], total = append(ids, id), len(row), total+len(row)
 		}
