@@ -97,13 +97,19 @@ func fileChecker(f *os.File, size int64) (c checker, release func(), err error) 
 // txChecker returns a checker for the pages of a read transaction. It uses the memory map of bbolt,
 // which does not move while tx is open.
 func txChecker(db *dataFile, tx *bbolt.Tx) checker {
+	c := txPages(db, tx)
+	c.seen = newPageSet(c.unused)
+	return c
+}
+
+// txPages is like txChecker, but the result only reads pages. Its memory does not depend on the size of the file.
+func txPages(db *dataFile, tx *bbolt.Tx) checker {
 	size, address := uint64(tx.Size()), db.Info().Data
 	c := checker{
 		from: db.file, size: size, data: unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size),
 		pageSize: uint64(db.pageSize), root: uint64(tx.Cursor().Bucket().Root()),
 	}
 	c.unused = size / c.pageSize
-	c.seen = newPageSet(c.unused)
 	return c
 }
 
