@@ -84,6 +84,12 @@ func (p *Pacer) Job() *Job {
 	return &Job{pacer: p, begin: now, seen: p.step(now)}
 }
 
+// Hook begins a job, and returns its Yield as a hook for work that reports its bytes.
+func (p *Pacer) Hook(ctx context.Context) func(bytes int) error {
+	j := p.Job()
+	return func(int) error { return j.Yield(ctx) }
+}
+
 // Yield ends a step, and pauses if the WAL was delayed. A step should take a few milliseconds. Yield returns an
 // error if ctx has ended.
 func (j *Job) Yield(ctx context.Context) error {

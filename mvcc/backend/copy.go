@@ -62,6 +62,8 @@ type fileCopy struct {
 	log     *changeLog // changes to repeat in to
 	buckets [][]byte   // names of the buckets that are not complete, in the order of copying
 	last    []byte     // the last key that was copied from the first of them
+	ahead   lookahead  // of that bucket
+	pages   checker    // of the file during the current step
 	done    chan error // receives the result of the committer
 	// room returns an error unless a step may take so many bytes of the disk.
 	room      func(bytes int64) error
@@ -165,6 +167,12 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	return complete, err
 }
 
+// written returns the number of bytes that all steps have written. Removals make that more than the size of the copy.
+func (c *fileCopy) written() int64 {
+	stats := c.to.Stats()
+	return stats.TxStats.GetPageAlloc()
+}
+
 // checkStep returns an error if the disk has no room for a step that adds so many bytes, and repeats these changes.
 // The removals of one compaction can rewrite each page of the copy.
 func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes []change) error {
@@ -187,7 +195,9 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 	for {
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
-		cursor := from.Bucket(c.buckets[0]).Cursor()
+		source := from.Bucket(c.buckets[0])
+		c.ahead.advance(&c.pages, source, c.last)
+		cursor := source.Cursor()
 		k, v := cursor.Seek(c.last)
 		if c.last != nil && bytes.Equal(k, c.last) {
 			k, v = cursor.Next()
@@ -206,6 +216,6 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 		if len(c.buckets) == 1 {
 			return added, true, nil
 		}
-		c.buckets, c.last = c.buckets[1:], nil
+		c.buckets, c.last, c.ahead = c.buckets[1:], nil, lookahead{}
 	}
 }

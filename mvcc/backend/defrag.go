@@ -13,19 +13,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // copySuffix is added to the name of the data file for the copy that will replace it.
 const copySuffix = ".defrag.tmp"
 
-const (
-	// copyStep is the number of bytes that one step of a defragmentation copies.
-	copyStep = 256 << 10
-	// syncEvery is the number of steps after which the copy is synced. Otherwise the system would
-	// write much at once, and delay the fsyncs of the WAL.
-	syncEvery = 4
-)
+// copyStep is the number of bytes that one step of a defragmentation copies.
+const copyStep = 1 << 20
 
 // ErrDefragStopped is the error of Defragment after StopDefragment was called.
 var ErrDefragStopped = errors.New("the file is being closed or replaced")
@@ -56,15 +52,19 @@ func (b *Backend) Replaced() <-chan struct{} { return *b.defrag.replaced.Load() 
 // Defragment replaces the file by a copy without free pages, see the package comment. Any goroutine may call
 // it. If another call is running, it waits for its end. After an error the file is as before, unless Err
 // returns an error, too.
-func (b *Backend) Defragment(ctx context.Context) error {
-	err := b.defragment(ctx)
+func (b *Backend) Defragment(ctx context.Context) error { return b.DefragmentWith(ctx, Sweep{}) }
+
+// DefragmentWith is like Defragment, but calls hooks.Pace and hooks.Progress between its steps. The progress is the
+// size of the copy, and that of the live data.
+func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
+	err := b.defragment(ctx, hooks)
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("data file %s: defragment: %w", b.path, err)
 	}
 	return err
 }
 
-func (b *Backend) defragment(ctx context.Context) error {
+func (b *Backend) defragment(ctx context.Context, hooks Sweep) error {
 	d := b.defrag
 	select {
 	case d.turn <- struct{}{}:
@@ -89,7 +89,7 @@ func (b *Backend) defragment(ctx context.Context) error {
 		return err
 	}
 	d.log.Store(c.log) // before anything is copied
-	err = b.fillCopy(ctx, c)
+	err = b.fillCopy(ctx, c, hooks)
 	if err == nil {
 		select {
 		case d.copies <- c:
@@ -117,10 +117,18 @@ func (b *Backend) StopDefragment() {
 	})
 }
 
-// fillCopy copies everything except for a small remainder to c.
-func (b *Backend) fillCopy(ctx context.Context, c *fileCopy) error {
-	for steps := 1; ; steps++ {
-		begin := time.Now()
+// fillCopy copies everything except for a small remainder to c, and syncs c.
+func (b *Backend) fillCopy(ctx context.Context, c *fileCopy, hooks Sweep) (err error) {
+	flusher := pace.Flusher{Sync: c.to.Sync}
+	if b.o.NoSync {
+		flusher.Sync = func() error { return nil }
+	}
+	defer func() {
+		if err = errors.Join(err, flusher.Wait()); err == nil {
+			err = flusher.Sync() // or the committer would wait for it
+		}
+	}()
+	for {
 		_, used := b.Size()
 		if err := b.checkSpace(max(used-c.copied, 0)); err != nil {
 			return err
@@ -134,18 +142,22 @@ func (b *Backend) fillCopy(ctx context.Context, c *fileCopy) error {
 			return ctx.Err()
 		default:
 		}
+		before := c.written()
 		complete, err := b.copyStep(c, copyStep)
-		if err == nil && (complete || steps%syncEvery == 0) && !b.o.NoSync {
-			err = c.to.Sync()
-		}
 		if err != nil || complete { // only what was written during this step is missing
 			return err
 		}
-		select {
-		case <-time.After(max(time.Since(begin), time.Millisecond)): // half of the time is for others
-		case <-b.defrag.halt:
-		case <-b.fatal:
-		case <-ctx.Done():
+		n := c.written() - before
+		if err := flusher.Wrote(n); err != nil {
+			return err
+		}
+		if hooks.Progress != nil {
+			hooks.Progress(c.copied, max(used, c.copied))
+		}
+		if hooks.Pace != nil {
+			if err := hooks.Pace(int(n)); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -159,6 +171,7 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 		return false, err
 	}
 	defer db.end(from)
+	c.pages = txPages(db, from)
 	return c.step(from, limit)
 }
 

@@ -417,3 +417,43 @@ func TestDefragmentKeepsLock(t *testing.T) {
 		}
 	}
 }
+
+// Commits between the steps of a defragmentation move and remove leaves that it has copied or requested. An error
+// of the hook ends it.
+func TestDefragmentInSteps(t *testing.T) {
+	var both [2]*churn // the second one is never defragmented
+	for i := range both {
+		both[i] = &churn{b: open(t, newPath(t), Options{NoSync: true}), rng: rand.New(rand.NewPCG(5, 5))}
+		for c := both[i]; c.last < 20_000; {
+			c.last++
+			c.b.AppendRow(rev(c.last), false, fmt.Appendf(nil, "%0400d", c.last))
+			if c.last%4 == 0 {
+				c.live = append(c.live, RowID{Revision: rev(c.last)})
+			}
+		}
+		both[i].commit(t, true)
+	}
+	b, stop := both[0].b, errors.New("stop")
+	if err := b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error { return stop }}); !errors.Is(err, stop) {
+		t.Errorf("after an error of the hook: %v", err)
+	}
+	steps, reached := 0, int64(0)
+	must(t, b.DefragmentWith(t.Context(), Sweep{
+		Progress: func(done, _ int64) { reached = done },
+		Pace: func(int) error {
+			for _, c := range both {
+				c.step(400)
+				c.step(400)
+				c.commit(t, true)
+			}
+			steps++
+			return nil
+		},
+	}))
+	if total, _ := b.Size(); steps < 5 || reached < total/2 {
+		t.Errorf("%d steps have reached %d of %d bytes", steps, reached, total)
+	}
+	if dump(t, b) != dump(t, both[1].b) {
+		t.Error("the contents differ from a file that was not defragmented")
+	}
+}

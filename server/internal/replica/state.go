@@ -93,6 +93,6 @@ type File interface {
 	Check(ctx context.Context, pauses *schedule.Pauses) error
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)
-	Defragment(ctx context.Context) error
+	DefragmentWith(ctx context.Context, hooks backend.Sweep) error
 	Replaced() <-chan struct{}
 }

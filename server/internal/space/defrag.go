@@ -10,12 +10,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 const (
 	// replacementCheck is the interval of checks whether a received data file is installed.
 	replacementCheck = 20 * time.Millisecond
+	// progressInterval is the time between two lines about the progress of a defragmentation.
+	progressInterval = 5 * time.Second
 	// wasteSize is the size in bytes from which on a data file is worth the work.
 	wasteSize = 256 << 20
 )
@@ -23,7 +26,7 @@ const (
 // File is the part of a data file that a defragmenter uses.
 type File interface {
 	Size() (total, inUse int64)
-	Defragment(ctx context.Context) error
+	DefragmentWith(ctx context.Context, hooks backend.Sweep) error
 }
 
 // DefragOptions configure a Defragmenter.
@@ -32,6 +35,7 @@ type DefragOptions struct {
 	AtStart  int64           // free bytes above which Run begins with a defragmentation; 0 = never
 	Interval time.Duration   // between two checks whether most of the file is free; 0 = 5 min
 	Ending   <-chan struct{} // closed when the member begins to end
+	Pacer    *pace.Pacer
 	Inflight prometheus.Gauge
 	Took     prometheus.Histogram
 	Logger   *zap.Logger
@@ -103,7 +107,7 @@ func (d *Defragmenter) defragment(ctx context.Context) error {
 		begin, f := time.Now(), d.o.File()
 		before, used := f.Size()
 		d.o.Logger.Info("defragmenting", zap.Int64("current-db-size-bytes", before), zap.Int64("current-db-size-in-use-bytes", used))
-		err := f.Defragment(ctx)
+		err := f.DefragmentWith(ctx, d.hooks(ctx))
 		switch {
 		case err == nil:
 			after, _ := f.Size()
@@ -119,6 +123,17 @@ func (d *Defragmenter) defragment(ctx context.Context) error {
 		}
 	}
 	return errs.ErrStopped
+}
+
+// hooks returns the hooks of one defragmentation, which yield to the WAL and log the progress.
+func (d *Defragmenter) hooks(ctx context.Context) backend.Sweep {
+	logged := time.Now()
+	return backend.Sweep{Pace: d.o.Pacer.Hook(ctx), Progress: func(done, size int64) {
+		if time.Since(logged) >= progressInterval {
+			logged = time.Now()
+			d.o.Logger.Info("still defragmenting", zap.Int64("bytes", done), zap.Int64("total-bytes", size))
+		}
+	}}
 }
 
 // awaitReplacement waits until another data file has replaced f, or until ctx ends. The apply loop is

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -24,7 +25,7 @@ type fakeFile struct {
 
 func (f *fakeFile) Size() (total, inUse int64) { return f.total, f.used }
 
-func (f *fakeFile) Defragment(ctx context.Context) error {
+func (f *fakeFile) DefragmentWith(ctx context.Context, _ backend.Sweep) error {
 	f.runs.Add(1)
 	if f.err != nil {
 		return f.err
@@ -41,7 +42,7 @@ func (f *fakeFile) Defragment(ctx context.Context) error {
 func startDefragmenter(t *testing.T, file *atomic.Pointer[fakeFile], atStart int64) (d *Defragmenter, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	d = NewDefragmenter(DefragOptions{
-		File: func() File { return file.Load() }, Ending: ctx.Done(), AtStart: atStart, Logger: zaptest.NewLogger(t),
+		File: func() File { return file.Load() }, Ending: ctx.Done(), AtStart: atStart, Pacer: new(pace.Pacer), Logger: zaptest.NewLogger(t),
 		Inflight: prometheus.NewGauge(prometheus.GaugeOpts{Name: "inflight"}), Took: prometheus.NewHistogram(prometheus.HistogramOpts{}),
 	})
 	ended := make(chan error)

@@ -1,0 +1,145 @@
+package backend
+
+import (
+	"bytes"
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+var defragMB = flag.Int("defrag-mb", 800, "size of the rows for BenchmarkDefragment, in MB")
+
+// scatter appends rows of a size, and then replaces some rows of each leaf, in random order. It returns the last
+// revision.
+func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
+	rng, row, pending := rand.New(rand.NewPCG(4, 4)), make([]byte, size), 0
+	_, _ = rand.NewChaCha8([32]byte{}).Read(row)
+	add := func() {
+		last++
+		b.AppendRow(rev(last), false, row)
+		if pending += size; pending >= min(total/20, 4<<20) {
+			pending = 0
+			must(t, b.Commit(Position{Index: uint64(last)}, true))
+		}
+	}
+	group := max(4, block/size)
+	groups := total / size / group
+	for range groups * group {
+		add()
+	}
+	for _, g := range rng.Perm(groups) {
+		for _, i := range rng.Perm(group)[:group/2] {
+			b.DeleteRows([]RowID{{Revision: rev(int64(g*group + i + 1))}})
+			add()
+		}
+	}
+	must(t, b.Commit(Position{Index: uint64(last)}, true))
+	return last
+}
+
+// dropCache removes the file of b from the page cache.
+func dropCache(t testing.TB, b *Backend) {
+	db, tx, err := b.beginRead()
+	must(t, err)
+	defer db.end(tx)
+	must(t, errors.Join(db.file.Sync(), unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED),
+		unix.Fadvise(int(db.file.Fd()), 0, 0, unix.FADV_DONTNEED)))
+}
+
+// Each leaf is requested before a cursor reaches it, and never more than both stages allow.
+func TestLookahead(t *testing.T) {
+	for _, size := range []int{500, 10_000, 200_000} {
+		b := open(t, newPath(t), Options{NoSync: true})
+		scatter(t, b, 8<<20, size)
+		db, tx, err := b.beginRead()
+		must(t, err)
+		c, bucket := txChecker(db, tx), tx.Bucket([]byte(BucketKey.String()))
+		f := finder{root: uint64(bucket.Root())}
+		f.height, err = c.height(f.root)
+		must(t, err)
+		var a lookahead
+		steps, read := 0, copyStep
+		must(t, bucket.ForEach(func(k, v []byte) error {
+			if read >= copyStep {
+				a.advance(&c, bucket, k)
+				steps, read = steps+1, 0
+				if n := requested(a.queue); n > 2*lookaheadBlocks+200 {
+					return fmt.Errorf("rows of %d bytes: %d blocks are requested", size, n)
+				}
+			}
+			if read += len(v); steps == 1 { // only the first stage has run
+				return nil
+			}
+			parent, i, err := f.find(&c, k)
+			for _, l := range a.queue[:a.whole] {
+				if l.high == nil || bytes.Compare(k, l.high) < 0 {
+					if l.id == parent.child(i).id && l.blocks == c.blocksOf(l.id) {
+						return err
+					}
+					break
+				}
+			}
+			return fmt.Errorf("rows of %d bytes: the leaf of %x was not requested", size, k)
+		}))
+		db.end(tx)
+	}
+}
+
+// BenchmarkDefragment compares a defragmentation with cp and sync, both with a cold page cache. A commit is written
+// every 20 ms meanwhile. Run it with -benchtime 1x.
+func BenchmarkDefragment(t *testing.B) {
+	for _, size := range []int{500, 10_000} {
+		t.Run(fmt.Sprint("rows=", size), func(t *testing.B) {
+			path := newPath(t)
+			b := open(t, path, Options{NoSync: true})
+			last := scatter(t, b, *defragMB*1e6, size)
+			must(t, b.Close())
+			b = open(t, path, Options{})
+			dropCache(t, b)
+			begin := time.Now()
+			must(t, exec.Command("sh", "-c", `cp --reflink=never "$0" "$0.cp" && sync "$0.cp"`, path).Run())
+			copying := time.Since(begin)
+			must(t, os.Remove(path+".cp"))
+			dropCache(t, b)
+			total, _ := b.Size()
+			runtime.GC()
+			done := make(chan error)
+			begin = time.Now()
+			go func() { done <- b.Defragment(t.Context()) }()
+			var took, longest time.Duration
+			var heap uint64
+			for closed := (<-chan struct{})(nil); ; {
+				select {
+				case err := <-done:
+					must(t, err)
+					took, closed = time.Since(begin), b.Replaced()
+					continue
+				case now := <-time.After(20 * time.Millisecond):
+					last++
+					b.AppendRow(rev(last), false, make([]byte, size))
+					must(t, b.Commit(Position{Index: uint64(last)}, true))
+					var m runtime.MemStats
+					runtime.ReadMemStats(&m)
+					longest, heap = max(longest, time.Since(now)), max(heap, m.HeapInuse)
+					continue
+				case <-closed:
+				}
+				break
+			}
+			t.ReportMetric(0, "ns/op")
+			t.ReportMetric(float64(total)/1e6, "file-MB")
+			t.ReportMetric(took.Seconds(), "s")
+			t.ReportMetric(took.Seconds()/copying.Seconds(), "x-cp")
+			t.ReportMetric(float64(heap)/1e6, "heap-MB")
+			t.ReportMetric(float64(longest.Milliseconds()), "longest-commit-ms")
+		})
+	}
+}
