@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -47,11 +48,11 @@ type roomyFile struct {
 	n *Node
 }
 
-// Defragment implements space.File.
-func (f roomyFile) Defragment(ctx context.Context) error {
+// DefragmentWith implements space.File.
+func (f roomyFile) DefragmentWith(ctx context.Context, hooks backend.Sweep) error {
 	_, inUse := f.Size()
 	f.n.makeRoom(filepath.Dir(f.Path()), inUse)
-	return f.File.Defragment(ctx)
+	return f.File.DefragmentWith(ctx, hooks)
 }
 
 // holds describes the members that lack more than the entries in the memory of this leader.

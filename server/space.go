@@ -63,7 +63,8 @@ type defragmenter struct{ defrag *space.Defragmenter }
 
 func (n *Node) newDefragmenter() *defragmenter {
 	return &defragmenter{space.NewDefragmenter(space.DefragOptions{
-		File: func() space.File { return roomyFile{n.data.File(), n} }, AtStart: n.cfg.StartDefrag, Ending: n.ending,
+		File: func() space.File { return roomyFile{n.data.File(), n} }, AtStart: n.cfg.StartDefrag,
+		Pacer: n.cfg.pacer, Ending: n.ending,
 		Inflight: n.metrics.disk.defragInflight, Took: n.metrics.disk.defrag, Logger: n.lg,
 	})}
 }

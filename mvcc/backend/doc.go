@@ -66,6 +66,7 @@
 //
 //  1. The goroutine of the caller copies the data in small steps, in the order of keys, and rows last. Each
 //     step has a short read transaction of the file, since a long one would keep pages from being reused.
+//     The leaves of the next steps are requested from the disk meanwhile (lookahead.go).
 //  2. Meanwhile, the committer records what it removes and what it changes in small buckets (changeLog).
 //     After each step, these changes are repeated in the copy. New rows need no record, because they are
 //     appended, so the copying reaches them at the end.
