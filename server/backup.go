@@ -95,8 +95,7 @@ func (n *Node) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
 
 // yielding returns the hooks of a sweep that yields to the WAL.
 func (n *Node) yielding(ctx context.Context) backend.Sweep {
-	job := n.cfg.pacer.Job()
-	return backend.Sweep{Pace: func(int) error { return job.Yield(ctx) }}
+	return backend.Sweep{Pace: n.cfg.pacer.Hook(ctx)}
 }
 
 // refuseDamage returns the error for a client after the verification of an image has ended with err.

@@ -148,7 +148,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.place.Gone(),
 		trusted: n.data.Trusted, withdrawal: n.withdrawal, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
 	}
-	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Logger: n.lg}
+	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Pacer: cfg.pacer, Logger: n.lg}
 	n.snapshots = &snapshots{
 		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -32,6 +33,7 @@ type Scrubber struct {
 	Data      *replica.State
 	Propose   func(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error)
 	Intervals Intervals
+	Pacer     *pace.Pacer
 	Logger    *zap.Logger
 
 	lasting atomic.Pointer[lasting] // the last one, or nil
@@ -99,7 +101,8 @@ func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
 		return err
 	}
 	defer func() { _ = image.Close() }() // only read
-	return s.Verify(ctx, file, image, new(schedule.Pauses))
+	begun := time.Now()
+	return s.judge(ctx, file, begun, image.VerifyWith(ctx, backend.Sweep{Pace: s.Pacer.Hook(ctx)}))
 }
 
 // Verify verifies an image of a data file. After damage it returns an error if this member is going to be
