@@ -53,11 +53,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 	for _, port := range ports[1:] {
 		p.probes = append(p.probes, fmt.Sprintf("http://127.0.0.1:%d", port))
 	}
-	secure := strings.NewReplacer("http:", "https:").Replace
-	p.store = cluster.PrepareWith(t, 3, func(m *cluster.Member) { m.ClientURL, m.PeerURL = secure(m.ClientURL), secure(m.PeerURL) },
-		"--cert-file="+p.server.CertFile, "--key-file="+p.server.KeyFile, "--client-cert-auth=true", "--trusted-ca-file="+p.ca,
-		"--peer-cert-file="+p.server.CertFile, "--peer-key-file="+p.server.KeyFile, "--peer-client-cert-auth=true", "--peer-trusted-ca-file="+p.ca,
-		"--feature-gates=InitialCorruptCheck=true", "--snapshot-count=10000", "--watch-progress-notify-interval=5s")
+	p.store = p.prepareStore(3)
 	pem, err := os.ReadFile(p.ca)
 	p.must(err)
 	roots := x509.NewCertPool()
@@ -65,6 +61,28 @@ func newControlPlane(t *testing.T) *controlPlane {
 	p.http = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableCompression: true}}
 	t.Cleanup(p.http.CloseIdleConnections)
 	return p
+}
+
+// prepareStore returns a cluster that does not run yet.
+func (p *controlPlane) prepareStore(members int) *cluster.Cluster {
+	secure := strings.NewReplacer("http:", "https:").Replace
+	return cluster.PrepareWith(p.t, members,
+		func(m *cluster.Member) { m.ClientURL, m.PeerURL = secure(m.ClientURL), secure(m.PeerURL) },
+		"--cert-file="+p.server.CertFile, "--key-file="+p.server.KeyFile,
+		"--client-cert-auth=true", "--trusted-ca-file="+p.ca,
+		"--peer-cert-file="+p.server.CertFile, "--peer-key-file="+p.server.KeyFile,
+		"--peer-client-cert-auth=true", "--peer-trusted-ca-file="+p.ca,
+		"--feature-gates=InitialCorruptCheck=true", "--snapshot-count=10000", "--watch-progress-notify-interval=5s")
+}
+
+// keys returns the keys of a cluster that have a prefix.
+func (p *controlPlane) keys(c *cluster.Cluster, prefix string) []string {
+	p.t.Helper()
+	out, err := command(p.t, cluster.Program(p.t), "get", prefix, "--prefix", "--keys-only",
+		"--endpoints", strings.Join(c.Endpoints(), ","),
+		"--cacert", p.ca, "--cert", p.client.CertFile, "--key", p.client.KeyFile).Output()
+	p.must(err)
+	return strings.Fields(string(out))
 }
 
 func (p *controlPlane) must(err error) {
@@ -129,8 +147,9 @@ func (p *controlPlane) restore(etcdutl string) {
 	}
 }
 
-// start starts the apiserver, waits until it is ready, and starts the controller-manager. stop kills both.
-func (p *controlPlane) start() (stop func()) {
+// start starts the apiserver with further flags, waits until it is ready, and starts the controller-manager. stop kills
+// both.
+func (p *controlPlane) start(flags ...string) (stop func()) {
 	p.t.Helper()
 	dir := p.t.TempDir()
 	tokens, kubeconfig := filepath.Join(dir, "tokens"), filepath.Join(dir, "kubeconfig")
@@ -139,12 +158,12 @@ func (p *controlPlane) start() (stop func()) {
 "contexts":[{"name":"c","context":{"cluster":"c","user":"c"}}],
 "clusters":[{"name":"c","cluster":{"server":%q,"certificate-authority":%q}}],
 "users":[{"name":"c","user":{"token":%q}}]}`, p.url, p.ca, p.token), 0o600))
-	stopServer := p.launch(p.apiserver,
+	stopServer := p.launch(p.apiserver, append(flags,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", fmt.Sprint("--secure-port=", p.port), "--endpoint-reconciler-type=none",
 		"--etcd-servers="+strings.Join(p.store.Endpoints(), ","), "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
 		"--tls-cert-file="+p.server.CertFile, "--tls-private-key-file="+p.server.KeyFile, "--token-auth-file="+tokens, "--authorization-mode=Node,RBAC",
 		"--service-account-issuer="+p.url, "--service-account-key-file="+p.server.KeyFile, "--service-account-signing-key-file="+p.server.KeyFile,
-		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")
+		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")...)
 	p.call(http.MethodGet, "/readyz", "", "")
 	// A manager that loses its election ends, and there is no kubelet to start it again.
 	stopControllers := p.launch(p.controllers, "--kubeconfig="+kubeconfig, "--secure-port=0", "--leader-elect=false", "--controllers=deployment,replicaset,serviceaccount")

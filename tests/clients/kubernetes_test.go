@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 const (
 	core        = "/api/v1/namespaces/default"
 	deployments = "/apis/apps/v1/namespaces/default/deployments"
+	leases      = "/apis/coordination.k8s.io/v1/namespaces/default/leases"
 	// templates have no cache in the apiserver of this test, so the store serves their watches.
 	templates = core + "/podtemplates"
 	pod       = `{"metadata":{"labels":{"a":"b"}},"spec":{"containers":[{"name":"c","image":"none"}]}}`
@@ -79,10 +81,15 @@ func TestKubernetes(t *testing.T) {
 		w.check()
 	}
 
-	step("restart of the apiserver")
+	step("restart of the apiserver, with a second cluster for events and leases")
+	p.create(leases, `{"metadata":{"name":"old"}}`)
 	stop()
-	stop = p.start()
+	second := p.prepareStore(1)
+	second.Start(t)
+	url := second.Endpoints()[0]
+	stop = p.start("--etcd-servers-overrides=/events#" + url + ",coordination.k8s.io/leases#" + url)
 	hasAll(8)
+	p.checkOverrides(second)
 
 	step("back to etcd")
 	stop()
@@ -91,6 +98,32 @@ func TestKubernetes(t *testing.T) {
 	p.start()
 	hasAll(10)
 	step("done")
+}
+
+// checkOverrides checks that the second cluster has the new events and leases, and nothing else of the apiserver.
+// Older ones stay in the first cluster, where the apiserver no longer sees them.
+func (p *controlPlane) checkOverrides(second *cluster.Cluster) {
+	t := p.t
+	t.Helper()
+	p.create(leases, `{"metadata":{"name":"new"}}`)
+	p.create(core+"/events", `{"metadata":{"name":"new"},"involvedObject":{"namespace":"default"}}`)
+	if items := p.list(leases).Items; len(items) != 1 || items[0].Metadata.Name != "new" {
+		t.Errorf("the apiserver has the leases %v", items)
+	}
+	inFirst, inSecond := p.keys(p.store, "/registry/"), p.keys(second, "/registry/")
+	for _, key := range []string{"/registry/leases/default/new", "/registry/events/default/new"} {
+		if slices.Contains(inFirst, key) || !slices.Contains(inSecond, key) {
+			t.Errorf("%s is in the first cluster, or not among the keys of the second: %v", key, inSecond)
+		}
+	}
+	for _, key := range inSecond {
+		if !strings.HasPrefix(key, "/registry/leases/") && !strings.HasPrefix(key, "/registry/events/") {
+			t.Errorf("the second cluster has %s", key)
+		}
+	}
+	if !slices.Contains(inFirst, "/registry/leases/default/old") {
+		t.Error("the first cluster has lost its lease")
+	}
 }
 
 // scale sets the replicas of the deployment, and waits until the controllers have created the pods.
