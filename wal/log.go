@@ -115,6 +115,7 @@ type Log struct {
 	latest  place  // of the last record that was written
 	off     int64  // where the next record goes in the current segment
 	durable int64  // bytes of the current segment known to be durable
+	filled  int64  // bytes of the current segment known to be written, perhaps with zeros
 	chain   uint32 // running checksum up to off
 	seed    uint32 // of the current segment's record headers
 

@@ -11,7 +11,7 @@ import (
 const (
 	sectorSize = vfs.SectorSize
 	pageSize   = 4096
-	zoneSize   = 128 << 10 // the first write to a zone fills it, see fillDisk
+	zoneSize   = 128 << 10 // the first short write to a zone fills it, see fillDisk
 
 	// mark is the first and last byte of a record's header, the last byte of a record, and the last
 	// byte of a sector that a record continues after.

@@ -94,14 +94,19 @@ func (l *Log) put(at int64, sync bool) error {
 // at at and end after end. The bytes before the record stay as they are, and those after it are
 // zero.
 //
-// The first write to a zone also writes zeros up to the zone's end. So all other writes go to
-// blocks that were written before, and flushing them needs no metadata.
+// A short record that reaches new blocks also writes zeros up to the zone's end. So the next ones go
+// to blocks that were written before, and flushing them needs no metadata. After a long record, few
+// flushes would gain from that, and most blocks would be written twice.
 func (l *Log) fillDisk(at, end int64) {
 	unit := int64(pageSize)
-	if (l.off-1)/zoneSize != (end-1)/zoneSize || l.off <= segmentHeader {
+	if l.off <= segmentHeader {
+		l.filled = 0
+	}
+	if end > l.filled && len(l.body) < zoneSize/2 {
 		unit = zoneSize
 	}
 	full := min(alignUp(end, unit), l.current.size)
+	l.filled = max(l.filled, full)
 	if n := int(full - at); cap(l.disk) < n || cap(l.disk) > keepBuffer {
 		l.disk = vfs.Aligned(max(n, zoneSize+pageSize))
 	}
