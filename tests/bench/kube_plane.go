@@ -21,6 +21,9 @@ const (
 	apiServers = 3
 	// callLimit is the time after which a write fails. It counts from the planned time.
 	callLimit = 30 * time.Second
+	// readsOfDeletion is how often an API server reads a pod to delete it: for the controller that
+	// asks for that, and for the kubelet that confirms it. Updates use its cache.
+	readsOfDeletion = 2
 
 	// Events share a lease, which is replaced after eventLeaseAge or eventLeaseKeys.
 	eventLeaseTTL  = 3660
@@ -188,6 +191,11 @@ func (p *plane) write(ctx context.Context, s *store, server int, planned time.Du
 	op, size := clientv3.OpDelete(key), 0
 	if s.life == 0 || o.writes%s.life < s.life-1 {
 		op, size = clientv3.OpPut(key, objectValue(s.bytes, planned), opts...), s.bytes
+	}
+	for i := 0; op.IsDelete() && i < readsOfDeletion; i++ {
+		if _, err := c.Get(ctx, key); err != nil {
+			return 0, err
+		}
 	}
 	revision, err := o.commit(ctx, c, op)
 	if err == nil {
