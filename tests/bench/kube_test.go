@@ -38,13 +38,15 @@ func TestKubeRates(t *testing.T) {
 }
 
 func TestKubeSteps(t *testing.T) {
-	for name, figure := range map[string]string{"kube-join": "02 replacement: time, s", "kube-day": "07 catch-up: time, s"} {
+	steps := map[string]string{"kube-join": "02 replacement: time, s", "kube-day": "07 catch-up: time, s"}
+	for name, figure := range steps {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-workloads", name,
 				"-time", "100ms", "-mb", "1", "-puts", "50", "-outage", "50ms", "-limit", "2m")
 			check(t, err)
-			if f := results[0].Figures; f[figure] <= 0 || f[snapshots] < 1 || f[failedSteps] != 0 || f[missedEvents] != 0 {
+			f := results[0].Figures
+			if f[figure] <= 0 || f[snapshots] < 1 || f[failedSteps] != 0 || f[missedEvents] != 0 {
 				t.Errorf("got %v", f)
 			}
 		})
