@@ -41,6 +41,12 @@ func History(revisions int) Option {
 	return func(k *Cache) { k.history = newRingBuffer[batch](revisions) }
 }
 
+// SingleKey makes the cache hold only the key that equals its prefix. It then needs no permission for
+// longer keys.
+func SingleKey() Option {
+	return func(k *Cache) { k.end = "" }
+}
+
 // batch is the events of one revision.
 type batch struct {
 	rev    int64
@@ -62,7 +68,7 @@ func newPairTree() *pairTree {
 // New and end it with Close.
 type Cache struct {
 	c           *client.Client
-	prefix, end string
+	prefix, end string // end is empty for a single key
 	stop        context.CancelCauseFunc
 	ended       chan struct{}
 
@@ -128,6 +134,14 @@ func (k *Cache) run(ctx context.Context) {
 	}
 }
 
+// keys returns the option that selects the keys of the cache, together with its prefix.
+func (k *Cache) keys() client.KeysOption {
+	if k.end == "" {
+		return client.WithRange("")
+	}
+	return client.WithPrefix()
+}
+
 // update calls f under the lock and wakes all waiting callers.
 func (k *Cache) update(f func()) {
 	k.mu.Lock()
@@ -140,7 +154,7 @@ func (k *Cache) update(f func()) {
 // load reads all pairs, publishes them and clears the history. Only the caller may change the tree
 // that it returns.
 func (k *Cache) load(ctx context.Context) (*pairTree, error) {
-	scan, err := k.c.Scan(ctx, k.prefix, client.WithPrefix())
+	scan, err := k.c.Scan(ctx, k.prefix, k.keys())
 	if err != nil {
 		return nil, fmt.Errorf("cache: read %q: %w", k.prefix, err)
 	}
@@ -166,7 +180,7 @@ func (k *Cache) load(ctx context.Context) (*pairTree, error) {
 // returns the watch's error.
 func (k *Cache) follow(ctx context.Context, pairs *pairTree) error {
 	// On a shared stream, Get would wait for the other watches.
-	w := k.c.Watch(ctx, k.prefix, client.WithPrefix(), client.WithRev(k.Revision()+1), client.WithProgressNotify(), client.WithOwnStream())
+	w := k.c.Watch(ctx, k.prefix, k.keys(), client.WithRev(k.Revision()+1), client.WithProgressNotify(), client.WithOwnStream())
 	defer w.Close()
 	k.update(func() { k.watch = w })
 	for {
@@ -263,7 +277,11 @@ func (k *Cache) Get(ctx context.Context, key string, keys ...client.KeysOption) 
 	if err != nil {
 		return Result{}, err
 	}
-	now, err := k.c.Get(ctx, k.prefix+"\x00", client.WithCountOnly())
+	probe := k.prefix // any key that the cache may read
+	if k.end != "" {
+		probe += "\x00"
+	}
+	now, err := k.c.Get(ctx, probe, client.WithCountOnly())
 	if err != nil {
 		return Result{}, err
 	}
@@ -317,6 +335,8 @@ func (k *Cache) span(key string, keys []client.KeysOption) (span, error) {
 	s := span{string(r.Key), string(r.RangeEnd)}
 	inside := s.from >= k.prefix
 	switch {
+	case k.end == "":
+		inside = s == span{from: k.prefix}
 	case s.end == "":
 		inside = strings.HasPrefix(s.from, k.prefix)
 	case k.end != "\x00":

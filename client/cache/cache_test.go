@@ -410,3 +410,26 @@ func TestClose(t *testing.T) {
 	}
 	k.Close()
 }
+
+func TestSingleKey(t *testing.T) {
+	ctx, n := start(t)
+	c := n.Client()
+	put(t, ctx, c, "k1", "longer")
+	k := open(t, c, "k", cache.SingleKey(), cache.History(1))
+	must(t, k.WaitReady(ctx))
+	w, err := k.Watch(0, "k")
+	must(t, err)
+	put(t, ctx, c, "k", "v")
+	put(t, ctx, c, "k2", "would replace the history")
+	if r, err := k.Get(ctx, "k"); err != nil || len(r.Pairs) != 1 {
+		t.Errorf("%+v %v", r, err)
+	}
+	if changes, err := w.Next(ctx); err != nil || len(changes.Events) != 1 {
+		t.Errorf("%+v %v", changes, err)
+	}
+	_, longer := k.Get(ctx, "k1")
+	_, below := k.Get(ctx, "k", client.WithPrefix())
+	if !errors.Is(longer, cache.ErrOutside) || !errors.Is(below, cache.ErrOutside) {
+		t.Errorf("other keys: %v, %v", longer, below)
+	}
+}

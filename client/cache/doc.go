@@ -6,7 +6,7 @@
 //	r, err := k.Get(ctx, "config/color")
 //
 // Use it in programs in which many parts read or watch the same keys. However many there are, the
-// cluster serves one read and one watch.
+// cluster serves one read and one watch. Package typed builds on it, for values of Go types.
 //
 // # Types
 //
