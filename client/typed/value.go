@@ -1,0 +1,75 @@
+package typed
+
+import (
+	"context"
+	"iter"
+
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/cache"
+)
+
+// Value is one key with a value of type T. Create it with [NewValue].
+type Value[T any] struct {
+	c       *client.Client
+	key     string
+	initial []byte // encoded, so that no two callers share a map or a slice
+	err     error  // of that encoding
+}
+
+// NewValue returns the value under a key. While the key does not exist, the value is initial.
+// NewValue does not call the cluster.
+func NewValue[T any](c *client.Client, key string, initial T) *Value[T] {
+	v := &Value[T]{c: c, key: key}
+	v.initial, v.err = encode(key, initial)
+	return v
+}
+
+// valueOf returns the value of a pair, or the initial value if kv is nil.
+func (v *Value[T]) valueOf(kv *kvpb.KeyValue) (zero T, _ error) {
+	if kv == nil {
+		if v.err != nil {
+			return zero, v.err
+		}
+		kv = &kvpb.KeyValue{Key: []byte(v.key), Value: v.initial}
+	}
+	return decode[T](kv)
+}
+
+// Get returns the present value.
+func (v *Value[T]) Get(ctx context.Context) (zero T, _ error) {
+	kv, err := get(ctx, v.c, v.key)
+	if err != nil {
+		return zero, err
+	}
+	return v.valueOf(kv)
+}
+
+// Put replaces the value, whatever it is. The options are those of [client.Client.Put].
+func (v *Value[T]) Put(ctx context.Context, value T, opts ...client.PutOption) error {
+	return put(ctx, v.c, v.key, value, opts)
+}
+
+// Update lets f change the value, and returns what it has written. It calls f again after a
+// conflict. It returns the error of f, or ErrConditionFailed if one of the conditions is false.
+func (v *Value[T]) Update(ctx context.Context, f func(*T) error, conditions ...client.Cmp) (T, error) {
+	return update(ctx, v.c, v.key, v.valueOf, f, conditions)
+}
+
+// Watch yields the present value, and then each new one. After a deletion of the key, that is the
+// initial value. For a value that does not decode, Watch yields a [*DecodeError] and continues. Any
+// other error is the last one.
+func (v *Value[T]) Watch(ctx context.Context) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		k := cache.New(v.c, v.key, cache.SingleKey())
+		defer k.Close()
+		err := follow(ctx, k, v.key, nil, func(changed pairs) bool {
+			kv := changed[v.key]
+			return yield(v.valueOf(kv)) && (kv != nil || v.err == nil)
+		})
+		if err != nil {
+			var zero T
+			yield(zero, err)
+		}
+	}
+}
