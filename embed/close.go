@@ -51,7 +51,7 @@ func (n *Node) warnOfLocks(err error) {
 //
 // Leave first releases the locks of [Node.Client] as Close does, so do not call it from a function of Lead
 // or WithLock. It then waits until the remaining members have a quorum without this one. Give ctx a deadline.
-// The only voter of a cluster cannot leave.
+// The only voter of a cluster cannot leave, and a learner must be removed through a voter.
 //
 // After an error, the member keeps running, because the others may need its vote. Its calls of Lead and
 // WithLock may have ended for good. If ctx has ended during the removal, the removal may still take effect.
@@ -67,7 +67,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		}
 	}
 	if err != nil && !n.member.Removed() {
-		return fmt.Errorf("embed: member %s has not left its cluster: %w", n.cfg.Name, err)
+		return fmt.Errorf("embed: member %s cannot leave its cluster: %w", n.cfg.Name, err)
 	}
 	if err := n.Close(); !n.member.Removed() {
 		return err
@@ -109,8 +109,12 @@ func (n *Node) retry(ctx context.Context, call func() error) error {
 			}
 		default:
 		}
+		if errors.Is(err, errs.ErrNotSupportedForLearner) {
+			return errors.New("it is a learner: call MemberRemove through a member that votes")
+		}
 		var known *errs.Error
-		if err == nil || ctx.Err() == nil && !(errors.As(err, &known) && known.Kind() == errs.Unavailable) {
+		mayPass := errors.As(err, &known) && known.Kind() == errs.Unavailable
+		if err == nil || ctx.Err() == nil && !mayPass {
 			return err
 		}
 		if cause := backoff.Sleep(ctx, n.cfg.Heartbeat); cause != nil {
