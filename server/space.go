@@ -24,6 +24,13 @@ func (n *Node) newQuota() *space.Quota {
 	}
 }
 
+// AwaitCompaction waits until writes can use the space that the last compaction has freed. It returns at once
+// if space is not short.
+func (n *Node) AwaitCompaction(ctx context.Context) error { return n.space.AwaitCompaction(ctx) }
+
+// DiskShortage returns what this member needs while its disk is too full for writes, and otherwise "".
+func (n *Node) DiskShortage() string { return n.space.Reserve.Shortage() }
+
 // releaseAtStart releases all entries that are in the data file if the disk with the WAL is too full for a start.
 func (n *Node) releaseAtStart() {
 	if free, err := (spaceMember{n}).WALFree(); err == nil && free < startSpace {
