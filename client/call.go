@@ -120,7 +120,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			tried = append(tried, e)
 		}
 		if !v.again(failures, n) || limit > 0 && failures >= limit {
-			return callError(k, e, v)
+			return withAdvice(callError(k, e, v), a.err)
 		}
 		last = &CallError{Method: k.method, Endpoint: e.name, Err: v.err}
 		c.outage.failed(e.name, v.err)

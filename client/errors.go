@@ -77,6 +77,15 @@ func describe(err error) string {
 	return err.Error()
 }
 
+// withAdvice adds the next step to err that an embedded node has attached to the gRPC error of a call.
+func withAdvice(err, call error) error {
+	var advised interface{ Advice() string }
+	if errors.As(call, &advised) {
+		return fmt.Errorf("%w: %s", err, advised.Advice())
+	}
+	return err
+}
+
 // CompactedError ends a watcher when the server has compacted the next revision that the watcher
 // needs. errors.Is reports true for errs.ErrCompacted. To continue, read the keys and watch from
 // the revision after that read.

@@ -275,7 +275,7 @@ func (n *Node) assemble() (err error) {
 		Forwards: true, Hold: gateway.Hold,
 	})
 	n.services.Register(n.web)
-	if n.client, err = client.NewFromConn(n.conn, client.WithLogger(n.lg.Named("client"))); err != nil {
+	if n.client, err = client.NewFromConn(n.Conn(), client.WithLogger(n.lg.Named("client"))); err != nil {
 		return err
 	}
 	return n.front.attach(n)
@@ -454,11 +454,13 @@ func (n *Node) Close() error {
 // Client returns a client of this node, which needs no socket. Its calls wait until the node is
 // ready, or until their contexts end. Close of the node closes the client. The client needs no
 // credentials and may do everything, also if authentication is enabled.
+//
+// If the quota is full, its Compact returns when writes can use the freed space.
 func (n *Node) Client() *client.Client { return n.client }
 
 // Conn returns the connection of Client. Use it for clients with other options (client.NewFromConn)
 // and for generated clients. After Close, its calls fail with the code Unavailable.
-func (n *Node) Conn() grpc.ClientConnInterface { return n.conn }
+func (n *Node) Conn() grpc.ClientConnInterface { return ownConn{n.conn, n} }
 
 // Dialer returns a function that connects gRPC clients to this node in memory. It ignores the
 // address:
