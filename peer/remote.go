@@ -8,11 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/coordd/coordd/api/services"
 )
+
+// restartTime is the time for which a member may be unreachable without a warning. Members start one
+// after another, and restart.
+const restartTime = 30 * time.Second
 
 // remote is another member, seen from here.
 type remote struct {
@@ -82,6 +87,7 @@ func (r *remote) setURLs(urls []string) {
 func (r *remote) run() {
 	limiter := rate.NewLimiter(redialRate, redialBurst)
 	hasty := hastyTries // number of hasty tries since the last stream
+	down := time.Now()  // the end of the last stream, or the start
 	for pause := time.Duration(0); r.wait(pause); {
 		begin := time.Now()
 		// Messages queued during a try are kept until it has failed, so the first votes in a new
@@ -98,7 +104,13 @@ func (r *remote) run() {
 		}
 		r.failure = err
 		r.mu.Unlock()
-		r.t.logOnce(r.id, outward, "cannot reach another member", err)
+		level := zap.InfoLevel
+		if opened {
+			down = time.Now()
+		} else if time.Since(down) >= restartTime {
+			level = zap.WarnLevel
+		}
+		r.t.logOnceAt(level, r.id, outward, "cannot reach another member", err)
 		r.t.sendFailed(r.id, lost)
 		r.t.cfg.Raft.ReportUnreachable(r.id)
 		switch {

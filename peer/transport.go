@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
@@ -277,10 +278,15 @@ func (t *Transport) Close() error {
 // logOnce logs a failure in the communication with a member, unless it was the last one logged for
 // this member and direction. A nil err means that the communication works again.
 func (t *Transport) logOnce(id uint64, dir direction, what string, err error) {
+	t.logOnceAt(zap.WarnLevel, id, dir, what, err)
+}
+
+// logOnceAt is logOnce with a level for the failure. The same failure is logged again at another level.
+func (t *Transport) logOnceAt(level zapcore.Level, id uint64, dir direction, what string, err error) {
 	key := logKey{id, dir}
 	text := ""
 	if err != nil {
-		text = what + ": " + err.Error()
+		text = level.String() + what + ": " + err.Error()
 	}
 	t.logMu.Lock()
 	if len(t.logged) > 1000 { // callers choose their ids
@@ -301,7 +307,7 @@ func (t *Transport) logOnce(id uint64, dir direction, what string, err error) {
 	switch {
 	case !changed:
 	case err != nil:
-		t.cfg.Logger.Warn(what, zap.String("member", hex(id)), zap.Error(err))
+		t.cfg.Logger.Log(level, what, zap.String("member", hex(id)), zap.Error(err))
 	default:
 		t.cfg.Logger.Info("reached another member again", zap.String("member", hex(id)))
 	}
