@@ -137,6 +137,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
+	n.lg = withMemberNames(cfg, n.id, n.data.Members)
 	n.disks, n.withdrawal = disks, health.NewWithdrawal(n.presence)
 	if n.place, err = n.newPlace(); err != nil {
 		return n, err

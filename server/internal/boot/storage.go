@@ -76,7 +76,7 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	if pos.Index == 0 { // the member has joined and has no snapshot yet, so it has no configuration
 		s.Start.ConfState = nil
 	}
-	cfg.Logger.Info("restarting local member",
+	cfg.Logger.Info("restarting local member", zap.String("local-member-name", cfg.Name),
 		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Stringer("cluster-id", member.ID(s.Meta.ClusterID)),
 		zap.Uint64("data-index", pos.Index), zap.Uint64("commit-index", rec.HardState.GetCommit()), zap.Int64("torn-bytes", rec.TornBytes))
 	return nil
