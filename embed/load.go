@@ -274,7 +274,7 @@ func (l *loader) finish() error {
 		c.AdvertisePeerURLs, c.derivedPeerURLs = derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {
-		l.note(zap.WarnLevel, "'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir))
+		l.note(zap.InfoLevel, "'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir))
 	}
 	return c.validate()
 }

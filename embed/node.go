@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed/inproc"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/verify"
@@ -204,13 +206,18 @@ func (n *Node) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// warnOfOpenDir logs a warning if other users have access to the data directory. It ignores
-// directories without fsync, which are those of tests.
+// warnOfOpenDir logs a warning if other users can change the data directory, or can reach the files of
+// the member in it. Those are in a private directory, unless somebody has opened it. warnOfOpenDir
+// ignores directories without fsync, which are those of tests.
 func (n *Node) warnOfOpenDir() {
 	if n.cfg.UnsafeNoFsync {
 		return
 	}
-	if info, err := os.Stat(n.cfg.Dir); err == nil && info.Mode().Perm()&0o077 != 0 {
+	open := fs.FileMode(0o022)
+	if info, err := os.Stat(datadir.Dir{Root: n.cfg.Dir}.Member()); err == nil && info.Mode()&0o077 != 0 {
+		open = 0o077
+	}
+	if info, err := os.Stat(n.cfg.Dir); err == nil && info.Mode()&open != 0 {
 		n.lg.Warn("other users have access to the data directory", zap.String("data-dir", n.cfg.Dir),
 			zap.Stringer("mode", info.Mode()), zap.String("next-step", "chmod 700"))
 	}

@@ -72,9 +72,20 @@ func TestDefaultLogger(t *testing.T) {
 			wantNoError(t, n.Close(), "close")
 		})
 	}
-	odd := func(c *Config) { wantNoError(t, os.Chmod(c.Dir, 0o755), "chmod") }
+	odd := func(c *Config) { wantNoError(t, os.Chmod(c.Dir, 0o777), "chmod") }
 	if out := run(odd); !strings.Contains(out, "other users have access") || !strings.Contains(out, "warn") || strings.Contains(out, "info") {
 		t.Errorf("a warning is missing, or there is more:\n%s", out)
+	}
+	readable := func(c *Config) { wantNoError(t, os.Chmod(c.Dir, 0o755), "chmod") }
+	if out := run(readable); strings.Contains(out, "other users have access") {
+		t.Errorf("the files of the member are private, but:\n%s", out)
+	}
+	if out := run(func(c *Config) {
+		readable(c)
+		wantNoError(t, os.Mkdir(c.Dir+"/member", 0o700), "mkdir")
+		wantNoError(t, os.Chmod(c.Dir+"/member", 0o755), "chmod")
+	}); !strings.Contains(out, "other users have access") {
+		t.Errorf("no warning about readable files:\n%s", out)
 	}
 	if out := run(func(c *Config) { odd(c); c.Logger = zap.NewNop() }); out != "" {
 		t.Errorf("a silenced node writes:\n%s", out)
