@@ -1,6 +1,7 @@
 // Package console adds the console for browsers to a program that embeds a member:
 //
 //	cfg := embed.NewConfig()
+//	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
 //	cfg.ListenClientURLs = []string{"http://127.0.0.1:2379"}
 //	cfg.ConsoleHandler = console.Handler
 //

@@ -24,7 +24,7 @@ func ExampleHandler() {
 	ctx, registry := context.Background(), prometheus.NewRegistry()
 
 	cfg := embed.NewConfig()
-	cfg.Dir = dir
+	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
 	cfg.Logger = embed.FromSlog(slog.Default())
 	cfg.Registerer = registry // a *prometheus.Registry
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
