@@ -1,15 +1,21 @@
 // Package embed runs a member of coordd in a program. The command coordd uses it, and so can tests
 // and services that need a coordination store of their own.
 //
-//	node, err := embed.Open(ctx, dir)
+//	cfg := embed.NewConfig()
+//	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+//	node, err := embed.Start(ctx, cfg)
 //	if err != nil {
 //		return err
 //	}
-//	defer node.Close()
-//	_, err = node.Client().Put(ctx, "greeting", "hello")
+//	go serve(ctx, node.Client())
+//	select {
+//	case <-ctx.Done():
+//	case <-node.Done(): // the member was removed, or its disk has failed
+//	}
+//	return node.Close() // returns that reason
 //
-// [Open] opens a store of one member. [Start] takes a [Config] for all other cases, such as a
-// larger cluster or listeners. Calls through [Node.Client] wait until the node is ready.
+// Calls through [Node.Client] wait until the node is ready. For a larger cluster, set Config.Join and
+// Config.Expect, as examples/cluster does.
 //
 // # Without sockets
 //

@@ -20,7 +20,9 @@ func Example() {
 	defer os.RemoveAll(dir)
 	ctx := context.Background()
 
-	node, err := embed.Open(ctx, dir)
+	cfg := embed.NewConfig()
+	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -66,14 +68,14 @@ func ExampleAwaitSpace() {
 	}
 	defer os.RemoveAll(dir)
 	cfg := embed.NewConfig()
-	cfg.Dir = dir
+	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h"
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	fmt.Println(run(ctx, cfg))
 	// Output: <nil>
 }
 
-// This example runs a cluster of three members in a program. They are connected in memory.
+// This example runs a cluster of three members in a program, as a test would. They are connected in memory.
 func ExampleNetwork() {
 	ctx := context.Background()
 	network := embed.NewNetwork()
@@ -90,6 +92,7 @@ func ExampleNetwork() {
 		}
 		cfg := embed.NewConfig()
 		cfg.Name, cfg.Dir, cfg.UnsafeNoFsync = name, dir, true
+		cfg.AutoCompactionRetention = "1h"
 		cfg.PeerListeners, cfg.PeerDialer = []net.Listener{ln}, network.Dial
 		cfg.AdvertisePeerURLs = []string{"http://" + name + ":2380"}
 		cfg.InitialCluster = "a=http://a:2380,b=http://b:2380,c=http://c:2380"

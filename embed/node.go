@@ -66,6 +66,9 @@ type Node struct {
 // Open opens the store in the directory dir, which it creates if necessary. It returns when the
 // store is ready. The store is a cluster of one member without listeners. Call [Node.Close] at the
 // end. For other settings, or for a member of a larger cluster, use [Start].
+//
+// The store keeps all old versions of its keys, until they fill its quota. A program that keeps writing
+// must call Compact of the client, or use Start with Config.AutoCompactionRetention.
 func Open(ctx context.Context, dir string) (*Node, error) {
 	if dir == "" {
 		return nil, errors.New("embed: the path of the data directory is empty")

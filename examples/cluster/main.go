@@ -1,40 +1,32 @@
-// Command cluster is a service whose three processes form a cluster, with their data in the current
-// directory. A job runs on one of them at a time. Start each process in a terminal:
+// Command cluster is a service of three processes with one configuration, and a job that runs in one of them.
+// Run it with the arguments a, b and c in three terminals. Stop the one that reports, and another one continues.
 //
-//	go run ./examples/cluster a
-//	go run ./examples/cluster b
-//	go run ./examples/cluster c
-//
-// Stop the process that runs the job, and another one continues it: at once after ^C, and about ten
-// seconds after a crash.
+//	coordd put --endpoints 127.0.0.1:7011 config '{"Step": 10}'
 package main
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"log"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
-	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/embed"
 )
 
-// members contains the address of each process for the others.
-var members = map[string]string{
-	"a": "http://127.0.0.1:7001",
-	"b": "http://127.0.0.1:7002",
-	"c": "http://127.0.0.1:7003",
-}
+var peers = map[string]string{"a": "127.0.0.1:7001", "b": "127.0.0.1:7002", "c": "127.0.0.1:7003"}
+var clients = map[string]string{"a": "127.0.0.1:7011", "b": "127.0.0.1:7012", "c": "127.0.0.1:7013"}
+
+type settings struct{ Step int }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if len(os.Args) != 2 || members[os.Args[1]] == "" {
+	if len(os.Args) != 2 || peers[os.Args[1]] == "" {
 		log.Fatal("usage: cluster a|b|c")
 	}
 	if err := run(ctx, os.Args[1]); err != nil && ctx.Err() == nil {
@@ -42,43 +34,44 @@ func main() {
 	}
 }
 
-// run is one process of the service. It returns when ctx ends.
 func run(ctx context.Context, name string) error {
-	var all []string
-	for name, url := range members {
-		all = append(all, name+"="+url)
-	}
 	cfg := embed.NewConfig()
 	cfg.Name, cfg.Dir = name, name+".etcd"
-	cfg.ListenPeerURLs = []string{members[name]}
-	cfg.InitialCluster = strings.Join(all, ",")
-	cfg.AutoCompactionRetention = "1h" // otherwise old revisions fill the quota
+	cfg.ListenPeerURLs, cfg.ListenClientURLs = []string{"http://" + peers[name]}, []string{"http://" + clients[name]}
+	cfg.Join, cfg.Expect = []string{peers["a"], peers["b"], peers["c"]}, 3 // also to return after a lost disk
+	cfg.AutoCompactionRetention = "1h"                                     // or old versions fill the quota
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	defer node.Close()
-	c := node.Client() // the service can use it for its own data, too
-	return concurrency.Lead(ctx, c, "job", name, func(ctx context.Context) error { return job(ctx, c, name) })
+	c, ended := node.Client(), make(chan error, 1)
+	config, total := typed.NewValue(c, "config", settings{Step: 1}), typed.NewValue(c, "total", 0)
+	job := func(ctx context.Context) error { return count(ctx, config, total) }
+	go func() { ended <- concurrency.Lead(ctx, c, "job", name, job) }()
+	select {
+	case err = <-ended: // after a signal
+	case <-node.Done(): // the member was removed, or its disk has failed
+	}
+	return errors.Join(node.Close(), err)
 }
 
-// job writes a report each second until ctx ends.
-func job(ctx context.Context, c *client.Client, name string) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		report := name + " at " + time.Now().Format(time.TimeOnly)
-		// The condition is false if another process runs the job already, because this one was paused.
-		r, err := c.Txn(ctx).If(concurrency.Holds(ctx)).Then(client.OpPut("report", report)).Commit()
-		if err != nil {
-			log.Print(err) // and try again, because this process may still be the leader
-		} else if r.Succeeded {
-			fmt.Println("report:", report)
+// count adds to the total each second, until ctx ends.
+func count(ctx context.Context, config *typed.Value[settings], total *typed.Value[int]) error {
+	for ctx.Err() == nil {
+		s, err := config.Get(ctx)
+		sum := 0
+		if err == nil { // Holds refuses the write if this process was paused, and another one leads by now.
+			sum, err = total.Update(ctx, func(n *int) error { *n += s.Step; return nil }, concurrency.Holds(ctx))
+		}
+		if err == nil {
+			log.Printf("added %d, total %d", s.Step, sum)
+		} else if ctx.Err() == nil {
+			log.Print(err) // and try again
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(time.Second):
 		case <-ctx.Done():
-			return nil
 		}
 	}
+	return nil
 }

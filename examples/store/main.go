@@ -6,10 +6,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -17,20 +19,30 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: store folder")
 	}
-	if err := greet(context.Background(), os.Args[1]); err != nil {
+	if err := run(context.Background(), os.Args[1]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func greet(ctx context.Context, dir string) error {
-	node, err := embed.Open(ctx, dir) // a store of one member, without a listener
+func run(ctx context.Context, dir string) error {
+	cfg := embed.NewConfig()
+	cfg.Dir, cfg.AutoCompactionRetention = dir, "1h" // or old versions fill the quota
+	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	defer node.Close()
-	c := node.Client() // a *client.Client that calls the node directly, without a socket
-	_, err = c.Put(ctx, "greeting", "hello")
-	if err != nil {
+	ended := make(chan error, 1)
+	go func() { ended <- work(ctx, node.Client()) }()
+	select {
+	case err = <-ended:
+	case <-node.Done(): // the member has ended by itself, and Close returns why
+	}
+	return errors.Join(node.Close(), err)
+}
+
+// work is the program. Its client calls the member directly, without a socket.
+func work(ctx context.Context, c *client.Client) error {
+	if _, err := c.Put(ctx, "greeting", "hello"); err != nil {
 		return err
 	}
 	r, err := c.Get(ctx, "greeting")
