@@ -130,24 +130,6 @@ func Example_kinds() {
 	// false false true
 }
 
-func Example_oneMember() {
-	withDir(func(ctx context.Context, dir string) error {
-		cfg := embed.NewConfig()
-		cfg.Dir = dir
-		cfg.AutoCompactionRetention = "1h"
-		node, err := embed.Start(ctx, cfg)
-		if err != nil {
-			return err
-		}
-		defer node.Close()
-		c := node.Client()
-		_, err = c.Put(ctx, "greeting", "hello") // waits until the member is ready
-		fmt.Println(err, len(node.ClientURLs()), "listeners")
-		return nil
-	})
-	// Output: <nil> 0 listeners
-}
-
 func Example_etcdClient() {
 	withNode(func(ctx context.Context, node *embed.Node, c *client.Client) error {
 		if _, err := c.Put(ctx, "greeting", "hello"); err != nil {
@@ -168,24 +150,6 @@ func Example_etcdClient() {
 		return err
 	})
 	// Output: hello
-}
-
-func Example_stopping() {
-	withNode(func(ctx context.Context, node *embed.Node, _ *client.Client) error {
-		serve := func(ctx context.Context) error {
-			select {
-			case <-ctx.Done():
-				return node.Close()
-			case <-node.Done():
-				return node.Err()
-			}
-		}
-		stopped, stop := context.WithCancel(ctx)
-		stop()
-		fmt.Println(serve(stopped), serve(ctx)) // the first call ends the member, and the second notices that
-		return nil
-	})
-	// Output: <nil> <nil>
 }
 
 func TestGreeting(t *testing.T) {

@@ -1,0 +1,201 @@
+package manual
+
+// This file has the code of docs/go.md, except that for locks.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"maps"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/client/mirror"
+	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/client/typed"
+	"github.com/coordd/coordd/embed"
+)
+
+// withEndpoints calls f with a new member that listens for clients, and prints its error.
+func withEndpoints(f func(ctx context.Context, endpoints []string, c *client.Client) error) {
+	withDir(func(ctx context.Context, dir string) error {
+		cfg := embed.NewTestConfig(dir)
+		cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
+		node, err := embed.Start(ctx, cfg)
+		if err != nil {
+			return err
+		}
+		defer node.Close()
+		if err := node.WaitReady(ctx); err != nil {
+			return err
+		}
+		return f(ctx, node.ClientURLs(), node.Client())
+	})
+}
+
+func Example_readAndWrite() {
+	withEndpoints(func(ctx context.Context, endpoints []string, _ *client.Client) error {
+		c, err := client.New(endpoints) // such as []string{"10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"}
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		if _, err := c.Put(ctx, "colors/sky", "blue"); err != nil {
+			return err
+		}
+		r, err := c.Get(ctx, "colors/", client.WithPrefix()) // a missing key is no error
+		if err != nil {
+			return err
+		}
+		for _, kv := range r.Kvs {
+			fmt.Printf("%s = %s\n", kv.Key, kv.Value)
+		}
+		return nil
+	})
+	// Output: colors/sky = blue
+}
+
+func Example_transaction() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		for range 2 {
+			r, err := c.Txn(ctx).If(client.KeyMissing("owner")).Then(client.OpPut("owner", "ann")).Commit()
+			if err != nil {
+				return err
+			}
+			fmt.Println("created:", r.Succeeded)
+		}
+		return nil
+	})
+	// Output:
+	// created: true
+	// created: false
+}
+
+func Example_typedValue() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		type Config struct{ Workers int }
+		config := typed.NewValue(c, "config", Config{Workers: 4}) // the value while the key is missing
+		_, err := config.Update(ctx, func(cfg *Config) error {
+			cfg.Workers++
+			return nil
+		})
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		use := func(cfg Config) {
+			fmt.Println(cfg.Workers, "workers")
+			if cfg.Workers == 6 {
+				stop()
+				return
+			}
+			_, invalid := c.Put(ctx, "config", "six")
+			err = errors.Join(err, invalid, config.Put(ctx, Config{Workers: 6}))
+		}
+		for cfg, err := range config.Watch(ctx) {
+			if err != nil {
+				log.Print(err)
+				continue // the loop ends by itself if the error is final
+			}
+			use(cfg)
+		}
+		return err
+	})
+	// Output:
+	// 5 workers
+	// 6 workers
+}
+
+func Example_typedMap() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		_, err := c.Put(ctx, "ports/web", "8080")
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		route := func(known map[string]int) {
+			if fmt.Println(known); len(known) == 0 {
+				stop()
+			} else if err == nil {
+				_, err = c.Delete(ctx, "ports/web")
+			}
+		}
+		ports := typed.NewMap[int](c, "ports/")
+		known := map[string]int{}
+		for changes, err := range ports.Watch(ctx) {
+			if err != nil {
+				log.Print(err)
+				continue
+			}
+			maps.Copy(known, changes.Put)
+			for _, name := range changes.Deleted {
+				delete(known, name)
+			}
+			route(known)
+		}
+		return err
+	})
+	// Output:
+	// map[web:8080]
+	// map[]
+}
+
+func Example_cache() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		if _, err := c.Put(ctx, "colors/sky", "blue"); err != nil {
+			return err
+		}
+		k := cache.New(c, "colors/")
+		defer k.Close()
+		r, err := k.Present(ctx, "colors/sky")
+		for _, kv := range r.Pairs {
+			fmt.Printf("%s\n", kv.Value)
+		}
+		return err
+	})
+	// Output: blue
+}
+
+func Example_namespace() {
+	withEndpoints(func(ctx context.Context, endpoints []string, c *client.Client) error {
+		shop, err := client.New(endpoints, namespace.Option("shop/"))
+		if err != nil {
+			return err
+		}
+		defer shop.Close()
+		_, err = shop.Put(ctx, "color", "red") // writes shop/color
+		if err != nil {
+			return err
+		}
+		r, err := c.Get(ctx, "", client.WithPrefix())
+		for _, kv := range r.GetKvs() {
+			fmt.Printf("%s\n", kv.Key)
+		}
+		return err
+	})
+	// Output: shop/color
+}
+
+func Example_mirror() {
+	withNode(func(ctx context.Context, _ *embed.Node, from *client.Client) error {
+		if _, err := from.Put(ctx, "colors/sky", "blue"); err != nil {
+			return err
+		}
+		withNode(func(ctx context.Context, _ *embed.Node, to *client.Client) error {
+			ctx, stop := context.WithCancel(ctx)
+			go func() {
+				defer stop()
+				if r, err := to.Watch(ctx, "copy/", client.WithPrefix(), client.WithRev(1)).Next(ctx); err == nil {
+					fmt.Printf("%s\n", r.Events[0].Kv.Key)
+				}
+			}()
+			m := mirror.New(from, to, mirror.Keys("colors/"), mirror.Into("copy/colors/"), mirror.Progress("mirrors/colors"))
+			err := m.Run(ctx) // until ctx ends
+			return err
+		})
+		return nil
+	})
+	// Output:
+	// copy/colors/sky
+	// context canceled
+}
