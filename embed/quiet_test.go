@@ -161,3 +161,27 @@ func TestAbsentMemberIsAWarning(t *testing.T) {
 		}
 	})
 }
+
+// Writes cause no lines at the default level, although the member releases its WAL again and again.
+func TestBusyMemberIsQuiet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLogged(t, 1, false)
+		core, logs := observer.New(zap.DebugLevel)
+		c.configs[0].SnapshotCount, c.configs[0].Logger = 5, zap.New(core)
+		c.start(5*time.Second, 0)
+		logs.TakeAll()
+		for range 30 {
+			_, err := c.nodes[0].Client().Put(t.Context(), "k", "v")
+			testnode.Must(t, err)
+			time.Sleep(50 * time.Millisecond)
+		}
+		if logs.FilterMessageSnippet("released the WAL").Len() < 2 {
+			t.Error("the member has not released its WAL")
+		}
+		for _, e := range logs.All() {
+			if e.Level > zap.DebugLevel {
+				t.Errorf("%s: %v", e.Message, e.ContextMap())
+			}
+		}
+	})
+}

@@ -295,7 +295,8 @@ func TestNegativeLeaseOverRestart(t *testing.T) {
 func TestCatchUpBySnapshot(t *testing.T) {
 	t.Parallel()
 	const released = `"released the WAL`
-	c := cluster.New(t, 3, append([]string{"--snapshot-count", "100", "--snapshot-catchup-entries", "50"}, shortTimeouts...)...)
+	flags := []string{"--snapshot-count", "100", "--snapshot-catchup-entries", "50", "--log-level", "debug"}
+	c := cluster.New(t, 3, append(flags, shortTimeouts...)...)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	for round, away := range []func(m *cluster.Member){(*cluster.Member).Kill, (*cluster.Member).Pause} {

@@ -56,7 +56,7 @@ func (r *releaser) releaseWAL(ctx context.Context, durable uint64) {
 	if err := r.raft.Compact(durable); err != nil {
 		return // an error of the WAL also stops Raft, which reports it
 	}
-	r.lg.Info("released the WAL up to the position of the data file", zap.Uint64("durable-index", durable))
+	r.lg.Debug("released the WAL up to the position of the data file", zap.Uint64("durable-index", durable))
 	r.purgeSnapshots(ctx)
 }
 
