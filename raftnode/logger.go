@@ -2,6 +2,7 @@ package raftnode
 
 import (
 	"fmt"
+	"strings"
 
 	"go.uber.org/zap"
 )
@@ -25,10 +26,19 @@ func (l raftLogger) Debugf(format string, v ...any) { l.log.Debugf(format, v...)
 func (l raftLogger) Info(v ...any)                  { l.log.Debug(v...) }
 func (l raftLogger) Infof(format string, v ...any)  { l.log.Debugf(format, v...) }
 
-func (l raftLogger) Warning(v ...any)                 { l.log.Warn(v...) }
-func (l raftLogger) Warningf(format string, v ...any) { l.log.Warnf(format, v...) }
-func (l raftLogger) Error(v ...any)                   { l.log.Error(v...) }
-func (l raftLogger) Errorf(format string, v ...any)   { l.log.Errorf(format, v...) }
+func (l raftLogger) Warning(v ...any)               { l.log.Warn(v...) }
+func (l raftLogger) Error(v ...any)                 { l.log.Error(v...) }
+func (l raftLogger) Errorf(format string, v ...any) { l.log.Errorf(format, v...) }
+
+// Warningf logs the loss of the quorum at level info, because the last member of a stopping cluster
+// always loses it. Package peer warns of members that stay away.
+func (l raftLogger) Warningf(format string, v ...any) {
+	if strings.HasSuffix(format, "stepped down to follower since quorum is not active") {
+		l.log.Info("this member stepped down to follower since quorum is not active")
+		return
+	}
+	l.log.Warnf(format, v...)
+}
 
 func (l raftLogger) Fatal(v ...any)                 { panic(raftFailure{fmt.Sprint(v...)}) }
 func (l raftLogger) Fatalf(format string, v ...any) { panic(raftFailure{fmt.Sprintf(format, v...)}) }
