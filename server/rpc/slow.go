@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
@@ -22,8 +23,8 @@ var waiting = map[string]bool{
 	services.Diagnostics_Activity_FullMethodName: true,
 }
 
-// slowLog logs unary calls: slow ones as warnings, and the others at level debug. It never logs
-// values, passwords or tokens.
+// slowLog logs unary calls: slow ones as warnings, or at level info if their caller has canceled them,
+// and the others at level debug. It never logs values, passwords or tokens.
 type slowLog struct {
 	lg    *zap.Logger
 	limit time.Duration // calls that take longer are slow; 0 or less = no call is slow
@@ -37,6 +38,9 @@ func (s *slowLog) unary(c *call, took time.Duration, reply any, err error) {
 	level := zapcore.DebugLevel
 	if s.limit > 0 && took > s.limit && !c.m.waits {
 		level = zapcore.WarnLevel
+		if status.Code(err) == codes.Canceled { // as when the caller stops after the other members
+			level = zapcore.InfoLevel
+		}
 	}
 	entry := s.lg.Check(level, "request stats")
 	if entry == nil {
