@@ -132,7 +132,10 @@ func TestNormalLifeLogsNoWarning(t *testing.T) {
 					cluster.stop(10*time.Second, i)
 					cluster.start(time.Second, i)
 				}
-				cluster.stop(500*time.Millisecond, cluster.all()...)
+				for _, n := range cluster.nodes { // the last one cannot release its lock
+					campaign(t.Context(), n, untilCanceled)
+				}
+				cluster.stop(2500*time.Millisecond, cluster.all()...)
 				cluster.start(2*time.Second, cluster.all()...)
 				cluster.stop(0, cluster.all()...)
 				for _, e := range cluster.warnings() {
