@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,12 +23,18 @@ var defragMB = flag.Int("defrag-mb", 800, "size of the rows for BenchmarkDefragm
 func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
 	rng, row, pending := rand.New(rand.NewPCG(4, 4)), make([]byte, size), 0
 	_, _ = rand.NewChaCha8([32]byte{}).Read(row)
+	var removed []RowID
+	commit := func() {
+		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) }) // as a compaction does
+		b.DeleteRows(removed)
+		removed, pending = nil, 0
+		must(t, b.Commit(Position{Index: uint64(last)}, true))
+	}
 	add := func() {
 		last++
 		b.AppendRow(rev(last), false, row)
 		if pending += size; pending >= min(total/20, 4<<20) {
-			pending = 0
-			must(t, b.Commit(Position{Index: uint64(last)}, true))
+			commit()
 		}
 	}
 	group := max(4, block/size)
@@ -37,11 +44,11 @@ func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
 	}
 	for _, g := range rng.Perm(groups) {
 		for _, i := range rng.Perm(group)[:group/2] {
-			b.DeleteRows([]RowID{{Revision: rev(int64(g*group + i + 1))}})
+			removed = append(removed, RowID{Revision: rev(int64(g*group + i + 1))})
 			add()
 		}
 	}
-	must(t, b.Commit(Position{Index: uint64(last)}, true))
+	commit()
 	return last
 }
 
