@@ -85,10 +85,11 @@ func TestCompressedTransfer(t *testing.T) {
 	}
 	mu.Unlock()
 	var got []byte
-	err := b.tr.Data(t.Context(), 1, &peerpb.DataRequest{}, func(_ *raftpb.SnapshotMetadata, _ int64, r io.Reader) (err error) {
+	store := func(_ *raftpb.SnapshotMetadata, _ int64, r io.Reader) (err error) {
 		got, err = io.ReadAll(r)
 		return err
-	})
+	}
+	err := b.tr.Data(t.Context(), 1, &peerpb.DataRequest{}, store)
 	if n := wire.Load(); err != nil || !bytes.Equal(got, data) || n > window {
 		t.Errorf("a file on request: %d bytes arrived as %d: %v", len(got), n, err)
 	}

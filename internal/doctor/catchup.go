@@ -95,11 +95,14 @@ func (u *catchUp) progress() string {
 	case coorddpb.CatchUp_WAITING:
 		return fmt.Sprintf("%s has waited for %s until %s tries again to send a snapshot.", name, lasts, leader)
 	case coorddpb.CatchUp_CHECKING:
-		return fmt.Sprintf("%s waits for a snapshot, for which %s has checked its data file for %s.", name, leader, lasts)
+		return fmt.Sprintf("%s waits for a snapshot, for which %s has checked its data file for %s.",
+			name, leader, lasts)
 	case coorddpb.CatchUp_TRANSFER:
-		text := fmt.Sprintf("%s has received %s of a snapshot of %s", name, size(u.TransferredBytes), size(u.SnapshotBytes))
+		text := fmt.Sprintf("%s has received %s of a snapshot of %s", name, size(u.TransferredBytes),
+			size(u.SnapshotBytes))
 		if speed := u.speed(); speed > 0 {
-			text += fmt.Sprintf(" at %s/s%s", size(int64(speed)), remaining(float64(u.SnapshotBytes-u.TransferredBytes), speed))
+			text += fmt.Sprintf(" at %s/s%s", size(int64(speed)),
+				remaining(float64(u.SnapshotBytes-u.TransferredBytes), speed))
 		}
 		return text + "."
 	case coorddpb.CatchUp_OPENING:
@@ -143,7 +146,8 @@ func (u *catchUp) entryRates() (applies, commits float64, ok bool) {
 	if earlier == nil || earlier.IncomingBytes > 0 || u.Snapshots > 0 && u.PhaseMs < earlier.AgeMs {
 		return 0, 0, false
 	}
-	return perSecond(u.m, (*coorddpb.Sample).GetAppliedIndex), perSecond(u.c.leader, (*coorddpb.Sample).GetCommitIndex), true
+	applies = perSecond(u.m, (*coorddpb.Sample).GetAppliedIndex)
+	return applies, perSecond(u.c.leader, (*coorddpb.Sample).GetCommitIndex), true
 }
 
 // overdue reports whether a check of the data file has taken longer than a working member needs.
@@ -171,11 +175,13 @@ func (u *catchUp) fails() *obstacle {
 	case u.NoRoom:
 		return &obstacle{"snapshot-no-room",
 			fmt.Sprintf("%s has no room for a snapshot: %s", name, sentence(u.Error)),
-			fmt.Sprintf("Enlarge the disk of %s, or free space outside its data directory. %s tries again by itself.", name, leader)}
+			fmt.Sprintf("Enlarge the disk of %s, or free space outside its data directory. %s tries again by itself.",
+				name, leader)}
 	case u.Failures > 1:
 		return &obstacle{"transfer-fails",
 			fmt.Sprintf("%d snapshots for %s have failed in a row: %s", u.Failures, name, sentence(u.Error)),
-			fmt.Sprintf("Look into the logs of %s and %s, and check the network between them. %[1]s tries again by itself.", leader, name)}
+			fmt.Sprintf("Look into the logs of %s and %s, and check the network between them. "+
+				"%[1]s tries again by itself.", leader, name)}
 	}
 	return nil
 }
@@ -193,7 +199,8 @@ func (u *catchUp) stuck() *obstacle {
 		return &obstacle{"transfer-stuck",
 			fmt.Sprintf("%s has received %s of a snapshot of %s, and nothing for %s.",
 				name, size(now.ReceivedBytes), size(now.IncomingBytes), Span(millis(earlier.AgeMs))),
-			fmt.Sprintf("Check the network from %s to %s, the disks of both, and --max-snapshot-rate of %[1]s.", leader, name)}
+			fmt.Sprintf("Check the network from %s to %s, the disks of both, and --max-snapshot-rate of %[1]s.",
+				leader, name)}
 	}
 	return nil
 }
@@ -206,7 +213,8 @@ func (u *catchUp) tooSlow() *obstacle {
 		return nil
 	}
 	name, leader := u.m.name, u.c.leader.name
-	seen := fmt.Sprintf("The snapshot for %s arrives at %s/s, but clients write %s/s.", name, size(int64(speed)), size(int64(writes)))
+	seen := fmt.Sprintf("The snapshot for %s arrives at %s/s, but clients write %s/s.", name, size(int64(speed)),
+		size(int64(writes)))
 	if u.limited() {
 		return &obstacle{"snapshot-rate-low",
 			fmt.Sprintf("%s %s has --max-snapshot-rate %d.", seen, leader, u.RateLimit),
@@ -214,7 +222,8 @@ func (u *catchUp) tooSlow() *obstacle {
 				"If that is none, reduce the writes until " + name + " has caught up."}
 	}
 	return &obstacle{"transfer-slow", seen,
-		fmt.Sprintf("Check the network from %s to %s, and the disks of both. Reduce the writes until %[2]s has caught up.", leader, name)}
+		fmt.Sprintf("Check the network from %s to %s, and the disks of both. "+
+			"Reduce the writes until %[2]s has caught up.", leader, name)}
 }
 
 // limited reports whether the transfers of the leader take most of its limit together.
@@ -242,7 +251,8 @@ func (u *catchUp) repeats() *obstacle {
 		next += " A higher --max-snapshot-rate helps, too."
 	}
 	return &obstacle{"snapshots-repeat",
-		fmt.Sprintf("%s has needed %d snapshots in a row: it could not continue with the entries after the last one.", name, n), next}
+		fmt.Sprintf("%s has needed %d snapshots in a row: it could not continue with the entries after the last one.",
+			name, n), next}
 }
 
 // fallsBehind returns the obstacle of a member that applies entries no faster than the cluster commits them.
@@ -252,8 +262,10 @@ func (u *catchUp) fallsBehind() *obstacle {
 		return nil
 	}
 	return &obstacle{"member-behind",
-		fmt.Sprintf("%s falls further behind: it applies %.0f entries a second, and the cluster commits %.0f.", u.m.name, applies, commits),
-		fmt.Sprintf("Check the disk, the processor time and the network of %s. Reduce the writes until it has caught up.", u.m.name)}
+		fmt.Sprintf("%s falls further behind: it applies %.0f entries a second, and the cluster commits %.0f.",
+			u.m.name, applies, commits),
+		fmt.Sprintf("Check the disk, the processor time and the network of %s. "+
+			"Reduce the writes until it has caught up.", u.m.name)}
 }
 
 // catchingUp reports a member that catches up, or why it does not.
@@ -270,9 +282,11 @@ func (e *exam) catchingUp(u *catchUp) {
 		e.add(o.check, Urgent, o.seen, means, Step{Text: o.next}, follow)
 	case u.Phase == coorddpb.CatchUp_ENTRIES:
 		e.add("member-behind", Urgent, u.progress()+e.held(u.m), means,
-			Step{"Check the disk, the processor time and the network of its machine. Its lag should fall in:", e.command("status")})
+			Step{"Check the disk, the processor time and the network of its machine. Its lag should fall in:",
+				e.command("status")})
 	default:
 		e.add("member-catching-up", Advice, u.progress()+e.held(u.m), means,
-			Step{"Wait. A restart of it or of " + e.leader.name + " may begin the snapshot again. Follow its progress in:", e.command("status")})
+			Step{"Wait. A restart of it or of " + e.leader.name + " may begin the snapshot again. " +
+				"Follow its progress in:", e.command("status")})
 	}
 }

@@ -52,7 +52,9 @@ func (d lagging) applies(rate uint64) {
 
 // opens lets m2 have opened a snapshot for some time. Raft counts its entries as committed.
 func (d lagging) opens(ms int64) {
-	d.by(1, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_OPENING, PhaseMs: ms, SnapshotBytes: 3 << 30, SnapshotIndex: 500, Snapshots: 1})
+	d.by(1, &coorddpb.CatchUp{
+		Phase: coorddpb.CatchUp_OPENING, PhaseMs: ms, SnapshotBytes: 3 << 30, SnapshotIndex: 500, Snapshots: 1,
+	})
 	for _, s := range d.Members[1].Report.Samples {
 		s.CommitIndex = 500
 	}
@@ -68,37 +70,51 @@ func TestCatchUp(t *testing.T) {
 			d.receives(0, 0)
 			d.by(0, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_CHECKING, PhaseMs: 30_000})
 		}},
-		{"urgent transfer-stuck", "waits for a snapshot", "m1 has sent m2 nothing of a snapshot for 60 minutes", func(d lagging) {
-			d.by(0, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_CHECKING, PhaseMs: 3_600_000})
-		}},
-		{"advice member-catching-up", "receives a snapshot (65 %)", "2.0 GiB of a snapshot of 3.0 GiB at 100 MiB/s, and needs about 10 s more",
+		{"urgent transfer-stuck", "waits for a snapshot", "m1 has sent m2 nothing of a snapshot for 60 minutes",
+			func(d lagging) {
+				d.by(0, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_CHECKING, PhaseMs: 3_600_000})
+			}},
+		{"advice member-catching-up", "receives a snapshot (65 %)",
+			"2.0 GiB of a snapshot of 3.0 GiB at 100 MiB/s, and needs about 10 s more",
 			func(d lagging) { d.sends(100, 100, 0) }},
-		{"advice member-catching-up", "receives a snapshot (50 %)", "1.5 GiB of a snapshot of 3.0 GiB.", // earlier releases
+		{"advice member-catching-up", "receives a snapshot (50 %)", "1.5 GiB of a snapshot of 3.0 GiB.",
+			// earlier releases
 			func(d lagging) { d.receives(100, 1536) }},
-		{"urgent transfer-stuck", "receives a snapshot (3 %)", "and nothing for 15 s", func(d lagging) { d.receives(100, 100) }},
-		{"urgent snapshot-rate-low", "receives a snapshot (3 %)", "5.0 MiB/s, but clients write 10 MiB/s. m1 has --max-snapshot-rate 5242880",
+		{"urgent transfer-stuck", "receives a snapshot (3 %)", "and nothing for 15 s",
+			func(d lagging) { d.receives(100, 100) }},
+		{"urgent snapshot-rate-low", "receives a snapshot (3 %)",
+			"5.0 MiB/s, but clients write 10 MiB/s. m1 has --max-snapshot-rate 5242880",
 			func(d lagging) { d.sends(5, 5, 1) }},
-		{"urgent transfer-slow", "receives a snapshot (3 %)", "5.0 MiB/s, but clients write 10 MiB/s.", func(d lagging) { d.sends(5, 64, 0) }},
-		{"urgent snapshots-repeat", "receives a snapshot (65 %)", "m2 has needed 3 snapshots in a row", func(d lagging) {
-			d.sends(100, 0, 0)
-			d.by(1, &coorddpb.CatchUp{Snapshots: 2}) // of an earlier leader
-		}},
-		{"urgent snapshot-no-room", "waits for a snapshot", "m2 has no room for a snapshot: 5 MB free.", func(d lagging) {
-			d.by(0, &coorddpb.CatchUp{Failures: 1, NoRoom: true, Error: "5 MB free"})
-		}},
-		{"advice member-catching-up", "receives a snapshot (65 %)", "has received", func(d lagging) { // somebody has made room
-			d.sends(100, 0, 0)
-			u := d.Members[0].Report.CatchUps[0]
-			u.Failures, u.NoRoom = 3, true
-		}},
-		{"advice member-catching-up", "waits for a snapshot", "until m1 tries again", func(d lagging) { d.by(0, &coorddpb.CatchUp{Failures: 1}) }},
-		{"urgent transfer-fails", "waits for a snapshot", "2 snapshots for m2 have failed in a row: reset", func(d lagging) {
-			d.by(0, &coorddpb.CatchUp{Failures: 2, Error: "reset\x1b"})
-		}},
-		{"advice member-catching-up", "opens a snapshot", "a snapshot of 3.0 GiB for 90 s", func(d lagging) { d.opens(90_000) }},
+		{"urgent transfer-slow", "receives a snapshot (3 %)", "5.0 MiB/s, but clients write 10 MiB/s.",
+			func(d lagging) { d.sends(5, 64, 0) }},
+		{"urgent snapshots-repeat", "receives a snapshot (65 %)", "m2 has needed 3 snapshots in a row",
+			func(d lagging) {
+				d.sends(100, 0, 0)
+				d.by(1, &coorddpb.CatchUp{Snapshots: 2}) // of an earlier leader
+			}},
+		{"urgent snapshot-no-room", "waits for a snapshot", "m2 has no room for a snapshot: 5 MB free.",
+			func(d lagging) {
+				d.by(0, &coorddpb.CatchUp{Failures: 1, NoRoom: true, Error: "5 MB free"})
+			}},
+		{"advice member-catching-up", "receives a snapshot (65 %)", "has received",
+			func(d lagging) { // somebody has made room
+				d.sends(100, 0, 0)
+				u := d.Members[0].Report.CatchUps[0]
+				u.Failures, u.NoRoom = 3, true
+			}},
+		{"advice member-catching-up", "waits for a snapshot", "until m1 tries again",
+			func(d lagging) { d.by(0, &coorddpb.CatchUp{Failures: 1}) }},
+		{"urgent transfer-fails", "waits for a snapshot", "2 snapshots for m2 have failed in a row: reset",
+			func(d lagging) {
+				d.by(0, &coorddpb.CatchUp{Failures: 2, Error: "reset\x1b"})
+			}},
+		{"advice member-catching-up", "opens a snapshot", "a snapshot of 3.0 GiB for 90 s",
+			func(d lagging) { d.opens(90_000) }},
 		{"broken apply-stuck", "opens a snapshot", "", func(d lagging) { d.opens(3_600_000) }},
-		{"urgent member-behind", "is behind", "It gains 4000 a second, and needs about 25 s more", func(d lagging) { d.applies(5000) }},
-		{"urgent member-behind", "is behind", "it applies 600 entries a second, and the cluster commits 1000", func(d lagging) { d.applies(600) }},
+		{"urgent member-behind", "is behind", "It gains 4000 a second, and needs about 25 s more",
+			func(d lagging) { d.applies(5000) }},
+		{"urgent member-behind", "is behind", "it applies 600 entries a second, and the cluster commits 1000",
+			func(d lagging) { d.applies(600) }},
 		{"urgent member-behind", "is behind", "more than 10 s ago.", func(d lagging) { // a snapshot is no rate
 			d.applies(5000)
 			d.by(1, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_ENTRIES, PhaseMs: 2000, Snapshots: 1})
@@ -106,12 +122,15 @@ func TestCatchUp(t *testing.T) {
 	} {
 		d := newLagging()
 		c.change(d)
-		found, row := Examine([]Answer{{Description: d.DescribeResponse}}, nil), Summarize(d.DescribeResponse).Members[1]
-		if len(found) != 1 || fmt.Sprint(found[0].Severity, " ", found[0].Check) != c.finding || !strings.Contains(found[0].Seen, c.seen) {
+		found := Examine([]Answer{{Description: d.DescribeResponse}}, nil)
+		row := Summarize(d.DescribeResponse).Members[1]
+		if len(found) != 1 || fmt.Sprint(found[0].Severity, " ", found[0].Check) != c.finding ||
+			!strings.Contains(found[0].Seen, c.seen) {
 			t.Errorf("got %+v, want %s: %s", found, c.finding, c.seen)
 		}
 		u := cmp.Or(row.CatchUp, new(CatchUp))
-		if text := u.Progress + u.Obstacle; row.Trouble != c.state || !strings.Contains(text, c.seen) || strings.Contains(text, "\x1b") ||
+		text := u.Progress + u.Obstacle
+		if row.Trouble != c.state || !strings.Contains(text, c.seen) || strings.Contains(text, "\x1b") ||
 			(u.Obstacle == "") != (u.Next == "") {
 			t.Errorf("got %q, %+v, want %q, %s", row.Trouble, u, c.state, c.seen)
 		}
@@ -120,7 +139,9 @@ func TestCatchUp(t *testing.T) {
 
 // The reports still name a phase for up to a second after the member has caught up.
 func TestCatchUpThatHasEnded(t *testing.T) {
-	for _, phase := range []coorddpb.CatchUp_Phase{coorddpb.CatchUp_WAITING, coorddpb.CatchUp_OPENING, coorddpb.CatchUp_ENTRIES} {
+	for _, phase := range []coorddpb.CatchUp_Phase{
+		coorddpb.CatchUp_WAITING, coorddpb.CatchUp_OPENING, coorddpb.CatchUp_ENTRIES,
+	} {
 		d := lagging{healthy(3)}
 		d.by(0, &coorddpb.CatchUp{Phase: phase, SnapshotIndex: 90, Snapshots: 2})
 		found, s := Examine([]Answer{{Description: d.DescribeResponse}}, nil), Summarize(d.DescribeResponse)

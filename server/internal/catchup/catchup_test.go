@@ -97,7 +97,8 @@ func TestPhases(t *testing.T) {
 		p.after(7, "2 TRANSFER snapshots=0 failures=0")
 		p.transfer(peer.Transfer{Done: 100, Ended: true})
 		p.after(7, "2 OPENING snapshots=1 failures=0")
-		if own, other := p.trackers[1].Reason(), p.trackers[0].Reason(); !strings.HasPrefix(own, "it opens") || other != "" {
+		own, other := p.trackers[1].Reason(), p.trackers[0].Reason()
+		if !strings.HasPrefix(own, "it opens") || other != "" {
 			t.Errorf("the member has the reason %q, and the leader %q", own, other)
 		}
 		p.stands.Store(5000)

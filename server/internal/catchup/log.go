@@ -19,12 +19,15 @@ func (t *Tracker) log(c *catchUp) {
 		t.line(c, "waiting while the leader checks its data file", "checking the data file for a snapshot", took)
 	case coorddpb.CatchUp_TRANSFER:
 		t.line(c, "receiving a snapshot", "sending a snapshot", took, zap.Int64("bytes", f.TransferredBytes),
-			zap.Int64("total-bytes", f.SnapshotBytes), zap.Int64("percent", 100*f.TransferredBytes/max(f.SnapshotBytes, 1)))
+			zap.Int64("total-bytes", f.SnapshotBytes),
+			zap.Int64("percent", 100*f.TransferredBytes/max(f.SnapshotBytes, 1)))
 	case coorddpb.CatchUp_OPENING:
-		t.line(c, "opening a snapshot", "a member is opening its snapshot", took, zap.Int64("total-bytes", f.SnapshotBytes))
+		t.line(c, "opening a snapshot", "a member is opening its snapshot", took,
+			zap.Int64("total-bytes", f.SnapshotBytes))
 	case coorddpb.CatchUp_ENTRIES:
 		t.line(c, "catching up with entries", "a member is catching up with entries", took,
-			zap.Uint64("applied-index", c.indexes.member), zap.Uint64("missing-entries", c.indexes.leader-c.indexes.member))
+			zap.Uint64("applied-index", c.indexes.member),
+			zap.Uint64("missing-entries", c.indexes.leader-c.indexes.member))
 	}
 }
 
