@@ -48,6 +48,9 @@ func (c *cluster) catchUp(m *member) *catchUp {
 	own, now := reported(m, m), m.now()
 	u := proto.CloneOf(cmp.Or(reported(c.leader, m), own, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_ENTRIES}))
 	u.Snapshots = max(u.Snapshots, own.GetSnapshots())
+	if own.GetPhase() == coorddpb.CatchUp_OPENING && own.SnapshotIndex == u.SnapshotIndex { // it knows that first
+		u.Phase, u.PhaseMs, u.Failures = own.Phase, own.PhaseMs, 0
+	}
 	switch {
 	case now.GetIncomingBytes() > 0 && (u.Phase != coorddpb.CatchUp_CHECKING || now.ReceivedBytes > 0):
 		if u.Phase != coorddpb.CatchUp_TRANSFER {

@@ -110,6 +110,10 @@ func TestCatchUp(t *testing.T) {
 			}},
 		{"advice member-catching-up", "opens a snapshot", "a snapshot of 3.0 GiB for 90 s",
 			func(d lagging) { d.opens(90_000) }},
+		{"advice member-catching-up", "opens a snapshot", "", func(d lagging) { // the leader's report is a moment older
+			d.opens(10)
+			d.by(0, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_TRANSFER, SnapshotIndex: 500})
+		}},
 		{"broken apply-stuck", "opens a snapshot", "", func(d lagging) { d.opens(3_600_000) }},
 		{"urgent member-behind", "is behind", "It gains 4000 a second, and needs about 25 s more",
 			func(d lagging) { d.applies(5000) }},
