@@ -31,7 +31,7 @@ func listenSettings(t *table, c *Config) {
 
 func storageSettings(t *table, c *Config) {
 	t.add("snapshot-count", unsigned(&c.SnapshotCount), "number of applied entries after which old WAL files are released")
-	t.add("snapshot-catchup-entries", unsigned(&c.CatchUpEntries), "number of entries to keep for slow followers")
+	t.add("snapshot-catchup-entries", unsigned(&c.CatchUpEntries), "number of entries to keep in memory for slow followers; below the default, none are held on disk for members that are down")
 	t.add("max-snapshot-rate", unsigned(&c.MaxSnapshotRate), "maximum rate at which this member sends snapshots to the other members, in bytes per second; 0 stands for no limit except that snapshots yield to the WAL")
 	t.add("max-wals", unsigned(&c.MaxWALs), "number of WAL files to keep").noEffect("a WAL file is deleted when no member needs it")
 	t.add("quota-backend-bytes", signed(&c.QuotaBytes), "maximum size of the live data, above which writes are refused; 0 stands for 2 GiB, a negative number for no limit")
