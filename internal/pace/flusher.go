@@ -1,5 +1,7 @@
 package pace
 
+import "cmp"
+
 // piece is the number of bytes after which a Flusher flushes. A disk that writes 100 MB/s takes 20 ms for it.
 const piece = 2 << 20
 
@@ -9,7 +11,8 @@ const piece = 2 << 20
 // A Flusher belongs to one goroutine, which must call Wait before it closes the file or relies on a flush of
 // its own. The system may report a failed write to only one flush.
 type Flusher struct {
-	Sync func() error // flushes the file; it is called on another goroutine
+	Sync  func() error // flushes the file; it is called on another goroutine
+	Piece int64        // bytes between two flushes; 0 = 2 MiB
 
 	written int64      // since the last flush began
 	running chan error // receives the result of that flush; nil after Wait
@@ -18,7 +21,7 @@ type Flusher struct {
 // Wrote records that n bytes were written. After each piece, it waits for the last flush, returns its error, or
 // starts the next one.
 func (f *Flusher) Wrote(n int64) error {
-	if f.written += n; f.written < piece {
+	if f.written += n; f.written < cmp.Or(f.Piece, piece) {
 		return nil
 	}
 	if err := f.Wait(); err != nil {
