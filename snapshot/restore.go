@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -70,22 +69,15 @@ func (r Restoring) fill(path string) error {
 	if err != nil {
 		return err
 	}
-	var copied, checked error
-	err = complete(f, func(w io.Writer) error {
-		c, err := newCopier(w, r.Path, !r.NoSum, r.Progress)
-		if err != nil {
-			return err
-		}
-		checked = check(context.Background(), r.Path, backend.Sweep{To: c})
-		if _, copied = c.finish(); errors.Is(copied, ErrDamaged) {
-			return nil // the copy is complete, and Force may accept it
-		}
-		return copied
-	})
-	if err != nil {
-		return err
+	c, err := newCopier(f, r.Path, !r.NoSum, r.Progress)
+	if err == nil {
+		damage := check(context.Background(), r.Path, backend.Sweep{To: c})
+		_, err = c.finish()
+		err = cmp.Or(err, damage)
 	}
-	err = cmp.Or(copied, checked)
+	if failed := f.Close(); failed != nil {
+		return failed
+	}
 	if r.Force == nil || !errors.Is(err, ErrDamaged) {
 		return err
 	}

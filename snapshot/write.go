@@ -60,13 +60,17 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 
 // complete fills a new file, makes it durable and closes it.
 func complete(f *os.File, fill func(w io.Writer) error) error {
-	w := &steady{to: f, flusher: pace.Flusher{Sync: f.Sync}}
+	w := &steady{to: f, flusher: pace.Flusher{Sync: f.Sync, Piece: syncBytes}}
 	err := fill(w)
 	if err = cmp.Or(err, w.flusher.Wait()); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
 }
+
+// syncBytes is the number of bytes between two flushes. Each flush has a fixed cost, which smaller pieces would
+// make the limit of a backup.
+const syncBytes = 8 << 20
 
 // steady writes to a file, and flushes it in pieces meanwhile. Otherwise the system would write much at once, and
 // delay the fsyncs of a member on the same disk.
