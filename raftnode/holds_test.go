@@ -342,3 +342,22 @@ func TestLeaderWithoutHolds(t *testing.T) {
 		}
 	})
 }
+
+// If each read and flush takes 10 ms of virtual time, entries still flow much faster than 10 MB/s of writes.
+func TestEntriesFromDiskFlowFast(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		const megabytes = 20
+		for i := range megabytes {
+			h.propose(h.lead, fmt.Sprint(i, strings.Repeat("x", 1<<20)))
+		}
+		h.write(5)
+		h.slowDisk = func(vfs.Op, string) { time.Sleep(10 * time.Millisecond) }
+		h.lead.plan.Add(vfs.Fault{Op: vfs.OpRead, Hook: h.slowDisk})
+		h.late.restart()
+		begin := time.Now()
+		h.same()
+		if rate := megabytes / time.Since(begin).Seconds(); rate < 20 {
+			t.Errorf("the member has received %.0f MB/s", rate)
+		}
+	})
+}
