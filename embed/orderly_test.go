@@ -112,7 +112,7 @@ func TestCloseReleasesLocks(t *testing.T) {
 				results <- recipe.NewJobQueue(n.Client(), "q").Work(t.Context(), func(ctx context.Context, _ *recipe.Job) error {
 					runs <- time.Now()
 					<-ctx.Done()
-					return ctx.Err()
+					return nil // which must not finish the job
 				})
 			}()
 			time.Sleep(time.Second)

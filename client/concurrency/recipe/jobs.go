@@ -105,7 +105,7 @@ func (q *JobQueue) workSession(ctx context.Context, f func(context.Context, *Job
 		if s.Err() != nil { // the job is lost
 			return finished, ctx.Err() == nil, context.Cause(ctx)
 		}
-		if err != nil {
+		if err != nil || errors.Is(context.Cause(ctx), client.ErrClosed) { // after Drain, nil does not mean done
 			return finished, false, attempt.Interrupted(ctx, err)
 		}
 		if err := job.finish(s); err != nil {
