@@ -57,13 +57,13 @@ func (n *Node) warnOfLocks(err error) {
 // WithLock may have ended for good. If ctx has ended during the removal, the removal may still take effect.
 // Call Leave again, or Close. Leave returns nil if the member was removed before.
 func (n *Node) Leave(ctx context.Context) error {
-	n.member.ExpectRemoval()
 	err := n.remove(ctx)
 	if err == nil {
 		// The member ends when another one confirms the removal. Until then, the others may need it.
 		select {
 		case <-n.done:
 		case <-ctx.Done():
+			err = fmt.Errorf("no other member has confirmed the removal yet: %w", context.Cause(ctx))
 		}
 	}
 	if err != nil && !n.member.Removed() {
@@ -89,6 +89,7 @@ func (n *Node) remove(ctx context.Context) error {
 		return errors.New("it is the only voter: call Close instead")
 	}
 	n.warnOfLocks(n.releaseLocks(ctx))
+	n.member.ExpectRemoval()
 	return n.retry(ctx, func() error {
 		_, err := cluster.MemberRemove(ctx, &rpcpb.MemberRemoveRequest{ID: n.ID()})
 		if errors.Is(grpcerr.FromStatus(err), errs.ErrMemberNotFound) { // an earlier attempt has removed it

@@ -55,6 +55,9 @@ type advised struct {
 // Error returns the error and the advice.
 func (e advised) Error() string { return e.err.Error() + ": " + e.advice }
 
+// Unwrap returns the error without the advice.
+func (e advised) Unwrap() error { return e.err }
+
 // GRPCStatus returns the status without the advice.
 func (e advised) GRPCStatus() *status.Status { return status.Convert(e.err) }
 
