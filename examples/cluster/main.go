@@ -1,12 +1,10 @@
 // Command cluster is a service of three processes with one configuration, and a job that runs in one of them.
 // Run it with the arguments a, b and c in three terminals. Stop the one that reports, and another one continues.
-//
-//	coordd put --endpoints 127.0.0.1:7011 config '{"Step": 10}'
+// Change the configuration with: coordd put --endpoints 127.0.0.1:7011 config '{"Step": 10}'
 package main
 
 import (
 	"context"
-	"errors"
 	"log"
 	"os"
 	"os/signal"
@@ -44,15 +42,19 @@ func run(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	c, ended := node.Client(), make(chan error, 1)
+	c := node.Client()
 	config, total := typed.NewValue(c, "config", settings{Step: 1}), typed.NewValue(c, "total", 0)
 	job := func(ctx context.Context) error { return count(ctx, config, total) }
-	go func() { ended <- concurrency.Lead(ctx, c, "job", name, job) }()
+	go func() { // Lead fails while the store is full. The member must keep running, because the cure needs a majority.
+		for ; ctx.Err() == nil; time.Sleep(time.Second) {
+			log.Print("not leading: ", concurrency.Lead(ctx, c, "job", name, job))
+		}
+	}()
 	select {
-	case err = <-ended: // after a signal
+	case <-ctx.Done(): // a signal
 	case <-node.Done(): // the member was removed, or its disk has failed
 	}
-	return errors.Join(node.Close(), err)
+	return node.Close() // waits for the job, and passes the leadership on
 }
 
 // count adds to the total each second, until ctx ends.
@@ -73,5 +75,5 @@ func count(ctx context.Context, config *typed.Value[settings], total *typed.Valu
 		case <-ctx.Done():
 		}
 	}
-	return nil
+	return ctx.Err()
 }
