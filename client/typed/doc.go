@@ -30,8 +30,8 @@
 //
 // Watch yields the present state, and then each change in order. It continues after lost connections
 // and restarts of members. If the cluster has compacted changes that the loop has not received, or
-// the loop is cache.DefaultHistory changes behind, Watch skips to the present state. It never goes
-// back, and never misses the latest state.
+// the loop is too far behind, Watch skips to the present state. That is after 64 changes for a Value,
+// and cache.DefaultHistory for a Map. It never goes back, and never misses the latest state.
 //
 // Each running loop has a cache of its own (package cache), with one goroutine, all watched keys, and
 // that many changes. The cache ends with the loop. Watch yields a last error when it cannot continue:

@@ -56,12 +56,15 @@ func (v *Value[T]) Update(ctx context.Context, f func(*T) error, conditions ...c
 	return update(ctx, v.c, v.key, v.valueOf, f, conditions)
 }
 
+// valueHistory is the number of versions that Watch keeps for a slow loop. Each has a copy of the value.
+const valueHistory = 64
+
 // Watch yields the present value, and then each new one. After a deletion of the key, that is the
 // initial value. For a value that does not decode, Watch yields a [*DecodeError] and continues. Any
 // other error is the last one.
 func (v *Value[T]) Watch(ctx context.Context) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		k := cache.New(v.c, v.key, cache.SingleKey())
+		k := cache.New(v.c, v.key, cache.SingleKey(), cache.History(valueHistory))
 		defer k.Close()
 		err := follow(ctx, k, v.key, nil, func(changed pairs) bool {
 			kv := changed[v.key]
