@@ -30,8 +30,8 @@ func compareAll(src query.Source, compares []*rpcpb.Compare) (bool, error) {
 func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	var kv kvpb.KeyValue
 	found := false
-	o := mvcc.RangeOptions{KeysOnly: c.GetTarget() != rpcpb.Compare_VALUE} // the index has all numbers
-	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), o, func(row []byte) error {
+	// The index has the numbers, too. But they differ for a row with a flaw, whose readers see those of the row.
+	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), mvcc.RangeOptions{}, func(row []byte) error {
 		found = true
 		kv = kvpb.KeyValue{}
 		if err := kv.UnmarshalVTUnsafe(row); err != nil {
