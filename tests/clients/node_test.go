@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -31,20 +30,16 @@ func TestNode(t *testing.T) {
 	t.Run("watch", func(t *testing.T) { watchThroughKill(t, c) })
 }
 
-// TestNodeExample runs examples/node, whose packages the package etcd3 needs, too.
-func TestNodeExample(t *testing.T) {
+// TestNodeProtos runs node/protos.js, whose packages the package etcd3 needs, too.
+func TestNodeProtos(t *testing.T) {
 	t.Parallel()
 	program(t, "node", "nodejs")
-	packages, err := filepath.Abs("node/node_modules")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(packages, "@grpc/proto-loader")); err != nil {
-		missing(t, "the npm packages of the example; run npm ci in tests/clients/node")
+	if _, err := os.Stat("node/node_modules/@grpc/proto-loader"); err != nil {
+		missing(t, "the npm package @grpc/proto-loader; run npm ci in tests/clients/node")
 	}
 	m := cluster.New(t, 1).Members[0]
-	example := command(t, "node", "../../examples/node/main.js")
-	example.Env = append(os.Environ(), "NODE_PATH="+packages, "ENDPOINT="+strings.TrimPrefix(m.ClientURL, "http://"))
+	example := command(t, "node", "node/protos.js")
+	example.Env = append(os.Environ(), "ENDPOINT="+strings.TrimPrefix(m.ClientURL, "http://"))
 	const want = "written under the lock: true\n"
 	const event = "PUT reports/today = done\n"
 	if out, err := example.CombinedOutput(); err != nil || string(out) != want+event && string(out) != event+want {

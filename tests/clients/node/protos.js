@@ -1,17 +1,10 @@
-// A client in JavaScript: it watches keys, waits for a lock, and writes a key under the lock.
-//
-// Start a cluster with "coordd cluster", and then in this folder:
-//
-//	npm install @grpc/grpc-js @grpc/proto-loader
-//	node main.js
-//
-// Clients in other languages can be generated from the same files in api/proto/clients.
+// Uses a watch, the stream Hold and a transaction, through clients that are loaded from api/proto/clients.
 const path = require('path')
 const grpc = require('@grpc/grpc-js')
 const loader = require('@grpc/proto-loader')
 
 const endpoint = process.env.ENDPOINT || '127.0.0.1:2379'
-const protos = path.join(__dirname, '../../api/proto') // contains clients and coordd
+const protos = path.join(__dirname, '../../../api/proto') // contains clients and coordd
 
 function connect(file, service) {
   const definition = loader.loadSync(file, { includeDirs: [protos], defaults: true, longs: String, enums: String })
@@ -32,7 +25,7 @@ function onFailure(stream, f) {
   stream.on('error', err => { if (err.code !== grpc.status.CANCELLED) f(err) })
 }
 
-// lock resolves when the lock is held. It calls lost when the lock is lost.
+// lock resolves when the lock is held. It has no deadline of its own, so copy examples/node/main.js instead.
 function lock(name, lost) {
   return new Promise((resolve, reject) => {
     const stream = locks.Hold({ name: Buffer.from(name), ttl: 10 })
