@@ -1770,7 +1770,10 @@ type ActivityResponse struct {
 	// locks counts the requests for locks and the campaigns, by name.
 	Locks []*Tally `protobuf:"bytes,7,rep,name=locks,proto3" json:"locks,omitempty"`
 	// waiters has the number of calls that wait for each lock or election at the end.
-	Waiters       []*Tally `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	Waiters []*Tally `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
+	// queues has the number of waiters of the whole cluster for each lock or election at the end, from
+	// the keys of this member. It includes clients that wait with a watch instead of a call.
+	Queues        []*Tally `protobuf:"bytes,9,rep,name=queues,proto3" json:"queues,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1857,6 +1860,13 @@ func (x *ActivityResponse) GetLocks() []*Tally {
 func (x *ActivityResponse) GetWaiters() []*Tally {
 	if x != nil {
 		return x.Waiters
+	}
+	return nil
+}
+
+func (x *ActivityResponse) GetQueues() []*Tally {
+	if x != nil {
+		return x.Queues
 	}
 	return nil
 }
@@ -2157,7 +2167,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fActivityRequest\x12\x1f\n" +
 	"\vduration_ms\x18\x01 \x01(\x03R\n" +
 	"durationMs\x12!\n" +
-	"\fprefix_depth\x18\x02 \x01(\x03R\vprefixDepth\"\x8e\x03\n" +
+	"\fprefix_depth\x18\x02 \x01(\x03R\vprefixDepth\"\xbc\x03\n" +
 	"\x10ActivityResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x1f\n" +
 	"\vduration_ms\x18\x02 \x01(\x03R\n" +
@@ -2167,7 +2177,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\aclients\x18\x05 \x03(\v2\x14.coordd.native.TallyR\aclients\x12.\n" +
 	"\awatches\x18\x06 \x03(\v2\x14.coordd.native.TallyR\awatches\x12*\n" +
 	"\x05locks\x18\a \x03(\v2\x14.coordd.native.TallyR\x05locks\x12.\n" +
-	"\awaiters\x18\b \x03(\v2\x14.coordd.native.TallyR\awaiters\"\x8a\x01\n" +
+	"\awaiters\x18\b \x03(\v2\x14.coordd.native.TallyR\awaiters\x12,\n" +
+	"\x06queues\x18\t \x03(\v2\x14.coordd.native.TallyR\x06queues\"\x8a\x01\n" +
 	"\x0eMethodActivity\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x14\n" +
 	"\x05calls\x18\x02 \x01(\x03R\x05calls\x12\x16\n" +
@@ -2243,11 +2254,12 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	20, // 22: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
 	20, // 23: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
 	20, // 24: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	20, // 25: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
