@@ -19,8 +19,9 @@
 //
 // Every path is called with POST. The body is the request, and the response is a JSON object.
 // Numbers with 64 bits are strings, bytes are base64, and fields without a value are omitted.
-// An error is an object with the gRPC code and the message, and the HTTP status belongs to the code.
-// The message is also in the field "error", as it was before etcd 3.6.
+// An error is an object with the gRPC code and the message, and the HTTP status belongs to its kind.
+// The message is also in the field "error", as it was before etcd 3.6. Ordinary outcomes have a field
+// "reason" (reasons.go).
 //
 // Streams are sequences of JSON objects (stream.go). The client can send all requests at once, or
 // send them in chunks while it reads responses, for example to cancel a watcher. Each response is an

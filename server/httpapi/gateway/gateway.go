@@ -260,7 +260,8 @@ func errorBody(s *status.Status) []byte {
 		Error   string     `json:"error"`
 		Code    codes.Code `json:"code"`
 		Message string     `json:"message"`
-	}{s.Message(), s.Code(), s.Message()})
+		Reason  string     `json:"reason,omitempty"`
+	}{s.Message(), s.Code(), s.Message(), reasonOf(s)})
 	if err != nil {
 		return []byte("{}") // not reached: any string and number can be encoded
 	}
@@ -273,7 +274,7 @@ func Refuse(w http.ResponseWriter, err error) { fail(w, err) }
 // fail writes an error as the response.
 func fail(w http.ResponseWriter, err error) {
 	s := status.Convert(err)
-	failWith(w, runtime.HTTPStatusFromCode(s.Code()), s)
+	failWith(w, httpStatus(s), s)
 }
 
 // failWith writes an error as the response with an HTTP status code.

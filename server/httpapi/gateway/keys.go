@@ -14,7 +14,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -406,7 +405,7 @@ var keyStatus = []struct {
 // failKey writes the error of a request for a key.
 func failKey(w http.ResponseWriter, err error) {
 	s := status.Convert(grpcerr.ToStatus(err))
-	code := runtime.HTTPStatusFromCode(s.Code())
+	code := httpStatus(s)
 	for _, x := range keyStatus {
 		if errors.Is(grpcerr.FromStatus(err), x.err) {
 			code, s = x.code, status.New(s.Code(), s.Message()+x.next)

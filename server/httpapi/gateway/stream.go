@@ -196,7 +196,7 @@ func (c *httpClient) finish(err error) {
 		if !c.started {
 			c.w.Header().Set("Content-Type", contentType)
 			c.w.Header().Set("Content-Length", strconv.Itoa(len(object)))
-			c.w.WriteHeader(runtime.HTTPStatusFromCode(status.Code(err)))
+			c.w.WriteHeader(httpStatus(status.Convert(err)))
 		}
 		_ = c.write(object) // fails only if the client has disconnected
 	}
