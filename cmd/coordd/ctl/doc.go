@@ -29,5 +29,6 @@
 //	6    a file or a pipe failed
 //	128  the arguments are incorrect
 //
-// With a command, lock returns the exit code of that command.
+// With a command, lock returns the exit code of that command. With --try, --timeout or --exit-codes, it
+// has three codes of its own (lockwait.go).
 package ctl

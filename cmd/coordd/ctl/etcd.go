@@ -14,6 +14,7 @@ import (
 // sub-commands do not exist and the flags are hidden.
 var additions = []string{
 	"etcdctl lock list", "etcdctl lock --limit", "etcdctl lock --delay", "etcdctl elect --ttl",
+	"etcdctl lock --try", "etcdctl lock --timeout", "etcdctl lock --exit-codes",
 	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",

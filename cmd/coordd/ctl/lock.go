@@ -24,6 +24,7 @@ type lockFlags struct {
 	ttl   int
 	limit int64
 	delay time.Duration
+	wait  waitFlags
 }
 
 func newLock(s *settings) *cobra.Command {
@@ -45,6 +46,11 @@ The exit code is that of the command, or 128 plus the number of the signal that 
 an interrupt. It is 1 if the lock is lost, 5 after an interrupt while waiting for the lock, and 6 if the command cannot
 be started.
 
+With --try, --timeout or --exit-codes, a script can tell the outcomes apart. Choose codes that the command does not use:
+  75  others hold the lock, and the command has not run
+  76  the lock was lost, so the command may be half done or may have run beside the next holder
+  77  another error, such as an unreachable cluster
+
 The command finds these variables in its environment:
   ETCD_LOCK_KEY, COORDD_LOCK_KEY  key of the lock
   ETCD_LOCK_REV                   a revision at which the lock is held
@@ -52,7 +58,7 @@ The command finds these variables in its environment:
   COORDD_LOCK_LEASE               id of the lease, in hexadecimal
 
 To acquire a lock with the name list, write: coordd lock -- list`,
-		Example: "  coordd lock jobs/nightly\n  coordd lock jobs/nightly sh -c 'echo $COORDD_LOCK_TOKEN'\n  coordd lock --ttl 30 jobs/nightly make report",
+		Example: "  coordd lock jobs/nightly\n  coordd lock jobs/nightly sh -c 'echo $COORDD_LOCK_TOKEN'\n  coordd lock --ttl 30 --timeout 5m jobs/nightly make report",
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if name, command, err = nameAndCommand(cmd, args); err != nil {
 				return err
@@ -60,17 +66,21 @@ To acquire a lock with the name list, write: coordd lock -- list`,
 			if f.limit < 1 || f.delay < 0 || f.delay > 24*time.Hour {
 				return fail(exitArguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
 			}
-			return checkCommand(command)
+			return cmp.Or(f.wait.check(cmd.Flags()), f.wait.exit(lockFailed, checkCommand(command)))
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.with(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				return s.lock(ctx, cmd, c, p, name, f, command)
+			outcome := lockFailed
+			err := s.with(cmd, func(ctx context.Context, c *client.Client, p *printer) (err error) {
+				outcome, err = s.lock(ctx, cmd, c, p, name, f, command)
+				return err
 			})
+			return f.wait.exit(outcome, err)
 		},
 	}
 	c.Flags().IntVar(&f.ttl, "ttl", lockTTL, "time in seconds until others can acquire the lock if this process dies")
 	c.Flags().Int64Var(&f.limit, "limit", 1, "maximum number of holders; all callers must use the same number")
 	c.Flags().DurationVar(&f.delay, "delay", 0, "additional time that others wait after this process has lost the lock")
+	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
 	c.AddCommand(newLockList(s))
 	return c
@@ -105,6 +115,7 @@ func (s *settings) session(ctx context.Context, c *client.Client, ttl int) (*con
 // locker is a lock that a session can hold: a concurrency.Mutex or a concurrency.Semaphore.
 type locker interface {
 	Lock(context.Context) error
+	TryLock(context.Context) error
 	Unlock(context.Context) error
 	WhileHeld(context.Context) (context.Context, context.CancelFunc)
 	Key() string
@@ -121,26 +132,42 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 }
 
 // lock acquires a lock and runs the command under it. Without a command, it holds the lock until
-// the lock is lost or ctx ends, which is an interrupt by the user.
-func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer, name string, f lockFlags, command []string) (err error) {
+// the lock is lost or ctx ends, which is an interrupt by the user. The outcome classifies the error.
+func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer, name string, f lockFlags, command []string) (outcome int, err error) {
 	session, err := s.session(ctx, c, f.ttl)
 	if err != nil {
-		return interrupted(ctx, err)
+		return lockFailed, interrupted(ctx, err)
 	}
 	defer func() { closeSession(session, p, err) }()
 	m := f.locker(session, name)
-	if err := m.Lock(ctx); err != nil {
-		return interrupted(ctx, lost(err))
+	if err := f.wait.acquire(ctx, m, s.commandTimeout); errors.Is(err, concurrency.ErrLocked) {
+		return lockBusy, interrupted(ctx, fmt.Errorf("others hold the lock %q: `lock list` shows them", name))
+	} else if err != nil {
+		return lockFailed, interrupted(ctx, lost(err))
 	}
-	defer func() {
-		if f.delay != 0 && !errors.Is(err, concurrency.ErrSessionExpired) { // the end of the session alone would start the delay
-			unlock, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.commandTimeout)
-			defer cancel()
-			m.Unlock(unlock) //nolint:errcheck // closeSession fails, too, and reports it
-		}
-	}()
 	held, done := m.WhileHeld(context.WithoutCancel(ctx)) // the command can outlive ctx, and must still be killed if the lock is lost
 	defer done()
+	err = useLock(ctx, held, cmd, c, p, m, session.Lease(), command)
+	if f.wait.distinct && held.Err() != nil && !errors.As(err, new(*loss)) { // the command has ended by itself
+		err = &loss{context.Cause(held)}
+	}
+	// The end of the session alone would start the delay, and would not show whether the lock was still held.
+	if (f.delay != 0 || f.wait.distinct) && !errors.Is(err, concurrency.ErrSessionExpired) {
+		unlock, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.commandTimeout)
+		defer cancel()
+		failed := m.Unlock(unlock) // after other errors, closeSession fails, too, and reports it
+		if f.wait.distinct && (errors.Is(failed, concurrency.ErrNotHeld) || failed != nil && session.Err() != nil) {
+			err = &loss{cmp.Or(session.Err(), concurrency.ErrLost)}
+		}
+	}
+	if errors.As(err, new(*loss)) {
+		return lockLost, err
+	}
+	return lockFailed, err
+}
+
+// useLock runs the command under a lock, or prints the key and holds the lock.
+func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *printer, m locker, lease client.LeaseID, command []string) error {
 	r, err := c.Get(held, m.Key())
 	if err != nil {
 		return lost(cmp.Or(context.Cause(held), err))
@@ -150,7 +177,7 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 			"ETCD_LOCK_KEY=" + m.Key(), "COORDD_LOCK_KEY=" + m.Key(),
 			fmt.Sprintf("ETCD_LOCK_REV=%d", r.Header.Revision),
 			fmt.Sprintf("COORDD_LOCK_TOKEN=%d", m.FencingToken()),
-			fmt.Sprintf("COORDD_LOCK_LEASE=%x", int64(session.Lease())),
+			fmt.Sprintf("COORDD_LOCK_LEASE=%x", int64(lease)),
 		}
 		return underLock(ctx, held, cmd, command, env)
 	}
