@@ -22,7 +22,7 @@ type activity struct {
 	Clients  []tally `json:"clients"`  // calls per second
 	Watches  []tally `json:"watches"`  // events per second
 	Locks    []tally `json:"locks"`    // requests per second
-	Waiters  []tally `json:"waiters"`  // calls that wait for each lock
+	Waiters  []tally `json:"waiters"`  // number of waiters of each lock, at all members
 }
 
 // tally is a figure for a name.
@@ -56,7 +56,10 @@ func (v *visit) activity(ctx context.Context, _ *query) (any, error) {
 	a := activity{
 		Member:   strconv.FormatUint(resp.GetHeader().GetMemberId(), 16),
 		Prefixes: tallies(resp.Prefixes, rate), Clients: tallies(resp.Clients, rate), Watches: tallies(resp.Watches, rate),
-		Locks: tallies(resp.Locks, rate), Waiters: tallies(resp.Waiters, 1),
+		Locks: tallies(resp.Locks, rate), Waiters: tallies(resp.Queues, 1),
+	}
+	if len(a.Waiters) == 0 { // an older member counts only its own calls
+		a.Waiters = tallies(resp.Waiters, 1)
 	}
 	for _, m := range resp.Methods {
 		c := &a.Writes

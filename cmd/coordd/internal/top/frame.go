@@ -47,7 +47,7 @@ type Method struct {
 type Rate struct {
 	Name      string  `json:"name"`
 	PerSecond float64 `json:"per_second"`
-	Waiting   int64   `json:"waiting,omitempty"` // calls that wait for a lock
+	Waiting   int64   `json:"waiting,omitempty"` // number of waiters of a lock
 }
 
 // Measurement is the answer of one member.
@@ -69,6 +69,12 @@ func NewFrame(s doctor.Summary, measurements []Measurement) Frame {
 			continue
 		}
 		f.add(m.Member, m.Activity)
+	}
+	for _, m := range measurements {
+		for _, t := range m.Activity.GetQueues() { // each member counts those of the whole cluster
+			r := row(&f.Locks, keytext.Key(t.Name))
+			r.Waiting = max(r.Waiting, t.Count)
+		}
 	}
 	slices.SortFunc(f.Methods, func(a, b Method) int {
 		return cmp.Or(cmp.Compare(b.PerSecond, a.PerSecond), cmp.Compare(a.Name, b.Name))
