@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"iter"
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -180,4 +181,18 @@ func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesRespon
 		return nil, err
 	}
 	return resp, nil
+}
+
+// LeasedKeys yields the id of each lease with each of its keys, as this member knows them. It checks no permissions.
+func (n *Node) LeasedKeys() iter.Seq2[int64, string] {
+	return func(yield func(int64, string) bool) {
+		table := n.data.Leases()
+		for _, l := range table.List() {
+			for _, key := range table.Keys(l.ID) {
+				if !yield(int64(l.ID), key) {
+					return
+				}
+			}
+		}
+	}
 }

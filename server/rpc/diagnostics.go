@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"iter"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -82,6 +83,11 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 		return nil, err
 	}
 	resp.Header, resp.Waiters = complete(s.node, nil), activity.Top(s.locks.Waiters())
+	if n, ok := s.node.(interface {
+		LeasedKeys() iter.Seq2[int64, string]
+	}); ok {
+		resp.Queues = activity.Top(s.locks.Queues(ctx, n.LeasedKeys()))
+	}
 	return resp, nil
 }
 
