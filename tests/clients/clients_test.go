@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 	"context"
+	"log"
 	"os"
 	"os/exec"
 	"strings"
@@ -13,7 +14,12 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-func TestMain(m *testing.M) { cluster.Main(m) }
+func TestMain(m *testing.M) {
+	if example := os.Getenv(goHolder); example != "" {
+		log.Fatal(holdInGo(example, os.Args[1]))
+	}
+	cluster.Main(m)
+}
 
 // missing skips the test, or fails it if COORDD_TEST_CLIENTS is "required". The message names what to
 // install.

@@ -1,0 +1,279 @@
+package clients
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// A holder with the short TTL can lose its lock by the load of the machine alone. So the test starts it again until
+// it has reached the wanted state, and expects no more than a loss afterwards.
+const shortTTL, longTTL = 3, 600
+
+// TestLockExamples runs the examples of docs/locks.md under faults. All cases share one cluster, and run side by side.
+func TestLockExamples(t *testing.T) {
+	t.Parallel()
+	program(t, "node", "nodejs")
+	program(t, "python3", "python3")
+	bin := t.TempDir()
+	if err := os.Symlink(cluster.Program(t), filepath.Join(bin, "coordd")); err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.New(t, 5, "--unsafe-no-fsync")
+	c.AwaitLevel(t) // for idempotency keys
+	leader := slices.Index(c.Members, c.Leader(t))
+	frozen, killed := c.Members[(leader+1)%5], c.Members[(leader+2)%5]
+	healthy := c.Members[leader].ClientURL
+	etcd, native := c.Etcd(t, leader), c.Native(t, leader)
+
+	var ready, running sync.WaitGroup
+	faults := make(chan struct{})
+	run := func(e lockExample, fault string, test func(h *holder, awaitFaults func()), ttl int, endpoints ...string) {
+		ready.Add(1)
+		running.Go(func() {
+			done := sync.OnceFunc(ready.Done)
+			defer done()
+			t.Run(e.name+"/"+fault, func(t *testing.T) {
+				env := []string{
+					"PATH=" + bin + ":" + os.Getenv("PATH"), "COORDD_ENDPOINTS=" + strings.Join(endpoints, ","),
+					fmt.Sprint("TTL=", ttl), "no_proxy=*",
+				}
+				h := &holder{store: &store{t: t, Client: etcd}, t: t, native: native, lockExample: e, env: env}
+				h.lock = e.name + "-" + fault
+				test(h, func() { done(); <-faults })
+			})
+		})
+	}
+	for _, e := range lockExamples {
+		run(e, "frozen-member", memberFails, shortTTL, frozen.ClientURL)
+		run(e, "killed-member", memberFails, shortTTL, killed.ClientURL)
+		run(e, "paused-holder", holderPauses, shortTTL, healthy)
+		run(e, "deleted-key", keyIsDeleted, longTTL, healthy)
+		if e.portable {
+			run(e, "holder-moves", holderMoves, longTTL, frozen.ClientURL, killed.ClientURL, healthy)
+			run(e, "waiter-moves", waiterMoves, shortTTL, frozen.ClientURL, killed.ClientURL, healthy)
+		}
+	}
+	ready.Wait()
+	frozen.Pause()
+	defer frozen.Resume()
+	killed.Kill()
+	close(faults)
+	running.Wait()
+}
+
+// The holder knows only the member that fails, and ends without a word from it.
+func memberFails(h *holder, awaitFaults func()) {
+	h.startUntil(h.hasWritten(1))
+	awaitFaults()
+	h.succeed()
+	h.expectLoss()
+}
+
+// The holder continues after another one has written.
+func holderPauses(h *holder, awaitFaults func()) {
+	h.startUntil(h.hasWritten(1))
+	awaitFaults()
+	h.signal(syscall.SIGSTOP)
+	h.succeed()
+	h.signal(syscall.SIGCONT)
+	h.expectLoss()
+}
+
+// The lease lives, so only the fence keeps the holder from writing.
+func keyIsDeleted(h *holder, awaitFaults func()) {
+	h.startUntil(h.hasWritten(1))
+	awaitFaults()
+	h.must(h.Delete(h.ctx(), h.lock+"/", clientv3.WithPrefix()))
+	h.succeed()
+	h.expectLoss()
+}
+
+// The holder keeps its lock through another member, and releases it at its end.
+func holderMoves(h *holder, awaitFaults func()) {
+	h.startUntil(h.hasWritten(1))
+	awaitFaults()
+	cluster.Eventually(h.t, limit, h.hasWritten(len(h.tokens())+2))
+	h.signal(syscall.SIGTERM)
+	if code := h.wait(); code != 0 || len(h.queue()) != 0 || !strings.Contains(h.output.String(), "leader: nobody") {
+		h.t.Errorf("exit code %d, with the queue %v:\n%s", code, h.queue(), h.output)
+	}
+}
+
+// A waiter whose member freezes gets the lock through another one, and keeps it for longer than its TTL.
+func waiterMoves(h *holder, awaitFaults func()) {
+	first, _ := h.enqueue(h.lock, "")
+	h.startUntil(func() error {
+		if len(h.queue()) < 2 {
+			return errors.New("nobody waits")
+		}
+		return nil
+	})
+	awaitFaults()
+	if tokens := h.tokens(); len(tokens) > 0 {
+		h.t.Fatalf("a waiter has written with the tokens %d", tokens)
+	}
+	h.must(h.Revoke(h.ctx(), first))
+	h.startUntil(h.hasWritten(shortTTL + 2))
+}
+
+// holder is the process of an example.
+type holder struct {
+	*store
+	lockExample
+	t      *testing.T
+	native *client.Client
+	lock   string
+	env    []string
+
+	cmd    *exec.Cmd
+	output *bytes.Buffer // may be read after the end
+	ended  chan struct{}
+}
+
+// startUntil waits until check returns nil. It starts the process whenever that does not run.
+func (h *holder) startUntil(check func() error) {
+	h.t.Helper()
+	cluster.Eventually(h.t, limit, func() error {
+		err := check()
+		if err == nil {
+			return nil
+		}
+		if h.cmd != nil {
+			select {
+			case <-h.ended:
+				h.t.Logf("starting again after: %s", h.output)
+			default:
+				return err
+			}
+		}
+		self, failed := os.Executable()
+		h.must(nil, failed)
+		cmd, ended := command(h.t, "sh", "-c", h.command, self, h.lock), make(chan struct{})
+		h.cmd, h.output, h.ended = cmd, new(bytes.Buffer), ended
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), h.env...), h.output, h.output
+		cmd.WaitDelay = time.Second
+		h.must(nil, cmd.Start())
+		go func() {
+			defer close(ended)
+			_ = cmd.Wait() // wait returns the exit code
+		}()
+		h.t.Cleanup(func() { <-ended })
+		return err
+	})
+}
+
+// queue returns the fencing tokens of the holder and the waiters.
+func (h *holder) queue() (tokens []int64) {
+	r, err := h.Get(h.ctx(), h.lock+"/", clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
+	h.must(r, err)
+	for _, kv := range r.Kvs {
+		tokens = append(tokens, kv.CreateRevision)
+	}
+	return tokens
+}
+
+// tokens returns the tokens of all writes of the result, oldest first.
+func (h *holder) tokens() (tokens []int64) {
+	for revision := int64(0); ; {
+		r, err := h.Get(h.ctx(), "results/"+h.lock, clientv3.WithRev(revision))
+		h.must(r, err)
+		if len(r.Kvs) == 0 {
+			slices.Reverse(tokens)
+			return tokens
+		}
+		var token int64
+		h.must(fmt.Sscanf(string(r.Kvs[0].Value), "token %d", &token))
+		tokens, revision = append(tokens, token), r.Kvs[0].ModRevision-1
+	}
+}
+
+// hasWritten returns a check that the present holder has made the last n writes.
+func (h *holder) hasWritten(n int) func() error {
+	return func() error {
+		queue, tokens := h.queue(), h.tokens()
+		if len(queue) == 0 || !h.idle && (len(tokens) < n || tokens[len(tokens)-n] != queue[0]) {
+			return fmt.Errorf("the queue is %d, and the writes have the tokens %d", queue, tokens)
+		}
+		return nil
+	}
+}
+
+// succeed waits for the lock, and writes the result as the next holder.
+func (h *holder) succeed() {
+	s, err := concurrency.NewSession(h.ctx(), h.native, concurrency.WithTTL(longTTL*time.Second))
+	h.must(s, err)
+	h.t.Cleanup(s.Orphan)
+	m := concurrency.NewMutex(s, h.lock)
+	h.must(nil, m.Lock(h.ctx()))
+	h.must(h.native.Put(h.ctx(), "results/"+h.lock, fmt.Sprint("token ", m.FencingToken())))
+}
+
+// signal sends a signal, unless the process has lost its lock and ended.
+func (h *holder) signal(s syscall.Signal) {
+	if err := h.cmd.Process.Signal(s); !errors.Is(err, os.ErrProcessDone) {
+		h.must(nil, err)
+	}
+}
+
+// wait waits for the end of the process, and returns its exit code.
+func (h *holder) wait() int {
+	<-h.ended
+	return h.cmd.ProcessState.ExitCode()
+}
+
+var reportsLoss = regexp.MustCompile(`lost the lock|session expired|Lost: |no answer from`)
+
+// expectLoss checks that the process ends because of its loss, and has not written after its successor.
+func (h *holder) expectLoss() {
+	h.t.Helper()
+	if code := h.wait(); code != h.lostCode || !reportsLoss.Match(h.output.Bytes()) {
+		h.t.Errorf("exit code %d, want %d and a loss:\n%s", code, h.lostCode, h.output)
+	}
+	if tokens := h.tokens(); !slices.IsSorted(tokens) {
+		h.t.Errorf("the old holder has written after the new one: %d", tokens)
+	}
+}
+
+// The code of docs/locks.md is a part of the examples that TestLockExamples runs.
+func TestLockExamplesAreThoseOfTheManual(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	page := read("../../docs/locks.md")
+	for language, source := range map[string]string{
+		"go": read("holders_test.go"), "bash": fencedWrite,
+		"js": read("../../examples/node/main.js"), "python": read("../../examples/python/lock.py"),
+	} {
+		blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1)
+		if len(blocks) == 0 {
+			t.Errorf("the page has no code in %s", language)
+		}
+		for _, block := range blocks {
+			if !strings.Contains(words(source), words(block[1])) {
+				t.Errorf("no example has this code:\n%s", block[1])
+			}
+		}
+	}
+}
