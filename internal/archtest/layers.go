@@ -18,6 +18,7 @@ var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
 	{"internal/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/keytext", 0, "keys, values and their differences as text for a terminal"},
+	{"internal/spelling", 0, "numbers, paths and endpoints as people type them"},
 	{"internal/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/pace", 0, "bulk work yields to the WAL"},
 	{"internal/statefile", 1, "small files with a checksum, which are replaced as a whole"},
