@@ -1,0 +1,99 @@
+package spelling
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
+
+// Stray returns characters around a value that rarely belong to it: the line end of Windows, quotes that no shell
+// has removed, and the next flag after a missing value. It returns "" if there are none.
+func Stray(text string) string { return stray.FindString(text) }
+
+// missing reports whether a path certainly does not exist.
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist)
+}
+
+// Home replaces the ~ in ~/path by the home directory, which shells do not do in --flag=~/path. It keeps a path
+// that exists as it is written, because an earlier run may have put its data there.
+func Home(path string) string {
+	rest, found := strings.CutPrefix(filepath.ToSlash(path), "~/")
+	home, err := os.UserHomeDir()
+	if !found || err != nil || !missing(path) {
+		return path
+	}
+	return filepath.Join(home, rest)
+}
+
+// Path is like [Home], but refuses a path with [Stray] characters unless it exists.
+func Path(text string) (string, error) {
+	path := Home(text)
+	if found := Stray(text); found != "" && missing(path) {
+		return "", fmt.Errorf("it begins or ends with %+q: correct the path, or create %q if you mean it", found, path)
+	}
+	return path, nil
+}
+
+// Endpoint returns the address of a member in a form that package client accepts. As etcdctl, it ignores a path, and
+// takes a missing host for this machine.
+func Endpoint(text string) (string, error) {
+	text = trim(text)
+	if strings.HasPrefix(text, "unix:") || strings.HasPrefix(text, "unixs:") {
+		return text, nil
+	}
+	scheme, address := "", text
+	if before, after, found := strings.Cut(text, "://"); found {
+		scheme, address = strings.ToLower(before)+"://", after
+	}
+	address, path, _ := strings.Cut(address, "/")
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		host, port = address, ""
+	}
+	_, badPort := strconv.ParseUint(port, 10, 16)
+	refuse := func(cause string) (string, error) { return "", fmt.Errorf("endpoint %q %s", text, cause) }
+	switch {
+	case strings.ContainsAny(text, " \t\r\n;"):
+		return refuse("has a space or a semicolon: separate endpoints by commas")
+	case strings.ContainsAny(text, `"'“”‘’`):
+		return refuse("has quotes: remove them")
+	case strings.Contains(scheme+host, "=") && !strings.Contains(host, "@"):
+		return refuse("begins with a name: write only the client URL, as in http://host:2379")
+	case scheme == "" && (strings.HasPrefix(path, "/") || host == "http" || host == "https") && port == "" && path != "":
+		return refuse("has an incomplete scheme: write it as http://host:port")
+	case address == "":
+		return refuse("has no host: write it as host:port, or a socket as unix://path")
+	case strings.Trim(address, "0123456789") == "":
+		return refuse("is only a port: write it as localhost:" + address)
+	case errors.Is(badPort, strconv.ErrRange):
+		return refuse("has a port above 65535")
+	case host == "":
+		address = "localhost" + address
+	}
+	return scheme + address, nil
+}
+
+// Endpoints is [Endpoint] for a list. It fails only if all are incorrect, and otherwise leaves those as they are. A
+// client works with the others, as it does if a member is down.
+func Endpoints(list []string) ([]string, error) {
+	all, failed := make([]string, len(list)), []error(nil)
+	for i, text := range list {
+		var err error
+		if all[i], err = Endpoint(text); err != nil {
+			all[i], failed = text, append(failed, err)
+		}
+	}
+	if len(failed) > 0 && len(failed) == len(list) {
+		return nil, failed[0]
+	}
+	return all, nil
+}
