@@ -8,12 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/spelling"
 )
 
 // adjust replaces empty values by the defaults, and values out of range by those with the nearest effect.
@@ -83,17 +84,13 @@ func usedTokenOptions(text string) string {
 	return strings.Join(used, ",")
 }
 
-// stray matches characters around a value that rarely belong to it: the line end of Windows, quotes that no shell
-// has removed, and the next flag after a missing value.
-var stray = regexp.MustCompile(`^(--|[\s\p{Z}\p{Cf}"'“‘„])|[\s\p{Z}\p{Cf}"'”’]$`)
-
 // checkStray reports stray characters in the values that nothing else checks. It does not remove them, because
 // etcd may have created a directory with them. It refuses a new path, where the member would miss its data.
 func (l *loader) checkStray() error {
 	paths := []string{"data-dir", "wal-dir", "backup-dir", "audit-log-path"}
 	for _, name := range append([]string{"name", "initial-cluster-token", "discovery-token", "log-outputs", "cors", "host-whitelist"}, paths...) {
 		text := byFlag(l.all, name).value.String()
-		found := stray.FindString(text)
+		found := spelling.Stray(text)
 		if found == "" {
 			continue
 		}

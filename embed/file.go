@@ -20,6 +20,7 @@ import (
 	yamlv2 "go.yaml.in/yaml/v2"
 	"sigs.k8s.io/yaml"
 
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -37,7 +38,7 @@ func (l *loader) readFile(vars []variable) error {
 		}
 	}
 	l.reset()
-	data, err := os.ReadFile(l.file)
+	data, err := os.ReadFile(spelling.Home(l.file))
 	if err != nil {
 		return fmt.Errorf("configuration file: %w: check --config-file", err)
 	}

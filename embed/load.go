@@ -85,7 +85,7 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{l.translateFormer, l.adjust, l.checkStray, l.finish} {
+	for _, step := range []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.finish} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -119,6 +119,7 @@ type loader struct {
 func (l *loader) reset() {
 	l.Config, l.given = newServerConfig(), map[string]bool{}
 	l.all = settings(l.Config)
+	readAsTyped(l.all)
 	for _, f := range formerFlags(l.all) {
 		l.all = append(l.all, f.setting())
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // kind is the type of a value in the configuration file.
@@ -70,7 +71,8 @@ func (v *value) suggest(of ...string) *value {
 func (v *value) setFile(data any) error {
 	switch data := data.(type) {
 	case string:
-		if v.kind == kindBool || v.kind == kindNumber {
+		hasUnit := strings.TrimRightFunc(data, unicode.IsLetter) != data
+		if v.kind == kindBool || v.kind == kindNumber && !hasUnit {
 			return fmt.Errorf("it must be %s, not the text %q", v.kind, data)
 		}
 		return v.set(data)

@@ -1,0 +1,34 @@
+package embed
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestValuesAsTyped(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	file := "data-dir: ~/data\nquota-backend-bytes: 8GiB\nelection-timeout: 2s\nauth-token-ttl: 1m\n" +
+		"grpc-keepalive-interval: 1 day\nmax-txn-ops: 0200\n"
+	if err := os.WriteFile(filepath.Join(home, "c.yaml"), []byte(file), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	flags := strings.Split("--"+strings.NewReplacer(": ", "=", "\n", "|--").Replace(strings.TrimSpace(file)), "|")
+	for _, args := range [][]string{flags, {"--config-file=~/c.yaml"}} {
+		l, err := Load(args, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := l.Config
+		if c.Dir != filepath.Join(home, "data") || c.QuotaBytes != 8<<30 || c.ElectionTimeout != 2*time.Second ||
+			c.AuthTokenTTL != 60 || c.KeepAliveInterval != 24*time.Hour || c.MaxTxnOps != 128 { // octal, as in etcd
+			t.Errorf("%q: got %+v", args, c)
+		}
+	}
+	if _, err := Load([]string{"--quota-backend-bytes=8G"}, nil); err == nil || !strings.Contains(err.Error(), "GiB") {
+		t.Errorf("an ambiguous unit: %v", err)
+	}
+}
