@@ -76,6 +76,7 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		},
 	} {
 		c.GroupID = "run"
+		ctl.ReadAsTyped(c)
 		root.AddCommand(c)
 	}
 	for _, c := range ctl.Commands() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
@@ -127,18 +128,20 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	return <-failed
 }
 
-// hostPort returns the host and the port of an endpoint, which may have a scheme and a slash at the end.
-func hostPort(endpoint string) (string, error) {
-	_, address, found := strings.Cut(endpoint, "://")
-	if !found {
-		address = endpoint
+// hostPort returns the host and the port of an endpoint.
+func hostPort(text string) (string, error) {
+	address, err := spelling.Endpoint(text)
+	if err != nil {
+		return "", err
 	}
-	address = strings.TrimSuffix(address, "/")
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		return "", fmt.Errorf("endpoint %q: %w: use the form host:port", endpoint, err)
+	if _, rest, found := strings.Cut(address, "://"); found {
+		address = rest
 	}
-	if strings.Contains(address, "/") {
-		return "", fmt.Errorf("endpoint %q has a path: use the form host:port", endpoint)
+	if !strings.Contains(address[strings.LastIndexByte(address, ']')+1:], ":") {
+		address += ":2379"
+	}
+	if _, _, err := net.SplitHostPort(address); err != nil || strings.Contains(address, "/") {
+		return "", fmt.Errorf("endpoint %q is no TCP address: use the form host:port", text)
 	}
 	return address, nil
 }

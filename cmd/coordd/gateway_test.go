@@ -15,7 +15,7 @@ func TestGateway(t *testing.T) {
 	defer stopMember()
 	member.wait(t, `"msg":"ready to serve client requests"`, 1, ended)
 	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
-	gateway, ended, stop := background(t, "gateway", "start", "--listen-addr", address, "--endpoints", "127.0.0.1:1,"+url+"/")
+	gateway, ended, stop := background(t, "gateway", "start", "--listen-addr", address, "--endpoints", "127.0.0.1:1,"+url+"/v3")
 	defer stop()
 	gateway.wait(t, `"msg":"ready to proxy client requests"`, 1, ended)
 	if code, _, text := exec(t, nil, "put", "--endpoints", address, "k", "v"); code != 0 {
@@ -32,8 +32,9 @@ func TestGateway(t *testing.T) {
 // Wrong flags of the gateway are errors that name them.
 func TestGatewayFlags(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--endpoints=host":         "use the form host:port",
-		"--endpoints=host:1/path":  "use the form host:port",
+		"--endpoints=2379":         "only a port",
+		"--endpoints=unix:///a/b":  "use the form host:port",
+		"--listen-addr=http://a:1": "write a:1",
 		"--endpoints=":             "--endpoints",
 		"--listen-addr=127.0.0.1":  "--listen-addr",
 		"--retry-delay=0s":         "--retry-delay",

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -168,6 +169,9 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 		o.cfg.Endpoints = found
 	}
 	var err error
+	if o.cfg.Endpoints, err = spelling.Endpoints(o.cfg.Endpoints); err != nil {
+		return fmt.Errorf("--endpoints: %w", err)
+	}
 	if o.cfg.Client, err = o.options(); err != nil {
 		return err
 	}

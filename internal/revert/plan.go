@@ -43,6 +43,8 @@ type Difference struct {
 	Key    []byte
 	// Now and Old are the two versions, or nil for a missing key. [Plan.Apply] sets neither.
 	Now, Old *kvpb.KeyValue
+	// OfLock reports whether this is a change of the key of a lock or an election.
+	OfLock bool
 }
 
 // Request describes a revert.
@@ -85,6 +87,8 @@ type Plan struct {
 	Counts map[Action]int64
 	// Leased is the number of changes whose key has a lease, before or after the change.
 	Leased int64
+	// Locks is the number of those whose key belongs to a lock or an election.
+	Locks int64
 	// Reverted is the number of changes that are known to have taken effect.
 	Reverted int64
 
@@ -267,6 +271,9 @@ func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue
 		}
 		if c.Lease != 0 || now.GetLease() != 0 {
 			p.Leased++
+		}
+		if d.OfLock = isOwnerKey(old) || isOwnerKey(now); d.OfLock {
+			p.Locks++
 		}
 		if err := to.Encode(c); err != nil {
 			return err

@@ -108,8 +108,19 @@ func newSnapshotConvert(s *settings) *cobra.Command {
 		if err := cmp.Or(err, refuseTerminal(cmd, args[1])); err != nil {
 			return err
 		}
+		sources := append([]datadir.Dir{{Root: args[0], WAL: *walDir}}, others...)
+		var inputs []string
+		for _, d := range sources {
+			inputs = append(inputs, d.Source().Data(), d.Source().WALDir())
+		}
+		if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
+			inputs = append(inputs, args[0])
+		}
+		if err := refuseOverwrite(args[1], inputs...); err != nil {
+			return err
+		}
 		err = etcd.write(cmd.Context(), cmd.OutOrStdout(), args[1], func(path string) error {
-			return copySource(cmd, append([]datadir.Dir{{Root: args[0], WAL: *walDir}}, others...), path)
+			return copySource(cmd, sources, path)
 		})
 		if err != nil {
 			return interrupted(cmd.Context(), err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
@@ -65,6 +66,7 @@ func commands(s *settings) []*cobra.Command {
 	}
 	for _, c := range list {
 		s.complete(c, c.Name())
+		ReadAsTyped(c)
 	}
 	return list
 }
@@ -282,7 +284,10 @@ func (s *settings) connect(endpoints ...string) (*client.Client, error) {
 	if s.token != "" {
 		opts = append(opts, client.WithToken(s.fixedToken()))
 	}
-	c, err := client.New(dialable(endpoints), append(opts, s.extra...)...)
+	if endpoints, err = spelling.Endpoints(endpoints); err != nil {
+		return nil, &ExitError{exitArguments, err}
+	}
+	c, err := client.New(endpoints, append(opts, s.extra...)...)
 	if errors.Is(err, client.ErrNoEndpoints) {
 		err = &advised{err, "set --endpoints to the addresses of members"}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -133,15 +132,8 @@ func historyText(ctx context.Context, p *printer, l *history.Listing, keys histo
 	if err != nil || found {
 		return err
 	}
-	defer p.hintAtPrefix(keys)
+	defer p.hint(keysSlip(ctx, keys))
 	return p.print(func(w *lines) { w.line("No versions up to revision %d.", l.Revision) })
-}
-
-// hintAtPrefix notes that a key without results looks like a prefix.
-func (p *printer) hintAtPrefix(keys history.Keys) {
-	if !keys.Prefix && strings.HasSuffix(keys.Key, "/") && p.format == "simple" {
-		fmt.Fprintln(p.errOut, "This was only the key itself. For the keys below it, add --prefix.") //nolint:errcheck // only information
-	}
 }
 
 // version adds one event of a history.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -180,6 +180,7 @@ func newGet(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				defer p.hintAtKey(cmd, resp.Count, args, f.prefix, f.fromKey)
 				return p.show(rangeView(resp, f.valueOnly))
 			})
 		},
@@ -323,6 +324,7 @@ func newDel(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				defer p.hintAtKey(cmd, resp.Deleted, args, f.prefix, f.fromKey)
 				return p.show(deleteView(resp))
 			})
 		},
@@ -346,9 +348,9 @@ func newCompaction(s *settings) *cobra.Command {
 		Example: "  coordd compaction 12345\n  coordd compaction 12345 --physical",
 		Args:    arguments(1, 1, "a revision"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			rev, err := strconv.ParseInt(args[0], 10, 64)
+			rev, err := decimalOr(spelling.Int, args[0])
 			if err != nil {
-				return fail(exitArguments, "%q is not a revision; the current one is in `coordd endpoint status -w json`", args[0])
+				return fail(exitArguments, "%q is not a revision: %w; the current one is in `coordd endpoint status -w json`", args[0], err)
 			}
 			var opts []client.CompactOption
 			if physical {

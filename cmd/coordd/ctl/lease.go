@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/spelling"
 )
 
 func newLease(s *settings) *cobra.Command {
@@ -18,9 +19,14 @@ func newLease(s *settings) *cobra.Command {
 		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s))
 }
 
-// leaseID parses a lease id in hexadecimal.
+// leaseID parses a lease id in hexadecimal. A text that cannot be one is decimal, as -w json prints it. That is so
+// for all ids with more than 16 decimal digits, and thus for nearly all that members choose.
 func leaseID(text string) (client.LeaseID, error) {
-	id, err := strconv.ParseInt(text, 16, 64)
+	digits := strings.TrimSpace(text)
+	id, err := strconv.ParseInt(strings.TrimPrefix(digits, "0x"), 16, 64)
+	if err != nil {
+		id, err = strconv.ParseInt(digits, 10, 64)
+	}
 	if err != nil {
 		return 0, fail(exitArguments, "bad lease ID %q: want a hexadecimal number, as `lease grant` prints it", text)
 	}
@@ -54,9 +60,9 @@ func newLeaseGrant(s *settings) *cobra.Command {
 		Example: "  coordd lease grant 60",
 		Args:    arguments(1, 1, "a TTL in seconds"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ttl, err := strconv.ParseInt(args[0], 10, 64)
+			ttl, err := decimalOr(spelling.Seconds, args[0])
 			if err != nil {
-				return fail(exitArguments, "bad TTL %q: want a number of seconds", args[0])
+				return fail(exitArguments, "bad TTL %q: %w", args[0], err)
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				r, err := c.Grant(ctx, ttl)

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"errors"
-	"regexp"
 
 	"github.com/spf13/pflag"
 
@@ -19,18 +18,4 @@ func TrimLists(flags *pflag.FlagSet) (err error) {
 		}
 	}
 	return err
-}
-
-var (
-	withoutHost = regexp.MustCompile(`^(https?://)?(:\d+)$`)
-	withPath    = regexp.MustCompile(`^(https?://[^/,;\s]+)/[^,;\s]+$`)
-)
-
-// dialable rewrites the endpoints that only etcdctl accepts: it ignores a path, and a missing host is this machine.
-func dialable(endpoints []string) []string {
-	all := make([]string, len(endpoints))
-	for i, e := range endpoints {
-		all[i] = withoutHost.ReplaceAllString(withPath.ReplaceAllString(e, "$1"), "${1}localhost$2")
-	}
-	return all
 }

@@ -116,7 +116,8 @@ func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, er
 			return fail(exitArguments, "--if-exists needs the list of members, but a proxy lists itself: set --endpoints to members")
 		}
 		id, notID := strconv.ParseUint(arg, 16, 64)
-		if slices.ContainsFunc(r.Members, func(m *rpcpb.Member) bool { return m.Name == arg || notID == nil && m.ID == id }) {
+		is := func(m *rpcpb.Member) bool { return m.Name == arg || notID == nil && m.ID == id || isDecimalID(arg, m) }
+		if slices.ContainsFunc(r.Members, is) {
 			return nil
 		}
 		absent = true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 )
@@ -13,11 +14,17 @@ import (
 // names.
 const longID = 12
 
+// isDecimalID reports whether an argument is the id of a member as -w json prints it.
+func isDecimalID(arg string, m *rpcpb.Member) bool {
+	return m.ID != 0 && arg == strconv.FormatUint(m.ID, 10)
+}
+
 // memberID returns the id of the member that an argument names. A name such as db1 is a hexadecimal
-// number, too. An existing id takes precedence over it.
+// number, too. An existing id in hexadecimal takes precedence over it, and a name over a decimal id.
 func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error) {
 	id, notID := strconv.ParseUint(arg, 16, 64)
-	if notID == nil && len(arg) >= longID {
+	_, notDecimal := strconv.ParseUint(arg, 10, 64)
+	if notID == nil && notDecimal != nil && len(arg) >= longID {
 		return id, nil
 	}
 	list, err := c.MemberList(ctx, client.FromOneMember())
@@ -40,11 +47,15 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 			named = append(named, m.ID)
 		}
 	}
-	switch {
+	switch i := slices.IndexFunc(members, func(m *rpcpb.Member) bool { return isDecimalID(arg, m) }); {
 	case len(named) == 1:
 		return named[0], nil
 	case len(named) > 1:
 		return 0, fail(exitArguments, "the members %x and %x both have the name %q: use an id", named[0], named[1], arg)
+	case i >= 0:
+		return members[i].ID, nil
+	case notID != nil && notDecimal == nil:
+		return 0, errs.ErrMemberNotFound
 	case notID != nil:
 		return 0, fail(exitArguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
 	}

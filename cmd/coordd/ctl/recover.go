@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"net"
 	"os"
 	"strings"
@@ -25,6 +26,9 @@ func (o *fromFlags) register(f *pflag.FlagSet, members string) {
 func (o *fromFlags) parse() ([]datadir.Dir, error) {
 	if len(o.walDirs) > 0 && len(o.walDirs) != len(o.dirs) {
 		return nil, fail(exitArguments, "--from has %d directories, but --from-wal-dir has %d", len(o.dirs), len(o.walDirs))
+	}
+	if err := cmp.Or(readPaths(o.dirs), readPaths(o.walDirs)); err != nil {
+		return nil, err
 	}
 	dirs := make([]datadir.Dir, len(o.dirs))
 	for i, dir := range o.dirs {

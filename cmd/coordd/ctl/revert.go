@@ -126,7 +126,7 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error
 	}
 	switch {
 	case plan.Changes() == 0:
-		p.hintAtPrefix(r.request.Keys)
+		p.hint(r.slip(ctx, plan))
 	case r.dryRun:
 		r.note("Nothing was written. To make these changes:\n  " + r.line(plan.Base, "dry-run", "write-out"))
 	default:

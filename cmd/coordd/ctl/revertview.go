@@ -44,6 +44,7 @@ type leftCounts struct {
 type revertedKey struct {
 	Action revert.Action `json:"action"`
 	Key    []byte        `json:"key"`
+	Lock   bool          `json:"lock,omitempty"` // a change of the key of a lock or an election
 }
 
 // leftBecause has the reasons for leaving a key, in words.
@@ -74,7 +75,7 @@ func (r *revertReport) observer(progress *progress) revert.Observer {
 			return nil
 		}
 		if r.p.format == "json" {
-			r.Keys = append(r.Keys, revertedKey{d.Action, d.Key})
+			r.Keys = append(r.Keys, revertedKey{d.Action, d.Key, d.OfLock})
 			return nil
 		}
 		progress.end()
@@ -83,7 +84,11 @@ func (r *revertReport) observer(progress *progress) revert.Observer {
 				w.line("leave   %s  (%s)", w.key(d.Key), reason)
 				return
 			}
-			w.line("%s  %s", d.Action, w.key(d.Key))
+			mark := ""
+			if d.OfLock {
+				mark = "  (" + leftBecause[revert.Lock] + ")"
+			}
+			w.line("%s  %s%s", d.Action, w.key(d.Key), mark)
 			w.difference(d.Now, d.Old)
 		})
 	}}
@@ -101,6 +106,10 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 		} else {
 			w.line("Back to revision %d: %s to create, %s to update, %s to delete.", plan.Revision,
 				keyCount(plan.Counts[revert.Create]), humanize.Comma(plan.Counts[revert.Update]), humanize.Comma(plan.Counts[revert.Delete]))
+		}
+		if plan.Locks > 0 {
+			w.line("The changes include %s of locks or elections. A deleted one lets a second holder in, and a created one "+
+				"blocks the lock: without --include-locks, such keys are left.", keyCount(plan.Locks))
 		}
 		if plan.Leased > 0 {
 			w.line("The changes include %s with a lease. The owner of the lease may not expect that: --skip-leased leaves such keys.", keyCount(plan.Leased))

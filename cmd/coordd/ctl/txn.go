@@ -269,7 +269,7 @@ type comparison[T any] interface {
 
 // compare returns a condition.
 func compare(target, key, op, value string) (client.Cmp, error) {
-	number, base := client.Number{}, 10
+	var number client.Number
 	switch target {
 	case "ver", "version":
 		number = client.Version(key)
@@ -278,13 +278,17 @@ func compare(target, key, op, value string) (client.Cmp, error) {
 	case "m", "mod":
 		number = client.ModRevision(key)
 	case "lease":
-		number, base = client.LeaseOf(key), 16
+		id, err := leaseID(value)
+		if err != nil {
+			return client.Cmp{}, fmt.Errorf("%q is not a number", value)
+		}
+		return by(client.LeaseOf(key), op, int64(id)), nil
 	case "val", "value":
 		return by(client.Value(key), op, value), nil
 	default:
 		return client.Cmp{}, fmt.Errorf("unknown target %q; use ver, create, mod, val or lease", target)
 	}
-	n, err := strconv.ParseInt(value, base, 64)
+	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
 		return client.Cmp{}, fmt.Errorf("%q is not a number", value)
 	}

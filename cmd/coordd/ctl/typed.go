@@ -1,0 +1,109 @@
+package ctl
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+var (
+	// pathFlag matches the names of the flags with one path.
+	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert)$|^(from-snapshot|instead-of)$`)
+	// pathArguments matches the usage of the commands whose arguments are paths.
+	pathArguments = regexp.MustCompile(`<file\b`)
+)
+
+// ReadAsTyped makes a command and its sub-commands read numbers, durations and paths with package spelling. It
+// finds the kind of a flag by its type and name, so a new flag needs no code for that.
+func ReadAsTyped(c *cobra.Command) {
+	c.Flags().VisitAll(respell)
+	c.PersistentFlags().VisitAll(respell)
+	if check := c.Args; pathArguments.MatchString(c.Use) {
+		c.Args = func(cmd *cobra.Command, args []string) error {
+			if err := check(cmd, args); err != nil {
+				return err
+			}
+			return readPaths(args) // cobra passes the same slice to RunE
+		}
+	}
+	for _, sub := range c.Commands() {
+		ReadAsTyped(sub)
+	}
+}
+
+// readPaths replaces paths as people type them by the real ones.
+func readPaths(paths []string) error {
+	for i, text := range paths {
+		var err error
+		if paths[i], err = spelling.Path(text); err != nil {
+			return fail(exitArguments, "bad path %q: %w", text, err)
+		}
+	}
+	return nil
+}
+
+// respelled is the value of a flag whose text is rewritten before it is parsed.
+type respelled struct {
+	pflag.Value
+	rewrite func(string) (string, error)
+}
+
+// Set implements [pflag.Value].
+func (r *respelled) Set(text string) error {
+	text, err := r.rewrite(text)
+	if err != nil {
+		return err
+	}
+	return r.Value.Set(text)
+}
+
+// respell wraps the value of a flag, if it has a kind that package spelling reads.
+func respell(f *pflag.Flag) {
+	var rewrite func(string) (string, error)
+	switch kind := f.Value.Type(); {
+	case kind == "int", kind == "int64", kind == "uint", kind == "uint64":
+		rewrite = printed(spelling.Number(f.Name))
+	case kind == "duration":
+		rewrite = printed(spelling.Duration)
+		if f.DefValue == "0s" {
+			f.DefValue = "0" // pflag no longer knows the type, and would print this default
+		}
+	case kind == "string" && pathFlag.MatchString(f.Name):
+		rewrite = spelling.Path
+	case f.Name == "listen-addr":
+		rewrite = withoutScheme
+	default:
+		return
+	}
+	f.Value = &respelled{f.Value, rewrite}
+}
+
+// printed returns a function that reads a value and returns its usual text.
+func printed[T any](read func(string) (T, error)) func(string) (string, error) {
+	return func(text string) (string, error) {
+		v, err := read(text)
+		return fmt.Sprint(v), err
+	}
+}
+
+// withoutScheme refuses a URL as the address of a listener: its scheme would not decide about TLS.
+func withoutScheme(text string) (string, error) {
+	if _, address, found := strings.Cut(text, "://"); found {
+		return "", fmt.Errorf("it must not have a scheme: write %s", address)
+	}
+	return strings.TrimSpace(text), nil
+}
+
+// decimalOr reads an argument as a decimal number, as etcdctl does even after a leading zero, or else with read.
+func decimalOr(read func(string) (int64, error), text string) (int64, error) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, nil
+	}
+	return read(text)
+}

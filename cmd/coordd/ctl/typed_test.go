@@ -1,0 +1,134 @@
+package ctl
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+// want runs a command whose arguments are separated by bars. It checks the exit code, and a text on either stream.
+func (tl *tool) want(args string, code int, text string) string {
+	tl.t.Helper()
+	words := append(strings.Split(args, "|"), "--command-timeout=1 min")
+	stdout, stderr, got := tl.run(tl.t.Context(), "", words...)
+	if got != code || !strings.Contains(stdout+stderr, text) {
+		tl.t.Errorf("%s: want exit code %d and %q, got %d:\n%s%s", args, code, text, got, stdout, stderr)
+	}
+	return stdout + stderr
+}
+
+func TestValuesAsTyped(t *testing.T) {
+	tl := newTool(t)
+	t.Setenv("HOME", tl.dir)
+	tl.want("put|a|b|--endpoints=HTTP://:1/v3|--max-request-bytes=1MiB", 0, "OK")
+	tl.want("get|a|--endpoints=a:1;b:1", exitArguments, "commas")
+	tl.want("get|a|--rev=2\r", 0, "a\nb\n")
+	tl.want("get|a|--rev=010", exitArguments, "leading zero")
+	tl.want("lease|grant|1m", 0, "TTL(60s)")
+	tl.want("lease|grant|060", 0, "TTL(60s)")
+	tl.want("compaction|1,000", exitArguments, "separators")
+	tl.want("snapshot|save|~/s.db", 0, "saved at "+filepath.Join(tl.dir, "s.db"))
+	tl.want("snapshot|save|~/s.db\r", exitArguments, `ends with "\r"`)
+	tl.want("revert|a|--from-snapshot=~/s.db|--dry-run", 0, "No key to change")
+	tl.want("snapshot|restore|~/s.db|--data-dir=~/restored", 0, filepath.Join(tl.dir, "restored"))
+	tl.env["COORDD_DIAL_TIMEOUT"] = "5"
+	tl.want("get|a", exitArguments, "as in 5s")
+}
+
+func TestDecimalIDs(t *testing.T) {
+	tl := newTool(t)
+	for _, id := range []int64{0x10, 10, 0x7000000000000001} {
+		_, err := services.NewLeaseClient(tl.node.Conn()).LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{ID: id, TTL: 600})
+		testnode.Must(t, err)
+	}
+	tl.want("lease|timetolive|10", 0, "lease 0000000000000010 granted") // hexadecimal, if it can be
+	tl.want("lease|timetolive|0xa", 0, "lease 000000000000000a granted")
+	tl.want("put|k|v|--lease=8070450532247928833", 0, "OK")
+	if out, _, _ := tl.run(t.Context(), "lease(k) = 8070450532247928833\n\n\n\n", "txn"); !strings.Contains(out, "SUCCESS") {
+		t.Errorf("txn: %s", out)
+	}
+	tl.want("lease|revoke|8070450532247928833", 0, "lease 7000000000000001 revoked")
+	tl.want("lease|revoke|8.07e+18", exitArguments, "bad lease ID")
+
+	list, err := tl.node.Client().MemberList(t.Context())
+	testnode.Must(t, err)
+	id := list.Members[0].ID
+	tl.want(fmt.Sprint("member|update|", id, "|--peer-urls=http://a:1"), 0, fmt.Sprintf("%x updated", id))
+	if out, _, _ := tl.run(t.Context(), "", "member", "remove", "--if-exists", fmt.Sprint(id)); strings.Contains(out, "has no member") {
+		t.Errorf("the only member: %s", out)
+	}
+}
+
+func TestInputsAreNotOverwritten(t *testing.T) {
+	tl := newTool(t)
+	t.Chdir(tl.dir)
+	tl.want("snapshot|save|s.db", 0, "saved")
+	tl.want("snapshot|restore|s.db|--data-dir=stopped|--wal-dir=wal", 0, "Restored")
+	testnode.Must(t, os.Symlink("s.db", "link.db"))
+	segments, err := filepath.Glob("wal/*.wal")
+	testnode.Must(t, err)
+	before, err := os.ReadFile("s.db")
+	testnode.Must(t, err)
+	for _, args := range []string{
+		"convert|s.db|./s.db", "convert|s.db|link.db", "convert|link.db|s.db", "save|data/member/snap/db",
+		"convert|stopped|stopped/member/snap/db|--wal-dir=wal", "convert|stopped|" + segments[0] + "|--wal-dir=wal",
+	} {
+		tl.want("snapshot|"+args+"|--for-etcd=3.6", exitArguments, "would destroy")
+	}
+	if after, err := os.ReadFile("s.db"); err != nil || !bytes.Equal(before, after) {
+		t.Errorf("the snapshot has changed: %v", err)
+	}
+	for range 2 { // an earlier output is no input
+		tl.want("snapshot|convert|s.db|etcd.db|--for-etcd=3.6", 0, "saved")
+		tl.want("snapshot|save|data/member/snap/backup.db", 0, "saved")
+	}
+}
+
+func TestHintsAfterEmptyResults(t *testing.T) {
+	tl := newTool(t)
+	tl.want("put|app/a|good", 0, "OK") // revision 2
+	tl.want("put|app/a|bad", 0, "OK")
+	tl.want("put|other|x", 0, "OK")
+	for _, command := range []string{"get", "del", "history", "revert|--rev=2|--yes"} {
+		tl.want(command+"|app/*", 0, "write: app/ --prefix")
+		tl.want(command+"|app/*|--prefix", 0, "write: app/ --prefix")
+		tl.want(command+"|app/", 0, "add --prefix")
+	}
+	tl.want("history|app", 0, "add --prefix")
+	tl.want("revert|app/|--prefix|--rev=3|--yes", 0, "before it:\n  coordd revert app/ --command-timeout=1m0s --prefix --rev=2\n")
+	for args, whole := range map[string]string{
+		"get|missing": "", "get|app/|--from-key|--limit=1": "app/a\nbad\n", "del|none/|--prefix": "0\n",
+		"revert|app/a|--rev=4|--yes": "No key to change for the state of revision 4.\n",
+	} {
+		if got := tl.want(args, 0, ""); got != whole {
+			t.Errorf("%s: got %q", args, got)
+		}
+	}
+}
+
+func TestRevertMarksLocks(t *testing.T) {
+	tl := newTool(t)
+	lease, err := tl.node.Client().Grant(t.Context(), 600)
+	testnode.Must(t, err)
+	key := fmt.Sprintf("app/lock/%x", lease.ID)
+	for _, key := range []string{key, "app/leased"} {
+		_, err = tl.node.Client().Put(t.Context(), key, "", client.WithLease(client.LeaseID(lease.ID)))
+		testnode.Must(t, err)
+	}
+	const revert = "revert|app/|--prefix|--rev=1|--include-locks|--dry-run"
+	out := tl.want(revert, 0, "delete  "+key+"  (part of a lock or an election)\n")
+	if !strings.Contains(out, "delete  app/leased\n") || !strings.Contains(out, "include 1 key of locks or elections") {
+		t.Errorf("got %s", out)
+	}
+	if out := tl.want(revert+"|-wjson", 0, `"lock":true`); strings.Count(out, `"lock":true`) != 1 {
+		t.Errorf("got %s", out)
+	}
+}
