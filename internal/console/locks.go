@@ -87,7 +87,8 @@ func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 // queue describes a lock or an election.
 type queue struct {
 	Name     []byte  `json:"name"`
-	Election bool    `json:"election"` // whether the first holder has proclaimed a value
+	Election bool    `json:"election"`        // whether the first holder has proclaimed a value
+	Limit    int64   `json:"limit,omitempty"` // maximum number of holders of a semaphore
 	Holders  []owner `json:"holders,omitempty"`
 	Waiters  []owner `json:"waiters,omitempty"`
 	Holding  int     `json:"holding"` // number of all holders
@@ -142,12 +143,30 @@ func (v *visit) queue(ctx context.Context, name []byte) (queue, error) {
 			if err != nil {
 				return q, err
 			}
-			if kvs := read.Kvs; len(kvs) > 0 && len(kvs[0].Value) > 0 && !bytes.HasPrefix(kvs[0].Value, []byte(lockpb.ModeMark)) {
-				q.Election, o.Value = true, bytes.Clone(kvs[0].Value[:min(len(kvs[0].Value), valueBytes)])
+			var value []byte
+			if len(read.Kvs) > 0 {
+				value = read.Kvs[0].Value
+			}
+			if mode, ok := bytes.CutPrefix(value, []byte(lockpb.ModeMark)); ok {
+				q.Limit = limitOf(mode)
+			} else if len(value) > 0 {
+				q.Election, o.Value = true, bytes.Clone(value[:min(len(value), valueBytes)])
 			}
 		}
 		owners = append(owners, o)
 	}
 	q.Holders, q.Waiters = owners[:holders], owners[holders:]
 	return q, nil
+}
+
+// limitOf returns the limit in the mode of an owner key, or 0 if the key does not belong to a semaphore.
+func limitOf(mode []byte) int64 {
+	for word := range bytes.FieldsSeq(mode) {
+		if text, ok := bytes.CutPrefix(word, []byte(lockpb.WordLimit+"=")); ok {
+			if limit, err := strconv.ParseInt(string(text), 10, 64); err == nil && limit > 1 {
+				return limit
+			}
+		}
+	}
+	return 0
 }

@@ -7,7 +7,8 @@ import (
 func consoleEdits(s *store, b *tab) {
 	b.open("keys?prefix=edits/")
 	b.click("button", "New key")
-	b.fill("[name=key]", `edits/a\x01`)
+	b.until(`document.activeElement.name === "key"`)
+	b.press(`a\x01`) // continues the name of the folder
 	b.fill("textarea", "first\nünï")
 	b.submit("Save")
 	s.expect("edits/a\x01", "first\nünï")
@@ -35,6 +36,7 @@ func consoleEdits(s *store, b *tab) {
 
 	b.click("button", "Delete")
 	b.see(".difference", "mine")
+	b.lack(".notice", "lock") // a lease alone makes no lock
 	s.put("edits/a\x01", "newer")
 	b.click("dialog button", "Delete")
 	b.see(".difference", "newer")

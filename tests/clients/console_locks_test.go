@@ -5,6 +5,8 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/api/lockpb"
 )
 
 func consoleLocks(s *store, b *tab) {
@@ -33,6 +35,17 @@ func consoleLocks(s *store, b *tab) {
 	b.see("main", "This lease does not exist")
 	b.open("locks")
 	b.see(".queue tr", "Holder"+hexID(waiter))
+
+	s.enqueue("uploads", lockpb.ModeMark+" limit=3")
+	b.see(".queue header", "Semaphore, 1 of 3")
+	b.see(".queue td", "one of 3")
+	b.open("activity") // these waiters have no call at the member
+	b.see("[aria-label^=Locks] tr", "jobs/nightly-report1")
+	b.open(keyPage(fmt.Sprintf("jobs/nightly-report/%x", waiter)))
+	b.click("button", "Delete")
+	b.see(".notice.warn", "holds the lock or election jobs/nightly-report,")
+	b.screenshot("delete-holder")
+	b.submit("Cancel")
 }
 
 func consoleLeases(s *store, b *tab) {

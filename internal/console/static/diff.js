@@ -1,5 +1,6 @@
 // Differences between two values.
 
+import { kubernetes } from "./kubernetes.js";
 import { hexLines, indented, isText, valueText } from "./text.js";
 
 /** @import { Bytes } from "./text.js" */
@@ -12,8 +13,8 @@ const maxWidth = 600; // bytes of a line
 const maxCells = 2_000_000; // of the table for the longest common subsequence
 
 /**
- * Returns the lines in which two values differ. JSON is compared with indentation, and other bytes than
- * text in hex. The result is empty if the values are equal.
+ * Returns the lines in which two values differ. JSON is compared with indentation, objects of
+ * Kubernetes by field, and other bytes than text in hex. The result is empty if the values are equal.
  * @param {Bytes} before @param {Bytes} after @returns {Line[]}
  */
 export function difference(before, after) {
@@ -31,10 +32,10 @@ export function difference(before, after) {
 
 /** @param {Bytes} before @param {Bytes} after @returns {[string[], string[]]} */
 function split(before, after) {
-  if (!isText(before) || !isText(after)) return [hexLines(before, true), hexLines(after, true)];
-  const [a, b] = [before, after].map((value) => value && indented(value));
+  const [a, b] = [before, after].map((value) => value && (kubernetes(value) ?? indented(value)));
   const lines = (/** @type {Bytes} */ value) => (value === "" ? [] : value.split("\n"));
-  return a !== null && b !== null && a !== b ? [lines(a), lines(b)] : [lines(before), lines(after)];
+  if (a !== null && b !== null && a !== b) return [lines(a), lines(b)];
+  return isText(before) && isText(after) ? [lines(before), lines(after)] : [hexLines(before, true), hexLines(after, true)];
 }
 
 /** Returns all lines of both lists with their marks. @param {string[]} a @param {string[]} b */

@@ -4,8 +4,9 @@ import { useMemo, useState } from "./lib/hooks.js";
 import { Conflict, LeaseEnded, mayWrite, read, write } from "./api.js";
 import { difference } from "./diff.js";
 import { useHistory } from "./history.js";
+import { kubernetes } from "./kubernetes.js";
 import { escaped, fromHex, hexLines, indented, isText, jsonToken, label, size, toArray, toBytes, toText, unescaped, valueText } from "./text.js";
-import { Dialog, Empty, LeaseLink, More, Notice, Progress, href, html, useLoad } from "./ui.js";
+import { Dialog, Empty, Icon, LeaseLink, More, Notice, Progress, href, html, useLoad } from "./ui.js";
 
 /** @import { Session, Version } from "./api.js" */
 /** @import { Bytes } from "./text.js" */
@@ -52,11 +53,13 @@ const firstBytes = 16 << 10;
 /** @param {{name: Bytes, of: Version}} props */
 function Value({ name, of }) {
   const json = useMemo(() => indented(of.value), [of.revision]);
-  const usual = useMemo(() => (json ? "JSON" : isText(of.value) ? "Text" : "Hex"), [of.revision]);
+  const object = useMemo(() => kubernetes(of.value), [of.revision]);
+  const usual = useMemo(() => (json ? "JSON" : object ? "Kubernetes" : isText(of.value) ? "Text" : "Hex"), [of.revision]);
+  const formats = json || object ? ["Text", usual, "Hex"] : ["Text", "Hex"];
   const [wish, choose] = useState("");
   const [whole, setWhole] = useState(false);
-  const format = wish === "" || (wish === "JSON" && !json) ? usual : wish;
-  const all = format === "JSON" && json ? json : of.value, cut = !whole && all.length > firstBytes;
+  const format = formats.includes(wish) ? wish : usual;
+  const all = (format === usual && (json ?? object)) || of.value, cut = !whole && all.length > firstBytes;
   const content = useMemo(() => {
     const part = cut ? all.slice(0, firstBytes) : all;
     if (format === "Hex") return hexLines(part, true).join("\n");
@@ -78,7 +81,7 @@ function Value({ name, of }) {
       <div><dt>Lease</dt><dd>${of.lease ? html`<${LeaseLink} id=${of.lease} />` : "None"}</dd></div>
     </dl>
     <div class="toolbar">
-      <${Choice} options=${json ? ["Text", "JSON", "Hex"] : ["Text", "Hex"]} chosen=${format} choose=${choose} />
+      <${Choice} options=${formats} chosen=${format} choose=${choose} />
       <span class="spacer"></span>
       <button class="link" onClick=${download}>Download</button>
     </div>
@@ -190,12 +193,18 @@ function useWrite(seen, wrote) {
 /** Asks before it deletes a key, or writes an old version. @param {{name: Bytes, seen: Version | null, next: Version | null, wrote: () => void, close: () => void}} props */
 function Replace({ name, seen, next, wrote, close }) {
   const { save, conflict, leaseless } = useWrite(seen, wrote);
-  const submit = () => save(name, () => next);
+  const submit = () => save(name, () => next), now = conflict ? conflict.base : seen;
   return html`
     <${Dialog} title=${next ? `Revert to revision ${next.revision}` : "Delete this key"} kind="wide" danger=${!next || Boolean(conflict)}
       action=${(next ? "Revert" : "Delete") + (leaseless ? " without the lease" : conflict ? " anyway" : "")} submit=${submit} close=${close}>
       <p class="name">${label(name)}</p>
-      <${Difference} before=${conflict ? conflict.base : seen} after=${next} />
+      ${!next && isOwnerKey(name, now) && html`
+        <p class="notice warn" role="alert"><${Icon} name="warning" /><span>
+          <b>This key holds the lock or election ${label(name.slice(0, name.lastIndexOf("/")))}, or waits for it.</b> If
+          you delete the key of a holder, the next waiter starts at once, while that holder may still be working.
+          Stop its process first.
+        </span></p>`}
+      <${Difference} before=${now} after=${next} />
     <//>`;
 }
 

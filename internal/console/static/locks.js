@@ -7,7 +7,8 @@ import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLe
 
 /**
  * @typedef {{lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, value?: string}} Owner
- * @typedef {{name: string, election: boolean, holders?: Owner[], waiters?: Owner[], holding: number, waiting: number, error?: string}} Queue
+ * @typedef {{name: string, election: boolean, limit?: number, holders?: Owner[], waiters?: Owner[], holding: number,
+ *   waiting: number, error?: string}} Queue
  */
 
 /** The number of queues in one request. */
@@ -39,23 +40,26 @@ export function Locks() {
 
 /** @param {{queue: Queue}} props */
 function QueueView({ queue }) {
-  const { election, holders = [], waiters = [], holding, waiting } = queue;
+  const { election, limit, holders = [], waiters = [], holding, waiting } = queue;
   const name = atob(queue.name), hidden = holding - holders.length + waiting - waiters.length;
+  const kind = election ? "Election" : limit ? `Semaphore, ${number(holding)} of ${number(limit)}` : "Lock";
+  /** @param {Owner} owner */
+  const mode = (owner) => (owner.shared ? "shared" : limit ? `one of ${number(limit)}` : "exclusive");
   /** @param {Owner} owner @param {unknown} place */
   const row = (owner, place) => html`
     <tr key=${`${owner.lease} ${owner.token}`}>
       <td>${place}</td>
       <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
-      <td class="digits">${owner.token}</td>
+      <td class="digits" data-label="Token">${owner.token}</td>
       <td>${owner.lease !== "0" && html`<${TimeLeft} left=${owner.leftMs / 1000} granted=${owner.grantedMs / 1000} />`}</td>
-      <td class=${election ? "name" : "muted"}>${election ? label(atob(owner.value ?? "")) : owner.shared ? "shared" : holding > 1 ? "" : "exclusive"}</td>
+      <td class=${election ? "name" : "muted"}>${election ? label(atob(owner.value ?? "")) : mode(owner)}</td>
     </tr>`;
   return html`
     <section class="card queue">
       <header>
         <h2><${Icon} name=${election ? "flag" : "lock"} /><a class="name" href=${href("keys", { prefix: name + "/" })}>${label(name)}</a></h2>
         ${waiting > 0 && html`<span class="badge ${election ? "" : "warn"}">${number(waiting)} waiting</span>`}
-        <span class="badge">${election ? "Election" : "Lock"}</span>
+        <span class="badge">${kind}</span>
       </header>
       ${queue.error ? html`<${Failure} error=${new Error(queue.error.replace("etcdserver: ", ""))} />` : html`
         <table>

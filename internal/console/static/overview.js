@@ -144,16 +144,16 @@ const Members = ({ members, outdated, serves }) => html`
           <td title=${`Id ${m.id}`}><b>${m.name}</b> <span class="muted address">${m.client_urls[0]?.replace(/^https?:\/\//, "")}</span></td>
           <td>${outdated ? "–" : html`<span class="badge ${m.role === "leader" ? "info" : ""}">${m.role[0].toUpperCase() + m.role.slice(1)}</span>`}</td>
           <td>${outdated ? "Unknown" : m.trouble ? html`<span class="trouble">${m.trouble}</span>` : html`<span class="badge good dot">Works</span>`}</td>
-          <td class="digits">${m.answers && serves && !outdated ? number(m.lag_entries) : "–"}</td>
+          <td class="digits" data-label="Lag">${m.answers && serves && !outdated ? number(m.lag_entries) : "–"}</td>
           <td>${m.used_bytes > 0 ? html`
             <span class="time-left">
               ${m.quota_bytes > 0 && html`<${Bar} part=${m.used_bytes / m.quota_bytes} tone=${m.used_bytes > 0.8 * m.quota_bytes ? "bad" : ""} />`}
               <span>${size(m.used_bytes)} <span class="muted">${m.quota_bytes > 0 && `of ${size(m.quota_bytes)}`}</span></span>
             </span>` : "–"}
           </td>
-          <td class="digits">${m.disk_free_bytes > 0 ? size(m.disk_free_bytes) : "–"}</td>
-          <td>${m.release || "–"}</td>
-          <td>${outdated ? "Unknown" : m.may_restart ? "Safe" : html`<span class="muted">Not safe</span>`}</td>
+          <td class="digits" data-label="Free disk">${m.disk_free_bytes > 0 ? size(m.disk_free_bytes) : "–"}</td>
+          <td data-label="Release">${m.release || "–"}</td>
+          <td data-label="Restart">${outdated ? "Unknown" : m.may_restart ? "Safe" : html`<span class="muted">Not safe</span>`}</td>
         </tr>`)}
       </tbody>
     </table>
