@@ -1,4 +1,4 @@
-// Rules for the JavaScript of the console. .ci/run runs eslint in the root of the repository.
+// Rules for the JavaScript of the console and the examples. .ci/run runs eslint in the root of the repository.
 
 import js from "@eslint/js";
 import globals from "globals";
@@ -21,4 +21,5 @@ export default [
       }],
     },
   },
+  { files: ["examples/node/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
 ];
