@@ -32,6 +32,7 @@ create("$COORDD_LOCK_KEY") = "$COORDD_LOCK_TOKEN"
 
 put results/jobs/report "token $COORDD_LOCK_TOKEN"
 
+
 END
 `
 

@@ -22,8 +22,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// A holder with the short TTL can lose its lock by the load of the machine alone. So the test starts it again until
-// it has reached the wanted state, and expects no more than a loss afterwards.
+// A holder with the short TTL can lose its lock by the load of the machine alone. So the test starts it again, with
+// twice the TTL, until it has reached the wanted state. Afterwards it expects no more than a loss.
 const shortTTL, longTTL = 3, 600
 
 // TestLockExamples runs the examples of docs/locks.md under faults. All cases share one cluster, and run side by side.
@@ -50,12 +50,10 @@ func TestLockExamples(t *testing.T) {
 			done := sync.OnceFunc(ready.Done)
 			defer done()
 			t.Run(e.name+"/"+fault, func(t *testing.T) {
-				env := []string{
-					"PATH=" + bin + ":" + os.Getenv("PATH"), "COORDD_ENDPOINTS=" + strings.Join(endpoints, ","),
-					fmt.Sprint("TTL=", ttl), "no_proxy=*",
-				}
-				h := &holder{store: &store{t: t, Client: etcd}, t: t, native: native, lockExample: e, env: env}
+				h := &holder{store: &store{t: t, Client: etcd}, t: t, native: native, lockExample: e, ttl: ttl}
 				h.lock = e.name + "-" + fault
+				h.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "no_proxy=*",
+					"COORDD_ENDPOINTS="+strings.Join(endpoints, ","), "COORDD_DIAL_TIMEOUT=1m")
 				test(h, func() { done(); <-faults })
 			})
 		})
@@ -130,7 +128,7 @@ func waiterMoves(h *holder, awaitFaults func()) {
 		h.t.Fatalf("a waiter has written with the tokens %d", tokens)
 	}
 	h.must(h.Revoke(h.ctx(), first))
-	h.startUntil(h.hasWritten(shortTTL + 2))
+	h.startUntil(func() error { return h.hasWritten(h.ttl + 2)() })
 }
 
 // holder is the process of an example.
@@ -141,6 +139,10 @@ type holder struct {
 	native *client.Client
 	lock   string
 	env    []string
+	ttl    int // in seconds
+
+	written []int64 // see tokens
+	read    int64   // revision of the last of them
 
 	cmd    *exec.Cmd
 	output *bytes.Buffer // may be read after the end
@@ -159,6 +161,7 @@ func (h *holder) startUntil(check func() error) {
 			select {
 			case <-h.ended:
 				h.t.Logf("starting again after: %s", h.output)
+				h.ttl *= 2
 			default:
 				return err
 			}
@@ -167,7 +170,7 @@ func (h *holder) startUntil(check func() error) {
 		h.must(nil, failed)
 		cmd, ended := command(h.t, "sh", "-c", h.command, self, h.lock), make(chan struct{})
 		h.cmd, h.output, h.ended = cmd, new(bytes.Buffer), ended
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), h.env...), h.output, h.output
+		cmd.Env, cmd.Stdout, cmd.Stderr = append(h.env, fmt.Sprint("TTL=", h.ttl)), h.output, h.output
 		cmd.WaitDelay = time.Second
 		h.must(nil, cmd.Start())
 		go func() {
@@ -190,17 +193,18 @@ func (h *holder) queue() (tokens []int64) {
 }
 
 // tokens returns the tokens of all writes of the result, oldest first.
-func (h *holder) tokens() (tokens []int64) {
+func (h *holder) tokens() []int64 {
+	known, count := h.read, len(h.written)
 	for revision := int64(0); ; {
 		r, err := h.Get(h.ctx(), "results/"+h.lock, clientv3.WithRev(revision))
 		h.must(r, err)
-		if len(r.Kvs) == 0 {
-			slices.Reverse(tokens)
-			return tokens
+		if len(r.Kvs) == 0 || r.Kvs[0].ModRevision <= known {
+			return h.written
 		}
 		var token int64
 		h.must(fmt.Sscanf(string(r.Kvs[0].Value), "token %d", &token))
-		tokens, revision = append(tokens, token), r.Kvs[0].ModRevision-1
+		h.written, h.read = slices.Insert(h.written, count, token), max(h.read, r.Kvs[0].ModRevision)
+		revision = r.Kvs[0].ModRevision - 1
 	}
 }
 

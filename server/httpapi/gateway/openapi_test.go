@@ -151,8 +151,8 @@ func TestOpenAPI(t *testing.T) {
 		{"post", "/v3/election/campaign", `{"name":"ZQ==","value":"dg=="}`, 200},
 		{"post", "/v3/election/leader", `{"name":"ZQ=="}`, 200},
 		{"post", "/v3/election/observe", `{"name":"ZQ=="}`, 200},
-		{"post", "/v3/election/proclaim", `{}`, 500},
-		{"post", "/v3/election/resign", `{}`, 500},
+		{"post", "/v3/election/proclaim", `{}`, 400},
+		{"post", "/v3/election/resign", `{}`, 400},
 	} {
 		resp := do(t, strings.ToUpper(x.method), url+strings.ReplaceAll(x.path, "{key}", "k"), x.body)
 		if resp.StatusCode != x.code {
