@@ -1,21 +1,18 @@
 package manual
 
-// This file has the Go code of docs/locks.md and docs/embedding.md.
+// This file has the Go code of docs/embedding.md.
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -43,91 +40,6 @@ func withNode(f func(ctx context.Context, node *embed.Node, c *client.Client) er
 		defer node.Close()
 		return f(ctx, node, node.Client())
 	})
-}
-
-func Example_withLock() {
-	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
-		err := concurrency.WithLock(ctx, c, "jobs/nightly", func(ctx context.Context) error {
-			// Holds is false if the lock is lost. Other resources need concurrency.Token(ctx).
-			r, err := c.Txn(ctx).If(concurrency.Holds(ctx)).Then(client.OpPut("report", "done")).Commit()
-			if err != nil {
-				return err
-			}
-			fmt.Println("written under the lock:", r.Succeeded)
-			return nil
-		})
-		return err
-	})
-	// Output: written under the lock: true
-}
-
-func Example_lead() {
-	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
-		schedule := func(ctx context.Context) error { // the leader observes itself
-			ctx, stop := context.WithCancelCause(ctx)
-			use := func(address string) { stop(errors.New("the leader is " + address)) }
-			defer stop(nil)
-			for l, err := range concurrency.Observe(ctx, c, "scheduler").All() {
-				if err != nil {
-					return err
-				}
-				if l.Change != concurrency.Vacant {
-					use(l.Leader.Value)
-				}
-			}
-			return nil
-		}
-		err := concurrency.Lead(ctx, c, "scheduler", "10.0.1.1:8080", func(ctx context.Context) error {
-			return schedule(ctx) // must return when ctx ends
-		})
-		return err
-	})
-	// Output: the leader is 10.0.1.1:8080
-}
-
-func Example_session() {
-	work := func(ctx context.Context, token int64) error {
-		fmt.Println("token", token)
-		return ctx.Err()
-	}
-	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
-		s, err := concurrency.NewSession(ctx, c, concurrency.WithTTL(30*time.Second))
-		if err != nil {
-			return err
-		}
-		defer s.Close() // releases all locks of the session
-		m := concurrency.NewMutex(s, "jobs/nightly")
-		if err := m.Lock(ctx); err != nil { // TryLock returns ErrLocked instead of waiting
-			return err
-		}
-		held, done := m.WhileHeld(ctx) // ends when the lock is lost
-		defer done()
-		err = work(held, m.FencingToken())
-		return errors.Join(err, m.Unlock(ctx)) // ErrNotHeld if the lock was lost
-	})
-	// Output: token 2
-}
-
-func Example_kinds() {
-	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
-		for range 4 {
-			s, err := concurrency.NewSession(ctx, c, concurrency.WithTTL(time.Minute))
-			if err != nil {
-				return err
-			}
-			defer s.Close()
-			uploads := concurrency.NewSemaphore(s, "uploads", 3)
-			printer := concurrency.NewSemaphore(s, "printer", 1, concurrency.WithLockDelay(5*time.Second))
-			table := concurrency.NewRWMutex(s, "table").Reader() // Writer() waits for all earlier readers
-			fmt.Println(uploads.TryLock(ctx) == nil, printer.TryLock(ctx) == nil, table.TryLock(ctx) == nil)
-		}
-		return nil
-	})
-	// Output:
-	// true true true
-	// true false true
-	// true false true
-	// false false true
 }
 
 func Example_etcdClient() {

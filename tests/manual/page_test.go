@@ -79,9 +79,9 @@ func words(text string) string { return strings.Join(strings.Fields(text), " ") 
 func TestCodeIsPartOfExamples(t *testing.T) {
 	files := []string{
 		"tests/manual/example_test.go", "tests/manual/go_test.go", "console/example_test.go",
-		"examples/store/main.go", "examples/cluster/main.go", "examples/node/main.js",
+		"examples/store/main.go", "examples/cluster/main.go",
 	}
-	for _, page := range []string{"README.md", "docs/locks.md", "docs/go.md", "docs/embedding.md"} {
+	for _, page := range []string{"README.md", "docs/go.md", "docs/embedding.md"} { // tests/clients has locks.md
 		for _, s := range sections(t, page, "go", "js") {
 			for _, b := range s.blocks {
 				if !slices.ContainsFunc(files, func(f string) bool { return strings.Contains(words(read(t, f)), words(b.text)) }) {
