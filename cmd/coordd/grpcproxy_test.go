@@ -42,12 +42,12 @@ func TestGRPCProxy(t *testing.T) {
 // Wrong flags of the proxy are errors that name them.
 func TestGRPCProxyFlags(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--endpoints=http://a/b":                                 "a/b",
-		"--listen-addr=127.0.0.1":                                "--listen-addr",
-		"--metrics-addr=nowhere":                                 "--metrics-addr",
-		"--resolver-prefix=p":                                    "--resolver-ttl",
-		"--resolver-user=u":                                      "--resolver-prefix",
-		"--resolver-prefix=p --resolver-ttl=9 --resolver-user=u": "--resolver-password-file",
+		"--endpoints=2379":        "only a port",
+		"--listen-addr=127.0.0.1": "--listen-addr",
+		"--metrics-addr=nowhere":  "--metrics-addr",
+		"--resolver-prefix=p":     "--resolver-ttl",
+		"--resolver-user=u":       "--resolver-prefix",
+		"--resolver-prefix=p --resolver-ttl=9 --resolver-user=u":                                    "--resolver-password-file",
 		"--resolver-prefix=p --resolver-ttl=9 --resolver-user=u --resolver-password-file=missing":   "missing",
 		"--resolver-prefix=p --resolver-ttl=9 --resolver-user=u --resolver-password-file=/dev/null": "is empty",
 		"--max-send-bytes=0":                       "--max-send-bytes",

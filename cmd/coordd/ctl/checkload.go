@@ -184,7 +184,7 @@ func (f *loadFlags) cleanUp(cmd *cobra.Command, s *settings) error {
 		}
 		fmt.Fprintf(out, "Compacted with revision %d\n", now.Header.Revision) //nolint:errcheck // only information
 	}
-	for _, e := range s.endpoints {
+	for _, e := range c.Endpoints() {
 		if !f.defrag {
 			break
 		}

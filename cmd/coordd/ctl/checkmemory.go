@@ -43,6 +43,7 @@ func newCheckDataScale(s *settings) *cobra.Command {
 			}
 			s.endpoints = s.endpoints[:1]
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				s.endpoints = c.Endpoints() // in the form for calls
 				first, cancel := context.WithTimeout(ctx, s.commandTimeout)
 				defer cancel()
 				if err := f.unused(first, c); err != nil {

@@ -35,7 +35,7 @@ func newDefrag(s *settings) *cobra.Command {
 		}
 		results, err := each(s, cmd, *cluster, func(ctx context.Context, c *client.Client, endpoint string) defragResult {
 			begin := time.Now()
-			_, err := c.Defragment(ctx, endpoint)
+			_, err := c.Defragment(ctx, c.Endpoints()[0])
 			return defragResult{endpoint, time.Since(begin), err}
 		})
 		if err != nil {

@@ -29,7 +29,8 @@ func clusterFlag(c *cobra.Command) *bool {
 }
 
 // each calls ask for all endpoints concurrently, and returns the results in the order of the
-// endpoints. Each call has its own client and its own --command-timeout.
+// endpoints. Each call has its own client and its own --command-timeout. ask gets the endpoint as the
+// user has typed it, for the output. The client has the form for calls.
 func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx context.Context, c *client.Client, endpoint string) T) ([]T, error) {
 	endpoints := s.endpoints
 	if cluster {
@@ -218,7 +219,7 @@ func newEndpointStatus(s *settings) *cobra.Command {
 	cluster := clusterFlag(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		results, err := each(s, cmd, *cluster, func(ctx context.Context, c *client.Client, endpoint string) statusResult {
-			st, err := c.Status(ctx, endpoint)
+			st, err := c.Status(ctx, c.Endpoints()[0])
 			return statusResult{endpoint, st, err}
 		})
 		if err != nil {
@@ -322,7 +323,7 @@ func newEndpointHashKV(s *settings) *cobra.Command {
 	c.Flags().Int64Var(&rev, "rev", 0, "revision of the hash; 0 for the current one")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		results, err := each(s, cmd, *cluster, func(ctx context.Context, c *client.Client, endpoint string) hashResult {
-			h, err := c.HashKV(ctx, endpoint, rev)
+			h, err := c.HashKV(ctx, c.Endpoints()[0], rev)
 			return hashResult{endpoint, h, err}
 		})
 		if err != nil {

@@ -71,7 +71,7 @@ func newMoveLeader(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				leader, id, err := findLeader(ctx, c, s.endpoints)
+				leader, id, err := findLeader(ctx, c, c.Endpoints())
 				if err != nil {
 					return err
 				}

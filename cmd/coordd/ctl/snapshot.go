@@ -48,7 +48,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				}
 				var version string
 				err := etcd.write(ctx, cmd.OutOrStdout(), args[0], func(path string) (err error) {
-					version, err = save(ctx, c, s.endpoints[0], path, force, cmd)
+					version, err = save(ctx, c, c.Endpoints()[0], path, force, cmd)
 					return err
 				})
 				if err != nil || isStream(args[0]) {

@@ -23,7 +23,7 @@ func (s *settings) tls() (client.Option, error) {
 func (s *settings) tlsFiles() (*transport.TLSOptions, error) {
 	wanted := !s.insecure || s.skipVerify || s.ca != "" || s.cert != "" || s.key != ""
 	for _, e := range s.endpoints {
-		wanted = wanted || strings.HasPrefix(e, "https:") || strings.HasPrefix(e, "unixs:")
+		wanted = wanted || strings.HasPrefix(strings.ToLower(e), "https:") || strings.HasPrefix(e, "unixs:")
 	}
 	if !wanted {
 		return nil, nil

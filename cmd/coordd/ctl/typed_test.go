@@ -29,6 +29,9 @@ func TestValuesAsTyped(t *testing.T) {
 	tl := newTool(t)
 	t.Setenv("HOME", tl.dir)
 	tl.want("put|a|b|--endpoints=HTTP://:1/v3|--max-request-bytes=1MiB", 0, "OK")
+	for _, command := range []string{"endpoint|status", "endpoint|hashkv", "defrag", "snapshot|save|~/first.db"} {
+		tl.want(command+"|--endpoints=:1/v3", 0, "")
+	}
 	tl.want("get|a|--endpoints=a:1;b:1", exitArguments, "commas")
 	tl.want("get|a|--rev=2\r", 0, "a\nb\n")
 	tl.want("get|a|--rev=010", exitArguments, "leading zero")
