@@ -43,8 +43,8 @@ func readAsTyped(all []*setting) {
 // expandHome replaces the ~ at the beginning of paths.
 func (l *loader) expandHome() error {
 	for _, s := range l.all {
-		isPath := strings.HasSuffix(s.flag, "-dir") || strings.HasSuffix(s.flag, "-file") || strings.HasSuffix(s.flag, "-path")
-		if p, ok := s.value.field.(*string); ok && isPath {
+		last := s.flag[strings.LastIndexByte(s.flag, '-')+1:]
+		if p, ok := s.value.field.(*string); ok && (last == "dir" || last == "file" || last == "path") {
 			*p = spelling.Home(*p)
 		}
 	}

@@ -169,9 +169,6 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 		o.cfg.Endpoints = found
 	}
 	var err error
-	if o.cfg.Endpoints, err = spelling.Endpoints(o.cfg.Endpoints); err != nil {
-		return fmt.Errorf("--endpoints: %w", err)
-	}
 	if o.cfg.Client, err = o.options(); err != nil {
 		return err
 	}
@@ -230,8 +227,11 @@ func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
 	return nil
 }
 
-// options returns the options for connections to the cluster, and sets the TLS for its metrics.
-func (o *grpcProxyFlags) options() ([]client.Option, error) {
+// options returns the options for connections to the cluster, and sets its endpoints and the TLS for its metrics.
+func (o *grpcProxyFlags) options() (_ []client.Option, err error) {
+	if o.cfg.Endpoints, err = spelling.Endpoints(o.cfg.Endpoints); err != nil {
+		return nil, fmt.Errorf("--endpoints: %w", err)
+	}
 	pings := keepalive.ClientParameters{Time: o.keepAlive, Timeout: o.keepAliveWait, PermitWithoutStream: o.idlePings}
 	if pings.Time == 0 {
 		pings.Time = client.DefaultKeepAliveTime

@@ -50,8 +50,8 @@ func Int(text string) (int64, error) {
 
 var size = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([KMGT])?(I)?(B)?$`)
 
-// Bytes returns a number of bytes. It may have a unit such as MB, MiB or Mi.
-func Bytes(text string) (int64, error) {
+// byteCount returns a number of bytes. It may have a unit such as MB, MiB or Mi.
+func byteCount(text string) (int64, error) {
 	m := size.FindStringSubmatch(strings.ToUpper(trim(text)))
 	if m == nil || m[2] == "" && (m[3] != "" || m[4] == "") {
 		return orUnit(text, "of bytes, or a size such as 8GiB")
@@ -61,7 +61,7 @@ func Bytes(text string) (int64, error) {
 	case m[3] != "":
 		base = 1024
 	case m[4] == "":
-		return 0, fmt.Errorf("the unit %[1]s is ambiguous: write %[1]siB for powers of 1024, or %[1]sB for powers of 1000", prefix)
+		return 0, fmt.Errorf("the unit %[1]s is ambiguous: write %[1]siB (powers of 1024) or %[1]sB (of 1000)", prefix)
 	}
 	n, _ := new(big.Rat).SetString(number) // the pattern has checked it
 	for range strings.IndexAny("KMGT", prefix) + 1 {
@@ -99,12 +99,12 @@ func count(text string, unit time.Duration, name string) (int64, error) {
 func Number(flag string) func(string) (int64, error) {
 	switch flag[strings.LastIndexByte(flag, '-')+1:] {
 	case "bytes":
-		return Bytes
+		return byteCount
 	case "ttl":
 		return Seconds
 	}
 	if flag == "key-size" || flag == "value-size" {
-		return Bytes
+		return byteCount
 	}
 	return Int
 }

@@ -350,7 +350,8 @@ func newCompaction(s *settings) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			rev, err := decimalOr(spelling.Int, args[0])
 			if err != nil {
-				return fail(exitArguments, "%q is not a revision: %w; the current one is in `coordd endpoint status -w json`", args[0], err)
+				return fail(exitArguments, "%q is not a revision: %w; the current one is in `coordd endpoint status -w json`",
+					args[0], err)
 			}
 			var opts []client.CompactOption
 			if physical {

@@ -133,7 +133,9 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 
 // lock acquires a lock and runs the command under it. Without a command, it holds the lock until
 // the lock is lost or ctx ends, which is an interrupt by the user. The outcome classifies the error.
-func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer, name string, f lockFlags, command []string) (outcome int, err error) {
+func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer,
+	name string, f lockFlags, command []string,
+) (outcome int, err error) {
 	session, err := s.session(ctx, c, f.ttl)
 	if err != nil {
 		return lockFailed, interrupted(ctx, err)
@@ -167,7 +169,9 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 }
 
 // useLock runs the command under a lock, or prints the key and holds the lock.
-func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *printer, m locker, lease client.LeaseID, command []string) error {
+func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *printer,
+	m locker, lease client.LeaseID, command []string,
+) error {
 	r, err := c.Get(held, m.Key())
 	if err != nil {
 		return lost(cmp.Or(context.Cause(held), err))

@@ -33,7 +33,7 @@ type waitFlags struct {
 func (f *waitFlags) register(s *pflag.FlagSet) {
 	s.BoolVar(&f.try, "try", false, "do not wait if others hold the lock")
 	s.DurationVar(&f.timeout, "timeout", 0, "maximum time to wait while others hold the lock; 0 is the same as --try")
-	s.IntVar(&f.codes, "exit-codes", firstLockCode, "first of the three exit codes for: held by others, lost, other error")
+	s.IntVar(&f.codes, "exit-codes", firstLockCode, "first of three exit codes: held by others, lost, other error")
 }
 
 // check returns an error if the flags cannot work, and sets the other fields.

@@ -108,8 +108,9 @@ func (r *revertReport) preview(plan *revert.Plan) error {
 				keyCount(plan.Counts[revert.Create]), humanize.Comma(plan.Counts[revert.Update]), humanize.Comma(plan.Counts[revert.Delete]))
 		}
 		if plan.Locks > 0 {
-			w.line("The changes include %s of locks or elections. A deleted one lets a second holder in, and a created one "+
-				"blocks the lock: without --include-locks, such keys are left.", keyCount(plan.Locks))
+			w.line("The changes include %s of locks or elections. A deleted one lets a second holder in, "+
+				"and a created one blocks the lock: without --include-locks, such keys are left.",
+				keyCount(plan.Locks))
 		}
 		if plan.Leased > 0 {
 			w.line("The changes include %s with a lease. The owner of the lease may not expect that: --skip-leased leaves such keys.", keyCount(plan.Leased))

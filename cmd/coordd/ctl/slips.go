@@ -61,7 +61,7 @@ func (r *reverting) slip(ctx context.Context, plan *revert.Plan) string {
 	if r.request.Snapshot != nil || r.request.Base != 0 || !lastChangeIs(ctx, r.request.Keys, plan.Revision, plan.Base) {
 		return keysSlip(ctx, r.request.Keys)
 	}
-	return fmt.Sprintf("Revision %d is the last change of these keys. If it is the mistake, go back to the one before it:\n  %s",
+	return fmt.Sprintf("Revision %d is the last change of these keys. If it is the mistake, use the one before it:\n  %s",
 		plan.Revision, r.line(0, "yes", fmt.Sprint("rev=", plan.Revision-1)))
 }
 

@@ -2,7 +2,7 @@
 //
 // A value does not say which of its bytes are texts and which are nested messages. For known fields, the table in
 // kubernetes-fields.js does. Other fields have their numbers as names, and are texts if they can be. So what a user
-// has written is never taken apart, even if it is valid protobuf. It is quoted or indented, and cannot pass for a field.
+// has written is never taken apart, even if it is valid protobuf. Quotes or indentation set it off from the fields.
 
 import { kinds, messages } from "./kubernetes-fields.js";
 import { isText } from "./text.js";
@@ -54,7 +54,8 @@ const schemaOf = (type) => new Map((messages.get(type) ?? "").split(",").map((fi
 }));
 
 /** Returns a text on one line, in quotes unless it is a plain word. @param {Bytes} text */
-const quoted = (text) => (/^[\w./-]+$/.test(text) ? text : `"${text.replace(/["\\]/g, "\\$&").replaceAll("\n", "\\n")}"`);
+const quoted = (text) => (/^[\w./-]+$/.test(text) ? text
+  : `"${text.replace(/["\\]/g, "\\$&").replaceAll("\n", "\\n")}"`);
 
 /**
  * Returns an object of Kubernetes with one line for each field, or null for another value.

@@ -286,7 +286,7 @@ export function Dialog({ title, action, cancel = "Cancel", danger, kind = "", gu
     const element = dialog.current;
     element?.showModal();
     const field = document.activeElement; // typing continues its initial text
-    if (field instanceof HTMLInputElement && field.type === "text") field.setSelectionRange(field.value.length, field.value.length);
+    if (field instanceof HTMLInputElement && field.type === "text") field.selectionStart = field.value.length;
     return () => element?.close(); // returns the focus
   }, []);
   /** @param {SubmitEvent & {currentTarget: HTMLFormElement}} event */
