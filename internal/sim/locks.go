@@ -85,7 +85,7 @@ type claim struct {
 	token, rev int64
 	until      time.Duration // the lease lasts at least until this time, according to the answers
 	lastRev    int64         // revision of the member when the call ended
-	running    bool          // the member was still running in the same life when the call ended
+	running    bool          // the member still ran in the same life, and could write, when the call ended
 	err        string
 
 	acquired  chan struct{} // closed when a stream first reports that the lock is held

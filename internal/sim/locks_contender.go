@@ -271,7 +271,8 @@ func (k *contender) ask(x *claim, f lockCall) {
 		})
 		// A member whose WAL has failed refuses calls shortly before it reports that it ends.
 		time.Sleep(time.Millisecond)
-		k.book.change(func() { x.running = x.running && s.running() })
+		serves := s.running() && !k.c.refusesAllWrites(s.node)
+		k.book.change(func() { x.running = x.running && serves })
 		close(done)
 	})
 	k.await(x, ctx, cancel, done, patience)

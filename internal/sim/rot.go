@@ -7,6 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/server"
 )
 
 // namedDiverged is in the message with which a leader names a member whose data differ, and in that of a member
@@ -20,6 +23,11 @@ func (c *cluster) checkAgreement() {
 	if n := c.timeline.count(namedDiverged); n > 0 && c.stats.Rotten == 0 {
 		c.violate("members were accused of different data %d times", n)
 	}
+}
+
+// refusesAllWrites reports whether n has the alarm CORRUPT, after so many disks have rotted that no majority agreed.
+func (c *cluster) refusesAllWrites(n *server.Node) bool {
+	return n.Alarmed(rpcpb.AlarmType_CORRUPT) && c.timeline.count("no majority agrees") > 0
 }
 
 // count returns the number of events that contain a text.

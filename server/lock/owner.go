@@ -3,6 +3,7 @@ package lock
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
@@ -10,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // cleanupTimeout bounds the deletion of a key whose caller is gone.
@@ -159,8 +161,8 @@ func (s *Service) abandon(k *ownerKey) {
 
 // deleteUnused deletes the key that a call created, unless another call has written it since. The
 // context of the caller may have ended. deleteUnused tries until the key is deleted or
-// cleanupTimeout has passed. If the member refuses requests, the caller must not wait, so a goroutine
-// tries until the member serves again. Such a member admits no new waiters.
+// cleanupTimeout has passed. If the member refuses requests, or the cluster does because of the alarm CORRUPT,
+// the caller must not wait, so a goroutine tries until that ends. Such a member admits no new waiters.
 func (s *Service) deleteUnused(k *ownerKey) {
 	remove := func(ctx context.Context) error {
 		_, err := s.store.Txn(ctx, &rpcpb.TxnRequest{
@@ -172,13 +174,17 @@ func (s *Service) deleteUnused(k *ownerKey) {
 	ctx, cancel := context.WithTimeout(byMember, cleanupTimeout)
 	defer cancel()
 	s.reportLeft(k, s.retry(ctx, func(ctx context.Context) error {
-		if err := remove(ctx); !errs.IsRefusal(err) {
+		if err := remove(ctx); !errs.IsRefusal(err) && !errors.Is(err, errs.ErrCorrupt) {
 			return err
 		}
 		s.start(func() {
 			ctx, release := s.bind(byMember)
 			defer release()
-			s.reportLeft(k, s.retry(ctx, remove))
+			err := s.retry(ctx, remove)
+			for errors.Is(err, errs.ErrCorrupt) && backoff.Sleep(ctx, retries.Max) == nil {
+				err = s.retry(ctx, remove)
+			}
+			s.reportLeft(k, err)
 		})
 		return nil
 	}))

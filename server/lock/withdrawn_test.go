@@ -52,3 +52,29 @@ func TestWithdrawnMember(t *testing.T) {
 		}
 	})
 }
+
+// A waiter gives up while the cluster refuses all writes. Its key must not get the lock afterwards.
+func TestWaiterGivesUpDuringAlarm(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		alarm := func(action rpcpb.AlarmRequest_AlarmAction) {
+			r := &rpcpb.AlarmRequest{Action: action, Alarm: rpcpb.AlarmType_CORRUPT}
+			if _, err := m.node.Alarm(t.Context(), r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m.mustLock(ask1("l", m.lease(600)))
+		ctx, giveUp := context.WithCancel(bg(t))
+		waiter := m.later(ctx, ask1("l", m.lease(600)))
+		m.untilQueue("l", 2)
+		alarm(rpcpb.AlarmRequest_ACTIVATE)
+		giveUp()
+		if o := testbed.Await(t, waiter); o.err == nil {
+			t.Fatal("the waiter got the lock")
+		}
+		time.Sleep(time.Minute)
+		alarm(rpcpb.AlarmRequest_DEACTIVATE)
+		m.untilQueue("l", 1)
+	})
+}
