@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -79,7 +80,8 @@ func TestDataFileOpensWithWAL(t *testing.T) {
 			t.Errorf("with a snapshot: %t, the data file is open: %t", received, s.Machine != nil)
 		}
 		if !received {
-			must(t, replica.Receive(t.Context(), snaps, snap.Header{Position: pos, Size: 4}, strings.NewReader("data")))
+			h := snap.Header{Position: pos, Size: 4}
+			must(t, replica.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
 			must(t, s.Log.Reset(wal.Position(pos), nil))
 		}
 		must(t, s.Close())
