@@ -1,9 +1,10 @@
 package manual
 
-// This file has the Go code of docs/embedding.md.
+// This file has the Go code of docs/go.md and docs/embedding.md.
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -40,6 +42,46 @@ func withNode(f func(ctx context.Context, node *embed.Node, c *client.Client) er
 		defer node.Close()
 		return f(ctx, node, node.Client())
 	})
+}
+
+func Example_withLock() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		err := concurrency.WithLock(ctx, c, "jobs/nightly", func(ctx context.Context) error {
+			// Holds is false if the lock is lost. Other resources need concurrency.Token(ctx).
+			r, err := c.Txn(ctx).If(concurrency.Holds(ctx)).Then(client.OpPut("report", "done")).Commit()
+			if err != nil {
+				return err
+			}
+			fmt.Println("written under the lock:", r.Succeeded)
+			return nil
+		})
+		return err
+	})
+	// Output: written under the lock: true
+}
+
+func Example_lead() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		schedule := func(ctx context.Context) error { // the leader observes itself
+			ctx, stop := context.WithCancelCause(ctx)
+			use := func(address string) { stop(errors.New("the leader is " + address)) }
+			defer stop(nil)
+			for l, err := range concurrency.Observe(ctx, c, "scheduler").All() {
+				if err != nil {
+					return err
+				}
+				if l.Change != concurrency.Vacant {
+					use(l.Leader.Value)
+				}
+			}
+			return nil
+		}
+		err := concurrency.Lead(ctx, c, "scheduler", "10.0.1.1:8080", func(ctx context.Context) error {
+			return schedule(ctx) // must return when ctx ends
+		})
+		return err
+	})
+	// Output: the leader is 10.0.1.1:8080
 }
 
 func Example_etcdClient() {
