@@ -194,7 +194,7 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 			if !meta || !slices.Contains(without, string(k)) {
 				sum = crc32.Update(crc32.Update(sum, castagnoli, k), castagnoli, v)
 			}
-			return nil
+			return ctx.Err()
 		})
 	})
 	if err != nil {

@@ -362,8 +362,11 @@ func (s *sweep) place(id uint64, p []byte) (subtree, error) {
 	return t, nil
 }
 
-// advance counts n more bytes, and calls the hooks if that is due.
+// advance counts n more bytes, and calls the hooks if that is due. It fails if the context has ended.
 func (s *sweep) advance(n int) error {
+	if s.ctx.Err() != nil {
+		return context.Cause(s.ctx)
+	}
 	if s.unpaced += n; s.unpaced < paceStep {
 		return nil
 	}

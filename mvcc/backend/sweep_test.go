@@ -398,3 +398,17 @@ func TestOpenSweepsOnce(t *testing.T) {
 		}))
 	}
 }
+
+// A sweep visits no further leaf after its context has ended.
+func TestSweepEndsWithItsContext(t *testing.T) {
+	b, _ := scattered(t, newRand(t), 100<<10, func() int { return 500 })
+	v := b.View()
+	defer v.Release()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	visited := 0
+	err := v.SweepRows(ctx, func(_, row []byte) { visited += len(row); cancel() })
+	if !errors.Is(err, context.Canceled) || visited > os.Getpagesize() {
+		t.Errorf("%d bytes of rows were visited: %v", visited, err)
+	}
+}
