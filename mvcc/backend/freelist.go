@@ -2,9 +2,15 @@ package backend
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"hash/fnv"
 	"os"
 )
+
+// errSync marks a failed fsync. Nothing may continue after it: Linux reports a failed write only once, so
+// the next fsync succeeds although the data are not on the disk.
+var errSync = errors.New("the disk may not have stored the data")
 
 // putFreelist writes the free pages of a surveyed or swept file to f, as a commit of bbolt would. Without a
 // freelist in the file, bbolt reads all leaves to find them.
@@ -81,5 +87,8 @@ func syncFile(f *os.File, noSync bool) error {
 	if noSync {
 		return nil
 	}
-	return f.Sync()
+	if err := f.Sync(); err != nil {
+		return fmt.Errorf("%w: %w", errSync, err)
+	}
+	return nil
 }

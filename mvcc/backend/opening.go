@@ -3,6 +3,7 @@ package backend
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -51,6 +52,9 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 		err := vfs.CheckFree(o.FreeSpace, filepath.Dir(f.Name()), vfs.Reserve(size))
 		if err == nil {
 			err = s.putFreelist(f, o.NoSync)
+		}
+		if errors.Is(err, errSync) {
+			return err
 		}
 		if err != nil {
 			o.Logger.Info("cannot write the list of free pages; reading all leaves again", zap.Error(err))

@@ -42,8 +42,8 @@ func (b *Backend) checkAtOpen(f *os.File, size int64) (err error) {
 		if err = vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size)); err == nil {
 			err = b.skipLeaves(f, size)
 		}
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, errSync) {
+			return err
 		}
 		b.refuseIndex(err) // the sweep names the damage, if that was the reason
 	}
