@@ -58,6 +58,8 @@ type Config struct {
 	// Spare returns the bytes by which held segments may grow, or must shrink if it is negative. It may wait for
 	// the disk. nil = no limit.
 	Spare func() int64
+	// DownMargin is the part of Spare that only a leader uses, and only for members that are not down.
+	DownMargin int64
 
 	// Log is the WAL, opened to append after Start. Only the drive loop writes to it. The caller
 	// closes it after Run.

@@ -191,8 +191,9 @@
 //   - When its entries are larger than the data, so that a snapshot costs less. A member that answers
 //     may lack at least SnapshotBytes. The entries that are written during a snapshot do not count until
 //     the member has caught up, or the next snapshot would end in the same way.
-//   - When its segments exceed the room on the disk (Config.Spare). A member that answers may still
-//     lack CatchUpBytes more than others, because a snapshot would not fit on a full disk either.
+//   - When its segments exceed the room on the disk (Config.Spare, less DownMargin if the member is
+//     down). A member that answers may still lack CatchUpBytes more than others, because a snapshot
+//     would not fit on a full disk either.
 //   - When the member is down, unless HoldWhileDown is set.
 //   - When its entries cannot be read.
 //

@@ -55,6 +55,7 @@ type budget struct {
 	cut   uint64 // the entries after this index stay without a hold
 	held  int64  // bytes that held segments take
 	disk  int64  // bytes that held segments may take
+	extra int64  // bytes that they may take in addition for a member that is not down
 	data  int64  // bytes of a snapshot
 }
 
@@ -147,6 +148,7 @@ func (h *holds) judge(m *hold, b budget) HoldEnd {
 	down, worth := h.down(m), b.data
 	if !down {
 		worth = max(worth, int64(h.cfg.SnapshotBytes))
+		b.disk += b.extra
 	}
 	switch {
 	case !m.snapshot && (h.cfg.CatchUpEntries == 0 || down && !h.cfg.HoldWhileDown):

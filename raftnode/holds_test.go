@@ -66,6 +66,12 @@ func (h *holding) write(count int) {
 	}
 }
 
+// tune changes the configuration of the leader.
+func (h *holding) tune(change func(*Config)) {
+	synctest.Wait()
+	must(h.t, h.lead.node.wait(context.Background(), func() { change(&h.lead.node.cfg) }))
+}
+
 // follower returns what the leader reports about the late member.
 func (h *holding) follower() Follower {
 	time.Sleep(2 * testTick)
@@ -359,5 +365,18 @@ func TestEntriesFromDiskFlowFast(t *testing.T) {
 		if rate := megabytes / time.Since(begin).Seconds(); rate < 20 {
 			t.Errorf("the member has received %.0f MB/s", rate)
 		}
+	})
+}
+
+// The margin is used for a member that receives a snapshot, but not for one that is down.
+func TestMarginIsNotForMembersThatAreDown(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		h.spare.Store(2 << 20)
+		h.tune(func(cfg *Config) { cfg.DownMargin = 2 << 20 })
+		h.write(10)
+		h.wantFollower(FromSnapshot, EndDisk)
+		h.awaitSnapshot(2 * testSecond)
+		h.write(30)
+		h.finish(1)
 	})
 }

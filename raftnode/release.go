@@ -18,7 +18,7 @@ func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg
 
 // CompactWithin is Compact for a nearly full disk. It keeps at most catchUpBytes for members that are down.
 func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
-	return n.release(index, catchUpBytes, n.cfg.Spare())
+	return n.releaseWithinSpare(index, catchUpBytes)
 }
 
 // FreeHeld deletes held segments of at least the given size, or all that it can. It ends the holds that need them.
@@ -26,13 +26,19 @@ func (n *Node) FreeHeld(bytes int64) error {
 	if n.cfg.Log.HeldBytes() == 0 {
 		return nil
 	}
-	return n.release(0, 0, -bytes)
+	return n.release(0, 0, -bytes, 0)
 }
 
-// release is CompactWithin if the held segments may grow by spare bytes. With the index 0, it only reviews the holds.
-func (n *Node) release(index, catchUpBytes uint64, spare int64) error {
+// releaseWithinSpare is release with the room that the disk has now.
+func (n *Node) releaseWithinSpare(index, catchUpBytes uint64) error {
+	return n.release(index, catchUpBytes, n.cfg.Spare()-n.cfg.DownMargin, n.cfg.DownMargin)
+}
+
+// release is CompactWithin if the held segments may grow by spare bytes, and by extra bytes more for members that are
+// not down. With the index 0, it only reviews the holds.
+func (n *Node) release(index, catchUpBytes uint64, spare, extra int64) error {
 	held := n.cfg.Log.HeldBytes()
-	b := budget{held: held, disk: held + min(spare, math.MaxInt64/2), data: n.cfg.DataBytes()}
+	b := budget{held: held, disk: held + min(spare, math.MaxInt64/2), extra: extra, data: n.cfg.DataBytes()}
 	var from uint64
 	if err := n.wait(context.Background(), func() { index, from = n.compact(index, catchUpBytes, b) }); err != nil {
 		return err
@@ -103,7 +109,7 @@ func (n *Node) reviewHolds() {
 			return
 		}
 		before := err
-		if err = n.release(0, 0, n.cfg.Spare()); err != nil && err != ErrStopped && before == nil {
+		if err = n.releaseWithinSpare(0, 0); err != nil && err != ErrStopped && before == nil {
 			n.cfg.Logger.Warn("failed to delete held WAL segments; will retry", zap.Error(err))
 		}
 	}

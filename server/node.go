@@ -186,7 +186,8 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		ID: n.id, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: 1,
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.Log, Start: n.store.Start,
-		HoldWhileDown: n.cfg.holdsWhileDown(), DataBytes: n.dataBytes, Spare: n.space.Reserve.Spare,
+		HoldWhileDown: n.cfg.holdsWhileDown(), DataBytes: n.dataBytes,
+		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 	})

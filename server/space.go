@@ -5,6 +5,7 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/space"
 )
 
@@ -64,6 +65,11 @@ func (m spaceMember) ReleaseWAL(keep int64) error {
 func (m spaceMember) FreeHeld(bytes int64) error { return m.n.raft.FreeHeld(bytes) }
 
 func (m spaceMember) WALFree() (int64, error) { return m.n.cfg.FS.Free(m.n.cfg.dir().WALDir()) }
+
+func (m spaceMember) WALApart() bool {
+	wal, data := m.n.cfg.dir().WALDir(), m.n.cfg.dir().Snap()
+	return vfs.SameFileSystem(wal, wal) && !vfs.SameFileSystem(wal, data) // the first call fails if it is unknown
+}
 
 // defragmenter gives a Node its method Defragment.
 type defragmenter struct{ defrag *space.Defragmenter }

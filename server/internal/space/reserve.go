@@ -34,6 +34,8 @@ type Member interface {
 	FreeHeld(bytes int64) error
 	// WALFree returns the free space of the disk with the WAL, in bytes.
 	WALFree() (int64, error)
+	// WALApart reports whether the WAL is known to be in another file system than the data file.
+	WALApart() bool
 }
 
 // Reserve measures the disks of a member, and admits requests. See the package comment.
@@ -225,13 +227,16 @@ func newRefusal(req request, d demand, u usage) error {
 }
 
 // Spare returns the bytes by which the WAL segments that are held for other members may grow. It is negative if they
-// must shrink.
+// must shrink. They leave the reserve, and tightWAL for the writes between two measurements.
 func (r *Reserve) Spare() int64 {
 	free, err := r.member.WALFree()
 	if err != nil {
 		return unknown
 	}
-	return free - r.last.Load().reserve() - holdMargin
+	if !r.member.WALApart() {
+		free -= r.last.Load().reserve()
+	}
+	return free - tightWAL
 }
 
 // Disk returns the free and the whole space of the disk at the last measurement, or zeros if they are unknown.

@@ -87,3 +87,23 @@ func TestTombstonesWithoutReserve(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+// walDisk is a member of which only the disk with the WAL is used.
+type walDisk struct {
+	Member
+	free  int64
+	apart bool
+}
+
+func (w *walDisk) WALFree() (int64, error) { return w.free, nil }
+func (w *walDisk) WALApart() bool          { return w.apart }
+
+func TestSpareLeavesReserveOnlyOnItsDisk(t *testing.T) {
+	u := disk(200*mb, 10_000*mb, 800*mb, 800*mb, 3)
+	for apart, want := range map[bool]int64{true: 136 * mb, false: 8 * mb} {
+		r := &Reserve{member: &walDisk{free: 200 * mb, apart: apart}}
+		if r.last.Store(&u); r.Spare() != want {
+			t.Errorf("apart %t: %d MB are spare, want %d", apart, r.Spare()/mb, want/mb)
+		}
+	}
+}

@@ -18,9 +18,10 @@ const (
 	// divided by catchUpFraction for members that are down.
 	tightWAL        = 64 << 20
 	catchUpFraction = 4
-	// holdMargin is the free space above the reserve that held segments leave to the writes between two measurements.
-	holdMargin = 2 * tightWAL
 )
+
+// DownMargin is the part of [Reserve.Spare] that is not used for members that are down.
+const DownMargin = tightWAL
 
 // usage is one measurement of the disks and the data file, in bytes.
 type usage struct {
