@@ -71,5 +71,5 @@ func (n *Node) fetchData(ctx context.Context, leader uint64, r *peerpb.DataReque
 	if err := n.place.Keeper.Vouch(ctx, leader); err != nil {
 		return err
 	}
-	return n.transport.Data(ctx, leader, r, store)
+	return n.transport.Data(ctx, leader, r, n.roomyStore(store))
 }

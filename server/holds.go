@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"io"
 	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
@@ -39,6 +41,14 @@ func (n *Node) makeRoom(dir string, size int64) {
 	free, err := n.cfg.FS.Free(n.cfg.dir().WALDir())
 	if lack := size + vfs.Reserve(size) - free; err == nil && lack > 0 && lack <= held {
 		_ = n.raft.FreeHeld(lack) // the caller reports a lack of space
+	}
+}
+
+// roomyStore returns a store that first makes room for the leader's data file.
+func (n *Node) roomyStore(store replica.Store) replica.Store {
+	return func(meta *raftpb.SnapshotMetadata, size int64, data io.Reader) error {
+		n.makeRoom(n.cfg.dir().Snap(), size)
+		return store(meta, size, data)
 	}
 }
 

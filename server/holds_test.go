@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
@@ -112,6 +114,20 @@ func TestHeldSegmentsYieldToCopies(t *testing.T) {
 			n.makeRoom(dir, size)
 			if held := n.store.Log.HeldBytes(); held == 0 != (size == fits+1) {
 				t.Errorf("%d bytes are held beside a copy of %d, if %d fit", held, size, fits)
+			}
+		}
+		follower := c.nodes[0]
+		if follower == n {
+			follower = c.nodes[1]
+		}
+		for _, size := range []int64{fits, fits + 1} { // the leader's file, for a repair
+			held := int64(-1)
+			err := follower.roomyStore(func(*raftpb.SnapshotMetadata, int64, io.Reader) error {
+				held = follower.store.Log.HeldBytes()
+				return nil
+			})(nil, size, nil)
+			if err != nil || held < 0 || held == 0 != (size > fits) {
+				t.Errorf("a follower holds %d bytes beside a file of %d, if %d fit: %v", held, size, fits, err)
 			}
 		}
 	})
