@@ -86,7 +86,8 @@ type Recovery struct {
 	Clock apply.Clock
 }
 
-// Run creates the new cluster. If ctx ends before the new member is complete, nothing has changed. self is its member, with the name that the old one had.
+// Run creates the new cluster. self is its member, with the name that the old one had. If ctx ends before the new
+// member is complete, nothing has changed, except that the held WAL segments in To are deleted to make room.
 func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err error) {
 	if err := c.To.Undo(); err != nil {
 		return r, self, err
@@ -121,6 +122,9 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 	}
 	err = with(dirs, open, func(members []*source) error {
 		return create(func(dir string) (n datadir.New, err error) {
+			if wal.Exists(vfs.OS(), c.To.WALDir()) { // the old member is locked
+				_ = wal.DeleteHeld(vfs.OS(), c.To.WALDir()) // the space may be enough in spite of an error
+			}
 			data, err := build(ctx, members, dir)
 			if err != nil {
 				return n, err

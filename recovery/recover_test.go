@@ -191,3 +191,26 @@ func TestDamagedWAL(t *testing.T) {
 		t.Errorf("the old files were moved: %v", err)
 	}
 }
+
+// The held segments of the member that is replaced are deleted. Other members are only read.
+func TestHeldSegmentsMakeRoom(t *testing.T) {
+	to := stopped(t, founding(t, "m1").Self, 1, put(t, 2, "v"))
+	from := stopped(t, founding(t, "m2").Self, 1, put(t, 2, "v"))
+	for _, d := range []datadir.Dir{to, from} {
+		for _, name := range []string{"0000000000000000.held", "held.index"} {
+			if err := os.WriteFile(filepath.Join(d.WALDir(), name), []byte("x"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	c := Recovery{To: to, From: []datadir.Dir{from}, Force: true}
+	if _, _, err := c.Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]int{filepath.Join(to.Old(), "wal"): 0, from.WALDir(): 2} {
+		all, _ := filepath.Glob(filepath.Join(dir, "*"))
+		if held, _ := filepath.Glob(filepath.Join(dir, "*held*")); len(held) != want || len(all) == want {
+			t.Errorf("%s has %s, want a WAL and %d held files", dir, all, want)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/statefile"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
@@ -177,6 +178,17 @@ func (l *Log) yieldSpace() {
 			zap.Int64("held-bytes", l.HeldBytes()), zap.Int64("free-bytes", free))
 		_ = l.deleteHeld(math.MaxUint64) // the next release tries again
 	}
+}
+
+// DeleteHeld deletes the held segments of the WAL in dir, which must not be open.
+func DeleteHeld(fs vfs.FS, dir string) error {
+	names, err := fs.List(dir)
+	for _, name := range names {
+		if strings.HasSuffix(name, heldSuffix) || name == catalogName {
+			err = errors.Join(err, fs.Remove(filepath.Join(dir, name)))
+		}
+	}
+	return err
 }
 
 // ReadSpan returns the entries of a span. The caller may lower its field Last before. ReadSpan waits for the disk,
