@@ -18,8 +18,8 @@
 // # Who calls what
 //
 // Package server creates a [Node] from a [Start], the stored state of the member, and runs it. Any
-// goroutine may call the methods of Node. Only ApplyConf, Compact, FreeHeld and Progress wait for the
-// drive loop.
+// goroutine may call the methods of Node. Only ApplyConf, Compact, CompactWithin, FreeHeld,
+// FreeHeldForDown and Progress wait for the drive loop.
 //
 // Package peer passes received messages to [Node.Step], and sends the messages that it gets from
 // Config.Send.

@@ -380,3 +380,15 @@ func TestMarginIsNotForMembersThatAreDown(t *testing.T) {
 		h.finish(1)
 	})
 }
+
+func TestFreeHeldForDownSparesCatchUp(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		h.write(30)
+		must(t, h.lead.node.FreeHeldForDown(1))
+		h.wantFollower(FromSnapshot, EndDisk)
+		h.awaitSnapshot(2 * testSecond)
+		h.write(30)
+		must(t, h.lead.node.FreeHeldForDown(1<<30))
+		h.finish(1)
+	})
+}

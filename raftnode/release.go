@@ -22,11 +22,16 @@ func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
 }
 
 // FreeHeld deletes held segments of at least the given size, or all that it can. It ends the holds that need them.
-func (n *Node) FreeHeld(bytes int64) error {
+func (n *Node) FreeHeld(bytes int64) error { return n.free(bytes, 0) }
+
+// FreeHeldForDown is like FreeHeld, but a leader ends only the holds of members that are down.
+func (n *Node) FreeHeldForDown(bytes int64) error { return n.free(bytes, math.MaxInt64/2) }
+
+func (n *Node) free(bytes, extra int64) error {
 	if n.cfg.Log.HeldBytes() == 0 {
 		return nil
 	}
-	return n.release(0, 0, -bytes, 0)
+	return n.release(0, 0, -bytes, extra)
 }
 
 // releaseWithinSpare is release with the room that the disk has now.

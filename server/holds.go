@@ -32,7 +32,7 @@ func (n *Node) dataBytes() int64 {
 }
 
 // makeRoom deletes held WAL segments if a copy of the data fits into dir only without them. Such a copy must not fail
-// because another member is down.
+// because another member is down. A leader keeps the segments for a member that is catching up.
 func (n *Node) makeRoom(dir string, size int64) {
 	held := n.store.Log.HeldBytes()
 	if held == 0 || !vfs.SameFileSystem(dir, n.cfg.dir().WALDir()) {
@@ -40,7 +40,7 @@ func (n *Node) makeRoom(dir string, size int64) {
 	}
 	free, err := n.cfg.FS.Free(n.cfg.dir().WALDir())
 	if lack := size + vfs.Reserve(size) - free; err == nil && lack > 0 && lack <= held {
-		_ = n.raft.FreeHeld(lack) // the caller reports a lack of space
+		_ = n.raft.FreeHeldForDown(lack) // the caller reports a lack of space
 	}
 }
 
