@@ -25,7 +25,7 @@ type hold struct {
 	need     uint64  // the index
 	heard    int     // tick of the member's last message
 	snapshot bool    // the member is receiving a snapshot
-	backlog  int64   // bytes that were written during its snapshot; 0 when it has caught up
+	backlog  int64   // bytes that were written during its snapshot or kept before this term; 0 when it has caught up
 	reported bool    // its catch-up from disk was logged
 	ended    HoldEnd // why the last hold ended; "" when the member has caught up
 }
@@ -79,7 +79,9 @@ func (h *holds) follow(need, floor uint64) {
 // observe updates the holds of a leader from the progress of the other members.
 func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress) {
 	first := uint64(0) // a member that is added has no entries
+	backlog := int64(0)
 	if term != h.term {
+		backlog = h.log.BytesAfter(floor)                          // the last leader may have sent a snapshot
 		h.term, h.members, first = term, map[uint64]*hold{}, floor // until a member answers, it may need everything
 	}
 	for id := range h.members {
@@ -91,7 +93,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 	for id, pr := range progress {
 		m := h.members[id]
 		if m == nil {
-			m = &hold{need: first, heard: h.ticks}
+			m = &hold{need: first, heard: h.ticks, backlog: backlog}
 			h.members[id] = m
 		}
 		m.need, m.snapshot = max(m.need, pr.Match, pr.PendingSnapshot), pr.State == tracker.StateSnapshot
@@ -147,7 +149,7 @@ func (h *holds) judge(m *hold, b budget) HoldEnd {
 	cost := h.log.BytesAfter(m.need) - h.log.BytesAfter(b.cut) // later entries may not be in a snapshot
 	down, worth := h.down(m), b.data
 	if !down {
-		worth = max(worth, int64(h.cfg.SnapshotBytes))
+		worth = m.backlog + max(worth, int64(h.cfg.SnapshotBytes))
 		b.disk += b.extra
 	}
 	switch {
@@ -155,7 +157,7 @@ func (h *holds) judge(m *hold, b budget) HoldEnd {
 		return EndSetting
 	case h.exceedsDisk(m, b) && (down || cost > int64(h.cfg.CatchUpBytes)):
 		return EndDisk
-	case cost > m.backlog+worth:
+	case cost > worth:
 		return EndCost
 	}
 	return ""

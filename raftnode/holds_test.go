@@ -392,3 +392,27 @@ func TestFreeHeldForDownSparesCatchUp(t *testing.T) {
 		h.finish(1)
 	})
 }
+
+// A new leader does not know why entries are held. It keeps them for a member that answers, whatever their size.
+func TestNewLeaderKeepsBacklog(t *testing.T) {
+	for _, answers := range []bool{true, false} {
+		holdTest(t, func(t *testing.T, h *holding) {
+			h.write(100)
+			old := h.lead
+			old.crash(nil)
+			h.data.Store(0)
+			old.restart()
+			h.lead = h.leader()
+			h.write(1)
+			h.wantFollower(FromDisk, "")
+			snapshots := 0
+			if !answers {
+				h.awaitNothingHeld()
+				h.wantFollower(FromSnapshot, EndCost)
+				snapshots = 1
+			}
+			h.late.restart()
+			h.finish(snapshots)
+		})
+	}
+}
