@@ -62,6 +62,8 @@ func (m spaceMember) ReleaseWAL(keep int64) error {
 	return proposeErr(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
 }
 
+func (m spaceMember) HeldBytes() int64 { return m.n.store.Log.HeldBytes() }
+
 func (m spaceMember) FreeHeld(bytes int64) error { return m.n.raft.FreeHeld(bytes) }
 
 func (m spaceMember) WALFree() (int64, error) { return m.n.cfg.FS.Free(m.n.cfg.dir().WALDir()) }

@@ -30,6 +30,8 @@ type Member interface {
 	WaitCompacted(ctx context.Context) error
 	// ReleaseWAL releases the entries that are in the data file, but keeps some bytes for members that are down.
 	ReleaseWAL(keep int64) error
+	// HeldBytes returns the size of the WAL segments that are held for other members.
+	HeldBytes() int64
 	// FreeHeld deletes WAL segments that are held for other members, of at least the given size if there are enough.
 	FreeHeld(bytes int64) error
 	// WALFree returns the free space of the disk with the WAL, in bytes.
@@ -113,6 +115,9 @@ func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
 	defer cancel()
 	u, err := r.settle(limited)
 	d = r.demand(cost, req)
+	if err == nil && r.freeHeldFor(d, u) {
+		u = r.measure()
+	}
 	switch {
 	case err != nil && ctx.Err() == nil && limited.Err() != nil:
 		return errs.ErrTimeout
@@ -125,6 +130,17 @@ func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
 	}
 	r.spent.Add(d.total())
 	return nil
+}
+
+// freeHeldFor deletes held segments if the tombstones of a request fit only without them. It reports whether it has
+// tried that.
+func (r *Reserve) freeHeldFor(d demand, u usage) bool {
+	lack := u.lackFor(d.tombstones)
+	if d.tombstones <= u.maxTombstones() || lack <= 0 || lack > r.member.HeldBytes() || r.member.WALApart() {
+		return false
+	}
+	_ = r.member.FreeHeld(lack) // the next measurement shows what has remained
+	return true
 }
 
 // spend decides about a request if that needs no new measurement, and takes its demand from the credit.
@@ -223,7 +239,7 @@ func newRefusal(req request, d demand, u usage) error {
 	return refusal{status.Errorf(codes.FailedPrecondition,
 		"coordd: %s needs %d KB until the next compaction, but the disk can spare %d KB: compact the history and, if that is not enough, %s, "+
 			"or make room on the disk, at least %d MB",
-		what, (d.tombstones+1023)>>10, u.maxTombstones()>>10, next, vfs.Megabytes(2*u.voters*d.tombstones+u.floor()-u.usable()))}
+		what, (d.tombstones+1023)>>10, u.maxTombstones()>>10, next, vfs.Megabytes(u.lackFor(d.tombstones)))}
 }
 
 // Spare returns the bytes by which the WAL segments that are held for other members may grow. It is negative if they

@@ -91,12 +91,17 @@ func TestTombstonesWithoutReserve(t *testing.T) {
 // walDisk is a member of which only the disk with the WAL is used.
 type walDisk struct {
 	Member
-	free  int64
-	apart bool
+	free, held int64
+	apart      bool
 }
 
 func (w *walDisk) WALFree() (int64, error) { return w.free, nil }
-func (w *walDisk) WALApart() bool          { return w.apart }
+func (w *walDisk) HeldBytes() int64        { return w.held }
+func (w *walDisk) FreeHeld(bytes int64) error {
+	w.free, w.held = w.free+bytes, w.held-bytes
+	return nil
+}
+func (w *walDisk) WALApart() bool { return w.apart }
 
 func TestSpareLeavesReserveOnlyOnItsDisk(t *testing.T) {
 	u := disk(200*mb, 10_000*mb, 800*mb, 800*mb, 3)
@@ -104,6 +109,21 @@ func TestSpareLeavesReserveOnlyOnItsDisk(t *testing.T) {
 		r := &Reserve{member: &walDisk{free: 200 * mb, apart: apart}}
 		if r.last.Store(&u); r.Spare() != want {
 			t.Errorf("apart %t: %d MB are spare, want %d", apart, r.Spare()/mb, want/mb)
+		}
+	}
+}
+
+// Held segments yield to a deletion only if that helps.
+func TestHeldSegmentsYieldToTombstones(t *testing.T) {
+	for _, x := range []struct {
+		tombstones   int64
+		apart, frees bool
+	}{{10 * mb, false, false}, {100 * mb, false, true}, {100 * mb, true, false}, {500 * mb, false, false}} {
+		w := &walDisk{free: 300 * mb, held: 1000 * mb, apart: x.apart}
+		u := disk(w.free, 3000*mb, 800*mb, 800*mb, 3)
+		freed := (&Reserve{member: w}).freeHeldFor(demand{tombstones: x.tombstones}, u)
+		if u.free = w.free; freed != x.frees || w.held < 1000*mb != freed || freed && u.maxTombstones() < x.tombstones {
+			t.Errorf("%+v: %d MB are held, and a request may take %d", x, w.held/mb, u.maxTombstones()/mb)
 		}
 	}
 }

@@ -101,6 +101,9 @@ func (u usage) maxTombstones() int64 {
 	return most
 }
 
+// lackFor returns the space that is missing for a request with the given bytes of tombstones.
+func (u usage) lackFor(tombstones int64) int64 { return 2*u.voters*tombstones + u.floor() - u.usable() }
+
 // fitsAllTombstones reports whether the room is enough to delete all keys. No tombstone is larger than its row.
 func (u usage) fitsAllTombstones() bool { return u.room()/2/u.voters > u.inUse }
 
