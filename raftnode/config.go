@@ -3,7 +3,6 @@ package raftnode
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -56,7 +55,7 @@ type Config struct {
 	// DataBytes returns the size of the data in a snapshot. nil = 0.
 	DataBytes func() int64
 	// Spare returns the bytes by which held segments may grow, or must shrink if it is negative. It may wait for
-	// the disk. nil = no limit.
+	// the disk. If it is nil, the larger of SnapshotBytes and DataBytes limits each hold, also during a snapshot.
 	Spare func() int64
 	// DownMargin is the part of Spare that only a leader uses, and only for members that are not down.
 	DownMargin int64
@@ -121,9 +120,6 @@ func (c Config) withDefaults() Config {
 	}
 	if c.DataBytes == nil {
 		c.DataBytes = func() int64 { return 0 }
-	}
-	if c.Spare == nil {
-		c.Spare = func() int64 { return math.MaxInt64 }
 	}
 	if c.OnRead == nil {
 		c.OnRead = func(uint64, uint64) {}

@@ -191,7 +191,8 @@
 //   - When its entries are larger than the data, so that a snapshot costs less. A member that answers
 //     may lack at least SnapshotBytes. The entries that are written during a snapshot do not count until
 //     the member has caught up, or the next snapshot would end in the same way. Neither do those that
-//     a new leader has at its election. All entries count while the member is down.
+//     a new leader has at its election. All entries count while the member is down, or if Config.Spare
+//     is nil.
 //   - When its segments exceed the room on the disk (Config.Spare, less DownMargin if the member is
 //     down). A member that answers may still lack CatchUpBytes more than others, because a snapshot
 //     would not fit on a full disk either.

@@ -149,7 +149,10 @@ func (h *holds) judge(m *hold, b budget) HoldEnd {
 	cost := h.log.BytesAfter(m.need) - h.log.BytesAfter(b.cut) // later entries may not be in a snapshot
 	down, worth := h.down(m), b.data
 	if !down {
-		worth = m.backlog + max(worth, int64(h.cfg.SnapshotBytes))
+		worth = max(worth, int64(h.cfg.SnapshotBytes))
+		if h.cfg.Spare != nil { // nothing else limits the backlog
+			worth += m.backlog
+		}
 		b.disk += b.extra
 	}
 	switch {

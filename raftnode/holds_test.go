@@ -416,3 +416,21 @@ func TestNewLeaderKeepsBacklog(t *testing.T) {
 		})
 	}
 }
+
+func TestSnapshotBytesLimitHoldsWithoutSpare(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		h.tune(func(cfg *Config) { cfg.Spare = nil })
+		h.data.Store(0)
+		h.write(3)
+		h.awaitSnapshot(3 * testSecond)
+		h.write(45)
+		if f := h.follower(); f.Again {
+			t.Errorf("the leader reports %+v, although the member lacks less than SnapshotBytes", f)
+		}
+		h.write(15)
+		if f := h.follower(); !f.Again || f.Ended != EndCost {
+			t.Errorf("the leader reports %+v", f)
+		}
+		h.finish(2)
+	})
+}

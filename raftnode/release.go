@@ -16,7 +16,8 @@ import (
 // the drive loop and deletes files. An error of the WAL also ends Run.
 func (n *Node) Compact(index uint64) error { return n.CompactWithin(index, n.cfg.CatchUpBytes) }
 
-// CompactWithin is Compact for a nearly full disk. It keeps at most catchUpBytes for members that are down.
+// CompactWithin is Compact for a nearly full disk. It lowers Config.CatchUpBytes to catchUpBytes for the entries that
+// stay without a hold. Holds have their own limits, also those for members that are down (Config.HoldWhileDown).
 func (n *Node) CompactWithin(index, catchUpBytes uint64) error {
 	return n.releaseWithinSpare(index, catchUpBytes)
 }
@@ -36,6 +37,9 @@ func (n *Node) free(bytes, extra int64) error {
 
 // releaseWithinSpare is release with the room that the disk has now.
 func (n *Node) releaseWithinSpare(index, catchUpBytes uint64) error {
+	if n.cfg.Spare == nil {
+		return n.release(index, catchUpBytes, math.MaxInt64, 0)
+	}
 	return n.release(index, catchUpBytes, n.cfg.Spare()-n.cfg.DownMargin, n.cfg.DownMargin)
 }
 
