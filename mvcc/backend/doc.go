@@ -48,7 +48,8 @@
 //     the first page of each leaf.
 //  2. It reads the file from its beginning, in pieces of 1 MiB that end with a leaf. It checks each leaf, visits
 //     its rows, and may then pass the piece on. If it needs only a small part of the file, it asks the system for
-//     just those blocks, many at a time.
+//     just those blocks, many at a time. If a piece cannot be read, it reads the leaves one by one, since a fault
+//     in a free page is no damage.
 //
 // A search for the first key of a leaf must end at that leaf, and finds its bounds. So a sweep needs two bits for
 // each page, and three buffers. The checksum of the contents does not depend on the order of rows. The hashes do:

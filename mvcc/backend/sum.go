@@ -114,7 +114,7 @@ func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	case err == nil:
 		err = fmt.Errorf("expected checksum %016x, found %016x", uint64(want), uint64(got))
 	case !errors.Is(err, errDamaged):
-		return err // of a hook
+		return err // of a hook, or of a copy
 	}
 	return fmt.Errorf("data file %s: %w: %w", s.db.Path(), ErrChanged, err)
 }

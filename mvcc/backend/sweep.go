@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -224,7 +225,7 @@ func (s *sweep) readSparse() error {
 type piece struct {
 	first, end uint64 // pages
 	data       []byte
-	err        error
+	err        error // of the read; if it is set, data has no meaning
 }
 
 // readPieces reads the file in pieces. Another goroutine reads ahead, and ends before readPieces returns.
@@ -235,7 +236,7 @@ func (s *sweep) readPieces() error {
 	}
 	go func() {
 		defer close(full)
-		for p := (piece{}); p.err == nil && s.nextPiece(p.end) < s.unused; full <- p {
+		for p := (piece{}); s.nextPiece(p.end) < s.unused; full <- p {
 			select {
 			case buffer := <-empty:
 				p = s.readPiece(s.nextPiece(p.end), buffer)
@@ -273,7 +274,8 @@ func (s *sweep) readPiece(first uint64, buffer []byte) piece {
 	extend := func(end uint64) {
 		n, have := int((end-p.end)*s.pageSize), len(p.data)
 		p.data = slices.Grow(p.data, n)[:have+n]
-		p.err, p.end = s.readAt(p.data[have:], p.end*s.pageSize), end
+		_, p.err = s.from.ReadAt(p.data[have:], int64(p.end*s.pageSize))
+		p.end = end
 	}
 	end := min(first+max(s.piece/s.pageSize, 2), s.unused) // the two meta pages go together
 	last := end
@@ -293,7 +295,7 @@ func (s *sweep) readPiece(first uint64, buffer []byte) piece {
 // usePiece checks the leaves that begin in p, and copies p.
 func (s *sweep) usePiece(p piece) error {
 	if p.err != nil {
-		return p.err
+		return s.useUnreadable(p)
 	}
 	rest := len(p.data) // bytes that are not paced yet
 	for id := s.leaves.next(p.first, p.end); id < p.end; id = s.leaves.next(id+1, p.end) {
@@ -312,6 +314,20 @@ func (s *sweep) usePiece(p piece) error {
 	}
 	_, err := s.hooks.To.Write(p.data)
 	return err
+}
+
+// useUnreadable checks the leaves of a piece that could not be read, one by one. The fault may be in a
+// free page. That is no damage, but it prevents a copy.
+func (s *sweep) useUnreadable(p piece) error {
+	for id := s.leaves.next(p.first, p.end); id < p.end; id = s.leaves.next(id+1, p.end) {
+		if err := s.checkLeaf(id, nil); err != nil {
+			return err
+		}
+	}
+	if s.hooks.To != nil {
+		return fmt.Errorf("cannot copy the data file at offset %d; check the disk: %w", p.first*s.pageSize, p.err)
+	}
+	return nil
 }
 
 // checkLeaf checks and visits the leaf at page id. data begins with that page, or is nil.

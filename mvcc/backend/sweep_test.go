@@ -282,10 +282,9 @@ func TestSweepHooks(t *testing.T) {
 	}
 }
 
-// recorded is a file that records its reads, and fails from an offset on.
+// recorded is a file that records its reads.
 type recorded struct {
 	io.ReaderAt
-	failFrom     int64
 	reads, back  int
 	end, largest int64
 }
@@ -294,9 +293,7 @@ func (r *recorded) ReadAt(p []byte, at int64) (int, error) {
 	if r.reads++; at < r.end {
 		r.back++
 	}
-	if r.end, r.largest = at+int64(len(p)), max(r.largest, int64(len(p))); r.failFrom > 0 && r.end > r.failFrom {
-		return 0, errors.New("input/output error")
-	}
+	r.end, r.largest = at+int64(len(p)), max(r.largest, int64(len(p)))
 	return r.ReaderAt.ReadAt(p, at)
 }
 
@@ -326,8 +323,56 @@ func TestSweepReadsPieces(t *testing.T) {
 	if used := after.TotalAlloc - before.TotalAlloc; used > 5*piecesAhead*pieceSize {
 		t.Errorf("%d bytes were allocated for a file of %d", used, tx.Size())
 	}
-	if err := run(&recorded{ReaderAt: db.file, failFrom: tx.Size() / 2}); !errors.Is(err, errDamaged) {
-		t.Errorf("a disk that cannot read: %v", err)
+}
+
+// faulty is a file with pages that cannot be read.
+type faulty struct {
+	io.ReaderAt
+	bad func(page uint64) bool
+}
+
+var errFaulty = errors.New("input/output error")
+
+func (f *faulty) ReadAt(p []byte, at int64) (int, error) {
+	size := int64(os.Getpagesize())
+	for page := at / size; page*size < at+int64(len(p)); page++ {
+		if f.bad(uint64(page)) {
+			return 0, errFaulty
+		}
+	}
+	return f.ReaderAt.ReadAt(p, at)
+}
+
+// A page that cannot be read is damage only if it is in use. A copy fails in both cases.
+func TestSweepOfUnreadablePages(t *testing.T) {
+	rng := newRand(t)
+	b, ids := scattered(t, rng, 600<<10, mixed(rng))
+	b.DeleteRows(ids[len(ids)/3 : len(ids)/2])
+	must(t, advance(b))
+	data := imageOf(t, b)
+	sum, used, err := walked(data)
+	must(t, err)
+	for name, way := range sweepWays {
+		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(id uint64) bool { return id >= 2 && !used.has(id) }}
+		s := newSweep(t.Context(), checker{data: data, from: file, size: uint64(len(data))}, Sweep{})
+		way(s)
+		found, err := s.open(Options{ReadValues: true})
+		if s.hooks.To == nil && (err != nil || found.sum != sum) {
+			t.Errorf("%s, free pages: checksum %x instead of %x: %v", name, found.sum, sum, err)
+		}
+		if s.hooks.To != nil && (!errors.Is(err, errFaulty) || errors.Is(err, errDamaged)) {
+			t.Errorf("%s, free pages: %v", name, err)
+		}
+	}
+	for _, to := range []io.Writer{nil, io.Discard} {
+		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(uint64) bool { return false }}
+		s := newSweep(t.Context(), checker{from: file, size: uint64(len(data))}, Sweep{To: to})
+		must(t, s.walk())
+		leaf := s.leaves.next(s.unused/2, s.unused)
+		s.piece, file.bad = 20<<10, func(id uint64) bool { return id == leaf }
+		if err := s.readLeaves(); !errors.Is(err, errDamaged) {
+			t.Errorf("a leaf, copied to %T: %v", to, err)
+		}
 	}
 }
 
