@@ -30,14 +30,11 @@ const (
 // chunkRows is the number of rows that a loader allocates memory for at a time.
 const chunkRows = 4096
 
-// keyChunk is the number of bytes that a loader allocates at a time for copies of keys.
-const keyChunk = 256 << 10
-
 // run is the list of rows that one loader has read.
 type run struct {
 	chunks [][]index.Change // all chunks but the last are full
 	bytes  int64            // size of the rows
-	keys   []byte           // memory for copies of keys
+	keys   keyCopies        // memory for the keys of the rows
 	shared int              // length of the prefix that all keys have in common
 	order  []sortKey        // the rows in the order of keys
 
@@ -93,7 +90,7 @@ func (r *Rows) Add(key, row []byte) {
 	}
 	r.n, r.prev, r.last = r.n+1, id.Revision, max(r.last, id.Main)
 	into := &r.runs[r.at]
-	h.key = into.copyKey(h.key)
+	h.key = into.keys.of(h.key)
 	into.add(changeOf(id, h))
 }
 
@@ -190,19 +187,10 @@ func splitRevisions(low, high int64, n int) []part {
 // read appends the rows from one revision to another.
 func (r *run) read(v *backend.View, from, to Revision) error {
 	return scanChanges(v, from, to, func(c index.Change, row []byte) {
-		c.Key = r.copyKey(c.Key)
+		c.Key = r.keys.of(c.Key)
 		r.bytes += int64(len(row))
 		r.add(c)
 	})
-}
-
-// copyKey returns a copy of key. Copies lie side by side, which makes their later use faster.
-func (r *run) copyKey(key []byte) []byte {
-	if cap(r.keys)-len(r.keys) < len(key) {
-		r.keys = make([]byte, 0, max(keyChunk, len(key)))
-	}
-	r.keys = append(r.keys, key...)
-	return r.keys[len(r.keys)-len(key):]
 }
 
 // scanChanges calls add for the rows from one revision to another.
