@@ -47,8 +47,9 @@
 // A MsgSnap is not queued. A goroutine of its own connects to the member, opens the file of the state
 // machine (Config.Source) and writes the position of that file into the message. The position may be
 // newer than the one that Raft asked for; package raftnode explains why that is correct. The goroutine
-// sends a header, verifies the file (Snapshot.Verify), and sends the file and its CRC-32C (4 bytes) on
-// the gRPC connection, so they never delay a heartbeat. It stops when the receiver refuses the file. The receiver
+// sends a header, the file and its CRC-32C (4 bytes) on the gRPC connection, so they never delay a heartbeat.
+// The source may verify the file while it is sent (Snapshot.Data), or before (Snapshot.Verify). An error ends the
+// transfer before the checksum. The goroutine also stops when the receiver refuses the file. The receiver
 // stores the file durably (Config.Store), passes the message to Raft, and then acknowledges. The sender reports the
 // outcome to Raft once.
 //

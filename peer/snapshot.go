@@ -160,10 +160,10 @@ func (w *chunkWriter) file(ctx context.Context, m *raftpb.Message, snap *Snapsho
 	if err := w.header(m, snap); err != nil {
 		return err
 	}
+	if w.stall != nil {
+		w.stall.Stop() // Verify and Data may read for long before the first chunk; send starts it again
+	}
 	if snap.Verify != nil {
-		if w.stall != nil {
-			w.stall.Stop() // send starts it again
-		}
 		if err := snap.Verify(ctx); err != nil {
 			return err
 		}
