@@ -65,6 +65,18 @@ func (c *checker) blocksOf(id uint64) uint64 {
 	return max(pages*c.pageSize/block, 1)
 }
 
+// fetchWhole has the system read all blocks of the leaf at page id.
+func (c *checker) fetchWhole(id uint64) {
+	if c.data == nil {
+		return
+	}
+	r := readAhead{data: c.data}
+	for i := range c.blocksOf(id) {
+		r.blocks = append(r.blocks, id*c.pageSize/block+i)
+	}
+	r.fetch()
+}
+
 // neededBlocks returns the number of blocks of the leaf at page id that have keys, or values if these are needed.
 func (c *checker) neededBlocks(id uint64, values bool) uint64 {
 	n := c.blocksOf(id)

@@ -343,6 +343,9 @@ func (s *sweep) checkLeaf(id uint64, data []byte) error {
 		if native.Uint16(p[8:]) != flagLeaf {
 			return damaged("page %d is not a leaf", id)
 		}
+		if s.values && len(p) > max(len(data), pieceSize) {
+			s.fetchWhole(id)
+		}
 		t, err := s.place(id, p)
 		if err != nil {
 			return err

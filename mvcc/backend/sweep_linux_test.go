@@ -3,6 +3,7 @@ package backend
 import (
 	"errors"
 	"io"
+	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -49,6 +50,22 @@ func TestColdSweepsTakeFewFaults(t *testing.T) {
 	})
 	must(t, b.Close())
 	cold("Open by another member", func() error { return open(t, b.Path(), Options{NoSync: true, Member: 2}).Close() })
+}
+
+// That also holds for a leaf that is larger than a piece may be.
+func TestColdLargeLeafTakesFewFaults(t *testing.T) {
+	b := open(t, newPath(t), Options{NoSync: true})
+	row := make([]byte, maxPiece+pieceSize)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(row) // a file system cannot compress it
+	b.AppendRow(rev(2), false, row)
+	must(t, advance(b))
+	evict(t, b)
+	var before, after unix.Rusage
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	must(t, errors.Join(verified(t, b), unix.Getrusage(unix.RUSAGE_SELF, &after)))
+	if faults, pages := int(after.Majflt-before.Majflt), len(row)/os.Getpagesize(); faults > pages/8 {
+		t.Errorf("Verify has waited for %d of %d pages", faults, pages)
+	}
 }
 
 // Before rows are removed, the system is asked for their leaves, a bounded amount at a time.
