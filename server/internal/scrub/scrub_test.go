@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -74,7 +75,7 @@ func TestWhoServesDamage(t *testing.T) {
 		serves bool
 	}{{1, 1, true}, {2, 1, true}, {3, 1, false}, {1, 2, false}, {2, 3, false}, {3, 4, false}} {
 		m := machineOf(t, x.voters, x.self)
-		s := &Scrubber{Data: replica.NewState(m, x.self), Logger: zap.NewNop()}
+		s := &Scrubber{Data: replica.NewState(m, x.self), Pacer: new(pace.Pacer), Logger: zap.NewNop()}
 		s.Propose = func(context.Context, *requestpb.InternalRaftRequest) (any, error) {
 			if serves := s.Data.Trusted() == nil; serves != x.serves {
 				t.Errorf("member %d of %d voters serves its data before the cluster decides: %v", x.self, x.voters, serves)
