@@ -273,6 +273,7 @@ func TestRemovalWaitsForTheCheck(t *testing.T) {
 	x.save(1)
 	x.restart()
 	must(t, x.s.Compact(rev))
+	x.s.CancelPastHash() // it would check the leaves in the background
 	for range 10 {
 		x.s.CompactStep(10)
 	}
