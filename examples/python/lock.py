@@ -70,10 +70,12 @@ class Lock:
     def __init__(self, name: str, on_lost: Callable[[Exception], None], value: str = "") -> None:
         self.token = 0  # the fencing token, which grows with each holder
         self._name, self._on_lost, self._value = name, on_lost, encode(value)
-        self._ended, self._once = threading.Event(), threading.Lock()
+        self._ended, self._once, self._used = threading.Event(), threading.Lock(), threading.Lock()
 
     def __enter__(self) -> "Lock":
         """Waits for the lock."""
+        if not self._used.acquire(blocking=False):
+            raise RuntimeError(f"this Lock of {self._name} was used before: create one for each with statement")
         self._sent = time.monotonic()  # of the last request that has renewed the lease
         self._lease = call("lease/grant", {"TTL": TTL})["ID"]
         self._key = encode(f"{self._name}/{int(self._lease):x}")
