@@ -83,7 +83,8 @@ async function lock(name, onLost, value = '') {
       clearTimeout(timer)
       timer = setTimeout(lose, deadline - performance.now(), new Error('no member has renewed the lease in time'))
       timer.unref()
-      if (token) await fenced([]) // somebody may have deleted the key
+      // Somebody may have deleted the key. Without a read, a member could compare old data.
+      if (token) await fenced([{ request_range: { key } }])
       await sleep(Math.max(0, sent + ttlMs / 4 - performance.now()), undefined, { signal: ended.signal })
       sent = performance.now()
       const { result } = await call('lease/keepalive', { ID: lease })

@@ -4,11 +4,13 @@ package clients
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -47,4 +49,47 @@ for _ in range(2):
 	if err == nil || strings.Count(string(out), "the body runs") != 1 || !strings.Contains(string(out), "used before") {
 		t.Errorf("%v:\n%s", err, out)
 	}
+}
+
+// eachPortable runs a test for each example that has its own code for calls. The test sets the environment.
+func eachPortable(t *testing.T, ttl int, test func(t *testing.T, h *holder)) {
+	t.Parallel()
+	program(t, "node", "nodejs")
+	program(t, "python3", "python3")
+	for _, e := range lockExamples {
+		if e.portable {
+			t.Run(e.name, func(t *testing.T) {
+				t.Parallel()
+				test(t, &holder{store: &store{t: t}, t: t, lockExample: e, lock: "a", ttl: ttl})
+			})
+		}
+	}
+}
+
+// startUntilSet runs the example until a mock has set a flag.
+func (h *holder) startUntilSet(flag *atomic.Bool) {
+	h.t.Helper()
+	h.startUntil(func() error {
+		if !flag.Load() {
+			return errors.New("the request has not arrived")
+		}
+		return nil
+	})
+}
+
+// A member answers a transaction without operations from its own data, which may be old.
+func TestLockExamplesReadTheirKey(t *testing.T) {
+	eachPortable(t, shortTTL, func(t *testing.T, h *holder) {
+		var checked atomic.Bool
+		h.env = mockEnv(mockMember(t, func(_ http.ResponseWriter, r *http.Request, body string) bool {
+			if r.URL.Path == "/v3/kv/txn" && !strings.Contains(body, "request_put") {
+				if !strings.Contains(strings.ReplaceAll(body, " ", ""), `"request_range":{"key":"YS8x"}`) { // a/1
+					t.Errorf("the check does not read the key: %s", body)
+				}
+				checked.Store(true)
+			}
+			return false
+		}))
+		h.startUntilSet(&checked)
+	})
 }
