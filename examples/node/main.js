@@ -34,7 +34,8 @@ async function call(path, request, timeoutMs = Math.min(2000, ttlMs / 4)) {
       const response = await fetch(url, { ...init, signal: AbortSignal.timeout(timeoutMs) })
       const answer = /** @type {any} */ (await response.json())
       if (response.ok) return answer
-      throw response.status < 500 ? new Refused(answer) : new Error(answer.message)
+      const overloaded = response.status === 429 && answer.reason !== 'no_space'
+      throw response.status >= 500 || overloaded ? new Error(answer.message) : new Refused(answer)
     } catch (error) {
       if (error instanceof Refused) throw error
       if (endpoints[0] === endpoint) endpoints.push(...endpoints.splice(0, 1))

@@ -54,7 +54,9 @@ def call(path: str, request: dict[str, Any], timeout: float = min(2, TTL / 4)) -
                 return json.load(response)
         except (OSError, HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code < 500:
-                raise Refused(json.load(error)) from None
+                refused = Refused(json.load(error))
+                if error.code != 429 or refused.reason == "no_space":  # an overload passes
+                    raise refused from None
             _first = index = (index + 1) % len(ENDPOINTS)
             if time.monotonic() >= end:
                 raise TimeoutError(f"no answer from {', '.join(ENDPOINTS)}") from error

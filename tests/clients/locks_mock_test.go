@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 )
@@ -91,5 +92,29 @@ func TestLockExamplesReadTheirKey(t *testing.T) {
 			return false
 		}))
 		h.startUntilSet(&checked)
+	})
+}
+
+// Each call meets an overload first. The second attempt of the write finds the cluster full, which ends the example.
+func TestLockExamplesOutlastOverload(t *testing.T) {
+	eachPortable(t, longTTL, func(t *testing.T, h *holder) {
+		var calls sync.Map
+		var full atomic.Bool
+		h.env = mockEnv(mockMember(t, func(w http.ResponseWriter, r *http.Request, _ string) bool {
+			switch _, again := calls.LoadOrStore(r.Header.Get("Idempotency-Key"), nil); {
+			case !again:
+				http.Error(w, `{"message":"too many requests"}`, http.StatusTooManyRequests)
+			case r.URL.Path == "/v3/kv/txn":
+				full.Store(true)
+				http.Error(w, `{"message":"space exceeded","reason":"no_space"}`, http.StatusTooManyRequests)
+			default:
+				return false
+			}
+			return true
+		}))
+		h.startUntilSet(&full)
+		if code := h.wait(); code != 1 || !strings.Contains(h.output.String(), "space exceeded") {
+			t.Errorf("exit code %d:\n%s", code, h.output)
+		}
 	})
 }
