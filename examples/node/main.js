@@ -8,6 +8,8 @@ const { setTimeout: sleep } = require('node:timers/promises')
 
 const endpoints = (process.env.COORDD_ENDPOINTS || '127.0.0.1:2379').split(',')
 const ttlMs = 1000 * Number(process.env.TTL || 10) // a dead holder keeps the lock for this time
+const timeoutMs = Math.min(2000, ttlMs / 4) // of each attempt of a call
+let first = 0 // index of the endpoint that has answered last
 
 /** @param {string} text */
 const base64 = text => Buffer.from(text).toString('base64')
@@ -23,24 +25,28 @@ class Refused extends Error {
 
 /**
  * Calls the API. It tries one member after another, for about the TTL.
- * @param {string} path @param {object} request @param {number} timeoutMs of each attempt @returns {Promise<any>}
+ * @param {string} path @param {object} request @returns {Promise<any>}
  */
-async function call(path, request, timeoutMs = Math.min(2000, ttlMs / 4)) {
+async function call(path, request) {
   const headers = { 'Idempotency-Key': randomUUID() } // a write runs only once, even if it is sent again
   const init = { method: 'POST', headers, body: JSON.stringify(request) }
-  for (const end = performance.now() + ttlMs; ; await sleep(100)) {
-    const endpoint = endpoints[0], url = `${endpoint.includes('://') ? '' : 'http://'}${endpoint}/v3/${path}`
+  const end = performance.now() + ttlMs
+  for (let index = first; ; index = (index + 1) % endpoints.length) {
+    const endpoint = endpoints[index], url = `${endpoint.includes('://') ? '' : 'http://'}${endpoint}/v3/${path}`
     try {
       const response = await fetch(url, { ...init, signal: AbortSignal.timeout(timeoutMs) })
       const answer = /** @type {any} */ (await response.json())
-      if (response.ok) return answer
+      if (response.ok) {
+        first = index
+        return answer
+      }
       const overloaded = response.status === 429 && answer.reason !== 'no_space'
       throw response.status >= 500 || overloaded ? new Error(answer.message) : new Refused(answer)
     } catch (error) {
       if (error instanceof Refused) throw error
-      if (endpoints[0] === endpoint) endpoints.push(...endpoints.splice(0, 1))
       if (performance.now() >= end) throw new Error(`no answer from ${endpoints.join(', ')}`, { cause: error })
     }
+    await sleep(100)
   }
 }
 
@@ -102,7 +108,7 @@ async function lock(name, onLost, value = '') {
   try {
     await call('kv/put', { key, lease, value: base64(value) }) // keeps the place in the queue between the calls below
     while (!token) {
-      const won = await call('election/campaign', { name: base64(name), lease, value: base64(value) }, ttlMs)
+      const won = await call('election/campaign', { name: base64(name), lease, value: base64(value) })
         .catch(error => { if (error instanceof Refused) throw error })
       check()
       token = won?.leader.rev ?? ''

@@ -41,7 +41,7 @@ def encode(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
-def call(path: str, request: dict[str, Any], timeout: float = min(2, TTL / 4)) -> Any:
+def call(path: str, request: dict[str, Any]) -> Any:
     """Calls the API. It tries one member after another, for about the TTL."""
     global _first
     headers = {"Idempotency-Key": str(uuid.uuid4())}  # a write runs only once, even if it is sent again
@@ -50,14 +50,15 @@ def call(path: str, request: dict[str, Any], timeout: float = min(2, TTL / 4)) -
         url = f"{'' if '://' in ENDPOINTS[index] else 'http://'}{ENDPOINTS[index]}/v3/{path}"
         post = urllib.request.Request(url, json.dumps(request).encode(), headers)
         try:
-            with urllib.request.urlopen(post, timeout=timeout) as response:
+            with urllib.request.urlopen(post, timeout=min(2, TTL / 4)) as response:
+                _first = index
                 return json.load(response)
         except (OSError, HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code < 500:
                 refused = Refused(json.load(error))
                 if error.code != 429 or refused.reason == "no_space":  # an overload passes
                     raise refused from None
-            _first = index = (index + 1) % len(ENDPOINTS)
+            index = (index + 1) % len(ENDPOINTS)
             if time.monotonic() >= end:
                 raise TimeoutError(f"no answer from {', '.join(ENDPOINTS)}") from error
         time.sleep(0.1)
@@ -88,7 +89,7 @@ class Lock:
             call("kv/put", {"key": self._key, **candidate})  # keeps the place in the queue between the calls below
             while not self.token:
                 with contextlib.suppress(TimeoutError):
-                    won = call("election/campaign", {"name": encode(self._name), **candidate}, TTL)
+                    won = call("election/campaign", {"name": encode(self._name), **candidate})
                     self.check()
                     self.token = int(won["leader"]["rev"])
                 self.check()

@@ -118,3 +118,22 @@ func TestLockExamplesOutlastOverload(t *testing.T) {
 		}
 	})
 }
+
+// A waiter does not stay for its TTL with a member that never answers the campaign.
+func TestLockExamplesCampaignElsewhere(t *testing.T) {
+	eachPortable(t, longTTL, func(t *testing.T, h *holder) {
+		var frozen, written atomic.Bool
+		member := func(_ http.ResponseWriter, r *http.Request, _ string) bool {
+			if r.URL.Path == "/v3/kv/txn" {
+				written.Store(true)
+			}
+			if r.URL.Path == "/v3/election/campaign" && !frozen.Swap(true) {
+				<-r.Context().Done()
+				return true
+			}
+			return false
+		}
+		h.env = mockEnv(mockMember(t, member), mockMember(t, member))
+		h.startUntilSet(&written)
+	})
+}
