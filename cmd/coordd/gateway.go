@@ -91,7 +91,10 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 		for _, e := range o.endpoints {
 			address, err := hostPort(e)
 			if err != nil {
-				return err
+				if address = afterScheme(e); address == "" {
+					return err
+				}
+				lg.Warn("using a doubtful endpoint", zap.String("address", address), zap.Error(err))
 			}
 			cfg.Targets = append(cfg.Targets, address)
 		}
@@ -126,6 +129,18 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	lg.Info("received signal; closing each connection at its next pause", zap.NamedError("cause", context.Cause(ctx)))
 	stop()
 	return <-failed
+}
+
+// afterScheme returns the part of an endpoint after any scheme, or "" if that has not the form host:port.
+func afterScheme(text string) string {
+	if _, rest, found := strings.Cut(text, "://"); found {
+		text = rest
+	}
+	text = strings.TrimSuffix(text, "/")
+	if _, _, err := net.SplitHostPort(text); err != nil || strings.Contains(text, "/") {
+		return ""
+	}
+	return text
 }
 
 // hostPort returns the host and the port of an endpoint.

@@ -29,6 +29,17 @@ func TestGateway(t *testing.T) {
 	}
 }
 
+// Release 0.3 starts with these endpoints, and can use the first.
+func TestGatewayKeepsDoubtfulEndpoints(t *testing.T) {
+	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
+	member := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t, 1))
+	gateway, ended, stop := background(t, "gateway", "start", "--listen-addr", address,
+		"--endpoints", "m1=http://"+member+",127.0.0.1:99999")
+	defer stop()
+	gateway.wait(t, `"msg":"using a doubtful endpoint","address":"`+member+`"`, 1, ended)
+	gateway.wait(t, `"msg":"ready to proxy client requests"`, 1, ended)
+}
+
 // Wrong flags of the gateway are errors that name them.
 func TestGatewayFlags(t *testing.T) {
 	for flags, want := range map[string]string{

@@ -28,6 +28,15 @@ var (
 	exponent    = regexp.MustCompile(`^[+-]?\d+([.,]\d+)?[eE][+-]?\d+$`)
 )
 
+// Octal returns a warning if a leading zero changes the value of a number that Go's flags accept, and otherwise "".
+func Octal(text string) string {
+	n, err := strconv.ParseInt(text, 0, 64)
+	if err != nil || !leadingZero.MatchString(text) {
+		return ""
+	}
+	return fmt.Sprintf("%s is octal because of its leading zero, and means %d", text, n)
+}
+
 // Int returns a whole number. It may have a prefix such as 0x, and underscores.
 func Int(text string) (int64, error) {
 	const want = "it must be a whole number"

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,23 +25,28 @@ func missing(path string) bool {
 }
 
 // Home replaces the ~ in ~/path by the home directory, which shells do not do in --flag=~/path. It keeps a path
-// that exists as it is written, because an earlier run may have put its data there.
+// that exists as it is written, because an earlier run may have put its data there. It also keeps a new path in a
+// directory that exists as it is written.
 func Home(path string) string {
 	rest, found := strings.CutPrefix(filepath.ToSlash(path), "~/")
 	home, err := os.UserHomeDir()
 	if !found || err != nil || !missing(path) {
 		return path
 	}
-	return filepath.Join(home, rest)
+	expanded := filepath.Join(home, rest)
+	if missing(expanded) && !missing(filepath.Dir(path)) {
+		return path
+	}
+	return expanded
 }
 
-// Path is like [Home], but refuses a path with [Stray] characters unless it exists.
-func Path(text string) (string, error) {
-	path := Home(text)
+// Path is like [Home], but also returns a warning if a path has [Stray] characters and does not exist.
+func Path(text string) (path, warning string) {
+	path = Home(text)
 	if found := Stray(text); found != "" && missing(path) {
-		return "", fmt.Errorf("it begins or ends with %+q: correct the path, or create %q if you mean it", found, path)
+		warning = fmt.Sprintf("the path %q begins or ends with %+q, which is taken as a part of it", path, found)
 	}
-	return path, nil
+	return path, warning
 }
 
 // Endpoint returns the address of a member in a form that package client accepts. As etcdctl, it ignores a path, and
@@ -49,6 +55,10 @@ func Endpoint(text string) (string, error) {
 	text = trim(text)
 	if strings.HasPrefix(text, "unix:") || strings.HasPrefix(text, "unixs:") {
 		return text, nil
+	}
+	u, err := url.Parse(text)
+	if err == nil && u.Scheme != "" && u.Host != "" && !strings.ContainsAny(u.Path, " ;") {
+		text = (&url.URL{Scheme: u.Scheme, Host: u.Host}).String() // the other parts may have any characters
 	}
 	scheme, address := "", text
 	if before, after, found := strings.Cut(text, "://"); found {

@@ -1,6 +1,7 @@
 package spelling_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -52,8 +53,19 @@ func TestPaths(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	check(t, spelling.Path, map[string]string{
-		"": "", "-": "-", "a b/~/c": "a b/~/c", "~/new": filepath.Join(home, "new"), "~/old": "~/old", "odd ": "odd ",
+	if err := os.Mkdir(filepath.Join(home, "data"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	warned := func(text string) (string, error) {
+		path, warning := spelling.Path(text)
+		if warning != "" && path == text {
+			return "", errors.New(warning)
+		}
+		return path, nil
+	}
+	check(t, warned, map[string]string{
+		"": "", "-": "-", "a b/~/c": "a b/~/c", "~/old": "~/old", "~/old/new": "~/old/new", "odd ": "odd ",
+		"~/data": filepath.Join(home, "data"), "~/a/new": filepath.Join(home, "a/new"),
 		"new\r": `!"\r"`, `"new"`: "!begins or ends", "--force": `!"--"`,
 	})
 }
@@ -64,6 +76,8 @@ func TestEndpoints(t *testing.T) {
 		"http://:1": "http://localhost:1", "[::1]:1": "[::1]:1", "::1": "::1", "unix:///a b/c": "unix:///a b/c",
 		"a:1 b:1": "!commas", "a:1;b:1": "!commas", "'a:1'": "!quotes", "m1=http://a:1": "!name", "2379": "!localhost:2379",
 		"http//a:1": "!scheme", "http:/a:1": "!scheme", "a:99999": "!65535", "/run/socket": "!no host",
+		"http://u:p;'@a:1": "http://a:1", "http://a:1/it's": "http://a:1", "http://a?b=c": "http://a",
+		"http://a:1/;http://b:1": "!commas", "http://[fe80::1%25lo]:1": "http://[fe80::1%25lo]:1",
 	})
 	list := func(text string) ([]string, error) { return spelling.Endpoints(strings.Split(text, ",")) }
 	check(t, list, map[string]string{":1,2": "[localhost:1 2]", "1,2": "!only a port"})

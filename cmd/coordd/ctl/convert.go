@@ -104,7 +104,7 @@ func newSnapshotConvert(s *settings) *cobra.Command {
 		if etcd.version == "" {
 			return fail(exitArguments, "name the release of etcd with --for-etcd: 3.5, 3.6 or 3.7")
 		}
-		others, err := from.parse()
+		others, err := from.parse(cmd)
 		if err := cmp.Or(err, refuseTerminal(cmd, args[1])); err != nil {
 			return err
 		}

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"net"
 	"os"
 	"strings"
@@ -23,13 +22,12 @@ func (o *fromFlags) register(f *pflag.FlagSet, members string) {
 	f.StringSliceVar(&o.walDirs, "from-wal-dir", nil, "directories of their WALs, in the same order (default within the data directories)")
 }
 
-func (o *fromFlags) parse() ([]datadir.Dir, error) {
+func (o *fromFlags) parse(cmd *cobra.Command) ([]datadir.Dir, error) {
 	if len(o.walDirs) > 0 && len(o.walDirs) != len(o.dirs) {
 		return nil, fail(exitArguments, "--from has %d directories, but --from-wal-dir has %d", len(o.dirs), len(o.walDirs))
 	}
-	if err := cmp.Or(readPaths(o.dirs), readPaths(o.walDirs)); err != nil {
-		return nil, err
-	}
+	readPaths(cmd, o.dirs)
+	readPaths(cmd, o.walDirs)
 	dirs := make([]datadir.Dir, len(o.dirs))
 	for i, dir := range o.dirs {
 		dirs[i] = datadir.Dir{Root: dir}.Source()
@@ -61,7 +59,7 @@ func newImport(s *settings) *cobra.Command {
 	to.register(c.Flags())
 	clock.register(c.Flags())
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
-		dirs, err := from.parse()
+		dirs, err := from.parse(cmd)
 		if err != nil {
 			return err
 		}
@@ -122,7 +120,7 @@ func newRecover(s *settings) *cobra.Command {
 		if r.To.Root == "" {
 			return fail(exitArguments, "name the data directory of a stopped member with --data-dir")
 		}
-		if r.From, err = from.parse(); err != nil {
+		if r.From, err = from.parse(cmd); err != nil {
 			return err
 		}
 		r.Clock = clock.Clock

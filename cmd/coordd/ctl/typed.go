@@ -22,14 +22,16 @@ var (
 // ReadAsTyped makes a command and its sub-commands read numbers, durations and paths with package spelling. It
 // finds the kind of a flag by its type and name, so a new flag needs no code for that.
 func ReadAsTyped(c *cobra.Command) {
-	c.Flags().VisitAll(respell)
-	c.PersistentFlags().VisitAll(respell)
+	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) { respell(c, f) })
+	}
 	if check := c.Args; pathArguments.MatchString(c.Use) {
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			if err := check(cmd, args); err != nil {
 				return err
 			}
-			return readPaths(args) // cobra passes the same slice to RunE
+			readPaths(cmd, args) // cobra passes the same slice to RunE
+			return nil
 		}
 	}
 	for _, sub := range c.Commands() {
@@ -37,15 +39,25 @@ func ReadAsTyped(c *cobra.Command) {
 	}
 }
 
-// readPaths replaces paths as people type them by the real ones.
-func readPaths(paths []string) error {
-	for i, text := range paths {
-		var err error
-		if paths[i], err = spelling.Path(text); err != nil {
-			return fail(exitArguments, "bad path %q: %w", text, err)
-		}
+// warn writes a warning, unless it is empty.
+func warn(c *cobra.Command, warning string) {
+	if warning != "" {
+		c.PrintErrln("Warning:", warning)
 	}
-	return nil
+}
+
+// readPath returns the real path for one as people type it.
+func readPath(c *cobra.Command, text string) string {
+	path, warning := spelling.Path(text)
+	warn(c, warning)
+	return path
+}
+
+// readPaths replaces each path by the result of readPath.
+func readPaths(c *cobra.Command, paths []string) {
+	for i, text := range paths {
+		paths[i] = readPath(c, text)
+	}
 }
 
 // respelled is the value of a flag whose text is rewritten before it is parsed.
@@ -63,19 +75,29 @@ func (r *respelled) Set(text string) error {
 	return r.Value.Set(text)
 }
 
-// respell wraps the value of a flag, if it has a kind that package spelling reads.
-func respell(f *pflag.Flag) {
+// respell wraps the value of a flag of c, if it has a kind that package spelling reads.
+func respell(c *cobra.Command, f *pflag.Flag) {
+	if _, done := f.Value.(*respelled); done {
+		return
+	}
 	var rewrite func(string) (string, error)
 	switch kind := f.Value.Type(); {
 	case kind == "int", kind == "int64", kind == "uint", kind == "uint64":
-		rewrite = printed(spelling.Number(f.Name))
+		exact, read := f.Value, printed(spelling.Number(f.Name))
+		rewrite = func(text string) (string, error) {
+			if exact.Set(text) != nil {
+				return read(text)
+			}
+			warn(c, spelling.Octal(text)) // scripts rely on what pflag accepts
+			return text, nil
+		}
 	case kind == "duration":
 		rewrite = printed(spelling.Duration)
 		if f.DefValue == "0s" {
 			f.DefValue = "0" // pflag no longer knows the type, and would print this default
 		}
 	case kind == "string" && pathFlag.MatchString(f.Name):
-		rewrite = spelling.Path
+		rewrite = func(text string) (string, error) { return readPath(c, text), nil }
 	case f.Name == "listen-addr":
 		rewrite = withoutScheme
 	default:

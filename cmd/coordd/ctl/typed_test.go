@@ -34,16 +34,38 @@ func TestValuesAsTyped(t *testing.T) {
 	}
 	tl.want("get|a|--endpoints=a:1;b:1", exitArguments, "commas")
 	tl.want("get|a|--rev=2\r", 0, "a\nb\n")
-	tl.want("get|a|--rev=010", exitArguments, "leading zero")
+	tl.want("get|a|--rev=09", exitArguments, "leading zero")
 	tl.want("lease|grant|1m", 0, "TTL(60s)")
 	tl.want("lease|grant|060", 0, "TTL(60s)")
 	tl.want("compaction|1,000", exitArguments, "separators")
 	tl.want("snapshot|save|~/s.db", 0, "saved at "+filepath.Join(tl.dir, "s.db"))
-	tl.want("snapshot|save|~/s.db\r", exitArguments, `ends with "\r"`)
 	tl.want("revert|a|--from-snapshot=~/s.db|--dry-run", 0, "No key to change")
 	tl.want("snapshot|restore|~/s.db|--data-dir=~/restored", 0, filepath.Join(tl.dir, "restored"))
 	tl.env["COORDD_DIAL_TIMEOUT"] = "5"
 	tl.want("get|a", exitArguments, "as in 5s")
+}
+
+// Scripts for release 0.3 may have these arguments.
+func TestDoubtfulValuesKeepTheirMeaning(t *testing.T) {
+	tl := newTool(t)
+	t.Chdir(tl.dir)
+	for i := range 10 {
+		tl.want(fmt.Sprintf("put|k%d|v", i), 0, "OK")
+	}
+	out, warning, code := tl.run(t.Context(), "", "get", "k", "--prefix", "--print-value-only", "--limit=010")
+	if code != 0 || out != strings.Repeat("v\n", 8) || strings.Count(warning, "010 is octal") != 1 {
+		t.Errorf("exit code %d, output %q, warning %q", code, out, warning)
+	}
+	for _, name := range []string{`backup "daily"`, " a", "b\r"} {
+		tl.want("snapshot|save|"+name, 0, "begins or ends with")
+		if out := tl.want("snapshot|status|"+name, 0, ""); strings.Contains(out, "Warning") {
+			t.Errorf("a file that exists: %s", out)
+		}
+	}
+	tl.want("snapshot|restore| a|--bump-revision=18446744073709551615|--help", 0, "Usage")
+	tl.want("snapshot|restore| a|--data-dir=new ", 0, "begins or ends with")
+	_, err := os.Stat("new /member")
+	testnode.Must(t, err)
 }
 
 func TestDecimalIDs(t *testing.T) {
