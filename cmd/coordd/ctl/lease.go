@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"math"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,11 @@ func newLease(s *settings) *cobra.Command {
 		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s))
 }
 
+// isRounded reports whether text is what a program prints for an id that its floating-point numbers may have changed.
+func isRounded(text string, id float64) bool {
+	return math.Abs(id) >= 1<<53 && text == strconv.FormatFloat(id, 'f', -1, 64)
+}
+
 // leaseID parses a lease id in hexadecimal. A text that cannot be one is decimal, as -w json prints it. That is so
 // for all ids with more than 16 decimal digits, and thus for nearly all that members choose.
 func leaseID(text string) (client.LeaseID, error) {
@@ -26,6 +32,10 @@ func leaseID(text string) (client.LeaseID, error) {
 	id, err := strconv.ParseInt(strings.TrimPrefix(digits, "0x"), 16, 64)
 	if err != nil {
 		id, err = strconv.ParseInt(digits, 10, 64)
+		if err == nil && isRounded(digits, float64(id)) { // it may be the id of another lease
+			return 0, fail(exitArguments, "bad lease ID %q: a program such as jq may have rounded it: use the id "+
+				"as `lease list` prints it, or write %x if you are sure that this one is exact", text, id)
+		}
 	}
 	if err != nil {
 		return 0, fail(exitArguments, "bad lease ID %q: want a hexadecimal number, as `lease grant` prints it", text)

@@ -120,6 +120,9 @@ func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, er
 		if slices.ContainsFunc(r.Members, is) {
 			return nil
 		}
+		if err := refuseRounded(arg, r.Members); err != nil {
+			return err
+		}
 		absent = true
 		return p.show(done(r.Header, r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
 	})

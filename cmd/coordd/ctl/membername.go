@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -17,6 +18,16 @@ const longID = 12
 // isDecimalID reports whether an argument is the id of a member as -w json prints it.
 func isDecimalID(arg string, m *rpcpb.Member) bool {
 	return m.ID != 0 && arg == strconv.FormatUint(m.ID, 10)
+}
+
+// refuseRounded returns an error if an argument that names no member is the rounded decimal id of one.
+func refuseRounded(arg string, members []*rpcpb.Member) error {
+	for _, m := range members {
+		if isRounded(arg, float64(m.ID)) {
+			return fail(exitArguments, "bad member ID %s: a program such as jq may have rounded the id %x", arg, m.ID)
+		}
+	}
+	return nil
 }
 
 // memberID returns the id of the member that an argument names. A name such as db1 is a hexadecimal
@@ -55,7 +66,7 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 	case i >= 0:
 		return members[i].ID, nil
 	case notID != nil && notDecimal == nil:
-		return 0, errs.ErrMemberNotFound
+		return 0, cmp.Or[error](refuseRounded(arg, members), errs.ErrMemberNotFound)
 	case notID != nil:
 		return 0, fail(exitArguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
 	}

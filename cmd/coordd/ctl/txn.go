@@ -280,7 +280,7 @@ func compare(target, key, op, value string) (client.Cmp, error) {
 	case "lease":
 		id, err := leaseID(value)
 		if err != nil {
-			return client.Cmp{}, fmt.Errorf("%q is not a number", value)
+			return client.Cmp{}, err
 		}
 		return by(client.LeaseOf(key), op, int64(id)), nil
 	case "val", "value":

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -89,6 +90,34 @@ func TestDecimalIDs(t *testing.T) {
 	tl.want(fmt.Sprint("member|update|", id, "|--peer-urls=http://a:1"), 0, fmt.Sprintf("%x updated", id))
 	if out, _, _ := tl.run(t.Context(), "", "member", "remove", "--if-exists", fmt.Sprint(id)); strings.Contains(out, "has no member") {
 		t.Errorf("the only member: %s", out)
+	}
+}
+
+func TestRoundedIDs(t *testing.T) {
+	tl := newTool(t)
+	const neighbour int64 = 7587869753155763000 // also what jq prints for 7587869753155763213
+	grant := &rpcpb.LeaseGrantRequest{ID: neighbour, TTL: 600}
+	_, err := services.NewLeaseClient(tl.node.Conn()).LeaseGrant(t.Context(), grant)
+	testnode.Must(t, err)
+	tl.want(fmt.Sprint("lease|revoke|", neighbour), exitArguments, fmt.Sprintf("write %x if", neighbour))
+	tl.want(fmt.Sprint("put|k|v|--lease=", neighbour), exitArguments, "rounded")
+	_, out, code := tl.run(t.Context(), fmt.Sprintf("lease(k) = %d\n\n\n\n", neighbour), "txn")
+	if code == 0 || !strings.Contains(out, "rounded") {
+		t.Errorf("txn: exit code %d: %s", code, out)
+	}
+	tl.want(fmt.Sprintf("lease|revoke|%x", neighbour), 0, "revoked")
+
+	list, err := tl.node.Client().MemberList(t.Context())
+	testnode.Must(t, err)
+	id := list.Members[0].ID
+	if rounded := strconv.FormatFloat(float64(id), 'f', -1, 64); rounded != fmt.Sprint(id) {
+		for _, remove := range []string{"member|remove|", "member|remove|--if-exists|"} {
+			tl.want(remove+rounded, exitArguments, fmt.Sprintf("rounded the id %x", id))
+		}
+	}
+	members := []*rpcpb.Member{{ID: 7587869753155763213}}
+	if refuseRounded(fmt.Sprint(neighbour), members) == nil || refuseRounded("7587869753155764000", members) != nil {
+		t.Error("only the rounded id of a member is an error")
 	}
 }
 
