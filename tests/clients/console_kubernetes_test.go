@@ -42,15 +42,16 @@ data:
     a
     kind: Secret
 binaryData:
-  binary: (7 bytes)
+  binary: (7 bytes, checksum 22dd5c28)
 immutable: true`)
 	b.until(`!document.querySelector("main img, marquee")`)
 	b.screenshot("kubernetes")
 	b.click(".choice button", "Hex")
 	b.see(".value.hex", "6b 38 73 00")
-	s.put(key, configMap("green"))
+	s.put(key, strings.Replace(configMap("green"), "inner", "other", 1))
 	b.click(".tabs a", "History")
 	b.see(".difference .added", "color: green")
+	b.see(".difference", "binary: (7 bytes, checksum b4526f8a)")
 
 	deep := "\x08\x01"
 	for range 5000 {
@@ -59,7 +60,7 @@ immutable: true`)
 	for name, c := range map[string]struct{ value, format, text string }{
 		"unknown": {stored("x/v1", "Pod", field(2, "\x08\x07", field(2, "(5(6"))), "kubernetes", "#2:\n  #1: 7\n  #2: \"(5(6\""},
 		"deep":    {stored("x/v1", "Deep", deep), "kubernetes", strings.Repeat("  ", 16) + "#2: ("},
-		"wide":    {stored("x/v1", "Wide", field(2, strings.Repeat("\x08\x01", 500_000))), "kubernetes", "(1000000 bytes)"},
+		"wide":    {stored("x/v1", "Wide", field(2, strings.Repeat("\x08\x01", 500_000))), "kubernetes", "(1000000 bytes,"},
 		"long":    {stored("x/v1", "Long", field(2, strings.Repeat("\n", 500_000))), "kubernetes", "further lines are cut"},
 		"cut":     {configMap("blue")[:60], "hex", "6b 38 73 00"},
 	} {

@@ -57,6 +57,13 @@ const schemaOf = (type) => new Map((messages.get(type) ?? "").split(",").map((fi
 const quoted = (text) => (/^[\w./-]+$/.test(text) ? text
   : `"${text.replace(/["\\]/g, "\\$&").replaceAll("\n", "\\n")}"`);
 
+/** Returns the hash FNV-1a, so that a diff shows a change of bytes that keeps their number. @param {Bytes} bytes */
+function checksum(bytes) {
+  let hash = 0x811c9dc5;
+  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ bytes.charCodeAt(i), 0x01000193);
+  return (hash >>> 0).toString(16).padStart(8, "0");
+}
+
 /**
  * Returns an object of Kubernetes with one line for each field, or null for another value.
  * @param {Bytes} value @returns {Bytes | null}
@@ -92,7 +99,7 @@ export function kubernetes(value) {
       return value.split("\n", maxLines).forEach((line) => add(depth + 1, line));
     }
     const fields = type !== "text" && depth < maxDepth ? parse(value, budget) : null;
-    if (!fields) return add(depth, `${name}: (${value.length} bytes)`);
+    if (!fields) return add(depth, `${name}: (${value.length} bytes, checksum ${checksum(value)})`);
     const first = fields[0]?.value, time = new Date(typeof first === "bigint" ? 1000 * Number(first) : NaN);
     if (type === "time" && time.toJSON()) return add(depth, `${name}: ${time.toJSON().replace(".000", "")}`);
     if (type === "wrapped") return addField(name, bytesOf(fields, 1), "text", depth);
