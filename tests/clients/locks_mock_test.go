@@ -44,7 +44,7 @@ func TestPythonLockIsUsedOnce(t *testing.T) {
 held = lock.Lock("a", lock.stop)
 for _ in range(2):
     with held:
-        print("the body runs")`)
+        print("the body", "runs")`)
 	cmd.Env = append(mockEnv(mockMember(t, nil)), "TTL=600", "PYTHONPATH=../../examples/python")
 	out, err := cmd.CombinedOutput()
 	if err == nil || strings.Count(string(out), "the body runs") != 1 || !strings.Contains(string(out), "used before") {
