@@ -68,8 +68,8 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 
 // sweep calls run with a sweep of the rows in the file, unless the view is closed.
 func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *sweep) error) (err error) {
-	if v.file == nil {
-		return nil
+	if err := context.Cause(ctx); err != nil || v.file == nil {
+		return err
 	}
 	if v.unchecked != nil { // damage in these leaves must stop the backend
 		err = v.unchecked.checkAll(ctx, pauses)
