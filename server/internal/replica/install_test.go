@@ -1,10 +1,21 @@
 package replica
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/snap"
 )
 
 // checkingRaft records the applied index, and answers CheckConf with mismatch.
@@ -28,5 +39,32 @@ func TestSnapshotAfterNewerRepair(t *testing.T) {
 		if !errors.Is(err, mismatch) || l.state.machine.Load() != m || l.state.AppliedIndex() != 10 || r.applied != index {
 			t.Errorf("snapshot at %d: %v; the data are at %d, Raft at %d", index, err, l.state.AppliedIndex(), r.applied)
 		}
+	}
+}
+
+type noMeter struct{ Meter }
+
+func (noMeter) Installing(bool) {}
+
+// A defragmentation ends by renaming its copy. That must not happen after a snapshot has taken the name.
+func TestSnapshotEndsDefragmentation(t *testing.T) {
+	files, err := snap.Open(vfs.NewMem(), "/", snap.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := snap.Header{Position: snap.Position{Index: 9, Term: 1}, Size: 4}
+	if err := Receive(t.Context(), files, h, strings.NewReader("data"), new(pace.Pacer)); err != nil {
+		t.Fatal(err)
+	}
+	m := open(t, "old")
+	install := func(string) (*apply.Machine, error) {
+		// No apply loop runs, so a defragmentation that has begun would wait for one.
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		return nil, fmt.Errorf("defragmentation during the installation: %w", m.Backend.Defragment(ctx))
+	}
+	l := NewLoop(NewState(m, 1), Options{Snaps: files, Meter: noMeter{}, Install: install, Logger: zap.NewNop()})
+	if err := l.replaceData(h.Position); !errors.Is(err, backend.ErrDefragStopped) {
+		t.Error(err)
 	}
 }
