@@ -44,6 +44,11 @@ type data struct {
 	origin   uint64           // 0 for etcd
 	revision int64
 	wrong    error // the reason why the data are known to be wrong, or nil
+
+	// changed is the index of the last change of the members, and former are the voters before it. They are not
+	// set if the data file of the source has that change, or for etcd.
+	changed uint64
+	former  []*member.Member
 }
 
 // build writes the data of the newest source to a file in dir.
@@ -64,19 +69,20 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 	for _, s := range sources {
 		committed = max(committed, s.committed)
 	}
-	for _, m := range d.members {
-		if !m.Voter() {
-			continue
-		}
-		d.Voters = append(d.Voters, m)
+	d.Voters = votersOf(d.members)
+	for _, m := range d.Voters {
 		if !slices.ContainsFunc(sources, func(s *source) bool { return s.id == m.ID }) {
 			d.Absent = append(d.Absent, m)
 		}
 	}
-	if len(d.Voters) > 1 { // a single voter commits everything that it has
+	if len(d.Voters) > 1 || d.changed > committed && len(d.former) > 1 { // a single voter commits everything that it has
 		d.Uncertain = newest.index - min(committed, newest.index)
 	}
 	return d, nil
+}
+
+func votersOf(members []*member.Member) []*member.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m *member.Member) bool { return !m.Voter() })
 }
 
 // move renames the file.

@@ -26,7 +26,7 @@ const (
 )
 
 // probe asks members of a cluster whether they run, and returns their names and addresses by presence.
-func probe(ctx context.Context, members []*member.Member, cluster member.ID) map[presence][]string {
+func probe(ctx context.Context, members []*member.Member, cluster member.ID) map[presence]places {
 	var urls []string
 	for _, m := range members {
 		urls = append(urls, m.PeerURLs...)
@@ -34,7 +34,7 @@ func probe(ctx context.Context, members []*member.Member, cluster member.ID) map
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
 		return presenceAt(ctx, peerURL, cluster), nil
 	})
-	found := map[presence][]string{}
+	found := map[presence]places{unclear: {}, available: {}}
 	for _, m := range members {
 		var best ask.Answer[string, presence]
 		for _, a := range answers {
@@ -43,11 +43,8 @@ func probe(ctx context.Context, members []*member.Member, cluster member.ID) map
 			}
 		}
 		if best.Value != gone {
-			found[best.Value] = append(found[best.Value], fmt.Sprintf("%s at %s", Label(m), best.To))
+			found[best.Value][m.ID] = fmt.Sprintf("%s at %s", Label(m), best.To)
 		}
-	}
-	for _, names := range found {
-		slices.Sort(names)
 	}
 	return found
 }

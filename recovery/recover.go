@@ -7,11 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery/etcdwal"
@@ -183,27 +181,5 @@ func check(ctx context.Context, members []*source, data *data, mistake *restored
 	if mistake != nil {
 		return mistake.check(members[0], data)
 	}
-	var there []string
-	for _, m := range data.Voters {
-		// Several directories may be copies of one member.
-		if i := slices.IndexFunc(members, func(s *source) bool { return s.id == m.ID && !standing.HeldBack(vfs.OS(), s.files) }); i >= 0 {
-			there = append(there, fmt.Sprintf("%s in %s", Label(m), members[i].dir))
-		}
-	}
-	running := probe(ctx, data.Absent, data.newest.cluster)
-	there = append(there, running[available]...)
-	quorum := len(data.Voters)/2 + 1
-	switch {
-	case ctx.Err() != nil: // the members had no time to answer
-		return context.Cause(ctx)
-	case len(there) >= quorum:
-		return fmt.Errorf("the cluster can have a quorum again without losing anything: start at least %d of its %d members. Available are %s. "+
-			"If a restored cluster has served in its place, the revision would fall: name a stopped member of that cluster with --instead-of",
-			quorum, len(data.Voters), strings.Join(there, ", "))
-	case len(there)+len(running[unclear]) >= quorum:
-		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: %s may have data, but this command gets no answer there, "+
-			"as with TLS or a process that hangs. If the logs there report data, start this member instead. Otherwise stop those members, and repeat the command",
-			strings.Join(running[unclear], ", "))
-	}
-	return nil
+	return checkQuorum(ctx, members, data)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -70,6 +71,11 @@ func (s *source) close() error {
 	return err
 }
 
+// compare returns a positive number if the log of s is more advanced than that of other, as in an election.
+func (s *source) compare(other *source) int {
+	return cmp.Or(cmp.Compare(s.term, other.term), cmp.Compare(s.index, other.index))
+}
+
 // newestOf returns the source with the most advanced log. All sources must be members of one cluster.
 func newestOf(sources []*source) (*source, error) {
 	newest := sources[0]
@@ -78,7 +84,7 @@ func newestOf(sources []*source) (*source, error) {
 			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; name only directories of one cluster",
 				newest.dir, newest.cluster, s.dir, s.cluster)
 		}
-		if cmp.Or(cmp.Compare(s.term, newest.term), cmp.Compare(s.index, newest.index)) > 0 {
+		if s.compare(newest) > 0 {
 			newest = s
 		}
 	}
@@ -105,6 +111,12 @@ func (s *source) write(ctx context.Context, d *data) error {
 	m, err := apply.Open(d.path, apply.Options{Backend: noSync})
 	if err != nil {
 		return err
+	}
+	for i, e := range slices.Backward(s.entries) {
+		if e.GetType() != raftpb.EntryNormal {
+			d.changed, d.former = e.GetIndex(), votersOf(m.MembersAfter(s.entries[:i]))
+			break
+		}
 	}
 	err = replay(ctx, m, s.entries)
 	d.members, d.origin, d.revision = m.Members.Members(), m.Members.Origin(), m.KV.Revision()
