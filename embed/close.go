@@ -54,8 +54,9 @@ func (n *Node) warnOfLocks(err error) {
 // The only voter of a cluster cannot leave, and a learner must be removed through a voter.
 //
 // After an error, the member keeps running, because the others may need its vote. Its calls of Lead and
-// WithLock may have ended for good. If ctx has ended during the removal, the removal may still take effect.
-// Call Leave again, or Close. Leave returns nil if the member was removed before.
+// WithLock may have ended, and then all later ones fail with client.ErrClosed until the member is restarted.
+// If ctx has ended during the removal, the removal may still take effect. Call Leave again, or Close and, to
+// keep the member, [Start]. Leave returns nil if the member was removed before.
 func (n *Node) Leave(ctx context.Context) error {
 	err := n.remove(ctx)
 	if err == nil {
