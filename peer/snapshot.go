@@ -25,6 +25,10 @@ import (
 // stallTimeout is how long the sending of a snapshot may make no progress.
 const stallTimeout = time.Minute
 
+// chunkDelay is the time after which a chunk is sent although it is not full. So the file of a slow source arrives
+// steadily, and does not count as stalled.
+const chunkDelay = 250 * time.Millisecond
+
 // snapshotPause delays the report of a failed snapshot, because Raft asks for another one at the
 // next heartbeat.
 const snapshotPause = 2 * time.Second
@@ -140,13 +144,14 @@ type chunkSender interface {
 	Send(*peerpb.SnapshotChunk) error
 }
 
-// chunkWriter sends a file in messages of chunkBytes.
+// chunkWriter sends a file in messages of at most chunkBytes.
 type chunkWriter struct {
 	s     chunkSender
 	stall *time.Timer // cancels the stream when the receiver makes no progress; nil if the receiver does that
 	buf   []byte
 	crc   uint32
-	sent  int64 // bytes of the file
+	sent  int64     // bytes of the file
+	begun time.Time // when buf got its first byte
 
 	compress   atomic.Bool // the receiver accepts compressed chunks
 	compressor compressor
@@ -190,10 +195,13 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 		if w.buf == nil {
 			w.buf = make([]byte, 0, chunkBytes)
 		}
+		if len(w.buf) == 0 {
+			w.begun = time.Now()
+		}
 		k := min(len(p), chunkBytes-len(w.buf))
 		w.buf = append(w.buf, p[:k]...)
 		p = p[k:]
-		if len(w.buf) == chunkBytes {
+		if len(w.buf) == chunkBytes || time.Since(w.begun) >= chunkDelay {
 			if err := w.flush(); err != nil {
 				return n - len(p), err
 			}

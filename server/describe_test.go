@@ -178,13 +178,15 @@ func TestDescribeStuckApplyLoop(t *testing.T) {
 	})
 }
 
-// The members get a higher --max-snapshot-rate.
+// A restart of the sender ends a transfer that is stuck.
 func TestDescribeStuckTransfer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, away := behind(t)
 		n := sampled(c).start(away)
-		c.finds(n, "transfer-stuck", true) // after the first megabyte, the next one waits for 16 s
+		c.arrives(n)
+		c.leader().snapshots.pace.limit.SetLimit(1) // the next piece waits for hours
+		c.finds(n, "transfer-stuck", true)
 		for i := range c.cfgs {
 			if i != away {
 				c.stop(i)

@@ -13,8 +13,13 @@ import (
 	"github.com/coordd/coordd/internal/pace"
 )
 
-// burst is the number of bytes that a pacer lets through at once.
-const burst = 1 << 20
+const (
+	// maxPiece is the largest number of bytes that a pacer lets through at once.
+	maxPiece = 1 << 20
+	// piecesPerSecond makes the pieces smaller under a low limit. A long wait for one would look like a stall, and
+	// would hide the end of the leadership.
+	piecesPerSecond = 8
+)
 
 // pacer sets the speed at which this member sends data files to the others. Each file yields to the WAL. The
 // operator's limit is for all files together.
@@ -29,7 +34,8 @@ func newPacer(disk *pace.Pacer, bytesPerSecond int64) pacer {
 	if bytesPerSecond <= 0 {
 		return pacer{disk: disk}
 	}
-	return pacer{disk: disk, limit: rate.NewLimiter(rate.Limit(bytesPerSecond), burst)}
+	piece := min(max(bytesPerSecond/piecesPerSecond, 1), maxPiece)
+	return pacer{disk: disk, limit: rate.NewLimiter(rate.Limit(bytesPerSecond), int(piece))}
 }
 
 // pacedFile is a data file that is sent at the rate of a pacer. Sending ends with an error if ctx ends,
@@ -60,8 +66,9 @@ func (w pacedWriter) Write(p []byte) (written int, err error) {
 		if err := w.job.Yield(w.file.ctx); err != nil {
 			return written, err
 		}
-		part := p[:min(len(p), burst)]
+		part := p[:min(len(p), maxPiece)]
 		if limit := w.file.pace.limit; limit != nil {
+			part = part[:min(len(part), limit.Burst())]
 			if err := limit.WaitN(w.file.ctx, len(part)); err != nil {
 				return written, err
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -36,7 +37,7 @@ func TestPacer(t *testing.T) {
 			}
 			return time.Since(begin), got.Len(), err
 		}
-		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != 10*time.Second {
+		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != 11*time.Second-time.Second/piecesPerSecond {
 			t.Errorf("sent %d bytes in %v: %v", n, took, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
@@ -70,10 +71,13 @@ func (d delaysWAL) Write(p []byte) (int, error) {
 }
 
 // behind starts a cluster whose last member is down and needs a snapshot, which the others send slowly.
-func behind(t *testing.T) (c *cluster, away int) {
+func behind(t *testing.T) (c *cluster, away int) { return behindAt(t, 64<<10) }
+
+// behindAt is behind with a limit in bytes per second.
+func behindAt(t *testing.T, limit int64) (c *cluster, away int) {
 	c = newCluster(t, 3)
 	for i := range c.cfgs {
-		c.cfgs[i].SnapshotCount, c.cfgs[i].CatchUpEntries, c.cfgs[i].SnapshotRate = 20, raftnode.NoCatchUp, 64<<10
+		c.cfgs[i].SnapshotCount, c.cfgs[i].CatchUpEntries, c.cfgs[i].SnapshotRate = 20, raftnode.NoCatchUp, limit
 	}
 	c.run()
 	leader := c.leader()
@@ -204,6 +208,43 @@ func TestSnapshotCutShort(t *testing.T) {
 					t.Error("the transfer that was cut short is not counted")
 				}
 			})
+		})
+	}
+}
+
+// Under a very low limit, a snapshot arrives steadily in one attempt, and doctor names the limit. The next leader
+// need not wait for the transfer of the last one.
+func TestLowSnapshotRate(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []int64{1, 100, 10_000} {
+		synctest.Test(t, func(t *testing.T) {
+			c, away := behindAt(t, limit)
+			n := sampled(c).start(away)
+			c.arrives(n)
+			file := n.snapshots.arriving.Load()
+			const seconds = 70 // more than a transfer may stall
+			<-time.After(seconds * time.Second)
+			if got := file.read.Load(); n.snapshots.arriving.Load() != file ||
+				got < (seconds-3)*limit || got > (seconds+3)*limit {
+				t.Fatalf("%d bytes have arrived at a rate of %d, and now: %v", got, limit, n.snapshots.arriving.Load())
+			}
+			f := c.finds(n, "snapshot-rate-low", true)
+			if !strings.Contains(f.Seen, fmt.Sprint("--max-snapshot-rate ", limit)) {
+				t.Error(f.Seen)
+			}
+			leader := c.leader()
+			next := c.nodes[slices.IndexFunc(c.nodes, func(o *Node) bool { return o != n && o != leader })]
+			next.snapshots.pace.limit.SetLimit(rate.Inf)
+			next.snapshots.pace.limit.SetBurst(maxPiece)
+			if err := leader.MoveLeader(within(t, testWait), next.ID()); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(3 * time.Second)
+			if n.snapshots.arriving.Load() == file {
+				t.Error("the last leader still sends")
+			}
+			c.ready(n)
+			wantSame(t, next, n)
 		})
 	}
 }

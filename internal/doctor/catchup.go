@@ -14,6 +14,15 @@ import (
 // slowestCheck is the lowest rate, in bytes per second, at which a member that works checks or opens a data file.
 const slowestCheck = 4 << 20
 
+// lowLimit is the --max-snapshot-rate below which it is probably a mistake, such as a number without its unit.
+const lowLimit = 1_000_000
+
+// raiseLimit is the way out of a --max-snapshot-rate that is too low. The leader hands over when it stops.
+const raiseLimit = "Remove --max-snapshot-rate, or raise it: it is in bytes per second, and takes sizes such as " +
+	"50MiB. Restart the other members with their data, one at a time and the leader last. The snapshot then " +
+	"begins again. If no member may be restarted, each restart stops the cluster until that member is back. " +
+	"If you cannot afford that, wait and reduce the writes."
+
 // CatchUp describes a member that lacks much of the leader's data. Its texts are sentences.
 type CatchUp struct {
 	Phase    string `json:"phase"` // waiting, checking, receiving, opening or entries
@@ -130,7 +139,11 @@ func (u *catchUp) speed() float64 {
 	if u.Phase != coorddpb.CatchUp_TRANSFER || millis(u.PhaseMs) < time.Second {
 		return 0
 	}
-	return float64(u.TransferredBytes) / millis(u.PhaseMs).Seconds()
+	speed := float64(u.TransferredBytes) / millis(u.PhaseMs).Seconds()
+	if u.RateLimit > 0 { // the first piece arrives before the phase begins
+		return min(speed, float64(u.RateLimit))
+	}
+	return speed
 }
 
 // perSecond returns the recent growth of a counter of m, or 0 if m has only just started.
@@ -167,7 +180,7 @@ type obstacle struct {
 
 // obstacle returns why the member does not catch up, or nil. A cause comes before its effects.
 func (u *catchUp) obstacle() *obstacle {
-	return cmp.Or(u.fails(), u.stuck(), u.tooSlow(), u.outdated(), u.repeats(), u.fallsBehind())
+	return cmp.Or(u.fails(), u.stuck(), u.throttled(), u.tooSlow(), u.outdated(), u.repeats(), u.fallsBehind())
 }
 
 // fails returns the obstacle of transfers that fail, unless the current one has got further.
@@ -202,10 +215,21 @@ func (u *catchUp) stuck() *obstacle {
 		return &obstacle{"transfer-stuck",
 			fmt.Sprintf("%s has received %s of a snapshot of %s, and nothing for %s.",
 				name, size(now.ReceivedBytes), size(now.IncomingBytes), Span(millis(earlier.AgeMs))),
-			fmt.Sprintf("Check the network from %s to %s, the disks of both, and --max-snapshot-rate of %[1]s.",
-				leader, name)}
+			fmt.Sprintf("Check the network from %s to %s, and the disks of both.", leader, name)}
 	}
 	return nil
+}
+
+// throttled returns the obstacle of a low limit under which the snapshot takes more than a minute, even without writes.
+func (u *catchUp) throttled() *obstacle {
+	sends := u.Phase == coorddpb.CatchUp_CHECKING || u.Phase == coorddpb.CatchUp_TRANSFER
+	if !sends || u.RateLimit <= 0 || u.RateLimit >= lowLimit || u.SnapshotBytes <= 60*u.RateLimit {
+		return nil
+	}
+	return &obstacle{"snapshot-rate-low",
+		fmt.Sprintf("%s has --max-snapshot-rate %d. So the snapshot of %s for %s arrives at no more than %s/s%s.",
+			u.c.leader.name, u.RateLimit, size(u.SnapshotBytes), u.m.name, size(u.RateLimit),
+			remaining(float64(u.SnapshotBytes-u.TransferredBytes), float64(u.RateLimit))), raiseLimit}
 }
 
 // tooSlow returns the obstacle of a transfer that is slower than the writes. The member then lacks more after the
@@ -220,9 +244,7 @@ func (u *catchUp) tooSlow() *obstacle {
 		size(int64(writes)))
 	if u.limited() {
 		return &obstacle{"snapshot-rate-low",
-			fmt.Sprintf("%s %s has --max-snapshot-rate %d.", seen, leader, u.RateLimit),
-			"Raise or remove --max-snapshot-rate. Restart only members that may be restarted, one at a time. " +
-				"If that is none, reduce the writes until " + name + " has caught up."}
+			fmt.Sprintf("%s %s has --max-snapshot-rate %d.", seen, leader, u.RateLimit), raiseLimit}
 	}
 	return &obstacle{"transfer-slow", seen,
 		fmt.Sprintf("Check the network from %s to %s, and the disks of both. "+

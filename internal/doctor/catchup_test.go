@@ -85,6 +85,18 @@ func TestCatchUp(t *testing.T) {
 		{"urgent snapshot-rate-low", "receives a snapshot (3 %)",
 			"5.0 MiB/s, but clients write 10 MiB/s. m1 has --max-snapshot-rate 5242880",
 			func(d lagging) { d.sends(5, 5, 1) }},
+		{"urgent snapshot-rate-low", "waits for a snapshot",
+			"rate 100. So the snapshot of 59 KiB for m2 arrives at no more than 100 B/s, and needs about 10 minutes",
+			func(d lagging) {
+				d.by(0, &coorddpb.CatchUp{Phase: coorddpb.CatchUp_CHECKING, SnapshotBytes: 60_000, RateLimit: 100})
+			}},
+		{"advice member-catching-up", "receives a snapshot (5 %)", "at 100 B/s, and needs about 57 s more",
+			func(d lagging) { // a low limit is enough for little data
+				d.by(0, &coorddpb.CatchUp{
+					Phase: coorddpb.CatchUp_TRANSFER, PhaseMs: 2000, SnapshotBytes: 6000, TransferredBytes: 300,
+					RateLimit: 100,
+				})
+			}},
 		{"urgent transfer-slow", "receives a snapshot (3 %)", "5.0 MiB/s, but clients write 10 MiB/s.",
 			func(d lagging) { d.sends(5, 64, 0) }},
 		{"urgent snapshots-repeat", "receives a snapshot (65 %)", "m2 has needed 3 snapshots in a row",
