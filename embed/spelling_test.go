@@ -12,7 +12,8 @@ func TestValuesAsTyped(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	file := "data-dir: ~/data\nquota-backend-bytes: 8GiB\nelection-timeout: 2s\nauth-token-ttl: 1m\n" +
-		"grpc-keepalive-interval: 1 day\nmax-txn-ops: 0200\n"
+		"grpc-keepalive-interval: 1 day\nmax-txn-ops: 0200\n" +
+		"max-snapshot-rate: 10MB\nmax-client-request-rate: 1MiB\n"
 	if err := os.WriteFile(filepath.Join(home, "c.yaml"), []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -24,6 +25,7 @@ func TestValuesAsTyped(t *testing.T) {
 		}
 		c := l.Config
 		if c.Dir != filepath.Join(home, "data") || c.QuotaBytes != 8<<30 || c.ElectionTimeout != 2*time.Second ||
+			c.MaxSnapshotRate != 10e6 || c.MaxClientRequestRate != 1<<20 ||
 			c.AuthTokenTTL != 60 || c.KeepAliveInterval != 24*time.Hour || c.MaxTxnOps != 128 { // octal, as in etcd
 			t.Errorf("%q: got %+v", args, c)
 		}

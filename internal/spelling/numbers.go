@@ -112,7 +112,8 @@ func Number(flag string) func(string) (int64, error) {
 	case "ttl":
 		return Seconds
 	}
-	if flag == "key-size" || flag == "value-size" {
+	switch flag {
+	case "key-size", "value-size", "max-snapshot-rate", "max-client-request-rate": // other rates count no bytes
 		return byteCount
 	}
 	return Int

@@ -34,6 +34,12 @@ func TestNumbers(t *testing.T) {
 		"8 gb": "8000000000", "1.5MiB": "1572864", "010kB": "10000", "8G": "!ambiguous", "1,5GB": "!size such as",
 		"1.5": "!whole", "0.3KiB": "!whole", "9999999TiB": "!below 8 EiB", "8iB": "!size such as", "8e+09": "!rounded",
 	})
+	for _, flag := range []string{"max-snapshot-rate", "max-client-request-rate"} {
+		check(t, spelling.Number(flag), map[string]string{
+			"10": "10", "10MB": "10000000", "1MiB": "1048576", "10M": "!ambiguous", "10Mbit": "!size such as",
+		})
+	}
+	check(t, spelling.Number("rate"), map[string]string{"10": "10", "10MB": "!whole"})
 	check(t, spelling.Number("ttl"), map[string]string{
 		"30": "30", "0": "0", "30s": "30", "1m": "60", "2 min": "120", "1d": "86400", "1500ms": "!of seconds", "1M": "!of seconds",
 	})
