@@ -37,7 +37,8 @@ func TestPacer(t *testing.T) {
 			}
 			return time.Since(begin), got.Len(), err
 		}
-		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != 11*time.Second-time.Second/piecesPerSecond {
+		const want = 11*time.Second - time.Second/piecesPerSecond // the first piece does not wait
+		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != want {
 			t.Errorf("sent %d bytes in %v: %v", n, took, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
