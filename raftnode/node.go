@@ -213,7 +213,12 @@ func (n *Node) ReadIndex(id uint64) error { return n.inbox.read(id) }
 // member. Until that is done, proposals wait, but no longer than an election timeout.
 // Config.OnLeader reports the new leader.
 func (n *Node) TransferLeader(to uint64) error {
-	return n.inbox.call(func() { n.rn.TransferLeader(to) })
+	return n.inbox.call(func() {
+		// If to leads by now, raft would send it the request in its own name, which it refuses with a warning.
+		if to == n.cfg.ID || to != n.rn.BasicStatus().Lead {
+			n.rn.TransferLeader(to)
+		}
+	})
 }
 
 // Campaign starts an election at once. Run does this itself if this member is the only voter.

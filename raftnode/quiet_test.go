@@ -108,3 +108,22 @@ func TestHeldBackEntriesFollow(t *testing.T) {
 		}
 	})
 }
+
+// A member that has passed the leadership on may repeat its request before it sees the result.
+func TestTransferToLeaderSendsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 2, 3)
+		defer c.close()
+		lead := c.leader()
+		time.Sleep(testSecond)
+		for _, m := range c.members {
+			must(t, m.node.TransferLeader(lead.id))
+		}
+		synctest.Wait()
+		c.set(func() {
+			if n := c.sent[raftpb.MsgTransferLeader]; n != 0 {
+				t.Errorf("%d requests were sent", n)
+			}
+		})
+	})
+}
