@@ -62,7 +62,7 @@ func TestParseCompare(t *testing.T) {
 		`mod("k") = "x"`:     "not a number",
 		`mod("k") = "1" "2"`: "unexpected text",
 		`size("k") = "1"`:    "unknown target",
-		`lease("k") = "zz"`:  "not a number",
+		`lease("k") = "zz"`:  "want a hexadecimal number",
 		`mod() = "1"`:        "missing",
 	} {
 		if _, err := parseCompare(in); err == nil || !strings.Contains(err.Error(), want) {
