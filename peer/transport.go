@@ -110,7 +110,8 @@ func (t *Transport) Serve(ln net.Listener) error {
 	}
 	defer t.wg.Done()
 	calls, streams := transport.Split(ln, transport.WithTimeout(requestTimeout), transport.WithReject(func(r transport.Rejection) {
-		if !errors.Is(r.Err, io.EOF) { // otherwise somebody has only checked the port
+		// Otherwise somebody has only checked the port, or has stopped. A connection in memory has the second error.
+		if !errors.Is(r.Err, io.EOF) && !errors.Is(r.Err, io.ErrClosedPipe) {
 			t.cfg.Logger.Warn("rejected connection on peer endpoint", zap.Stringer("remote-addr", r.RemoteAddr), zap.Error(r.Err))
 		}
 	}))
