@@ -113,7 +113,7 @@ func (l *memlog) ApplySnapshot(s *raftpb.Snapshot) error {
 	return l.MemoryStorage.ApplySnapshot(s)
 }
 
-// trim gives up the entries up to floor, and removes those up to cut from memory if they can be read from
+// trim raises the floor, and removes the entries up to cut from memory if they can be read from
 // disk. The segment that is being written is never read, because its writes bypass the page cache.
 func (l *memlog) trim(floor, cut uint64) {
 	if floor > l.floor.Index {

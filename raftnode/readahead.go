@@ -166,7 +166,7 @@ func (n *Node) read(index uint64) *chunk {
 	return c
 }
 
-// lose gives up the entries up to the end of a span that cannot be read. Members that need them get a snapshot.
+// lose raises the floor to the end of a span that cannot be read. Members that need its entries get a snapshot.
 func (n *Node) lose(span wal.Span, err error) {
 	if old := n.mem.floor.Index; span.Last > old { // otherwise the segment may have been deleted meanwhile
 		n.holds.lose(old, span.Last, err)

@@ -38,7 +38,7 @@ type catchUp struct {
 	m *member
 }
 
-// reported returns what by says about the catch-up of m, or nil.
+// reported returns the catch-up of m in the report of by, or nil.
 func reported(by, m *member) *coorddpb.CatchUp {
 	for _, u := range by.Report.GetCatchUps() {
 		if u.Member == m.id {

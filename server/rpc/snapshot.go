@@ -81,7 +81,7 @@ func (s *MaintenanceService) openSnapshot(ctx context.Context) (*backend.Snapsho
 	return s.snapshots.Snapshot(ctx)
 }
 
-// snapshotError gives the code DataLoss to an error about damaged data.
+// snapshotError returns err, with the code DataLoss if it is about damaged data.
 func snapshotError(err error) error {
 	if errors.Is(err, backend.ErrChanged) {
 		return status.Errorf(codes.DataLoss, "coordd: the data of this member are damaged: %v", err)

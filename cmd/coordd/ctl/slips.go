@@ -19,7 +19,7 @@ import (
 // hint writes a line for people.
 func (p *printer) hint(text string) {
 	if text != "" && p.format == "simple" {
-		fmt.Fprintln(p.errOut, text) //nolint:errcheck // only information
+		_, _ = fmt.Fprintln(p.errOut, text) // only information
 	}
 }
 
