@@ -65,12 +65,12 @@ func (m *Machine) SetClock(c Clock) error {
 	switch c {
 	case "":
 	case LongClock:
-		m.Members.SetLevel(member.FirstLevel)
+		m.LowerLevel(member.FirstLevel)
 	case ShortClock:
 		if rev := m.KV.Revision(); rev >= 1e14 {
 			return fmt.Errorf("the data have reached revision %d, and revisions cannot fall; omit --revision-clock short", rev)
 		}
-		m.Members.SetLevel(member.OriginLevel)
+		m.LowerLevel(member.OriginLevel)
 	default:
 		return fmt.Errorf("the revision clock %q is unknown; choose %s or %s", c, ShortClock, LongClock)
 	}

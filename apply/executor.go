@@ -21,6 +21,8 @@ type executor struct {
 	auth    *auth.Store
 	index   uint64 // of the current entry
 
+	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
+
 	outcomes *outcome.Table
 	outcome  []byte // memory for the outcome of the current entry
 
@@ -32,6 +34,14 @@ type executor struct {
 
 // Apply implements [Applier].
 func (x *executor) Apply(c *Call) Result {
+	res := x.run(c)
+	if x.implied != nil {
+		res.Leases, x.implied = append(res.Leases, x.implied...), nil
+	}
+	return res
+}
+
+func (x *executor) run(c *Call) Result {
 	r := c.Request
 	x.index = c.Index
 	switch {
@@ -128,5 +138,6 @@ func (x *executor) finish(t *mvcc.Txn) []mvcc.Event {
 		x.leases.Detach(lease.ID(e.PrevLease), e.Key)
 		x.leases.Attach(lease.ID(e.Lease), e.Key) // 0 for a tombstone: attaches nothing
 	}
+	x.endSpent(events)
 	return events
 }

@@ -25,10 +25,10 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 		return failed(err)
 	}
 	if !c.Wanted && !r.GetIgnoreValue() && !r.GetIgnoreLease() { // as on most members
-		t.Put(r.GetKey(), r.GetValue(), r.GetLease())
+		t.Put(r.GetKey(), r.GetValue(), x.leaseFor(r, r.GetLease()))
 		return Result{Events: x.finish(t), made: (*rpcpb.PutResponse)(nil)}
 	}
-	resp := putIn(t, r, c.Wanted)
+	resp := x.putIn(t, r, c.Wanted)
 	return Result{Events: x.finish(t), Response: resp, made: resp}
 }
 
@@ -49,7 +49,7 @@ func (x *executor) mayPut(t *mvcc.Txn, r *rpcpb.PutRequest) error {
 }
 
 // putIn carries out a put within t.
-func putIn(t *mvcc.Txn, r *rpcpb.PutRequest, wanted bool) *rpcpb.PutResponse {
+func (x *executor) putIn(t *mvcc.Txn, r *rpcpb.PutRequest, wanted bool) *rpcpb.PutResponse {
 	resp := new(rpcpb.PutResponse)
 	value, leaseID := r.GetValue(), r.GetLease()
 	if r.GetIgnoreValue() || r.GetIgnoreLease() || wanted && r.GetPrevKv() {
@@ -64,7 +64,7 @@ func putIn(t *mvcc.Txn, r *rpcpb.PutRequest, wanted bool) *rpcpb.PutResponse {
 			resp.PrevKv = prev
 		}
 	}
-	t.Put(r.GetKey(), value, leaseID)
+	t.Put(r.GetKey(), value, x.leaseFor(r, leaseID))
 	resp.Header = &rpcpb.ResponseHeader{Revision: t.Rev()}
 	return resp
 }

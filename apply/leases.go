@@ -1,13 +1,20 @@
 package apply
 
 import (
+	"strings"
+
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 )
 
 func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
-	change, err := x.leases.Grant(lease.ID(r.GetID()), r.GetTTL())
+	var d lease.Details
+	if x.members.Level() >= member.LeaseLevel {
+		d.Name = strings.Clone(r.GetName())
+	}
+	change, err := x.leases.GrantWith(lease.ID(r.GetID()), r.GetTTL(), d)
 	if err != nil {
 		return failed(err)
 	}
@@ -29,6 +36,9 @@ func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 		return failed(err)
 	}
 	t := x.kv.Begin()
+	if c.Request.GetHeader().GetLeaseTerm() != 0 && x.members.Level() >= member.LeaseLevel { // by the leader's clock
+		t.Expiring()
+	}
 	for _, key := range keys {
 		t.DeleteRange([]byte(key), nil)
 	}

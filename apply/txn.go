@@ -83,6 +83,7 @@ func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
 		read:   t,
 		wanted: c.Wanted,
 		write:  t,
+		x:      x,
 	}
 	resp := run.plan(p)
 	resp.Header = &rpcpb.ResponseHeader{Revision: t.Rev()}
@@ -115,6 +116,7 @@ type runner struct {
 	read   query.Source
 	wanted bool      // make the response
 	write  *mvcc.Txn // nil if the plan only reads
+	x      *executor // likewise
 	// err is the first error of a read for the response. Further reads are skipped after it, but
 	// the changes continue: all members must make the same changes.
 	err error
@@ -142,10 +144,10 @@ func (r *runner) plan(p *plan) *rpcpb.TxnResponse {
 func (r *runner) op(op *rpcpb.RequestOp) (*rpcpb.ResponseOp, error) {
 	switch put := op.GetRequestPut(); {
 	case put != nil && !r.wanted && !put.GetIgnoreValue() && !put.GetIgnoreLease(): // as on most members
-		r.write.Put(put.GetKey(), put.GetValue(), put.GetLease())
+		r.write.Put(put.GetKey(), put.GetValue(), r.x.leaseFor(put, put.GetLease()))
 		return nil, nil
 	case put != nil:
-		resp := putIn(r.write, put, r.wanted)
+		resp := r.x.putIn(r.write, put, r.wanted)
 		var err error
 		if r.wanted && resp.PrevKv != nil {
 			err = budget.FromContext(r.ctx).Take(resp.PrevKv.SizeVT())

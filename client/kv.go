@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"slices"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 )
@@ -34,9 +36,9 @@ func newRange(key string, opts []GetOption) *rpcpb.RangeRequest {
 
 // Put writes a key. The request runs at most once; see ErrUnknownOutcome.
 func (c *Client) Put(ctx context.Context, key, value string, opts ...PutOption) (*rpcpb.PutResponse, error) {
-	resp := new(rpcpb.PutResponse)
-	if err := c.invokeOnce(ctx, call{method: services.KV_Put_FullMethodName}, newPut(key, value, opts), resp); err != nil {
-		return nil, err
+	req, resp := newPut(key, value, opts), new(rpcpb.PutResponse)
+	if err := c.invokeOnce(ctx, call{method: services.KV_Put_FullMethodName}, req, resp); err != nil {
+		return nil, explainTTL(err, req.TtlSeconds != 0)
 	}
 	return resp, nil
 }
@@ -46,7 +48,25 @@ func newPut(key, value string, opts []PutOption) *rpcpb.PutRequest {
 	for _, o := range opts {
 		o.applyPut(req)
 	}
+	if req.TtlSeconds != 0 && req.Lease == 0 && !req.IgnoreLease {
+		req.Lease, req.IgnoreLease = 1, true // so a server that knows no TTL refuses the put
+	}
 	return req
+}
+
+// explainTTL returns the error for a write that has failed with err, and may have a put with a TTL.
+func explainTTL(err error, hasTTL bool) error {
+	if hasTTL && err == errs.ErrLeaseProvided {
+		return errs.ErrPutTTLUnsupported
+	}
+	return err
+}
+
+// hasTTL reports whether a transaction has a put with a TTL.
+func hasTTL(r *rpcpb.TxnRequest) bool {
+	return r != nil && slices.ContainsFunc(slices.Concat(r.Success, r.Failure), func(op *rpcpb.RequestOp) bool {
+		return op.GetRequestPut().GetTtlSeconds() != 0 || hasTTL(op.GetRequestTxn())
+	})
 }
 
 // Delete deletes one key, or several with WithPrefix, WithRange or WithFromKey. The response

@@ -26,6 +26,12 @@ func WithLeaseID(id LeaseID) GrantOption {
 	return func(r *rpcpb.LeaseGrantRequest) { r.ID = int64(id) }
 }
 
+// WithLeaseName tells people who uses the new lease. Lists of locks show it. It has at most 256 bytes
+// of UTF-8. etcd and clusters below format level 4 ignore it.
+func WithLeaseName(name string) GrantOption {
+	return func(r *rpcpb.LeaseGrantRequest) { r.Name = name }
+}
+
 // Grant creates a lease that lives for ttl seconds after its last renewal. The response contains
 // the granted time, which is never shorter. Without WithLeaseID the call is repeated until it
 // succeeds or ctx ends. After an error there is at most one lease, which then expires.
@@ -94,6 +100,11 @@ type TimeToLiveOption func(*rpcpb.LeaseTimeToLiveRequest)
 // WithAttachedKeys adds the keys of the lease to the response.
 func WithAttachedKeys() TimeToLiveOption {
 	return func(r *rpcpb.LeaseTimeToLiveRequest) { r.Keys = true }
+}
+
+// WithName adds the name of the lease to the response, see [WithLeaseName].
+func WithName() TimeToLiveOption {
+	return func(r *rpcpb.LeaseTimeToLiveRequest) { r.Name = true }
 }
 
 // TimeToLive returns the remaining and the granted time to live of a lease, in seconds. If the

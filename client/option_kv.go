@@ -1,6 +1,8 @@
 package client
 
 import (
+	"time"
+
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 )
@@ -153,6 +155,18 @@ func (f putOption) applyPut(r *rpcpb.PutRequest) { f(r) }
 // WithLease attaches the key to a lease. The key is deleted when the lease ends.
 func WithLease(id LeaseID) PutOption {
 	return putOption(func(r *rpcpb.PutRequest) { r.Lease = int64(id) })
+}
+
+// WithTTL deletes the key after d, which must be positive and is rounded up to seconds. The key gets
+// a lease of its own, so it cannot also have WithLease or WithIgnoreLease. A later put replaces the
+// TTL, or removes it if it has none. The error is errs.ErrPutTTLUnsupported for etcd, and for a
+// cluster below format level 4.
+func WithTTL(d time.Duration) PutOption {
+	return putOption(func(r *rpcpb.PutRequest) {
+		if r.TtlSeconds = -1; d > 0 {
+			r.TtlSeconds = int64((d-1)/time.Second) + 1
+		}
+	})
 }
 
 // WithIgnoreValue keeps the current value of the key. The given value must be empty, and the key

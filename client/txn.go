@@ -66,7 +66,7 @@ func (t *Txn) Commit() (*rpcpb.TxnResponse, error) {
 		invoke = t.c.invoke
 	}
 	if err := invoke(t.ctx, k, t.req, resp); err != nil {
-		return nil, err
+		return nil, explainTTL(err, hasTTL(t.req))
 	}
 	return resp, nil
 }

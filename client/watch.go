@@ -243,6 +243,7 @@ func (w *Watcher) request(id int64) *rpcpb.WatchRequest {
 		// could be compacted.
 		ProgressNotify: true,
 		Fragment:       true,
+		Expired:        true,
 		WatchId:        id,
 	}}}
 }

@@ -20,6 +20,9 @@
 // complement), and the value is a leasepb.Lease. The attached keys are not stored there. They are
 // recovered from the lease field of the live rows when the store is opened.
 //
+// A lease may have a name for people, and may be implicit: a put with a TTL has created it, and it
+// ends with its last key ([Details]).
+//
 // # Promises about time
 //
 // T is the granted TTL, and E is the extension that the server passes to [Expirer.Promote].

@@ -68,8 +68,9 @@ type shard struct {
 
 // entry is a lease with its keys. The shard's mutex guards it.
 type entry struct {
-	lease Lease
-	keys  keySet
+	lease   Lease
+	details Details
+	keys    keySet
 }
 
 // Open reads the table from the bucket "lease" of b. No keys are attached yet; the store calls
@@ -98,7 +99,7 @@ func (t *Table) load(key, value []byte) error {
 		return fmt.Errorf("bucket lease: the row of lease %x holds lease %x", uint64(id), uint64(pb.ID))
 	}
 	l := Lease{ID: id, TTL: max(pb.TTL, 1), Remaining: clampRemaining(pb.RemainingTTL, max(pb.TTL, 1))}
-	t.shard(id).leases[id] = &entry{lease: l}
+	t.shard(id).leases[id] = &entry{lease: l, details: Details{Name: pb.Name, Implicit: pb.Implicit}}
 	return nil
 }
 
@@ -126,15 +127,18 @@ func (t *Table) checkGrant(id ID, ttl int64) error {
 
 // Grant adds a lease. ttl is in seconds, and at least 1 is granted. The errors are those of
 // [Table.checkGrant].
-func (t *Table) Grant(id ID, ttl int64) (Change, error) {
+func (t *Table) Grant(id ID, ttl int64) (Change, error) { return t.GrantWith(id, ttl, Details{}) }
+
+// GrantWith is [Table.Grant] for a lease with details.
+func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
 	if err := t.checkGrant(id, ttl); err != nil {
 		return Change{}, err
 	}
 	l := Lease{ID: id, TTL: max(ttl, 1)}
-	t.save(l)
+	t.save(l, d)
 	s := t.shard(id)
 	s.mu.Lock()
-	s.leases[id] = &entry{lease: l}
+	s.leases[id] = &entry{lease: l, details: d}
 	s.mu.Unlock()
 	return Change{Op: Granted, Lease: l}, nil
 }
@@ -169,7 +173,7 @@ func (t *Table) Checkpoint(id ID, remaining int64) (c Change, ok bool) {
 	if e == nil {
 		return Change{}, false
 	}
-	t.save(c.Lease)
+	t.save(c.Lease, e.details)
 	return c, true
 }
 
@@ -282,11 +286,11 @@ func (t *Table) Len() int {
 	return n
 }
 
-func (t *Table) save(l Lease) {
-	pb := leasepb.Lease{ID: int64(l.ID), TTL: l.TTL, RemainingTTL: l.Remaining}
+func (t *Table) save(l Lease, d Details) {
+	pb := leasepb.Lease{ID: int64(l.ID), TTL: l.TTL, RemainingTTL: l.Remaining, Name: d.Name, Implicit: d.Implicit}
 	value, err := pb.MarshalVT()
 	if err != nil {
-		panic(fmt.Sprintf("lease: encoding lease %x: %v", uint64(l.ID), err)) // three integers cannot fail
+		panic(fmt.Sprintf("lease: encoding lease %x: %v", uint64(l.ID), err)) // cannot fail
 	}
 	t.b.Put(backend.BucketLease, rowKey(l.ID), value)
 }

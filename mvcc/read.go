@@ -223,7 +223,7 @@ func (s *Store) History(from, to int64, visit func(Event) bool) error {
 			return false
 		}
 		return visit(Event{
-			Rev: id.Revision, Tombstone: id.Tombstone, Key: h.key, Row: row,
+			Rev: id.Revision, Tombstone: id.Tombstone, Expired: h.expired, Key: h.key, Row: row,
 			Lease: h.lease, Create: h.create, Version: h.version,
 		})
 	})

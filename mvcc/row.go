@@ -16,10 +16,15 @@ import (
 
 var errRow = errors.New("not a valid row")
 
+// fieldExpired is a field that only tombstones have, and that kvpb.KeyValue does not declare. It is 1 if the lease of
+// the key has expired. Earlier releases and etcd skip it.
+const fieldExpired protowire.Number = 100
+
 // head is the content of a row without its value.
 type head struct {
 	key                         []byte // within the row
 	create, mod, version, lease int64
+	expired                     bool
 }
 
 // rowSize returns the length of a row.
@@ -77,8 +82,11 @@ func newRow(key string, h *head, value []byte) (row, keyIn []byte) {
 }
 
 // newTombstone returns the row of a deletion. keyIn is the key within it.
-func newTombstone(key string) (row, keyIn []byte) {
+func newTombstone(key string, expired bool) (row, keyIn []byte) {
 	row = appendKey(make([]byte, 0, fieldSize(len(key))), key)
+	if expired {
+		row = appendInt(row, fieldExpired, 1)
+	}
 	return row, keyOf(row, len(key))
 }
 
@@ -132,6 +140,8 @@ func (h *head) set(num protowire.Number, v int64) {
 		h.version = v
 	case fieldnum.KeyValueLease:
 		h.lease = v
+	case fieldExpired:
+		h.expired = v != 0
 	}
 }
 

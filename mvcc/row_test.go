@@ -44,9 +44,13 @@ func TestRowsAreMessages(t *testing.T) {
 		if kv.Value = nil; !proto.Equal(&stripped, kv) {
 			t.Fatalf("stripped %v, want %v", &stripped, kv)
 		}
-		tombstone, key := newTombstone(string(kv.Key))
+		tombstone, key := newTombstone(string(kv.Key), false)
 		if want, _ := proto.Marshal(&kvpb.KeyValue{Key: kv.Key}); !bytes.Equal(tombstone, want) || !bytes.Equal(key, kv.Key) {
 			t.Fatalf("tombstone %x, want %x", tombstone, want)
+		}
+		tombstone, key = newTombstone(string(kv.Key), true)
+		if got, err := readHead(tombstone); err != nil || !got.expired || !bytes.Equal(got.key, kv.Key) || !bytes.Equal(key, kv.Key) {
+			t.Fatalf("tombstone of an expired key: %+v %v", got, err)
 		}
 	})
 }

@@ -19,6 +19,7 @@ type Txn struct {
 	events []Event
 	view   backend.View
 	viewed bool // view must be released
+	expiry bool // see Expiring
 }
 
 // eventRoom is the number of events that memory is allocated for at a time.
@@ -75,6 +76,9 @@ func (e *Event) setPrev(before *index.Entry) {
 	}
 }
 
+// Expiring marks the further deletions of the transaction as those of an expired lease.
+func (t *Txn) Expiring() { t.expiry = true }
+
 // DeleteRange deletes the keys of an interval, in order, and returns their number. See
 // [Store.Range] for end.
 func (t *Txn) DeleteRange(key, end []byte) (n int) {
@@ -105,11 +109,11 @@ func (t *Txn) DeleteRange(key, end []byte) (n int) {
 // delete deletes the live key whose entry is before.
 func (t *Txn) delete(before *index.Entry) {
 	rev := t.nextRev()
-	row, keyIn := newTombstone(before.Key())
+	row, keyIn := newTombstone(before.Key(), t.expiry)
 	_, ok := t.s.tree.Delete(keyIn, rev)
 	verify.Assert(ok, "key %q, to be deleted, is gone", before.Key())
 	t.s.b.AppendRow(rev, true, row)
-	e := Event{Rev: rev, Tombstone: true, Key: keyIn, Row: row}
+	e := Event{Rev: rev, Tombstone: true, Expired: t.expiry, Key: keyIn, Row: row}
 	e.setPrev(before)
 	t.events = append(t.events, e)
 }

@@ -47,9 +47,11 @@ type RangeResult struct {
 type Event struct {
 	Rev       Revision
 	Tombstone bool
+	// Expired is set for a tombstone if the lease of the key has expired.
+	Expired bool
 	// Key is within Row.
 	Key []byte
-	// Row is the marshalled kvpb.KeyValue. That of a tombstone has only the key.
+	// Row is the marshalled kvpb.KeyValue. Of its fields, a tombstone has only the key.
 	Row []byte
 	// Lease is the key's lease after a put, 0 for none. PrevLease is its lease before the change;
 	// [Store.History] does not set it.

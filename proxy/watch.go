@@ -64,6 +64,7 @@ type watcher struct {
 	id                                     int64
 	topic                                  topic
 	noPut, noDelete, fragment, wantsNotice bool
+	expired                                bool // the client has asked for the mark of expired keys
 
 	next     int64  // all events before this revision have been sent
 	feed     *feed  // nil if it has none at the moment
@@ -211,7 +212,7 @@ func (s *stream) create(ctx context.Context, who caller, r *rpcpb.WatchCreateReq
 	case r.StartRevision < 0:
 		return s.refuse(header, errs.ErrCompacted.Error()), nil
 	}
-	w := &watcher{stream: s, topic: t, fragment: r.Fragment, wantsNotice: r.ProgressNotify, next: r.StartRevision}
+	w := &watcher{stream: s, topic: t, fragment: r.Fragment, expired: r.Expired, wantsNotice: r.ProgressNotify, next: r.StartRevision}
 	if w.next == 0 {
 		w.next = rev + 1
 	}
@@ -450,6 +451,9 @@ func (w *watcher) read() (events []*kvpb.Event, notice bool) {
 		w.at = w.at.next
 		for _, e := range w.at.events {
 			if e.Kv.ModRevision >= w.next && !(w.noPut && e.Type == kvpb.Event_PUT) && !(w.noDelete && e.Type == kvpb.Event_DELETE) {
+				if e.Expired && !w.expired {
+					e = &kvpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: e.PrevKv}
+				}
 				events = append(events, e)
 			}
 		}

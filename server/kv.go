@@ -31,7 +31,9 @@ type Keys struct {
 	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
-	room     uint64 // see Config.OutcomeBytes
+	room     uint64           // see Config.OutcomeBytes
+	minTTL   func() int64     // of a lease, in seconds
+	namesDue func() time.Time // see Leases.LeaseGrant
 
 	withdrawal *health.Withdrawal
 	ahead      *ahead.Detector // see Node.detectClientsAhead
@@ -76,6 +78,9 @@ func (k *Keys) LinearizableWait(ctx context.Context) error { return k.reads.wait
 // Put sets the value of a key.
 func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
 	req := &requestpb.InternalRaftRequest{Put: r}
+	if err := k.prepareTTLs(ctx, req); err != nil {
+		return nil, err
+	}
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}
@@ -123,6 +128,9 @@ func (k *Keys) TxnLater(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnRes
 
 func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*rpcpb.TxnResponse, error) {
 	req := &requestpb.InternalRaftRequest{Txn: r}
+	if err := k.prepareTTLs(ctx, req); err != nil {
+		return nil, err
+	}
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}

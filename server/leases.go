@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/health"
@@ -81,8 +83,22 @@ func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
 // goroutine may call its methods.
 type Leases struct {
 	*lessor.Lessor
+	keys       *Keys
 	rights     *rights
 	withdrawal *health.Withdrawal
+}
+
+// LeaseGrant is [lessor.Lessor.LeaseGrant]. A program may take a lock as soon as its new cluster has started. So a
+// lease with a name waits for the format level that stores it, but only shortly after the first such call.
+func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*rpcpb.LeaseGrantResponse, error) {
+	if r.GetName() != "" && l.keys.data.Members().Level() == member.FirstLevel {
+		if patience := time.Until(l.keys.namesDue()); patience > 0 {
+			if err := l.keys.awaitLevel(ctx, member.LeaseLevel, patience, nil); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return l.Lessor.LeaseGrant(ctx, r)
 }
 
 // LeaseRevoke is [lessor.Lessor.LeaseRevoke] for a caller that may write all keys of the lease. That is
@@ -119,13 +135,13 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 	})
 }
 
-// LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys of the lease, the caller must be
-// allowed to read them.
+// LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys or the name of the lease, the caller
+// must be allowed to read the keys.
 func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
-	if !r.GetKeys() {
+	if !r.GetKeys() && !r.GetName() {
 		return l.Lessor.LeaseTimeToLive(ctx, r)
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {

@@ -205,6 +205,8 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.Keys = &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
 		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
+		minTTL:   func() int64 { return n.leases.MinTTL() },
+		namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
@@ -371,7 +373,7 @@ func (n *Node) Hub() *watch.Hub { return n.hub }
 
 // Leases returns the leases for callers of this member.
 func (n *Node) Leases() *Leases {
-	return &Leases{Lessor: n.leases, rights: n.rights, withdrawal: n.withdrawal}
+	return &Leases{Lessor: n.leases, keys: n.Keys, rights: n.rights, withdrawal: n.withdrawal}
 }
 
 // ElectionTimeout returns the time without a message of the leader after which an election starts.

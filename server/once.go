@@ -27,26 +27,25 @@ func (k *Keys) identify(ctx context.Context, req *requestpb.InternalRaftRequest)
 	switch id, _ := outcome.FromContext(ctx); {
 	case id.Write != nil:
 		req.Header = &requestpb.RequestHeader{Write: id.Write, Room: k.room}
-		return k.awaitLevel(ctx, 0, errs.ErrOutcomeDropped)
+		return k.awaitLevel(ctx, member.FailoverLevel, 0, errs.ErrOutcomeDropped)
 	case id.Key != "":
 		request, err := req.MarshalVT()
 		if err != nil {
 			return err
 		}
 		req.Header = &requestpb.RequestHeader{Key: outcome.NewKey(id.Key, auth.FromContext(ctx).User, request), Room: k.room}
-		return k.awaitLevel(ctx, levelPatience, errs.ErrIdempotencyKeyUnsupported)
+		return k.awaitLevel(ctx, member.FailoverLevel, levelPatience, errs.ErrIdempotencyKeyUnsupported)
 	}
 	return nil
 }
 
-// levelPatience is how long a write with a key waits for the format level. A new cluster raises the
-// level right after its start.
+// levelPatience is how long a request waits for the format level that it needs. A new cluster raises
+// the level right after its start.
 const levelPatience = time.Second
 
-// awaitLevel returns refusal unless the cluster has the format level for ids, or gets it within
-// patience.
-func (k *Keys) awaitLevel(ctx context.Context, patience time.Duration, refusal error) error {
-	reached := func() bool { return k.data.Members().Level() >= member.FailoverLevel }
+// awaitLevel returns refusal unless the cluster has a format level, or gets it within patience.
+func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time.Duration, refusal error) error {
+	reached := func() bool { return k.data.Members().Level() >= level }
 	if reached() {
 		return nil
 	}

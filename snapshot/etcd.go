@@ -72,7 +72,7 @@ func prepareForEtcd(ctx context.Context, m *apply.Machine) error {
 	for _, one := range m.Members.Members() {
 		members = append(members, *one)
 	}
-	m.Members.SetLevel(member.FirstLevel)
+	m.LowerLevel(member.FirstLevel)
 	// This removes the cluster version, the outcomes of writes and the alarms of the members.
 	return m.Found(m.Position().Index, m.Position().Term, members, false)
 }

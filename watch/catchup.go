@@ -153,23 +153,16 @@ func (p *pass) deliver(events []*event, last int64) {
 			return
 		}
 		last = e.rev
-		var plain, withPrev *event
+		all := forms{plain: e}
 		p.index.match(e.key, func(w *watcher) {
-			got := e
-			switch {
-			case !w.wants(e):
+			if !w.wants(e) {
 				return
-			case w.prevKV:
-				if withPrev == nil {
-					if withPrev = e.withPrev(p.store, w.stream); withPrev == nil {
-						return
-					}
-					p.bytes += withPrev.size()
-				}
-				got = withPrev
-			case plain == nil:
-				plain = e
-				p.bytes += e.size()
+			}
+			got, first := all.of(p.store, w)
+			if got == nil {
+				return
+			} else if first {
+				p.bytes += got.size()
 			}
 			p.bytes += entrySize
 			p.staged = append(p.staged, entry{w: w, event: got})

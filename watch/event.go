@@ -22,6 +22,7 @@ type event struct {
 	key       []byte // part of wire, or a copy; nil in a result of withPrev
 	body      uint8  // offset of the kvpb.Event in wire
 	tombstone bool
+	expired   bool // wire does not say so, see forms
 	created   bool // the put created the key, so there is no previous pair
 }
 
@@ -53,6 +54,45 @@ func (e *event) appendWire(parts [][]byte) [][]byte {
 		return append(parts, e.rest[:]...)
 	}
 	return parts
+}
+
+// forms are the encodings of one event for watchers with different options. Each is made once, when it is needed.
+type forms struct {
+	plain *event
+	made  [4]*event
+}
+
+// of returns the event as w gets it, and whether no watcher has got that form before. It returns nil if it has ended
+// the stream of w, see withPrev.
+func (f *forms) of(store *mvcc.Store, w *watcher) (e *event, first bool) {
+	marked, i := w.expired && f.plain.expired, 0
+	if marked {
+		i |= 1
+	}
+	if w.prevKV {
+		i |= 2
+	}
+	if f.made[i] != nil {
+		return f.made[i], false
+	}
+	if e = f.plain; marked {
+		e = e.markExpired()
+	}
+	if w.prevKV {
+		e = e.withPrev(store, w.stream)
+	}
+	f.made[i] = e
+	return e, true
+}
+
+// markExpired returns a copy of e, which has no previous pair, with the field expired.
+func (e *event) markExpired() *event {
+	body := protowire.AppendTag(bytes.Clone(e.wire[e.body:]), fieldnum.EventExpired, protowire.VarintType)
+	body = protowire.AppendVarint(body, 1)
+	b := appendHead(make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, len(body))), fieldnum.WatchResponseEvents, len(body))
+	marked := *e
+	marked.body, marked.wire = uint8(len(b)), append(b, body...)
+	return &marked
 }
 
 // withPrev returns a copy of e with the previous pair. It returns e itself if there is none, or if it is compacted.
@@ -120,7 +160,7 @@ func encode(src *mvcc.Event) *event {
 	}
 	e := &event{
 		rev: src.Rev.Main, wire: b, key: keyOf(b[pair:], len(src.Key)), body: uint8(body),
-		tombstone: src.Tombstone, created: !src.Tombstone && src.Version == 1,
+		tombstone: src.Tombstone, expired: src.Expired, created: !src.Tombstone && src.Version == 1,
 	}
 	if e.key == nil {
 		e.key = bytes.Clone(src.Key)

@@ -157,30 +157,24 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 	defer h.mu.Unlock()
 	h.ring.add(batch)
 	h.rev = rev
-	var e, withPrev *event
+	var e forms
 	slowed := false
 	visit := func(w *watcher) {
 		switch {
-		case w.state != live || !w.wants(e):
-		case w.stream.isFull(e.rev):
-			h.lag(w, e.rev)
+		case w.state != live || !w.wants(e.plain):
+		case w.stream.isFull(e.plain.rev):
+			h.lag(w, e.plain.rev)
 			slowed = true
-		case w.prevKV:
-			if withPrev == nil {
-				if withPrev = e.withPrev(h.store, w.stream); withPrev == nil {
-					return
-				}
-			}
-			h.stage(w, withPrev)
-			queued++
 		default:
-			h.stage(w, e)
-			queued++
+			if got, _ := e.of(h.store, w); got != nil {
+				h.stage(w, got)
+				queued++
+			}
 		}
 	}
-	for _, e = range batch {
-		withPrev = nil
-		h.index.match(e.key, visit)
+	for _, plain := range batch {
+		e = forms{plain: plain}
+		h.index.match(plain.key, visit)
 	}
 	h.flush()
 	if slowed {

@@ -87,6 +87,7 @@ type CreateOptions struct {
 	Key, End []byte
 	Start    int64 // first revision; 0 = the next one
 	PrevKV   bool  // add previous pairs to events
+	Expired  bool  // mark the deletes of expired leases
 	NoPut    bool  // leave out puts
 	NoDelete bool  // leave out deletes
 	Progress bool  // send progress notices when there are no events

@@ -29,6 +29,7 @@ type watcher struct {
 	keys     interval.Range // the watched range
 	single   bool           // the watcher watches only the key keys.Begin
 	prevKV   bool
+	expired  bool
 	noPut    bool
 	noDelete bool
 	fragment bool
@@ -53,7 +54,7 @@ type watcher struct {
 func newWatcher(s *Stream, id int64, o CreateOptions) *watcher {
 	w := &watcher{
 		stream: s, caller: o.Caller, id: id,
-		prevKV: o.PrevKV, noPut: o.NoPut, noDelete: o.NoDelete, fragment: o.Fragment, progress: o.Progress,
+		prevKV: o.PrevKV, expired: o.Expired, noPut: o.NoPut, noDelete: o.NoDelete, fragment: o.Fragment, progress: o.Progress,
 	}
 	w.keys, w.single = o.keys()
 	if id != 0 {

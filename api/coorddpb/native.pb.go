@@ -512,7 +512,10 @@ type LockEntry struct {
 	// not respond in time.
 	RemainingTtlMs int64 `protobuf:"varint,5,opt,name=remaining_ttl_ms,json=remainingTtlMs,proto3" json:"remaining_ttl_ms,omitempty"`
 	// shared is true if the lock was requested with shared set.
-	Shared        bool `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
+	// name is the name of the lease, which says who has it. It is empty if the lease has none, or if
+	// the leader did not respond in time.
+	Name          string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +590,13 @@ func (x *LockEntry) GetShared() bool {
 		return x.Shared
 	}
 	return false
+}
+
+func (x *LockEntry) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // ListLocksResponse is the response to a ListLocksRequest.
@@ -801,14 +811,15 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\x10ListLocksRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\"\n" +
-	"\fserializable\x18\x03 \x01(\bR\fserializable\"\xc0\x01\n" +
+	"\fserializable\x18\x03 \x01(\bR\fserializable\"\xd4\x01\n" +
 	"\tLockEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12#\n" +
 	"\rfencing_token\x18\x03 \x01(\x03R\ffencingToken\x12$\n" +
 	"\x0egranted_ttl_ms\x18\x04 \x01(\x03R\fgrantedTtlMs\x12(\n" +
 	"\x10remaining_ttl_ms\x18\x05 \x01(\x03R\x0eremainingTtlMs\x12\x16\n" +
-	"\x06shared\x18\x06 \x01(\bR\x06shared\"\xc9\x01\n" +
+	"\x06shared\x18\x06 \x01(\bR\x06shared\x12\x12\n" +
+	"\x04name\x18\a \x01(\tR\x04name\"\xc9\x01\n" +
 	"\x11ListLocksResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x122\n" +
 	"\aholders\x18\x02 \x03(\v2\x18.coordd.native.LockEntryR\aholders\x122\n" +

@@ -113,6 +113,9 @@ var reference = []struct {
 	{errs.ErrIdempotencyKeyReused, "ErrIdempotencyKeyReused", errs.InvalidArgument, errs.InvalidArgument, "coordd: the idempotency key was used for another request: choose a new key for each write"},
 	{errs.ErrIdempotencyKeyUnsupported, "ErrIdempotencyKeyUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: idempotency keys need format level 3, which a cluster gets when all its members run and accept it: see the leader's log for those that do not"},
 	{errs.ErrTooManyIdempotencyKeys, "ErrTooManyIdempotencyKeys", errs.ResourceExhausted, errs.ResourceExhausted, "coordd: too many idempotency keys in the last minutes: try again in a minute, or send the write without a key"},
+	{errs.ErrLeaseNameInvalid, "ErrLeaseNameInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the name of the lease is invalid: use at most 256 bytes of UTF-8"},
+	{errs.ErrPutTTLInvalid, "ErrPutTTLInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the TTL of the put is invalid: it must be positive, and cannot be combined with a lease"},
+	{errs.ErrPutTTLUnsupported, "ErrPutTTLUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: a put with a TTL needs coordd with format level 4, which a cluster gets when all its members run and accept it: until then, grant a lease and attach the key to it"},
 }
 
 // TestReference checks the kind, wire code and text of all errors.

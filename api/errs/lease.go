@@ -8,4 +8,10 @@ var (
 	ErrLeaseExist = newError(FailedPrecondition, "etcdserver: lease already exists")
 	// ErrLeaseTTLTooLarge means that the requested TTL is larger than allowed.
 	ErrLeaseTTLTooLarge = newError(OutOfRange, "etcdserver: too large lease TTL")
+	// ErrLeaseNameInvalid means that the name of a new lease is too long, or is no text.
+	ErrLeaseNameInvalid = newError(InvalidArgument, "coordd: the name of the lease is invalid: use at most 256 bytes of UTF-8")
+	// ErrPutTTLInvalid means that a put has a TTL that is not positive, or both a TTL and a lease.
+	ErrPutTTLInvalid = newError(InvalidArgument, "coordd: the TTL of the put is invalid: it must be positive, and cannot be combined with a lease")
+	// ErrPutTTLUnsupported means that the cluster cannot carry out a put with a TTL. Nothing was written.
+	ErrPutTTLUnsupported = newError(FailedPrecondition, "coordd: a put with a TTL needs coordd with format level 4, which a cluster gets when all its members run and accept it: until then, grant a lease and attach the key to it")
 )

@@ -95,6 +95,9 @@ var table = []*Error{
 	ErrIdempotencyKeyReused,
 	ErrIdempotencyKeyUnsupported,
 	ErrTooManyIdempotencyKeys,
+	ErrLeaseNameInvalid,
+	ErrPutTTLInvalid,
+	ErrPutTTLUnsupported,
 }
 
 // byText contains all errors by their texts.

@@ -18,9 +18,10 @@ const (
 
 // Fields of Event.
 const (
-	EventType   protowire.Number = 1
-	EventKV     protowire.Number = 2
-	EventPrevKV protowire.Number = 3
+	EventType    protowire.Number = 1
+	EventKV      protowire.Number = 2
+	EventPrevKV  protowire.Number = 3
+	EventExpired protowire.Number = 100
 )
 
 // Fields of ResponseHeader.

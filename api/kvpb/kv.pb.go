@@ -175,7 +175,10 @@ type Event struct {
 	Kv *KeyValue `protobuf:"bytes,2,opt,name=kv,proto3" json:"kv,omitempty"`
 	// prev_kv is the key-value pair before the change, if the watch asks for it and it is not
 	// compacted.
-	PrevKv        *KeyValue `protobuf:"bytes,3,opt,name=prev_kv,json=prevKv,proto3" json:"prev_kv,omitempty"`
+	PrevKv *KeyValue `protobuf:"bytes,3,opt,name=prev_kv,json=prevKv,proto3" json:"prev_kv,omitempty"`
+	// expired means that the key was deleted because its time to live was over, and not by a deletion
+	// or a revoke. It is set only if the watch asks for it, and only from format level 4 on.
+	Expired       bool `protobuf:"varint,100,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -231,6 +234,13 @@ func (x *Event) GetPrevKv() *KeyValue {
 	return nil
 }
 
+func (x *Event) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 var File_coordd_kv_kv_proto protoreflect.FileDescriptor
 
 const file_coordd_kv_kv_proto_rawDesc = "" +
@@ -242,11 +252,12 @@ const file_coordd_kv_kv_proto_rawDesc = "" +
 	"\fmod_revision\x18\x03 \x01(\x03R\vmodRevision\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x14\n" +
 	"\x05value\x18\x05 \x01(\fR\x05value\x12\x14\n" +
-	"\x05lease\x18\x06 \x01(\x03R\x05lease\"\xac\x01\n" +
+	"\x05lease\x18\x06 \x01(\x03R\x05lease\"\xc6\x01\n" +
 	"\x05Event\x12.\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x1a.coordd.kv.Event.EventTypeR\x04type\x12#\n" +
 	"\x02kv\x18\x02 \x01(\v2\x13.coordd.kv.KeyValueR\x02kv\x12,\n" +
-	"\aprev_kv\x18\x03 \x01(\v2\x13.coordd.kv.KeyValueR\x06prevKv\" \n" +
+	"\aprev_kv\x18\x03 \x01(\v2\x13.coordd.kv.KeyValueR\x06prevKv\x12\x18\n" +
+	"\aexpired\x18d \x01(\bR\aexpired\" \n" +
 	"\tEventType\x12\a\n" +
 	"\x03PUT\x10\x00\x12\n" +
 	"\n" +

@@ -32,7 +32,11 @@ type Lease struct {
 	// TTL is the granted TTL.
 	TTL int64 `protobuf:"varint,2,opt,name=TTL,proto3" json:"TTL,omitempty"`
 	// RemainingTTL is the remaining TTL at the last checkpoint. 0 stands for the granted TTL.
-	RemainingTTL  int64 `protobuf:"varint,3,opt,name=RemainingTTL,proto3" json:"RemainingTTL,omitempty"`
+	RemainingTTL int64 `protobuf:"varint,3,opt,name=RemainingTTL,proto3" json:"RemainingTTL,omitempty"`
+	// name says who uses the lease. This field and the next need format level 4.
+	Name string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
+	// implicit is set if a put with a TTL has created the lease. It ends with its last key.
+	Implicit      bool `protobuf:"varint,101,opt,name=implicit,proto3" json:"implicit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -86,6 +90,20 @@ func (x *Lease) GetRemainingTTL() int64 {
 		return x.RemainingTTL
 	}
 	return 0
+}
+
+func (x *Lease) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Lease) GetImplicit() bool {
+	if x != nil {
+		return x.Implicit
+	}
+	return false
 }
 
 // LeaseInternalRequest asks the leader for the remaining TTL of a lease.
@@ -182,11 +200,13 @@ var File_coordd_lease_lease_proto protoreflect.FileDescriptor
 
 const file_coordd_lease_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x18coordd/lease/lease.proto\x12\fcoordd.lease\x1a\x16coordd/rpc/lease.proto\"M\n" +
+	"\x18coordd/lease/lease.proto\x12\fcoordd.lease\x1a\x16coordd/rpc/lease.proto\"}\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x10\n" +
 	"\x03TTL\x18\x02 \x01(\x03R\x03TTL\x12\"\n" +
-	"\fRemainingTTL\x18\x03 \x01(\x03R\fRemainingTTL\"r\n" +
+	"\fRemainingTTL\x18\x03 \x01(\x03R\fRemainingTTL\x12\x12\n" +
+	"\x04name\x18d \x01(\tR\x04name\x12\x1a\n" +
+	"\bimplicit\x18e \x01(\bR\bimplicit\"r\n" +
 	"\x14LeaseInternalRequest\x12Z\n" +
 	"\x16LeaseTimeToLiveRequest\x18\x01 \x01(\v2\".coordd.rpc.LeaseTimeToLiveRequestR\x16LeaseTimeToLiveRequest\"v\n" +
 	"\x15LeaseInternalResponse\x12]\n" +

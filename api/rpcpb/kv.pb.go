@@ -547,7 +547,14 @@ type PutRequest struct {
 	// ignore_value keeps the current value. The key must exist, and value must be empty.
 	IgnoreValue bool `protobuf:"varint,5,opt,name=ignore_value,json=ignoreValue,proto3" json:"ignore_value,omitempty"`
 	// ignore_lease keeps the current lease. The key must exist, and lease must be 0.
-	IgnoreLease   bool `protobuf:"varint,6,opt,name=ignore_lease,json=ignoreLease,proto3" json:"ignore_lease,omitempty"`
+	IgnoreLease bool `protobuf:"varint,6,opt,name=ignore_lease,json=ignoreLease,proto3" json:"ignore_lease,omitempty"`
+	// ttl_seconds, if not 0, is the time after which the key is deleted. The key gets a new lease,
+	// which ends early if it has no key any more. This is an addition of coordd, and needs format
+	// level 4.
+	//
+	// lease and ignore_lease must not be set, or both must be. Then they have no effect here, but a
+	// server that does not know this field refuses the request, instead of keeping the key for ever.
+	TtlSeconds    int64 `protobuf:"varint,100,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -622,6 +629,13 @@ func (x *PutRequest) GetIgnoreLease() bool {
 		return x.IgnoreLease
 	}
 	return false
+}
+
+func (x *PutRequest) GetTtlSeconds() int64 {
+	if x != nil {
+		return x.TtlSeconds
+	}
+	return 0
 }
 
 // PutResponse is the response to a PutRequest.
@@ -1480,7 +1494,7 @@ const file_coordd_rpc_kv_proto_rawDesc = "" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x03R\x05count\"W\n" +
 	"\x13RangeStreamResponse\x12@\n" +
-	"\x0erange_response\x18\x01 \x01(\v2\x19.coordd.rpc.RangeResponseR\rrangeResponse\"\xa9\x01\n" +
+	"\x0erange_response\x18\x01 \x01(\v2\x19.coordd.rpc.RangeResponseR\rrangeResponse\"\xca\x01\n" +
 	"\n" +
 	"PutRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -1488,7 +1502,9 @@ const file_coordd_rpc_kv_proto_rawDesc = "" +
 	"\x05lease\x18\x03 \x01(\x03R\x05lease\x12\x17\n" +
 	"\aprev_kv\x18\x04 \x01(\bR\x06prevKv\x12!\n" +
 	"\fignore_value\x18\x05 \x01(\bR\vignoreValue\x12!\n" +
-	"\fignore_lease\x18\x06 \x01(\bR\vignoreLease\"o\n" +
+	"\fignore_lease\x18\x06 \x01(\bR\vignoreLease\x12\x1f\n" +
+	"\vttl_seconds\x18d \x01(\x03R\n" +
+	"ttlSeconds\"o\n" +
 	"\vPutResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12,\n" +
 	"\aprev_kv\x18\x02 \x01(\v2\x13.coordd.kv.KeyValueR\x06prevKv\"\\\n" +

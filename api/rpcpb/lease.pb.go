@@ -29,7 +29,10 @@ type LeaseGrantRequest struct {
 	// TTL is the requested time to live.
 	TTL int64 `protobuf:"varint,1,opt,name=TTL,proto3" json:"TTL,omitempty"`
 	// ID is the requested id. If it is 0, the server chooses one.
-	ID            int64 `protobuf:"varint,2,opt,name=ID,proto3" json:"ID,omitempty"`
+	ID int64 `protobuf:"varint,2,opt,name=ID,proto3" json:"ID,omitempty"`
+	// name tells people who uses the lease and holds its locks, such as a host and a process. It has
+	// at most 256 bytes. This is an addition of coordd. Below format level 4, it is ignored.
+	Name          string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +79,13 @@ func (x *LeaseGrantRequest) GetID() int64 {
 		return x.ID
 	}
 	return 0
+}
+
+func (x *LeaseGrantRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // LeaseGrantResponse is the response to a LeaseGrantRequest.
@@ -506,7 +516,9 @@ type LeaseTimeToLiveRequest struct {
 	// ID is the id of the lease.
 	ID int64 `protobuf:"varint,1,opt,name=ID,proto3" json:"ID,omitempty"`
 	// keys asks for the keys that are attached to the lease.
-	Keys          bool `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	Keys bool `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	// name asks for the name of the lease. This is an addition of coordd.
+	Name          bool `protobuf:"varint,100,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -555,6 +567,13 @@ func (x *LeaseTimeToLiveRequest) GetKeys() bool {
 	return false
 }
 
+func (x *LeaseTimeToLiveRequest) GetName() bool {
+	if x != nil {
+		return x.Name
+	}
+	return false
+}
+
 // LeaseTimeToLiveResponse is the response to a LeaseTimeToLiveRequest.
 type LeaseTimeToLiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -567,7 +586,9 @@ type LeaseTimeToLiveResponse struct {
 	// grantedTTL is the granted TTL.
 	GrantedTTL int64 `protobuf:"varint,4,opt,name=grantedTTL,proto3" json:"grantedTTL,omitempty"`
 	// keys are the attached keys, if the request asks for them.
-	Keys          [][]byte `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
+	Keys [][]byte `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
+	// name is the name of the lease, if it has one and the request asks for it.
+	Name          string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -635,6 +656,13 @@ func (x *LeaseTimeToLiveResponse) GetKeys() [][]byte {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *LeaseTimeToLiveResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // LeaseLeasesRequest asks for all leases.
@@ -779,10 +807,11 @@ var File_coordd_rpc_lease_proto protoreflect.FileDescriptor
 const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"\n" +
 	"\x16coordd/rpc/lease.proto\x12\n" +
-	"coordd.rpc\x1a\x17coordd/rpc/header.proto\"5\n" +
+	"coordd.rpc\x1a\x17coordd/rpc/header.proto\"I\n" +
 	"\x11LeaseGrantRequest\x12\x10\n" +
 	"\x03TTL\x18\x01 \x01(\x03R\x03TTL\x12\x0e\n" +
-	"\x02ID\x18\x02 \x01(\x03R\x02ID\"\x80\x01\n" +
+	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x12\n" +
+	"\x04name\x18d \x01(\tR\x04name\"\x80\x01\n" +
 	"\x12LeaseGrantResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
@@ -804,10 +833,11 @@ const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"\x16LeaseKeepAliveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
-	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"<\n" +
+	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"P\n" +
 	"\x16LeaseTimeToLiveRequest\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x12\n" +
-	"\x04keys\x18\x02 \x01(\bR\x04keys\"\xa3\x01\n" +
+	"\x04keys\x18\x02 \x01(\bR\x04keys\x12\x12\n" +
+	"\x04name\x18d \x01(\bR\x04name\"\xb7\x01\n" +
 	"\x17LeaseTimeToLiveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
@@ -815,7 +845,8 @@ const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"\n" +
 	"grantedTTL\x18\x04 \x01(\x03R\n" +
 	"grantedTTL\x12\x12\n" +
-	"\x04keys\x18\x05 \x03(\fR\x04keys\"\x14\n" +
+	"\x04keys\x18\x05 \x03(\fR\x04keys\x12\x12\n" +
+	"\x04name\x18d \x01(\tR\x04name\"\x14\n" +
 	"\x12LeaseLeasesRequest\"\x1d\n" +
 	"\vLeaseStatus\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\"z\n" +

@@ -194,7 +194,9 @@ type WatchCreateRequest struct {
 	WatchId int64 `protobuf:"varint,7,opt,name=watch_id,json=watchId,proto3" json:"watch_id,omitempty"`
 	// fragment allows the server to split a large response into parts. All parts except the last one
 	// have fragment set.
-	Fragment      bool `protobuf:"varint,8,opt,name=fragment,proto3" json:"fragment,omitempty"`
+	Fragment bool `protobuf:"varint,8,opt,name=fragment,proto3" json:"fragment,omitempty"`
+	// expired asks for the field expired of events. This is an addition of coordd.
+	Expired       bool `protobuf:"varint,100,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +283,13 @@ func (x *WatchCreateRequest) GetWatchId() int64 {
 func (x *WatchCreateRequest) GetFragment() bool {
 	if x != nil {
 		return x.Fragment
+	}
+	return false
+}
+
+func (x *WatchCreateRequest) GetExpired() bool {
+	if x != nil {
+		return x.Expired
 	}
 	return false
 }
@@ -488,7 +497,7 @@ const file_coordd_rpc_watch_proto_rawDesc = "" +
 	"\x0ecreate_request\x18\x01 \x01(\v2\x1e.coordd.rpc.WatchCreateRequestH\x00R\rcreateRequest\x12G\n" +
 	"\x0ecancel_request\x18\x02 \x01(\v2\x1e.coordd.rpc.WatchCancelRequestH\x00R\rcancelRequest\x12M\n" +
 	"\x10progress_request\x18\x03 \x01(\v2 .coordd.rpc.WatchProgressRequestH\x00R\x0fprogressRequestB\x0f\n" +
-	"\rrequest_union\"\xcf\x02\n" +
+	"\rrequest_union\"\xe9\x02\n" +
 	"\x12WatchCreateRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x02 \x01(\fR\brangeEnd\x12%\n" +
@@ -497,7 +506,8 @@ const file_coordd_rpc_watch_proto_rawDesc = "" +
 	"\afilters\x18\x05 \x03(\x0e2).coordd.rpc.WatchCreateRequest.FilterTypeR\afilters\x12\x17\n" +
 	"\aprev_kv\x18\x06 \x01(\bR\x06prevKv\x12\x19\n" +
 	"\bwatch_id\x18\a \x01(\x03R\awatchId\x12\x1a\n" +
-	"\bfragment\x18\b \x01(\bR\bfragment\"%\n" +
+	"\bfragment\x18\b \x01(\bR\bfragment\x12\x18\n" +
+	"\aexpired\x18d \x01(\bR\aexpired\"%\n" +
 	"\n" +
 	"FilterType\x12\t\n" +
 	"\x05NOPUT\x10\x00\x12\f\n" +

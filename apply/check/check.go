@@ -29,7 +29,7 @@ func Put(r *rpcpb.PutRequest) error {
 		return errs.ErrEmptyKey
 	case r.GetIgnoreValue() && len(r.GetValue()) != 0:
 		return errs.ErrValueProvided
-	case r.GetIgnoreLease() && r.GetLease() != 0:
+	case r.GetIgnoreLease() && r.GetLease() != 0 && r.GetTtlSeconds() == 0: // see rpcpb.PutRequest.TtlSeconds
 		return errs.ErrLeaseProvided
 	}
 	return nil

@@ -11,7 +11,11 @@ const (
 
 // PutCost returns the cost of a put against the quota, in bytes.
 func PutCost(r *rpcpb.PutRequest) int64 {
-	return putOverhead + int64(len(r.GetKey())) + int64(len(r.GetValue()))
+	cost := putOverhead + int64(len(r.GetKey())) + int64(len(r.GetValue()))
+	if r.GetTtlSeconds() != 0 {
+		cost += LeaseGrantCost
+	}
+	return cost
 }
 
 // TxnCost returns the cost of a transaction against the quota, in bytes. That is the cost of the

@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
@@ -28,6 +32,7 @@ type SessionOption func(*sessionConfig)
 type sessionConfig struct {
 	ttl   time.Duration
 	lease client.LeaseID
+	name  string
 	life  context.Context
 }
 
@@ -42,6 +47,22 @@ func WithTTL(d time.Duration) SessionOption { return func(c *sessionConfig) { c.
 // restart. The locks of a lease belong to every session that uses it, so two sessions with one
 // lease do not exclude each other. Close revokes the lease.
 func WithLease(id client.LeaseID) SessionOption { return func(c *sessionConfig) { c.lease = id } }
+
+// WithName sets the name under which people see the session in lists of locks. It has at most 256
+// bytes. The default is the host, the program and the id of the process, as in "web-1 billing[4711]".
+// A session with [WithLease] has the name of that lease.
+func WithName(name string) SessionOption { return func(c *sessionConfig) { c.name = name } }
+
+// processName returns the default name of a session.
+var processName = sync.OnceValue(func() string {
+	host, _ := os.Hostname() // the rest is still of use
+	program := "?"
+	if len(os.Args) > 0 {
+		program = filepath.Base(os.Args[0])
+	}
+	short := func(s string) string { return strings.ToValidUTF8(s[:min(len(s), 100)], "") }
+	return strings.TrimSpace(fmt.Sprintf("%s %s[%d]", short(host), short(program), os.Getpid()))
+})
 
 // WithContext ends the session when ctx ends, as Orphan does, so its locks are free after the time
 // to live. Use it so that a session that is never closed does not live for ever.
@@ -68,7 +89,7 @@ type Session struct {
 // NewSession starts a session. The context only bounds the call. NewSession returns the errors of
 // [client.Client.Grant], or errs.ErrLeaseNotFound if the lease of [WithLease] does not exist.
 func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*Session, error) {
-	cfg := sessionConfig{ttl: DefaultTTL, life: context.Background()}
+	cfg := sessionConfig{ttl: DefaultTTL, name: processName(), life: context.Background()}
 	for _, o := range opts {
 		o(&cfg)
 	}
@@ -77,7 +98,7 @@ func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*
 		slots: slots{byKey: map[string]*slot{}},
 	}
 	start := time.Now() // before the grant, so that the lease does not end earlier than the session expects
-	remaining, err := s.openLease(ctx, cfg.ttl)
+	remaining, err := s.openLease(ctx, cfg.ttl, cfg.name)
 	if err != nil {
 		return nil, err
 	}
@@ -89,9 +110,9 @@ func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*
 
 // openLease grants the lease or looks up the existing one. It sets id and ttl, and returns the
 // remaining time to live.
-func (s *Session) openLease(ctx context.Context, ttl time.Duration) (time.Duration, error) {
+func (s *Session) openLease(ctx context.Context, ttl time.Duration, name string) (time.Duration, error) {
 	if !s.adopted {
-		r, err := s.c.Grant(ctx, int64((max(ttl, 1)+time.Second-1)/time.Second))
+		r, err := s.c.Grant(ctx, int64((max(ttl, 1)+time.Second-1)/time.Second), client.WithLeaseName(name))
 		if err != nil {
 			return 0, err
 		}

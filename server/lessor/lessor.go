@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
@@ -100,9 +101,9 @@ func (l *Lessor) Run(ctx context.Context) error {
 	return l.running.Wait()
 }
 
-// minTTL returns the shortest TTL of a lease, in seconds: shorter leases would end with every
+// MinTTL returns the shortest TTL of a lease, in seconds: shorter leases would end with every
 // election.
-func (l *Lessor) minTTL() int64 {
+func (l *Lessor) MinTTL() int64 {
 	d := 3 * l.o.ElectionTimeout / 2
 	return int64((d + time.Second - 1) / time.Second)
 }
@@ -114,10 +115,13 @@ func (l *Lessor) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 	if r.TTL > lease.MaxTTL {
 		return nil, errs.ErrLeaseTTLTooLarge
 	}
-	if err := l.o.Member.Admit(ctx, check.LeaseGrantCost, r); err != nil {
+	if len(r.Name) > lease.MaxName || !utf8.ValidString(r.Name) {
+		return nil, errs.ErrLeaseNameInvalid
+	}
+	if err := l.o.Member.Admit(ctx, check.LeaseGrantCost+int64(len(r.Name)), r); err != nil {
 		return nil, err
 	}
-	req := &rpcpb.LeaseGrantRequest{ID: r.ID, TTL: max(r.TTL, l.minTTL())}
+	req := &rpcpb.LeaseGrantRequest{ID: r.ID, TTL: max(r.TTL, l.MinTTL()), Name: r.Name}
 	for {
 		if r.ID == 0 {
 			req.ID = rand.Int64N(math.MaxInt64) + 1
@@ -183,6 +187,9 @@ func (l *Lessor) AnswerTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveR
 	}
 	resp := &rpcpb.LeaseTimeToLiveResponse{ID: r.ID, GrantedTTL: granted.TTL}
 	resp.TTL = max(0, int64(left/time.Second)) // an expired lease has nothing left until it is revoked
+	if r.Name {
+		resp.Name = table.Details(id).Name
+	}
 	if r.Keys {
 		for _, k := range table.Keys(id) {
 			resp.Keys = append(resp.Keys, []byte(k))

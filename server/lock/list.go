@@ -8,6 +8,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
 )
 
 // maxTTLQueries bounds the concurrent questions about leases for one List.
@@ -45,7 +47,7 @@ func (s *Service) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coor
 	return resp, ctx.Err()
 }
 
-// fillTTLs sets the remaining TTL of each lease: 0 if the lease has ended, and -1 if the leader did
+// fillTTLs sets the name and the remaining TTL of each lease: 0 if the lease has ended, and -1 if the leader did
 // not answer in time.
 func (s *Service) fillTTLs(ctx context.Context, lists ...[]*coorddpb.LockEntry) {
 	ctx, cancel := context.WithTimeout(ctx, ttlQueryTimeout)
@@ -58,9 +60,10 @@ func (s *Service) fillTTLs(ctx context.Context, lists ...[]*coorddpb.LockEntry) 
 				continue
 			}
 			g.Go(func() error {
-				remaining, granted, err := s.timeToLive(ctx, e.Lease)
+				// Whoever may read the queue may see who is in it, even without the permission for the lease's other keys.
+				remaining, granted, name, err := s.askLease(auth.AsMember(ctx), &rpcpb.LeaseTimeToLiveRequest{ID: e.Lease, Name: true})
 				if err == nil || errors.Is(err, errs.ErrLeaseNotFound) {
-					e.RemainingTtlMs, e.GrantedTtlMs = remaining.Milliseconds(), granted.Milliseconds()
+					e.RemainingTtlMs, e.GrantedTtlMs, e.Name = remaining.Milliseconds(), granted.Milliseconds(), name
 				}
 				return nil
 			})

@@ -120,4 +120,6 @@ type Connection struct {
 	// Until then, the session is not renewed. So the lock of a frozen client is free after its TTL.
 	// Nil means that the client cannot freeze alone, because it is in the same process.
 	Ping func() <-chan struct{}
+	// Name tells people who the caller is, such as by its address. It is the name of the session.
+	Name string
 }

@@ -51,7 +51,7 @@ func (s *Service) createSession(ctx context.Context, ttl int64, conn Connection)
 		return nil, context.Cause(conn.Alive)
 	}
 	start := s.now()
-	resp, err := s.leases.LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{TTL: ttl})
+	resp, err := s.leases.LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{TTL: ttl, Name: conn.Name})
 	if err != nil {
 		return nil, err
 	}

@@ -98,14 +98,20 @@ func (s *Service) prefetchTTL(ctx context.Context, k *ownerKey) error {
 // the remaining TTL down to seconds, and timeToLive subtracts the duration of the request. It
 // returns errs.ErrLeaseNotFound if the lease has ended.
 func (s *Service) timeToLive(ctx context.Context, id int64) (remaining, granted time.Duration, err error) {
+	remaining, granted, _, err = s.askLease(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: id})
+	return remaining, granted, err
+}
+
+// askLease is timeToLive for a request that may ask for the name.
+func (s *Service) askLease(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (remaining, granted time.Duration, name string, err error) {
 	start := s.now()
-	resp, err := s.leases.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: id})
+	resp, err := s.leases.LeaseTimeToLive(ctx, r)
 	if err != nil {
-		return 0, 0, err
+		return 0, 0, "", err
 	}
 	if resp.GetTTL() < 0 {
-		return 0, 0, errs.ErrLeaseNotFound
+		return 0, 0, "", errs.ErrLeaseNotFound
 	}
 	remaining = time.Duration(resp.GetTTL())*time.Second - s.now().Sub(start)
-	return max(remaining, 0), time.Duration(resp.GetGrantedTTL()) * time.Second, nil
+	return max(remaining, 0), time.Duration(resp.GetGrantedTTL()) * time.Second, resp.GetName(), nil
 }

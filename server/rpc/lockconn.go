@@ -157,7 +157,7 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 		if a.conn.fate.CompareAndSwap(0, withLocks); a.conn.fate.Load() == dismissed {
 			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
 		}
-		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping}, nil
+		return lock.Connection{Alive: a.conn.alive, Ping: a.conn.ping, Name: a.String()}, nil
 	}
 	return lock.Connection{}, nil
 }

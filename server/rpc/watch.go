@@ -138,7 +138,7 @@ func (s *WatchService) create(ctx context.Context, ws *watch.Stream, r *rpcpb.Wa
 	}
 	o := watch.CreateOptions{
 		ID: r.GetWatchId(), Key: r.GetKey(), End: r.GetRangeEnd(), Start: r.GetStartRevision(),
-		PrevKV: r.GetPrevKv(), Progress: r.GetProgressNotify(), Fragment: r.GetFragment(),
+		PrevKV: r.GetPrevKv(), Expired: r.GetExpired(), Progress: r.GetProgressNotify(), Fragment: r.GetFragment(),
 	}
 	for _, f := range r.GetFilters() {
 		switch f {

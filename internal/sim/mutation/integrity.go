@@ -28,7 +28,7 @@ func integrityMutations() []Mutation {
 			"		if n > len(e.voters)/2 {\n",
 			"		if n > len(sums)/2 {\n"},
 		{"different-effect-on-the-proposing-member", "apply/kv.go",
-			"	resp := putIn(t, r, c.Wanted)\n",
-			"	if c.Wanted && c.Index%97 == 0 {\n		r.Lease = 0\n	}\n	resp := putIn(t, r, c.Wanted)\n"},
+			"	resp := x.putIn(t, r, c.Wanted)\n",
+			"	if c.Wanted && c.Index%97 == 0 {\n		r.Lease = 0\n	}\n	resp := x.putIn(t, r, c.Wanted)\n"},
 	}
 }

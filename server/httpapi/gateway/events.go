@@ -36,7 +36,7 @@ func (k *keyRequest) watch() error {
 	if err != nil {
 		return err
 	}
-	create := &rpcpb.WatchCreateRequest{Key: k.key, StartRevision: start, ProgressNotify: true}
+	create := &rpcpb.WatchCreateRequest{Key: k.key, StartRevision: start, ProgressNotify: true, Expired: true}
 	if k.on["prefix"] {
 		create.Key, create.RangeEnd = prefixRange(k.key)
 	}
@@ -184,7 +184,9 @@ func appendEvents(text []byte, events []*kvpb.Event) []byte {
 		if e.GetType() == kvpb.Event_DELETE {
 			kind = "delete"
 		}
-		data, err := json.Marshal(newKeyValue(e.GetKv(), e.GetType() == kvpb.Event_PUT))
+		kv := newKeyValue(e.GetKv(), e.GetType() == kvpb.Event_PUT)
+		kv.Expired = e.GetExpired()
+		data, err := json.Marshal(kv)
 		if err != nil {
 			data = []byte("{}") // not reached: all fields can be encoded
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/internal/web"
 )
 
@@ -47,7 +48,7 @@ type keyRequest struct {
 var parameters = map[string][]string{
 	http.MethodGet:    {"prefix", "keys", "limit", "after", "revision", "serializable", "watch"},
 	http.MethodHead:   {"prefix", "keys", "limit", "after", "revision", "serializable"}, // net/http omits the body
-	http.MethodPut:    {"lease"},
+	http.MethodPut:    {"lease", "ttl"},
 	http.MethodDelete: {"prefix"},
 }
 
@@ -180,6 +181,7 @@ type keyValue struct {
 	Created     int64   `json:"created,omitempty"`
 	Version     int64   `json:"version,omitempty"`
 	Lease       int64   `json:"lease,omitempty,string"`
+	Expired     bool    `json:"expired,omitempty"` // in the event of a deletion
 }
 
 // newKeyValue returns a key in JSON, with its value if there is one.
@@ -287,11 +289,18 @@ func (k *keyRequest) put() ([]byte, error) {
 	if kind, _, _ := mime.ParseMediaType(k.Header.Get("Content-Type")); kind == contentType && !json.Valid(value) {
 		return nil, badRequest("the value is not valid JSON: correct it, or send another content type")
 	}
-	lease, err := k.number("lease")
-	if err != nil {
+	put := &rpcpb.PutRequest{Key: k.key, Value: value}
+	if put.Lease, err = k.number("lease"); err != nil {
 		return nil, err
 	}
-	resp, err := k.change(&rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: k.key, Value: value, Lease: lease}}})
+	if k.query.Has("ttl") {
+		if put.TtlSeconds, err = spelling.Seconds(k.query.Get("ttl")); err != nil {
+			return nil, badRequest("parameter ttl: %v", err)
+		} else if put.TtlSeconds == 0 { // the key would stay for ever
+			return nil, errs.ErrPutTTLInvalid
+		}
+	}
+	resp, err := k.change(&rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: put}})
 	if err != nil {
 		return nil, err
 	}

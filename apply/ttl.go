@@ -1,0 +1,48 @@
+package apply
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc"
+)
+
+// leaseFor returns the lease for the key of a put. That is a new, implicit lease if the put has a TTL, and
+// otherwise the given one.
+//
+// A member of an earlier release proposes the field without knowing it. So the field has no effect below the level,
+// and any value is valid.
+func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
+	if r.GetTtlSeconds() <= 0 || x.members.Level() < member.LeaseLevel {
+		return otherwise
+	}
+	// All members must choose the same id. It looks random, so that it does not take one that a client will ask for.
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(nil, uint64(x.rev)), r.GetKey()...))
+	for id := lease.ID(binary.BigEndian.Uint64(sum[:])>>2 | 1<<61); ; id++ {
+		if change, err := x.leases.GrantWith(id, min(r.GetTtlSeconds(), lease.MaxTTL), lease.Details{Implicit: true}); err == nil {
+			x.implied = append(x.implied, change)
+			return int64(id)
+		}
+	}
+}
+
+// endSpent ends the implicit leases that have lost their last key by these events. Otherwise a key that is written
+// again and again would leave a lease behind each time.
+func (x *executor) endSpent(events []mvcc.Event) {
+	for i := range events {
+		if id := lease.ID(events[i].PrevLease); id != 0 && x.leases.Spent(id) {
+			change, _ := x.leases.Revoke(id) // it exists
+			x.implied = append(x.implied, change)
+		}
+	}
+}
+
+// LowerLevel sets a format level below [member.LeaseLevel] for the successor that [Machine.Found] creates next, and
+// removes the state that the releases of that level would treat differently.
+func (m *Machine) LowerLevel(level member.Level) {
+	m.Members.SetLevel(level)
+	m.Leases.DropDetails()
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
+)
+
+// prepareTTLs checks the puts with a TTL in req, and gives them the form for the log. The caller's messages stay as
+// they are. The checks are not in package apply/check, since the machine uses that for entries of earlier releases.
+func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftRequest) error {
+	if len(ttlPuts(req)) == 0 {
+		return nil
+	}
+	req.Put, req.Txn = proto.CloneOf(req.Put), proto.CloneOf(req.Txn)
+	for _, put := range ttlPuts(req) {
+		switch {
+		case put.TtlSeconds < 0 || (put.Lease != 0) != put.IgnoreLease:
+			return errs.ErrPutTTLInvalid
+		case put.TtlSeconds > lease.MaxTTL:
+			return errs.ErrLeaseTTLTooLarge
+		}
+		put.TtlSeconds, put.Lease, put.IgnoreLease = max(put.TtlSeconds, k.minTTL()), 0, false
+	}
+	return k.awaitLevel(ctx, member.LeaseLevel, levelPatience, errs.ErrPutTTLUnsupported)
+}
+
+// ttlPuts returns the puts with a TTL in all branches of a request.
+func ttlPuts(req *requestpb.InternalRaftRequest) []*rpcpb.PutRequest {
+	if req.Put.GetTtlSeconds() != 0 {
+		return []*rpcpb.PutRequest{req.Put}
+	}
+	return appendTTLPuts(nil, req.Txn)
+}
+
+func appendTTLPuts(puts []*rpcpb.PutRequest, r *rpcpb.TxnRequest) []*rpcpb.PutRequest {
+	for _, branch := range [...][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		for _, op := range branch {
+			if put := op.GetRequestPut(); put.GetTtlSeconds() != 0 {
+				puts = append(puts, put)
+			} else if nested := op.GetRequestTxn(); nested != nil {
+				puts = appendTTLPuts(puts, nested)
+			}
+		}
+	}
+	return puts
+}
