@@ -28,6 +28,7 @@
 //     keys to them. Watchers watch from any revision, on one member after another, some with
 //     several watches on a stream. The compactor compacts the history and compares the checksums of
 //     members. Their data files are defragmented meanwhile.
+//   - One client puts keys with a TTL, and replaces or deletes some of them in time (ttlUser).
 //   - Some writes have an id or an idempotency key. They are sent to several members, and copies of them arrive late
 //     (client.repeat). In every third run, the table of outcomes has room for only a few.
 //   - Users log in with new and old passwords, and read, write and watch a few secrets, whether they
@@ -65,7 +66,8 @@
 //     was acknowledged, no renewal succeeds. A lease that survives the loss of the leader, without
 //     another fault, keeps the age that the log has recorded (latestEnd). The different rates of
 //     clocks are taken into account (shape.shortest, shape.longest). A key is deleted with the
-//     lease to which it was last attached, together with all other keys of that lease.
+//     lease to which it was last attached, together with all other keys of that lease. The
+//     event says whether the lease has expired. The lease of a put with a TTL ends with its key.
 //   - Locks and elections against the ledger (lockChecker). A client that was told that it holds a
 //     lock held it at the revision of the answer. An owner key exists only if a client asked for
 //     it. It is deleted only by its owner, or when its lease may have ended. A client that gives up

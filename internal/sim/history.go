@@ -43,6 +43,7 @@ type action struct {
 	key   string
 	value string
 	lease int64
+	ttl   int64 // in seconds, instead of a lease
 }
 
 func (a action) String() string {
@@ -52,6 +53,9 @@ func (a action) String() string {
 	}
 	if a.lease != 0 {
 		s += fmt.Sprintf(" lease %d", a.lease)
+	}
+	if a.ttl != 0 {
+		s += fmt.Sprintf(" TTL %d", a.ttl)
 	}
 	return s
 }
@@ -205,7 +209,7 @@ func (o *op) run(ctx context.Context, n *server.Node) error {
 	case get:
 		return o.list(ctx, n)
 	case put:
-		r, err := n.Put(ctx, &rpcpb.PutRequest{Key: key, Value: []byte(a.value), Lease: a.lease})
+		r, err := n.Put(ctx, &rpcpb.PutRequest{Key: key, Value: []byte(a.value), Lease: a.lease, TtlSeconds: a.ttl})
 		if err != nil {
 			return err
 		}
@@ -289,7 +293,7 @@ func (o *op) ops(actions []action) (out []*rpcpb.RequestOp) {
 		case get:
 			out = append(out, &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestRange{RequestRange: &rpcpb.RangeRequest{Key: key, Serializable: o.req.serializable}}})
 		case put:
-			out = append(out, &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: key, Value: []byte(a.value), Lease: a.lease}}})
+			out = append(out, &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: &rpcpb.PutRequest{Key: key, Value: []byte(a.value), Lease: a.lease, TtlSeconds: a.ttl}}})
 		default:
 			out = append(out, &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestDeleteRange{RequestDeleteRange: &rpcpb.DeleteRangeRequest{Key: key}}})
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	members "github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
 )
 
@@ -48,6 +49,8 @@ type leaseRecord struct {
 	alive   time.Duration // start of the last call that is known to have renewed the full TTL
 	renewed time.Duration // latest time at which the lease may have been given its full TTL
 	revoked bool          // the client has asked to revoke it
+	byUser  bool          // and that was acknowledged
+	leveled bool          // the cluster had the format level for names and marks before the grant
 	ended   int64         // revision that deleted its keys; set by check
 }
 
@@ -115,7 +118,8 @@ func (h *leaseUser) grant(t *leaseRecord) bool {
 	var r *rpcpb.LeaseGrantResponse
 	var err error
 	if !h.call(t, 4*time.Second, func(ctx context.Context, _ int, n *server.Node) {
-		r, err = n.Leases().LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: t.id, TTL: ask})
+		t.leveled = n.FormatLevel() >= members.LeaseLevel
+		r, err = n.Leases().LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: t.id, TTL: ask, Name: t.key})
 	}) || err != nil {
 		return false
 	}
@@ -173,7 +177,7 @@ func (h *leaseUser) revoke(t *leaseRecord) {
 	}) || err != nil {
 		return
 	}
-	t.habit = roaming
+	t.habit, t.byUser = roaming, true
 	if h.call(t, 2*time.Second, func(ctx context.Context, _ int, n *server.Node) { _, err = n.Leases().LeaseRenew(ctx, t.id) }) && err == nil {
 		h.c.violate("lease %d was renewed after its revoke was acknowledged", t.id)
 	}
@@ -186,9 +190,12 @@ func (h *leaseUser) ask(t *leaseRecord) {
 	var r *rpcpb.LeaseTimeToLiveResponse
 	var err error
 	if !h.call(&elsewhere, time.Second, func(ctx context.Context, _ int, n *server.Node) {
-		r, err = n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: t.id})
+		r, err = n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: t.id, Name: true})
 	}) || err != nil {
 		return
+	}
+	if r.TTL >= 0 && r.Name != t.key && (t.leveled || r.Name != "") {
+		h.c.violate("lease %d has the name %q instead of %q", t.id, r.Name, t.key)
 	}
 	slowest, _ := h.c.shape.rates()
 	switch left := h.ends(t) - h.c.now(); {

@@ -25,9 +25,12 @@ func (h *leaseUser) checkKey(r *replay, key string, byID map[int64]*leaseRecord,
 		case t == nil:
 			h.c.violateAt(put, "revision %d puts %s with lease %d, which was not granted", v.rev, key, v.cell.Lease)
 		case i == len(vs)-1:
-			h.checkLate(t, put, end, "did not end")
+			h.c.checkLate(t, put, end, "did not end")
 		case vs[i+1].cell.Version == 0:
 			h.checkEnd(t, put, vs[i+1].rev, r.l.changes[vs[i+1].rev].seen)
+			if expired := vs[i+1].expired; expired && t.byUser || !expired && !t.revoked && t.leveled {
+				h.c.violateAt(r.l.changes[vs[i+1].rev].seen, "revision %d deletes %s with the wrong mark: expired is %v", vs[i+1].rev, key, expired)
+			}
 		case t.ended != 0 && t.ended < vs[i+1].rev:
 			h.c.violateAt(r.l.changes[t.ended].seen, "lease %d of %v ended at revision %d without deleting %s", t.id, t.ttl, t.ended, key)
 		}
@@ -44,20 +47,20 @@ func (h *leaseUser) checkEnd(t *leaseRecord, put time.Duration, rev int64, ended
 	if !t.revoked && ended < h.ends(t) {
 		h.c.violateAt(ended, "lease %d of %v, renewed at %.4fs or later, ended early, at revision %d, %.4fs", t.id, t.ttl, t.alive.Seconds(), rev, ended.Seconds())
 	}
-	h.checkLate(t, put, ended, "ended late")
+	h.c.checkLate(t, put, ended, "ended late")
 }
 
 // checkLate checks that a lease did not live too long. ended is when it ended, or the end of the
 // run. After each disturbance the lease may have its full TTL again, except after an outage without
 // another disturbance.
-func (h *leaseUser) checkLate(t *leaseRecord, put, ended time.Duration, how string) {
+func (c *cluster) checkLate(t *leaseRecord, put, ended time.Duration, how string) {
 	from := max(t.renewed, put)
-	if base := h.c.lastDisturbance(from, ended); ended-base > h.c.shape.longest(t.ttl)+leaseSlack {
-		h.c.violateAt(ended, "lease %d of %v, renewed until %.4fs and undisturbed since %.4fs, %s, at %.4fs",
+	if base := c.lastDisturbance(from, ended); ended-base > c.shape.longest(t.ttl)+leaseSlack {
+		c.violateAt(ended, "lease %d of %v, renewed until %.4fs and undisturbed since %.4fs, %s, at %.4fs",
 			t.id, t.ttl, t.renewed.Seconds(), base.Seconds(), how, ended.Seconds())
 	}
-	if latest, ok := h.c.latestEnd(t, from, ended); ok && ended > latest {
-		h.c.violateAt(ended, "lease %d of %v, renewed until %.4fs, %s, at %.4fs: after the loss of the leader it must end by %.4fs",
+	if latest, ok := c.latestEnd(t, from, ended); ok && ended > latest {
+		c.violateAt(ended, "lease %d of %v, renewed until %.4fs, %s, at %.4fs: after the loss of the leader it must end by %.4fs",
 			t.id, t.ttl, t.renewed.Seconds(), how, ended.Seconds(), latest.Seconds())
 	}
 }

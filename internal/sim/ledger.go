@@ -12,6 +12,7 @@ import (
 type event struct {
 	key       string
 	tombstone bool
+	expired   bool
 	cell      cell // for a tombstone only Mod is set
 }
 
@@ -71,8 +72,9 @@ type replay struct {
 }
 
 type version struct {
-	rev  int64
-	cell cell // zero after a delete
+	rev     int64
+	cell    cell // zero after a delete
+	expired bool
 }
 
 // play replays the ledger. It returns an error for each event that does not follow from the state
@@ -100,7 +102,7 @@ func (l *ledger) play() (*replay, []error) {
 				bad = append(bad, fmt.Errorf("revision %d: the event of %s contains %+v instead of %+v", rev, e.key, e.cell, after))
 			}
 			seen[e.key] = true
-			r.keys[e.key] = append(r.keys[e.key], version{rev, after})
+			r.keys[e.key] = append(r.keys[e.key], version{rev, after, e.expired})
 		}
 	}
 	return r, bad

@@ -186,6 +186,7 @@ type workload struct {
 	clients    []*client
 	watchers   []*watcher
 	leaseUsers []*leaseUser
+	ttlUser    *ttlUser
 	locks      *lockWorkload
 	users      *userAdmin
 	compactor  *compactor
@@ -203,7 +204,7 @@ const (
 )
 
 func newWorkload(c *cluster) *workload {
-	w := &workload{c: c, compactor: newCompactor(c), locks: newLockWorkload(c), users: newUserAdmin(c)}
+	w := &workload{c: c, compactor: newCompactor(c), locks: newLockWorkload(c), users: newUserAdmin(c), ttlUser: newTTLUser(c)}
 	w.watching, w.endWatch = context.WithCancel(context.Background())
 	for i := range c.shape.clients {
 		w.clients = append(w.clients, newClient(c, i+1))
@@ -227,6 +228,7 @@ func (w *workload) start() {
 	for _, h := range w.leaseUsers {
 		w.c.wg.Go(h.run)
 	}
+	w.c.wg.Go(w.ttlUser.run)
 	w.locks.start(w.c)
 	w.users.start()
 	w.c.wg.Go(w.compactor.run)
@@ -361,6 +363,7 @@ func (w *workload) verify() {
 	for _, h := range w.leaseUsers {
 		h.check(r, w.ended)
 	}
+	w.ttlUser.check(r, w.ended)
 	w.locks.check(r, w.compactor.taken)
 	v := &opChecker{c: w.c, r: r, compacted: w.compactor.taken}
 	v.check()

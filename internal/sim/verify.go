@@ -88,8 +88,9 @@ func (v *opChecker) attribute() {
 				continue
 			}
 			if e.tombstone {
-				// Keys that a lease has deleted are checked by leaseUser.
-				if !strings.HasPrefix(e.key, leasePrefix) && !slices.ContainsFunc(removers[e.key], func(o *op) bool {
+				// Keys that a lease has deleted are checked by leaseUser and ttlUser.
+				byLease := strings.HasPrefix(e.key, leasePrefix) || e.expired && strings.HasPrefix(e.key, ttlPrefix)
+				if !byLease && !slices.ContainsFunc(removers[e.key], func(o *op) bool {
 					return o.known && o.rev == rev || !o.known && o.call <= ch.seen
 				}) {
 					v.c.violateAt(ch.seen, "revision %d deletes %s, but no client requested that, or its answer says otherwise", rev, e.key)
@@ -181,7 +182,10 @@ func (v *opChecker) effects(o *op) (out []event) {
 		switch {
 		case a.kind == put:
 			c := v.r.at(a.key, o.rev)
-			out = append(out, event{a.key, false, cell{a.value, c.Create, o.rev, c.Version, a.lease}})
+			if a.ttl != 0 { // checked by ttlUser
+				a.lease = c.Lease
+			}
+			out = append(out, event{key: a.key, cell: cell{a.value, c.Create, o.rev, c.Version, a.lease}})
 		case a.kind == remove && o.results[i].deleted > 0:
 			out = append(out, event{key: a.key, tombstone: true, cell: cell{Mod: o.rev}})
 		}

@@ -100,7 +100,7 @@ func (w *watcher) run(ctx context.Context) {
 // create creates the watch on a stream and reports whether that succeeded.
 func (s *session) create(ctx context.Context, stream *watch.Stream) bool {
 	w := s.w
-	o := watch.CreateOptions{Key: []byte{0}, End: []byte{0}, Start: s.from, PrevKV: w.prevKV, Progress: true}
+	o := watch.CreateOptions{Key: []byte{0}, End: []byte{0}, Start: s.from, PrevKV: w.prevKV, Expired: true, Progress: true}
 	if w.prefix != "" {
 		o.Key = []byte(w.prefix)
 		o.End = []byte(w.prefix[:len(w.prefix)-1] + string(w.prefix[len(w.prefix)-1]+1))
@@ -246,7 +246,7 @@ func (s *session) takeEvents(header int64, events []*kvpb.Event) error {
 		}
 		var group []event
 		for ; i < len(events) && events[i].Kv.ModRevision == rev; i++ {
-			e := event{key: string(events[i].Kv.Key), tombstone: events[i].Type == kvpb.Event_DELETE, cell: cellOf(events[i].Kv)}
+			e := event{key: string(events[i].Kv.Key), tombstone: events[i].Type == kvpb.Event_DELETE, expired: events[i].Expired, cell: cellOf(events[i].Kv)}
 			if !strings.HasPrefix(e.key, s.w.prefix) {
 				return fmt.Errorf("an event of %s, which is not watched", e.key)
 			}
