@@ -48,7 +48,10 @@ func newPut(key, value string, opts []PutOption) *rpcpb.PutRequest {
 	for _, o := range opts {
 		o.applyPut(req)
 	}
-	if req.TtlSeconds != 0 && req.Lease == 0 && !req.IgnoreLease {
+	if req.TtlSeconds != 0 {
+		if req.Lease != 0 || req.IgnoreLease {
+			req.TtlSeconds = -1 // the combination is invalid
+		}
 		req.Lease, req.IgnoreLease = 1, true // so a server that knows no TTL refuses the put
 	}
 	return req

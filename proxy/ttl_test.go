@@ -1,0 +1,41 @@
+package proxy_test
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+// Watchers share the event of an expired key, but only those that ask get its mark.
+func TestExpiredMark(t *testing.T) {
+	ctx, address := testnode.Context(t), serve(t, []*embed.Node{testnode.Start(t)}, nil)
+	_, err := connect(t, address).Put(ctx, "k", "v", client.WithTTL(time.Second))
+	must(t, err)
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	must(t, err)
+	defer conn.Close()
+	stream, err := services.NewWatchClient(conn).Watch(ctx)
+	must(t, err)
+	for id := range int64(2) {
+		must(t, stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{
+			Key: []byte("k"), StartRevision: 1, WatchId: 1 + id, Expired: id == 1, Filters: []rpcpb.WatchCreateRequest_FilterType{rpcpb.WatchCreateRequest_NOPUT},
+		}}}))
+	}
+	for seen := 0; seen < 2; {
+		r, err := stream.Recv()
+		must(t, err)
+		for _, e := range r.Events {
+			if seen++; e.Expired != (r.WatchId == 2) {
+				t.Errorf("watch %d: %v", r.WatchId, e)
+			}
+		}
+	}
+}
