@@ -37,7 +37,8 @@
 // data differ. The machine stops before such an entry. No client must be able to cause that. So only
 // the parts of an entry that members write count: its type, the kind of request or change, the fields
 // of the header, and a new format level. Unknown fields within a client's request are ignored, as in
-// etcd. A release that gives such a field an effect needs a new [member.Level] for it.
+// etcd. A release that gives such a field an effect needs a new [member.Level] for it, and must still
+// ignore a field with that number and another type (foreign.go).
 //
 // # Transactions
 //

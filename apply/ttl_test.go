@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -171,5 +173,29 @@ func TestLowerLevelDropsDetails(t *testing.T) {
 	id := r.leasesOfKeys(t)["k"]
 	if l, _ := r.m.Leases.Get(id); l.TTL != 5 || r.m.Leases.Details(id).Implicit || r.m.Leases.Details(1).Name != "" {
 		t.Errorf("lease %v with %+v; the named one has %+v", l, r.m.Leases.Details(id), r.m.Leases.Details(1))
+	}
+}
+
+// An earlier release proposes and ignores a field that has the number of the TTL, but another type.
+func TestForeignFieldIsIgnored(t *testing.T) {
+	tag := func(typ protowire.Type) []byte { return protowire.AppendTag(nil, 100, typ) }
+	r := newReplica(t)
+	r.do(raise(member.LeaseLevel, testOrigin))
+	for name, field := range map[string][]byte{
+		"text":     protowire.AppendString(tag(protowire.BytesType), "x"),
+		"fixed":    protowire.AppendFixed32(tag(protowire.Fixed32Type), 5),
+		"group":    protowire.AppendTag(tag(protowire.StartGroupType), 7, protowire.EndGroupType),
+		"long tag": {0xa2, 0x86, 0x80, 0x00, 0},
+	} {
+		plain, inner := put(name, "v", 0), put(name+" in a transaction", "v", 0).Put
+		plain.Put.ProtoReflect().SetUnknown(field)
+		inner.ProtoReflect().SetUnknown(field)
+		r.do(plain)
+		txn := &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestPut{RequestPut: inner}}}}
+		r.do(&requestpb.InternalRaftRequest{Txn: &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestTxn{RequestTxn: txn}}}}})
+	}
+	r.crash()
+	if keys := r.leasesOfKeys(t); len(keys) != 8 || r.m.Leases.Len() != 0 {
+		t.Errorf("keys and leases: %v", keys)
 	}
 }

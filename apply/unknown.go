@@ -3,6 +3,7 @@ package apply
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -56,6 +57,9 @@ func (d *decoded) decode(data []byte) error {
 		d.txn.Compare, d.txn.Success, d.txn.Failure = d.compare[:0], d.success[:0], d.failure[:0]
 	}
 	if r.UnmarshalVTUnsafe(data) != nil {
+		if changed := slices.Clone(data); pathToPuts.renumber(changed) {
+			return d.decode(changed)
+		}
 		r.Reset()
 		return knownFields(r.ProtoReflect(), data)
 	}

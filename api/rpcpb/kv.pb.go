@@ -1494,7 +1494,7 @@ const file_coordd_rpc_kv_proto_rawDesc = "" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x03R\x05count\"W\n" +
 	"\x13RangeStreamResponse\x12@\n" +
-	"\x0erange_response\x18\x01 \x01(\v2\x19.coordd.rpc.RangeResponseR\rrangeResponse\"\xca\x01\n" +
+	"\x0erange_response\x18\x01 \x01(\v2\x19.coordd.rpc.RangeResponseR\rrangeResponse\"\xd0\x01\n" +
 	"\n" +
 	"PutRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
@@ -1504,7 +1504,7 @@ const file_coordd_rpc_kv_proto_rawDesc = "" +
 	"\fignore_value\x18\x05 \x01(\bR\vignoreValue\x12!\n" +
 	"\fignore_lease\x18\x06 \x01(\bR\vignoreLease\x12\x1f\n" +
 	"\vttl_seconds\x18d \x01(\x03R\n" +
-	"ttlSeconds\"o\n" +
+	"ttlSecondsJ\x04\bo\x10p\"o\n" +
 	"\vPutResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12,\n" +
 	"\aprev_kv\x18\x02 \x01(\v2\x13.coordd.kv.KeyValueR\x06prevKv\"\\\n" +

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -32,6 +34,9 @@ func TestLeaseFeaturesDuringUpgrade(t *testing.T) {
 			continue
 		}
 		must(services.NewKVClient(own.Conn()).Put(ctx, &rpcpb.PutRequest{Key: []byte("unguarded"), TtlSeconds: 1}))(t)
+		foreign := &rpcpb.PutRequest{Key: []byte("foreign")}
+		foreign.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, 100, protowire.BytesType), "no TTL"))
+		must(services.NewKVClient(own.Conn()).Put(ctx, foreign))(t)
 		short := must(own.Grant(ctx, 2))(t)
 		put, err := own.Put(ctx, "expires", "v", client.WithLease(client.LeaseID(short.ID)))
 		if !errors.Is(err, errs.ErrLeaseNotFound) { // it is, after a long pause of this machine
