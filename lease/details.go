@@ -22,6 +22,15 @@ func (t *Table) Details(id ID) Details {
 	return Details{}
 }
 
+// Implicit returns the number of implicit leases.
+func (t *Table) Implicit() int64 { return t.implicit.Load() }
+
+func (t *Table) count(d Details, n int64) {
+	if d.Implicit {
+		t.implicit.Add(n)
+	}
+}
+
 // Spent reports whether a lease is implicit and has no keys.
 func (t *Table) Spent(id ID) bool {
 	s := t.shard(id)
@@ -44,4 +53,5 @@ func (t *Table) DropDetails() {
 		s.mu.Unlock()
 		t.save(l, Details{})
 	}
+	t.implicit.Store(0)
 }

@@ -21,7 +21,7 @@
 // recovered from the lease field of the live rows when the store is opened.
 //
 // A lease may have a name for people, and may be implicit: a put with a TTL has created it, and it
-// ends with its last key ([Details]).
+// ends with its last key ([Details]). Until the leader has applied that, it may still renew the lease.
 //
 // # Promises about time
 //
@@ -33,7 +33,8 @@
 //     clears the remaining time has been applied (see [Renewal]). And it proposes a revoke with the
 //     Term of its [Batch], so that apply refuses it when another leader has taken over.
 //   - Late, under one leader: at most [PollInterval] plus the time that the revoke takes in the log.
-//     It takes longer only if leases end faster than [revokeRate].
+//     It takes longer only if leases end faster than [revokeRate]. Implicit leases have no such limit,
+//     but wait for all others.
 //   - Late, across changes of the leader: each change adds at most E, the step below, and the time
 //     without a leader. For example, a lease of 600 s that is 300 s old has about 300 s left after
 //     three changes, and at most 3·(60 s + E) more than that.

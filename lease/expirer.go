@@ -18,7 +18,8 @@ const (
 	PollInterval = 500 * time.Millisecond
 	// minPause keeps Run from spinning when leases end one by one.
 	minPause = 10 * time.Millisecond
-	// revokeRate is the largest number of leases that are handed out for revocation per second.
+	// revokeRate is the largest number of leases that are handed out for revocation per second. Implicit
+	// leases do not count, since they must end as fast as puts create them.
 	revokeRate = 1000
 	// maxRevokes is the largest number of leases that Run hands out at once.
 	maxRevokes = 500
@@ -38,7 +39,7 @@ var ErrExpired = errors.New("lease: expired and about to be revoked")
 type Batch struct {
 	// Term is the term of the leader; the server proposes the revokes with it as lease_term.
 	Term uint64
-	// IDs are the leases, sorted by deadline.
+	// IDs are the leases, sorted by deadline, but the implicit ones come last.
 	IDs []ID
 }
 
@@ -82,6 +83,7 @@ type Expirer struct {
 	term        uint64
 	items       map[ID]*item
 	deadlines   queue
+	implicit    queue // the deadlines of implicit leases
 	checkpoints queue
 	forgetful   bool // no checkpoints, see [Expirer.WithoutCheckpoints]
 	limit       *rate.Limiter
@@ -106,7 +108,7 @@ func (e *Expirer) WithoutCheckpoints() *Expirer {
 // clear forgets all leases. The mutex is held or not needed yet.
 func (e *Expirer) clear() {
 	e.items = make(map[ID]*item)
-	e.deadlines = queue{which: byDeadline}
+	e.deadlines, e.implicit = queue{which: byDeadline}, queue{which: byDeadline}
 	e.checkpoints = queue{which: byCheckpoint}
 	e.limit = rate.NewLimiter(revokeRate, maxRevokes)
 }
@@ -122,7 +124,7 @@ func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.primary, e.term = true, term
 	// The list is read under the lock: a grant that is not in it is yet to be observed.
 	for _, l := range t.List() {
-		e.add(l, extend)
+		e.add(l, t.Details(l.ID).Implicit, extend)
 	}
 }
 
@@ -148,7 +150,7 @@ func (e *Expirer) Observe(changes ...Change) {
 	for _, c := range changes {
 		switch c.Op {
 		case Granted:
-			e.add(c.Lease, 0)
+			e.add(c.Lease, c.Implicit, 0)
 		case Revoked:
 			e.drop(c.Lease.ID)
 		case Checkpointed:
@@ -158,7 +160,7 @@ func (e *Expirer) Observe(changes ...Change) {
 }
 
 // add starts to time a lease, or restarts it.
-func (e *Expirer) add(l Lease, extend time.Duration) {
+func (e *Expirer) add(l Lease, implicit bool, extend time.Duration) {
 	e.drop(l.ID)
 	left := seconds(l.Left())
 	it := &item{
@@ -172,8 +174,11 @@ func (e *Expirer) add(l Lease, extend time.Duration) {
 	for q := range it.slot {
 		it.slot[q] = -1
 	}
+	if it.deadlines = &e.deadlines; implicit {
+		it.deadlines = &e.implicit
+	}
 	e.items[l.ID] = it
-	e.deadlines.put(it, it.deadline)
+	it.deadlines.put(it, it.deadline)
 	if it.ttl >= minCheckpointTTL && !e.forgetful {
 		e.checkpoints.put(it, it.checkpointDue())
 	}
@@ -186,7 +191,7 @@ func (e *Expirer) drop(id ID) {
 		return
 	}
 	delete(e.items, id)
-	e.deadlines.remove(it)
+	it.deadlines.remove(it)
 	e.checkpoints.remove(it)
 }
 
@@ -266,28 +271,30 @@ func (e *Expirer) lookup(id ID) (*item, error) {
 	return it, nil
 }
 
-// expired returns at most limit leases whose time is over, and at most [revokeRate] per second. It
-// returns a lease once, unless the lease is given back.
+// expired returns at most limit leases whose time is over, and observes [revokeRate]. It returns a
+// lease once, unless the lease is given back.
 func (e *Expirer) expired(limit int) Batch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	b := Batch{Term: e.term}
 	now := e.clock()
-	for len(b.IDs) < limit {
-		it := e.deadlines.first()
-		if it == nil || it.at[byDeadline] > now {
-			break
+	for _, q := range []*queue{&e.deadlines, &e.implicit} { // so a crowd of expired keys keeps no lock from others
+		for len(b.IDs) < limit {
+			it := q.first()
+			if it == nil || it.at[byDeadline] > now {
+				break
+			}
+			if it.deadline > now { // renewed since it was put there
+				q.put(it, it.deadline)
+				continue
+			}
+			if q == &e.deadlines && !e.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
+				break
+			}
+			q.remove(it)
+			it.revoking = true
+			b.IDs = append(b.IDs, it.id)
 		}
-		if it.deadline > now { // renewed since it was put there
-			e.deadlines.put(it, it.deadline)
-			continue
-		}
-		if !e.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
-			break
-		}
-		e.deadlines.remove(it)
-		it.revoking = true
-		b.IDs = append(b.IDs, it.id)
 	}
 	return b
 }
@@ -300,7 +307,7 @@ func (e *Expirer) GiveBack(ids ...ID) {
 	for _, id := range ids {
 		if it := e.items[id]; it != nil && it.revoking {
 			it.revoking = false
-			e.deadlines.put(it, e.clock()+PollInterval)
+			it.deadlines.put(it, e.clock()+PollInterval)
 		}
 	}
 }
@@ -348,7 +355,7 @@ func (e *Expirer) pause() time.Duration {
 	defer e.mu.Unlock()
 	wait := PollInterval
 	now := e.clock()
-	for _, q := range []*queue{&e.deadlines, &e.checkpoints} {
+	for _, q := range []*queue{&e.deadlines, &e.implicit, &e.checkpoints} {
 		if it := q.first(); it != nil {
 			wait = min(wait, it.at[q.which]-now)
 		}

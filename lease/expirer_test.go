@@ -439,3 +439,33 @@ func TestWithoutCheckpoints(t *testing.T) {
 		e.Settle(never)
 	})
 }
+
+// A crowd of expired keys does not keep the lock of a dead holder, and is not limited to the rate of other leases.
+func TestImplicitLeasesWaitForOthers(t *testing.T) {
+	for _, promoted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const crowd, session = 3 * revokeRate, ID(-1)
+			table, e := openTable(t), newExpirer()
+			e.Promote(1, table, 0)
+			for id := range ID(crowd) {
+				c, err := table.GrantWith(1+id, 5, Details{Implicit: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				e.Observe(c)
+			}
+			grant(t, table, e, session, 6)
+			if promoted {
+				e.Promote(2, table, 0)
+			}
+			pass(7 * time.Second)
+			var all []ID
+			for range crowd {
+				all = append(all, e.expired(maxRevokes).IDs...)
+			}
+			if len(all) != crowd+1 || all[0] != session || table.Implicit() != crowd {
+				t.Errorf("%d of %d leases have expired, first %d", len(all), table.Implicit()+1, all[0])
+			}
+		})
+	}
+}

@@ -10,8 +10,9 @@ import (
 type item struct {
 	id  ID
 	ttl time.Duration
-	// deadline is when the lease ends.
-	deadline time.Duration
+	// deadline is when the lease ends. deadlines is the queue for that.
+	deadline  time.Duration
+	deadlines *queue
 	// logged is the remaining time that the log has or will have: the value that was last proposed or
 	// applied, or else ttl. The next checkpoint is due one step below.
 	logged time.Duration

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/leasepb"
@@ -49,6 +50,8 @@ type Change struct {
 	Op Op
 	// Lease is the lease after the change, or before it if Op is Revoked.
 	Lease Lease
+	// Implicit is set if Op is Granted and the lease is implicit, see [Details].
+	Implicit bool
 }
 
 // shards is the number of shards of a Table, a power of two.
@@ -57,8 +60,9 @@ const shards = 64
 // Table is the replicated table of leases. Any goroutine may read it. Only the apply loop may change
 // it, except that several goroutines may call [Table.Attach] while the store is being opened.
 type Table struct {
-	b      *backend.Backend
-	shards [shards]shard
+	b        *backend.Backend
+	shards   [shards]shard
+	implicit atomic.Int64 // number of implicit leases
 }
 
 type shard struct {
@@ -100,6 +104,7 @@ func (t *Table) load(key, value []byte) error {
 	}
 	l := Lease{ID: id, TTL: max(pb.TTL, 1), Remaining: clampRemaining(pb.RemainingTTL, max(pb.TTL, 1))}
 	t.shard(id).leases[id] = &entry{lease: l, details: Details{Name: pb.Name, Implicit: pb.Implicit}}
+	t.count(Details{Implicit: pb.Implicit}, 1)
 	return nil
 }
 
@@ -140,7 +145,8 @@ func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
 	s.mu.Lock()
 	s.leases[id] = &entry{lease: l, details: d}
 	s.mu.Unlock()
-	return Change{Op: Granted, Lease: l}, nil
+	t.count(d, 1)
+	return Change{Op: Granted, Lease: l, Implicit: d.Implicit}, nil
 }
 
 // Revoke removes a lease. The caller must have deleted its keys, see [Table.Keys]. Revoke returns
@@ -154,6 +160,7 @@ func (t *Table) Revoke(id ID) (Change, error) {
 	if e == nil {
 		return Change{}, errs.ErrLeaseNotFound
 	}
+	t.count(e.details, -1)
 	t.b.Delete(backend.BucketLease, rowKey(id))
 	return Change{Op: Revoked, Lease: e.lease}, nil
 }

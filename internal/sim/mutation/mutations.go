@@ -144,7 +144,7 @@ func leaseMutations() []Mutation {
 			"	return nil\n"},
 		{"go-on-with-old-deadlines", "lease/expirer.go",
 			oldDeadlines,
-			strings.NewReplacer("	e.clear()\n", "", "		e.add(l, extend)\n", "		if e.items[l.ID] == nil {\n			e.add(l, extend)\n		}\n").Replace(oldDeadlines)},
+			strings.NewReplacer("	e.clear()\n", "", "		e.add(l, t.Details(l.ID).Implicit, extend)\n", "		if e.items[l.ID] == nil {\n			e.add(l, t.Details(l.ID).Implicit, extend)\n		}\n").Replace(oldDeadlines)},
 		{"never-revoke-again", "server/lessor/expire.go",
 			"		l.expirer.GiveBack(id)\n",
 			""},
@@ -231,7 +231,7 @@ const oldDeadlines = `	e.clear()
 	e.primary, e.term = true, term
 	// The list is read under the lock: a grant that is not in it is yet to be observed.
 	for _, l := range t.List() {
-		e.add(l, extend)
+		e.add(l, t.Details(l.ID).Implicit, extend)
 	}
 }
 
