@@ -244,7 +244,9 @@ func (f *filler) step(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	var opts []client.PutOption
-	if rng.IntN(100) < f.leased {
+	if leased := rng.IntN(100) < f.leased; leased && rng.IntN(3) == 0 {
+		opts = append(opts, client.WithTTL([]time.Duration{time.Second, time.Hour, time.Hour}[rng.IntN(3)]))
+	} else if leased {
 		if len(f.leases) == 0 || rng.IntN(10) == 0 {
 			resp, err := c.Grant(ctx, []int64{1, 3600, 3600}[rng.IntN(3)])
 			if err != nil {

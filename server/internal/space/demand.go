@@ -11,6 +11,8 @@ const (
 	tombstoneOverhead = 48
 	// leasePage is the page that a grant or a revoke copies, in bytes. The ids of leases are random.
 	leasePage = 4 << 10
+	// leaseRow is the share of an implicit lease in such pages, in bytes.
+	leaseRow = 128
 )
 
 // request is a request that changes keys or leases.
@@ -35,10 +37,37 @@ func (r *Reserve) demand(cost int64, req request) demand {
 			return d
 		}
 	}
+	d.bytes += r.implicitPages(req)
 	if !u.fitsAllTombstones() {
 		d.tombstones = r.tombstones(req)
 	}
 	return d
+}
+
+// implicitPages returns the bytes of the pages that a request copies for the implicit leases that its puts create, and
+// for those that they may end.
+func (r *Reserve) implicitPages(req any) (size int64) {
+	switch req := req.(type) {
+	case *rpcpb.TxnRequest:
+		for _, branch := range [...][]*rpcpb.RequestOp{req.GetSuccess(), req.GetFailure()} {
+			for _, op := range branch {
+				size += r.implicitPages(op.GetRequestPut()) + r.implicitPages(op.GetRequestTxn())
+			}
+		}
+	case *rpcpb.PutRequest:
+		if req.GetTtlSeconds() != 0 {
+			size = leasePage
+		}
+		if req != nil {
+			size += r.endedPages(1)
+		}
+	}
+	return size
+}
+
+// endedPages returns the most bytes of pages that are copied if a number of keys lose their implicit leases.
+func (r *Reserve) endedPages(keys int64) int64 {
+	return min(keys*leasePage, r.data.Leases().Implicit()*leaseRow)
 }
 
 // tombstones returns the most bytes that the deletions of a request add to the data file, as of the applied state.
@@ -58,7 +87,7 @@ func (r *Reserve) tombstones(req any) (size int64) {
 		}
 		_ = r.data.ReadKeys(func(s *mvcc.Store) error { // the request itself reports data that cannot be read
 			keys, bytes := s.KeyBytes(req.GetKey(), req.GetRangeEnd())
-			size = bytes + keys*tombstoneOverhead
+			size = bytes + keys*tombstoneOverhead + r.endedPages(keys)
 			return nil
 		})
 	case *rpcpb.LeaseRevokeRequest:
