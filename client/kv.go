@@ -38,7 +38,7 @@ func newRange(key string, opts []GetOption) *rpcpb.RangeRequest {
 func (c *Client) Put(ctx context.Context, key, value string, opts ...PutOption) (*rpcpb.PutResponse, error) {
 	req, resp := newPut(key, value, opts), new(rpcpb.PutResponse)
 	if err := c.invokeOnce(ctx, call{method: services.KV_Put_FullMethodName}, req, resp); err != nil {
-		return nil, explainTTL(err, req.TtlSeconds != 0)
+		return nil, explainRefusal(err, &rpcpb.RequestOp{Request: &rpcpb.RequestOp_RequestPut{RequestPut: req}})
 	}
 	return resp, nil
 }
@@ -57,19 +57,20 @@ func newPut(key, value string, opts []PutOption) *rpcpb.PutRequest {
 	return req
 }
 
-// explainTTL returns the error for a write that has failed with err, and may have a put with a TTL.
-func explainTTL(err error, hasTTL bool) error {
-	if hasTTL && err == errs.ErrLeaseProvided {
+// explainRefusal returns the error for a write that has failed with err. Only a server that knows no TTL refuses
+// the form that newPut gives a put with one.
+func explainRefusal(err error, ops ...*rpcpb.RequestOp) error {
+	if err == errs.ErrLeaseProvided && !slices.ContainsFunc(ops, keepsAndSetsLease) {
 		return errs.ErrPutTTLUnsupported
 	}
 	return err
 }
 
-// hasTTL reports whether a transaction has a put with a TTL.
-func hasTTL(r *rpcpb.TxnRequest) bool {
-	return r != nil && slices.ContainsFunc(slices.Concat(r.Success, r.Failure), func(op *rpcpb.RequestOp) bool {
-		return op.GetRequestPut().GetTtlSeconds() != 0 || hasTTL(op.GetRequestTxn())
-	})
+// keepsAndSetsLease reports whether an operation has a put that every server refuses with errs.ErrLeaseProvided.
+func keepsAndSetsLease(op *rpcpb.RequestOp) bool {
+	put, txn := op.GetRequestPut(), op.GetRequestTxn()
+	return put.GetIgnoreLease() && put.GetLease() != 0 && put.GetTtlSeconds() == 0 ||
+		slices.ContainsFunc(txn.GetSuccess(), keepsAndSetsLease) || slices.ContainsFunc(txn.GetFailure(), keepsAndSetsLease)
 }
 
 // Delete deletes one key, or several with WithPrefix, WithRange or WithFromKey. The response

@@ -73,6 +73,10 @@ func TestPutWithTTL(t *testing.T) {
 			}
 		}
 
+		wrong := client.OpPut("kept", "v", client.WithLease(7), client.WithIgnoreLease())
+		if _, err := c.Txn(ctx).Then(client.OpPut("k", "v", client.WithTTL(time.Second)), wrong).Commit(); !errors.Is(err, errs.ErrLeaseProvided) {
+			t.Errorf("a TTL beside an incorrect put: %v", err)
+		}
 		for i, opts := range [][]client.PutOption{
 			{client.WithTTL(0)}, {client.WithTTL(-time.Second)},
 			{client.WithTTL(time.Second), client.WithLease(7)}, {client.WithIgnoreLease(), client.WithTTL(time.Second)},

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
@@ -66,7 +67,7 @@ func (t *Txn) Commit() (*rpcpb.TxnResponse, error) {
 		invoke = t.c.invoke
 	}
 	if err := invoke(t.ctx, k, t.req, resp); err != nil {
-		return nil, explainTTL(err, hasTTL(t.req))
+		return nil, explainRefusal(err, slices.Concat(t.req.Success, t.req.Failure)...)
 	}
 	return resp, nil
 }

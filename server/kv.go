@@ -152,6 +152,7 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, la
 	if err := k.identify(ctx, req); err != nil {
 		return nil, err
 	}
+	k.raiseTTLs(req)
 	return k.proposer.propose(ctx, req, later)
 }
 

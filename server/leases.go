@@ -151,7 +151,7 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 		return nil, err
 	}
 	resp, err := l.Lessor.LeaseTimeToLive(ctx, r)
-	if err != nil || len(resp.GetKeys()) == 0 || !l.rights.Users().Enabled {
+	if err != nil || len(resp.GetKeys()) == 0 && resp.GetName() == "" || !l.rights.Users().Enabled {
 		return resp, err
 	}
 	// The leader has answered, and may have applied more than this member.
@@ -159,6 +159,11 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 		return nil, err
 	}
 	st, c := l.rights.Users(), auth.FromContext(ctx)
+	if resp.GetName() != "" {
+		if err := mayRead(st, c); err != nil {
+			return nil, err
+		}
+	}
 	for _, key := range resp.GetKeys() {
 		if err := st.Read(c, key, nil); err != nil {
 			return nil, err

@@ -26,9 +26,17 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 		case put.TtlSeconds > lease.MaxTTL:
 			return errs.ErrLeaseTTLTooLarge
 		}
-		put.TtlSeconds, put.Lease, put.IgnoreLease = max(put.TtlSeconds, k.minTTL()), 0, false
+		put.Lease, put.IgnoreLease = 0, false
 	}
 	return k.awaitLevel(ctx, member.LeaseLevel, levelPatience, errs.ErrPutTTLUnsupported)
+}
+
+// raiseTTLs replaces TTLs that are too short in a prepared request. The shortest depends on this member, so it must not
+// be part of the digest for an idempotency key.
+func (k *Keys) raiseTTLs(req *requestpb.InternalRaftRequest) {
+	for _, put := range ttlPuts(req) {
+		put.TtlSeconds = max(put.TtlSeconds, k.minTTL())
+	}
 }
 
 // ttlPuts returns the puts with a TTL in all branches of a request.

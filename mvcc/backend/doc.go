@@ -132,7 +132,8 @@
 //
 //	bucket           key                                              value
 //	key              main revision (8 bytes, big endian), '_',        marshalled kvpb.KeyValue; of a
-//	                 sub revision (8 bytes); tombstones one more: 't'  tombstone only the key is set
+//	                 sub revision (8 bytes); tombstones one more: 't'  tombstone only the key is set,
+//	                                                                  and field 100 = 1 if it expired
 //	meta             consistent_index, term                           8 bytes, big endian
 //	                 confState                                        JSON of raftpb.ConfState
 //	                 storageVersion                                   "3.7.0"

@@ -77,6 +77,9 @@ func describe(req any) string {
 	case *rpcpb.RangeRequest:
 		return "range(" + describeKeys(r.GetKey(), r.GetRangeEnd()) + fmt.Sprintf(" revision:%d limit:%d serializable:%t)", r.GetRevision(), r.GetLimit(), r.GetSerializable())
 	case *rpcpb.PutRequest:
+		if ttl := r.GetTtlSeconds(); ttl != 0 {
+			return fmt.Sprintf("put(key:%q value_size:%d ttl_seconds:%d)", r.GetKey(), len(r.GetValue()), ttl)
+		}
 		return fmt.Sprintf("put(key:%q value_size:%d lease:%x)", r.GetKey(), len(r.GetValue()), uint64(r.GetLease()))
 	case *rpcpb.DeleteRangeRequest:
 		return "delete(" + describeKeys(r.GetKey(), r.GetRangeEnd()) + ")"
