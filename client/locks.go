@@ -12,8 +12,14 @@ import (
 // 0 means all. It needs a coordd server: other servers return Unimplemented. To acquire locks, use
 // package concurrency.
 func (c *Client) ListLocks(ctx context.Context, name string, limit int64) (*coorddpb.ListLocksResponse, error) {
-	req, resp := &coorddpb.ListLocksRequest{Name: []byte(name), Limit: limit}, new(coorddpb.ListLocksResponse)
-	if err := c.invoke(ctx, call{method: services.Locks_List_FullMethodName, idempotent: true}, req, resp); err != nil {
+	return c.QueryLocks(ctx, &coorddpb.ListLocksRequest{Name: []byte(name), Limit: limit})
+}
+
+// QueryLocks is [Client.ListLocks] with all fields of the request. With Find, it returns the names of
+// the locks and elections below a prefix.
+func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
+	resp := new(coorddpb.ListLocksResponse)
+	if err := c.invoke(ctx, call{method: services.Locks_List_FullMethodName, idempotent: true}, r, resp); err != nil {
 		return nil, err
 	}
 	return resp, nil

@@ -431,7 +431,7 @@ func (x *HoldResponse) GetAhead() int64 {
 	return 0
 }
 
-// ListLocksRequest asks for the holders and the waiters of a lock.
+// ListLocksRequest asks for the holders and the waiters of a lock, or for the names of locks.
 type ListLocksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is the name of the lock.
@@ -441,7 +441,15 @@ type ListLocksRequest struct {
 	Limit int64 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	// serializable allows the member to respond from its own state, which can be stale, without
 	// asking the leader.
-	Serializable  bool `protobuf:"varint,3,opt,name=serializable,proto3" json:"serializable,omitempty"`
+	Serializable bool `protobuf:"varint,3,opt,name=serializable,proto3" json:"serializable,omitempty"`
+	// max_holders is the maximum number of holders to return. 0 means no limit.
+	MaxHolders int64 `protobuf:"varint,4,opt,name=max_holders,json=maxHolders,proto3" json:"max_holders,omitempty"`
+	// find asks for the names of all locks and elections whose keys begin with name, instead of the
+	// queue of one. The caller must be allowed to read all keys with that prefix. limit is then the
+	// maximum number of names, and the member may return fewer.
+	Find bool `protobuf:"varint,5,opt,name=find,proto3" json:"find,omitempty"`
+	// from makes find omit the locks whose item in FoundLocks.suffixes is less than this.
+	From          []byte `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +505,27 @@ func (x *ListLocksRequest) GetSerializable() bool {
 	return false
 }
 
+func (x *ListLocksRequest) GetMaxHolders() int64 {
+	if x != nil {
+		return x.MaxHolders
+	}
+	return 0
+}
+
+func (x *ListLocksRequest) GetFind() bool {
+	if x != nil {
+		return x.Find
+	}
+	return false
+}
+
+func (x *ListLocksRequest) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
 // LockEntry is a holder or a waiter of a lock.
 type LockEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -515,7 +544,15 @@ type LockEntry struct {
 	Shared bool `protobuf:"varint,6,opt,name=shared,proto3" json:"shared,omitempty"`
 	// name is the name of the lease, which says who has it. It is empty if the lease has none, or if
 	// the leader did not respond in time.
-	Name          string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"`
+	// value contains the first 256 bytes of the value of a candidate. It is empty for a lock.
+	Value []byte `protobuf:"bytes,8,opt,name=value,proto3" json:"value,omitempty"`
+	// value_cut is true if the value is longer.
+	ValueCut bool `protobuf:"varint,9,opt,name=value_cut,json=valueCut,proto3" json:"value_cut,omitempty"`
+	// limit is the maximum number of holders if the key belongs to a semaphore, and otherwise 0.
+	Limit int64 `protobuf:"varint,10,opt,name=limit,proto3" json:"limit,omitempty"`
+	// guard is true if the key only keeps a lost lock from others, for the lock delay.
+	Guard         bool `protobuf:"varint,11,opt,name=guard,proto3" json:"guard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -599,6 +636,90 @@ func (x *LockEntry) GetName() string {
 	return ""
 }
 
+func (x *LockEntry) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *LockEntry) GetValueCut() bool {
+	if x != nil {
+		return x.ValueCut
+	}
+	return false
+}
+
+func (x *LockEntry) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *LockEntry) GetGuard() bool {
+	if x != nil {
+		return x.Guard
+	}
+	return false
+}
+
+// FoundLocks contains names of locks and elections.
+type FoundLocks struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// suffixes has an item for each lock, in ascending order. The name in the request and the item
+	// together are the name of the lock and a slash. So a namespace does not change the items.
+	Suffixes [][]byte `protobuf:"bytes,1,rep,name=suffixes,proto3" json:"suffixes,omitempty"`
+	// more is the number of locks after these.
+	More          int64 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundLocks) Reset() {
+	*x = FoundLocks{}
+	mi := &file_coordd_native_native_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundLocks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundLocks) ProtoMessage() {}
+
+func (x *FoundLocks) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_native_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundLocks.ProtoReflect.Descriptor instead.
+func (*FoundLocks) Descriptor() ([]byte, []int) {
+	return file_coordd_native_native_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FoundLocks) GetSuffixes() [][]byte {
+	if x != nil {
+		return x.Suffixes
+	}
+	return nil
+}
+
+func (x *FoundLocks) GetMore() int64 {
+	if x != nil {
+		return x.More
+	}
+	return 0
+}
+
 // ListLocksResponse is the response to a ListLocksRequest.
 type ListLocksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -610,14 +731,18 @@ type ListLocksResponse struct {
 	// waiters are the waiters in the order in which they get the lock.
 	Waiters []*LockEntry `protobuf:"bytes,3,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	// waiting is the number of all waiters, regardless of the limit.
-	Waiting       int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// holding is the number of all holders, regardless of max_holders. Earlier releases leave it 0.
+	Holding int64 `protobuf:"varint,5,opt,name=holding,proto3" json:"holding,omitempty"`
+	// found is the answer to find. Earlier releases ignore find, and do not set this field.
+	Found         *FoundLocks `protobuf:"bytes,6,opt,name=found,proto3" json:"found,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_coordd_native_native_proto_msgTypes[4]
+	mi := &file_coordd_native_native_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -629,7 +754,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_native_proto_msgTypes[4]
+	mi := &file_coordd_native_native_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -642,7 +767,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_native_proto_rawDescGZIP(), []int{4}
+	return file_coordd_native_native_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListLocksResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -673,6 +798,20 @@ func (x *ListLocksResponse) GetWaiting() int64 {
 	return 0
 }
 
+func (x *ListLocksResponse) GetHolding() int64 {
+	if x != nil {
+		return x.Holding
+	}
+	return 0
+}
+
+func (x *ListLocksResponse) GetFound() *FoundLocks {
+	if x != nil {
+		return x.Found
+	}
+	return nil
+}
+
 // ObserveRequest asks for the changes of an election.
 type ObserveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -684,7 +823,7 @@ type ObserveRequest struct {
 
 func (x *ObserveRequest) Reset() {
 	*x = ObserveRequest{}
-	mi := &file_coordd_native_native_proto_msgTypes[5]
+	mi := &file_coordd_native_native_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +835,7 @@ func (x *ObserveRequest) String() string {
 func (*ObserveRequest) ProtoMessage() {}
 
 func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_native_proto_msgTypes[5]
+	mi := &file_coordd_native_native_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +848,7 @@ func (x *ObserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveRequest.ProtoReflect.Descriptor instead.
 func (*ObserveRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_native_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_native_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ObserveRequest) GetName() []byte {
@@ -735,7 +874,7 @@ type ObserveResponse struct {
 
 func (x *ObserveResponse) Reset() {
 	*x = ObserveResponse{}
-	mi := &file_coordd_native_native_proto_msgTypes[6]
+	mi := &file_coordd_native_native_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -747,7 +886,7 @@ func (x *ObserveResponse) String() string {
 func (*ObserveResponse) ProtoMessage() {}
 
 func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_native_proto_msgTypes[6]
+	mi := &file_coordd_native_native_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -760,7 +899,7 @@ func (x *ObserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveResponse.ProtoReflect.Descriptor instead.
 func (*ObserveResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_native_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_native_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ObserveResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -807,11 +946,15 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\x05lease\x18\x05 \x01(\x03R\x05lease\x12#\n" +
 	"\rfencing_token\x18\x06 \x01(\x03R\ffencingToken\x12(\n" +
 	"\x10remaining_ttl_ms\x18\a \x01(\x03R\x0eremainingTtlMs\x12\x14\n" +
-	"\x05ahead\x18\b \x01(\x03R\x05ahead\"`\n" +
+	"\x05ahead\x18\b \x01(\x03R\x05ahead\"\xa9\x01\n" +
 	"\x10ListLocksRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\"\n" +
-	"\fserializable\x18\x03 \x01(\bR\fserializable\"\xd4\x01\n" +
+	"\fserializable\x18\x03 \x01(\bR\fserializable\x12\x1f\n" +
+	"\vmax_holders\x18\x04 \x01(\x03R\n" +
+	"maxHolders\x12\x12\n" +
+	"\x04find\x18\x05 \x01(\bR\x04find\x12\x12\n" +
+	"\x04from\x18\x06 \x01(\fR\x04from\"\xb3\x02\n" +
 	"\tLockEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12#\n" +
@@ -819,12 +962,23 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\x0egranted_ttl_ms\x18\x04 \x01(\x03R\fgrantedTtlMs\x12(\n" +
 	"\x10remaining_ttl_ms\x18\x05 \x01(\x03R\x0eremainingTtlMs\x12\x16\n" +
 	"\x06shared\x18\x06 \x01(\bR\x06shared\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name\"\xc9\x01\n" +
+	"\x04name\x18\a \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\b \x01(\fR\x05value\x12\x1b\n" +
+	"\tvalue_cut\x18\t \x01(\bR\bvalueCut\x12\x14\n" +
+	"\x05limit\x18\n" +
+	" \x01(\x03R\x05limit\x12\x14\n" +
+	"\x05guard\x18\v \x01(\bR\x05guard\"<\n" +
+	"\n" +
+	"FoundLocks\x12\x1a\n" +
+	"\bsuffixes\x18\x01 \x03(\fR\bsuffixes\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\x03R\x04more\"\x94\x02\n" +
 	"\x11ListLocksResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x122\n" +
 	"\aholders\x18\x02 \x03(\v2\x18.coordd.native.LockEntryR\aholders\x122\n" +
 	"\awaiters\x18\x03 \x03(\v2\x18.coordd.native.LockEntryR\awaiters\x12\x18\n" +
-	"\awaiting\x18\x04 \x01(\x03R\awaiting\"$\n" +
+	"\awaiting\x18\x04 \x01(\x03R\awaiting\x12\x18\n" +
+	"\aholding\x18\x05 \x01(\x03R\aholding\x12/\n" +
+	"\x05found\x18\x06 \x01(\v2\x19.coordd.native.FoundLocksR\x05found\"$\n" +
 	"\x0eObserveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\"\xab\x01\n" +
 	"\x0fObserveResponse\x122\n" +
@@ -860,7 +1014,7 @@ func file_coordd_native_native_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_native_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_coordd_native_native_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_coordd_native_native_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_coordd_native_native_proto_goTypes = []any{
 	(HoldState)(0),               // 0: coordd.native.HoldState
 	(HoldReason)(0),              // 1: coordd.native.HoldReason
@@ -869,27 +1023,29 @@ var file_coordd_native_native_proto_goTypes = []any{
 	(*HoldResponse)(nil),         // 4: coordd.native.HoldResponse
 	(*ListLocksRequest)(nil),     // 5: coordd.native.ListLocksRequest
 	(*LockEntry)(nil),            // 6: coordd.native.LockEntry
-	(*ListLocksResponse)(nil),    // 7: coordd.native.ListLocksResponse
-	(*ObserveRequest)(nil),       // 8: coordd.native.ObserveRequest
-	(*ObserveResponse)(nil),      // 9: coordd.native.ObserveResponse
-	(*rpcpb.ResponseHeader)(nil), // 10: coordd.rpc.ResponseHeader
-	(*kvpb.KeyValue)(nil),        // 11: coordd.kv.KeyValue
+	(*FoundLocks)(nil),           // 7: coordd.native.FoundLocks
+	(*ListLocksResponse)(nil),    // 8: coordd.native.ListLocksResponse
+	(*ObserveRequest)(nil),       // 9: coordd.native.ObserveRequest
+	(*ObserveResponse)(nil),      // 10: coordd.native.ObserveResponse
+	(*rpcpb.ResponseHeader)(nil), // 11: coordd.rpc.ResponseHeader
+	(*kvpb.KeyValue)(nil),        // 12: coordd.kv.KeyValue
 }
 var file_coordd_native_native_proto_depIdxs = []int32{
-	10, // 0: coordd.native.HoldResponse.header:type_name -> coordd.rpc.ResponseHeader
+	11, // 0: coordd.native.HoldResponse.header:type_name -> coordd.rpc.ResponseHeader
 	0,  // 1: coordd.native.HoldResponse.state:type_name -> coordd.native.HoldState
 	1,  // 2: coordd.native.HoldResponse.reason:type_name -> coordd.native.HoldReason
-	10, // 3: coordd.native.ListLocksResponse.header:type_name -> coordd.rpc.ResponseHeader
+	11, // 3: coordd.native.ListLocksResponse.header:type_name -> coordd.rpc.ResponseHeader
 	6,  // 4: coordd.native.ListLocksResponse.holders:type_name -> coordd.native.LockEntry
 	6,  // 5: coordd.native.ListLocksResponse.waiters:type_name -> coordd.native.LockEntry
-	10, // 6: coordd.native.ObserveResponse.header:type_name -> coordd.rpc.ResponseHeader
-	2,  // 7: coordd.native.ObserveResponse.change:type_name -> coordd.native.LeadershipChange
-	11, // 8: coordd.native.ObserveResponse.leader:type_name -> coordd.kv.KeyValue
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	7,  // 6: coordd.native.ListLocksResponse.found:type_name -> coordd.native.FoundLocks
+	11, // 7: coordd.native.ObserveResponse.header:type_name -> coordd.rpc.ResponseHeader
+	2,  // 8: coordd.native.ObserveResponse.change:type_name -> coordd.native.LeadershipChange
+	12, // 9: coordd.native.ObserveResponse.leader:type_name -> coordd.kv.KeyValue
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_native_proto_init() }
@@ -903,7 +1059,7 @@ func file_coordd_native_native_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_native_proto_rawDesc), len(file_coordd_native_native_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

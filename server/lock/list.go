@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 )
@@ -15,10 +17,13 @@ import (
 // maxTTLQueries bounds the concurrent questions about leases for one List.
 const maxTTLQueries = 32
 
+// maxListedValue is the number of bytes of a candidate's value that List returns.
+const maxListedValue = 256
+
 // List returns the holders and waiters of a lock at one revision. The remaining TTLs are read after
 // that. The header contains only the revision.
 func (s *Service) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
-	if r.GetLimit() < 0 {
+	if r.GetLimit() < 0 || r.GetMaxHolders() < 0 {
 		return nil, errs.ErrLockRequest
 	}
 	kvs, rev, err := s.readQueue(ctx, r.GetName(), r.GetSerializable())
@@ -32,19 +37,30 @@ func (s *Service) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coor
 		if q.idle(k) {
 			continue
 		}
-		e := &coorddpb.LockEntry{
-			Key: k.kv.GetKey(), Lease: k.kv.GetLease(), FencingToken: k.kv.GetCreateRevision(), Shared: k.mode.shared, RemainingTtlMs: -1,
-		}
 		if i < holders {
-			resp.Holders = append(resp.Holders, e)
+			if resp.Holding++; r.GetMaxHolders() == 0 || resp.Holding <= r.GetMaxHolders() {
+				resp.Holders = append(resp.Holders, k.entry())
+			}
 			continue
 		}
 		if resp.Waiting++; r.GetLimit() == 0 || resp.Waiting <= r.GetLimit() {
-			resp.Waiters = append(resp.Waiters, e)
+			resp.Waiters = append(resp.Waiters, k.entry())
 		}
 	}
 	s.fillTTLs(ctx, resp.Holders, resp.Waiters)
 	return resp, ctx.Err()
+}
+
+// entry returns the description of a key, without what only the leader knows of its lease.
+func (k *queueKey) entry() *coorddpb.LockEntry {
+	e := &coorddpb.LockEntry{
+		Key: k.kv.GetKey(), Lease: k.kv.GetLease(), FencingToken: k.kv.GetCreateRevision(), RemainingTtlMs: -1,
+		Shared: k.mode.shared, Limit: k.mode.limit, Guard: k.mode.guards != 0,
+	}
+	if value := k.kv.GetValue(); !bytes.HasPrefix(value, []byte(lockpb.ModeMark)) {
+		e.Value, e.ValueCut = bytes.Clone(value[:min(len(value), maxListedValue)]), len(value) > maxListedValue
+	}
+	return e
 }
 
 // fillTTLs sets the name and the remaining TTL of each lease: 0 if the lease has ended, and -1 if the leader did

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -19,12 +18,8 @@ const maxCounted = 200
 // queues that it cannot read.
 func (s *Service) Queues(ctx context.Context, leased iter.Seq2[int64, string]) map[string]int64 {
 	owners := map[string]int{}
-	var id []byte
-	for lease, key := range leased {
-		id = strconv.AppendInt(id[:0], lease, 16)
-		if i := strings.LastIndexByte(key, '/'); i >= 0 && key[i+1:] == string(id) {
-			owners[key[:i]]++
-		}
+	for prefix := range ownerPrefixes(leased) {
+		owners[strings.TrimSuffix(prefix, "/")]++
 	}
 	maps.DeleteFunc(owners, func(_ string, n int) bool { return n < 2 })
 	names := slices.SortedFunc(maps.Keys(owners), func(a, b string) int {

@@ -3,7 +3,6 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"iter"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -83,9 +82,7 @@ func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityR
 		return nil, err
 	}
 	resp.Header, resp.Waiters = complete(s.node, nil), activity.Top(s.locks.Waiters())
-	if n, ok := s.node.(interface {
-		LeasedKeys() iter.Seq2[int64, string]
-	}); ok {
+	if n, ok := s.node.(leaseTable); ok {
 		resp.Queues = activity.Top(s.locks.Queues(ctx, n.LeasedKeys()))
 	}
 	return resp, nil

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"iter"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
@@ -36,9 +37,18 @@ func (s *LocksService) Hold(r *coorddpb.HoldRequest, stream services.Locks_HoldS
 	}))
 }
 
-// List lists the holders and waiters of a lock.
-func (s *LocksService) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
-	resp, err := s.locks.List(ctx, r)
+// leaseTable is an optional method of a [Node]. Without it, the services do not find the names of locks.
+type leaseTable interface {
+	LeasedKeys() iter.Seq2[int64, string]
+}
+
+// List lists the holders and waiters of a lock, or the names of locks.
+func (s *LocksService) List(ctx context.Context, r *coorddpb.ListLocksRequest) (resp *coorddpb.ListLocksResponse, err error) {
+	if n, ok := s.id.(leaseTable); ok && r.GetFind() {
+		resp, err = s.locks.Find(ctx, r, n.LeasedKeys())
+	} else {
+		resp, err = s.locks.List(ctx, r)
+	}
 	if err != nil {
 		return nil, lockError(err)
 	}
