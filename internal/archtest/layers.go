@@ -25,6 +25,7 @@ var layers = []layer{
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/doctor", 2, "conclusions from descriptions of a cluster"},
+	{"internal/locklist", 2, "lists of locks for the commands and the console"},
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},
 	{"snap", 2, "snapshot files, which are uninterpreted bytes, too"},
 	{"mvcc/backend", 2, "the bbolt file and its tail, which store uninterpreted rows"},

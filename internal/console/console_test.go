@@ -287,20 +287,23 @@ func TestFewRights(t *testing.T) {
 func TestLocks(t *testing.T) {
 	s := newSite(t, nil)
 	ctx := testnode.Context(t)
-	const n = 2*leaseBatch + 3
+	const n = 2*leasesPerPage + 3
 	for id := range int64(n) {
 		s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: id + 1, TTL: 1000}))
 		for _, key := range []string{"lock%d/%x", "other%d/%x0"} {
 			s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: fmt.Appendf(nil, key, id, id+1), Lease: id + 1}))
 		}
 	}
-	for _, cursor := range [][]byte{nil, leaseCursor([]int64{1})} {
-		if got := all[[]byte](s, "locks", query{Cursor: cursor}); len(got) != n {
-			t.Errorf("cursor %q: got %d locks, want %d", cursor, len(got), n)
-		}
+	if got := all[[]byte](s, "locks", query{}); len(got) != n {
+		t.Errorf("got %d locks, want %d", len(got), n)
 	}
 	if got := all[lease](s, "leases", query{}); len(got) != n {
 		t.Errorf("got %d leases, want %d", len(got), n)
+	}
+	s.enableAuth("lock", "other")
+	s.logIn("alice")
+	if got := all[[]byte](s, "locks", query{}); len(got) != n {
+		t.Errorf("got %d locks from the keys, want %d", len(got), n)
 	}
 }
 
@@ -578,24 +581,5 @@ func TestSlowHistory(t *testing.T) {
 	}
 	if p := history(0, 0); len(p.Items) != 0 || !p.Cut || p.Next != nil {
 		t.Errorf("slow first window: %+v", p)
-	}
-}
-
-// A page says so if its leases have more locks than it can contain.
-func TestLocksCut(t *testing.T) {
-	s := newSite(t, nil)
-	ctx := testnode.Context(t)
-	s.must(services.NewLeaseClient(s.node.Conn()).LeaseGrant(ctx, &rpcpb.LeaseGrantRequest{ID: 1, TTL: 1000}))
-	for n := 1; n <= maxLockNames+1; n++ {
-		s.must(services.NewKVClient(s.node.Conn()).Put(ctx, &rpcpb.PutRequest{Key: fmt.Appendf(nil, "lock%d/1", n), Lease: 1}))
-		if n < maxLockNames {
-			continue
-		}
-		_, text := s.call("locks", query{Cursor: leaseCursor([]int64{1})})
-		var p page[[]byte]
-		testnode.Must(t, json.Unmarshal([]byte(text), &p))
-		if len(p.Items) != maxLockNames || p.Cut != (n > maxLockNames) {
-			t.Errorf("%d locks: got %d names, cut %v", n, len(p.Items), p.Cut)
-		}
 	}
 }

@@ -3,28 +3,22 @@ package console
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/api/lockpb"
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/locklist"
 )
 
 const (
 	locksPerPage  = 25
-	ownersPerLock = 10  // maximum number of holders, and of waiters
-	valueBytes    = 200 // maximum part of a proclaimed value
-	leaseBatch    = 128 // number of leases between two looks at the time
-	maxLockNames  = 512 // in a page; the cursor of a lease cannot lead to more
-	fewKeys       = 50_000
+	ownersPerLock = 10 // maximum number of holders, and of waiters
 )
 
 // lockName returns the name of the lock if key is an owner key of the lease: the name, a slash, and the id
@@ -34,53 +28,50 @@ func lockName(key []byte, lease int64) ([]byte, bool) {
 	return name, ok && lease != 0 && len(name) > 0
 }
 
-// locks returns the names of the locks and elections that begin with q.Key. A cluster has no list of them, so
-// locks looks for owner keys. Several pages can contain the same name.
+// listLocks is the [locklist.Source] of a visit.
+func (v *visit) listLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
+	return services.NewLocksClient(v.conn).List(ctx, r)
+}
+
+// locks returns the names of the locks and elections whose keys begin with q.Key.
 func (v *visit) locks(ctx context.Context, q *query) (any, error) {
 	r, err := v.readable(ctx, prefixSpan(q.Key))
 	if err != nil {
 		return nil, err
 	}
+	from, _ := keyOf(q.Cursor)
+	if r.partial {
+		return v.locksOfKeys(ctx, r, from)
+	}
+	names, more, err := locklist.Find(ctx, v.listLocks, q.Key, from, locksPerPage)
+	if errors.Is(err, locklist.ErrUnsupported) {
+		return v.locksOfKeys(ctx, r, from)
+	}
+	var p page[[]byte]
+	var size weight
+	for ; len(names) > 0 && !size.full(); names = names[1:] {
+		p.Items = append(p.Items, names[0])
+		size.add(names[0])
+	}
+	if len(names) > 0 || more > 0 {
+		p.Next = keyCursor(shortCursor(locklist.After(p.Items[len(p.Items)-1])))
+	}
+	return p, err
+}
+
+// locksOfKeys looks for owner keys among the readable keys. It serves users who may read only a part of a
+// prefix, and members of earlier releases. Several pages can contain the same name.
+func (v *visit) locksOfKeys(ctx context.Context, r readable, from []byte) (any, error) {
 	p := page[[]byte]{Partial: r.partial}
 	var size weight
-	add := func(key []byte, lease int64) {
-		name, ok := lockName(key, lease)
-		switch {
-		case !ok || !bytes.HasPrefix(name, q.Key) || slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }):
-		case len(p.Items) == maxLockNames || size.full():
-			p.Cut = true
-		default:
+	next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
+		if name, ok := lockName(kv.Key, kv.Lease); ok && !slices.ContainsFunc(p.Items, func(n []byte) bool { return bytes.Equal(n, name) }) {
 			p.Items = append(p.Items, bytes.Clone(name))
 			size.add(name)
 		}
-	}
-	from, scanning := keyOf(q.Cursor)
-	if scanning || !r.all || len(q.Cursor) == 0 && r.keys <= fewKeys {
-		next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
-			add(kv.Key, kv.Lease)
-			return len(p.Items) < locksPerPage && !size.full()
-		})
-		p.Next = keyCursor(next)
-		return p, err
-	}
-	ids, _, err := v.leaseIDs(ctx, q.Cursor)
-	if err != nil {
-		return nil, err
-	}
-	var mu sync.Mutex // guards p
-	for batch := range slices.Chunk(ids, leaseBatch) {
-		err = v.eachLease(ctx, batch, true, func(_ int, l *rpcpb.LeaseTimeToLiveResponse) {
-			mu.Lock()
-			defer mu.Unlock()
-			for _, key := range l.Keys {
-				add(key, l.ID)
-			}
-		})
-		if ids = ids[len(batch):]; err != nil || v.late() || len(p.Items) >= locksPerPage || size.full() {
-			break
-		}
-	}
-	p.Next = leaseCursor(ids)
+		return len(p.Items) < locksPerPage && !size.full()
+	})
+	p.Next = keyCursor(next)
 	return p, err
 }
 
@@ -91,18 +82,20 @@ type queue struct {
 	Limit    int64   `json:"limit,omitempty"` // maximum number of holders of a semaphore
 	Holders  []owner `json:"holders,omitempty"`
 	Waiters  []owner `json:"waiters,omitempty"`
-	Holding  int     `json:"holding"` // number of all holders
+	Holding  int64   `json:"holding"` // number of all holders
 	Waiting  int64   `json:"waiting"` // number of all waiters
 	Error    string  `json:"error,omitempty"`
 }
 
 // owner is a holder or a waiter. It lacks the key, which can be long.
 type owner struct {
+	Name      string `json:"name,omitempty"` // of the lease
 	Lease     int64  `json:"lease,string"`
 	Token     int64  `json:"token,string"`
 	LeftMs    int64  `json:"leftMs"` // -1 if the leader has not answered
 	GrantedMs int64  `json:"grantedMs"`
 	Shared    bool   `json:"shared,omitempty"`
+	Guard     bool   `json:"guard,omitempty"` // whether it is the lock delay after a loss
 	Value     []byte `json:"value,omitempty"` // of a candidate
 }
 
@@ -111,62 +104,28 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 	if len(q.Names) > locksPerPage {
 		return nil, status.Errorf(codes.InvalidArgument, "ask for at most %d queues", locksPerPage)
 	}
-	p := page[queue]{Items: make([]queue, len(q.Names))}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
-	for i, name := range q.Names {
-		g.Go(func() (err error) {
-			p.Items[i], err = v.queue(ctx, name)
-			if code := status.Code(err); denied(err) || code == codes.ResourceExhausted { // only of this queue
-				p.Items[i], err = queue{Name: name, Error: status.Convert(err).Message()}, nil
-			}
-			return err
-		})
+	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{Entries: ownersPerLock, Parallel: parallel})
+	var p page[queue]
+	for _, l := range locks {
+		item := queue{
+			Name: l.Name, Election: l.Kind == locklist.Election, Limit: l.Limit,
+			Holders: owners(l.Holders), Waiters: owners(l.Waiters), Holding: l.Holding, Waiting: l.Waiting,
+		}
+		if l.Err != nil {
+			item.Error = status.Convert(l.Err).Message()
+		}
+		p.Items = append(p.Items, item)
 	}
-	err := g.Wait()
 	return p, err
 }
 
-// queue returns the queue with a name.
-func (v *visit) queue(ctx context.Context, name []byte) (queue, error) {
-	resp, err := services.NewLocksClient(v.conn).List(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: ownersPerLock})
-	if err != nil {
-		return queue{}, err
+// owners returns the entries of a queue in the form for the page.
+func owners(entries []*coorddpb.LockEntry) (all []owner) {
+	for _, e := range entries {
+		all = append(all, owner{
+			Name: e.Name, Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs,
+			Shared: e.Shared, Guard: e.Guard, Value: e.Value,
+		})
 	}
-	q := queue{Name: name, Holding: len(resp.Holders), Waiting: resp.Waiting}
-	holders := min(len(resp.Holders), ownersPerLock)
-	var owners []owner
-	for i, e := range slices.Concat(resp.Holders[:holders], resp.Waiters) {
-		o := owner{Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs, Shared: e.Shared}
-		if i == 0 || q.Election {
-			read, err := v.kv.Range(ctx, &rpcpb.RangeRequest{Key: e.Key, Serializable: true})
-			if err != nil {
-				return q, err
-			}
-			var value []byte
-			if len(read.Kvs) > 0 {
-				value = read.Kvs[0].Value
-			}
-			if mode, ok := bytes.CutPrefix(value, []byte(lockpb.ModeMark)); ok {
-				q.Limit = limitOf(mode)
-			} else if len(value) > 0 {
-				q.Election, o.Value = true, bytes.Clone(value[:min(len(value), valueBytes)])
-			}
-		}
-		owners = append(owners, o)
-	}
-	q.Holders, q.Waiters = owners[:holders], owners[holders:]
-	return q, nil
-}
-
-// limitOf returns the limit in the mode of an owner key, or 0 if the key does not belong to a semaphore.
-func limitOf(mode []byte) int64 {
-	for word := range bytes.FieldsSeq(mode) {
-		if text, ok := bytes.CutPrefix(word, []byte(lockpb.WordLimit+"=")); ok {
-			if limit, err := strconv.ParseInt(string(text), 10, 64); err == nil && limit > 1 {
-				return limit
-			}
-		}
-	}
-	return 0
+	return all
 }

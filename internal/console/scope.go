@@ -115,7 +115,6 @@ func denied(err error) bool { return is(err, errs.ErrPermissionDenied) }
 type readable struct {
 	scope
 	partial  bool  // whether that is not the whole span
-	all      bool  // whether the user may read all keys, also outside the span
 	keys     int64 // number of keys
 	revision int64 // current revision; 0 if the scope is empty
 }
@@ -127,7 +126,7 @@ func (v *visit) readable(ctx context.Context, s span) (readable, error) {
 	if err != nil {
 		return readable{}, err
 	}
-	r := readable{scope: scope{s}, all: rights.readsAll()}
+	r := readable{scope: scope{s}}
 	if !rights.unknown && !rights.read.covers(s) {
 		r.scope, r.partial = rights.read.within(s), true
 	}

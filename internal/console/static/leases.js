@@ -2,10 +2,10 @@
 
 import { useRef, useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { count, leaseHex, leaseID, number } from "./text.js";
+import { count, leaseHex, leaseID, nameLabel, number } from "./text.js";
 import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, NeedsLogin, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
 
-/** @typedef {{id: string, left: number, granted: number, keys?: string[], count: number}} Lease */
+/** @typedef {{id: string, name?: string, left: number, granted: number, keys?: string[], count: number}} Lease */
 
 /** @param {import("./ui.js").Props} props */
 export function Leases({ session, params }) {
@@ -42,7 +42,7 @@ function LeaseList() {
           <thead><tr><th>Lease</th><th>Time left</th><th>Keys</th></tr></thead>
           <tbody>${items.map((lease) => html`
             <tr key=${lease.id}>
-              <td><${LeaseLink} id=${lease.id} /></td>
+              <td><${LeaseLink} id=${lease.id} />${lease.name && html`<div class="name">${nameLabel(lease.name)}</div>`}</td>
               <td><${TimeLeft} left=${lease.left} granted=${lease.granted} /></td>
               <td>
                 ${lease.keys?.map((key) => html`<div><${KeyLink} name=${atob(key)} /></div>`) ?? html`<span class="muted">none</span>`}
@@ -61,7 +61,7 @@ function LeaseView({ id, writable }) {
   const [revoking, setRevoking] = useState(false);
   const refused = useRef(false); // each refusal is a line in the audit log
   const lease = useLoad(id, async (signal) => {
-    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys }, signal);
+    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys, name: keys }, signal);
     const answer = await ask(!refused.current).catch((error) => {
       if (!error.denied) throw error;
       refused.current = true;
@@ -69,10 +69,10 @@ function LeaseView({ id, writable }) {
     });
     /** @type {string[]} */
     const keys = (answer.keys ?? []).map(atob).sort();
-    return { left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: refused.current };
+    return { name: String(answer.name ?? ""), left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: refused.current };
   }, { every: 1000, gentle: true });
   if (!lease.data) return html`<${Progress} of=${lease} />`;
-  const { left, granted, keys, hidden } = lease.data;
+  const { name, left, granted, keys, hidden } = lease.data;
   if (granted === 0) {
     return html`<div class="card"><${Empty} icon="lease" title="This lease does not exist">The lease ${leaseHex(id)} may have expired, or was revoked.<//></div>`;
   }
@@ -84,6 +84,7 @@ function LeaseView({ id, writable }) {
         ${writable && !hidden && html`<button class="careful" onClick=${() => setRevoking(true)}>Revoke</button>`}
       </header>
       <dl class="facts">
+        ${name && html`<div><dt>Name</dt><dd class="name">${nameLabel(name)}</dd></div>`}
         <div><dt>Time left</dt><dd><${TimeLeft} left=${left} granted=${granted} /></dd></div>
         <div><dt>Keys</dt><dd>${hidden ? "Your roles do not permit reading all of them." : number(keys.length)}</dd></div>
       </dl>

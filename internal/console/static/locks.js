@@ -2,11 +2,12 @@
 
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { label, number, unescaped } from "./text.js";
+import { label, nameLabel, number, unescaped } from "./text.js";
 import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
- * @typedef {{lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, value?: string}} Owner
+ * @typedef {{name?: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, guard?: boolean,
+ *   value?: string}} Owner
  * @typedef {{name: string, election: boolean, limit?: number, holders?: Owner[], waiters?: Owner[], holding: number,
  *   waiting: number, error?: string}} Queue
  */
@@ -28,7 +29,6 @@ export function Locks() {
   return html`
     <header><h1>Locks and elections</h1><${Search} label="Names that begin with" value=${typed} onInput=${setTyped} /></header>
     ${list.data?.partial && html`<${Notice}>This page shows only the queues that your roles permit you to read.<//>`}
-    ${list.data?.cut && html`<${Notice}>This list is cut, because some leases hold very many locks. Type the beginning of a name to find the others.<//>`}
     <${Progress} of=${list.error || !list.data ? list : queues} />
     ${list.data && !list.data.searching && names.length === 0 && html`
       <div class="card"><${Empty} icon="lock" title="Nobody holds a lock">
@@ -49,6 +49,7 @@ function QueueView({ queue }) {
   const row = (owner, place) => html`
     <tr key=${`${owner.lease} ${owner.token}`}>
       <td>${place}</td>
+      <td class="name">${nameLabel(owner.name ?? "")}</td>
       <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
       <td class="digits" data-label="Token">${owner.token}</td>
       <td>${owner.lease !== "0" && html`<${TimeLeft} left=${owner.leftMs / 1000} granted=${owner.grantedMs / 1000} />`}</td>
@@ -63,9 +64,10 @@ function QueueView({ queue }) {
       </header>
       ${queue.error ? html`<${Failure} error=${new Error(queue.error.replace("etcdserver: ", ""))} />` : html`
         <table>
-          <thead><tr><th>Place</th><th>Lease</th><th>Fencing token</th><th>Time left</th><th>${election ? "Value" : "Mode"}</th></tr></thead>
+          <thead><tr><th>Place</th><th>Name</th><th>Lease</th><th>Fencing token</th><th>Time left</th><th>${election ? "Value" : "Mode"}</th></tr></thead>
           <tbody>
-            ${holders.map((owner) => row(owner, html`<span class="badge good">${election ? "Leader" : "Holder"}</span>`))}
+            ${holders.map((owner) => row(owner, owner.guard ? html`<span class="badge warn">Lock delay</span>`
+              : html`<span class="badge good">${election ? "Leader" : "Holder"}</span>`))}
             ${waiters.map((owner, i) => row(owner, html`<span class="muted">${election ? "Candidate" : "Waiter"} ${i + 1}</span>`))}
           </tbody>
         </table>`}

@@ -1,0 +1,27 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+func TestNamesOfLeases(t *testing.T) {
+	s := newSite(t, nil)
+	ctx, c := testnode.Context(t), s.node.Client()
+	testnode.AwaitLeaseLevel(t, c)
+	for i, name := range []string{"<b>first", "second"} {
+		id := client.LeaseID(i + 1)
+		s.must(c.Grant(ctx, 3600, client.WithLeaseID(id), client.WithLeaseName(name)))
+		s.must(c.Put(ctx, fmt.Sprint("e/", int64(id)), "address", client.WithLease(id)))
+	}
+	q := all[queue](s, "queues", query{Names: all[[]byte](s, "locks", query{})})
+	if len(q) != 1 || !q[0].Election || q[0].Holders[0].Name != "<b>first" || q[0].Waiters[0].Name != "second" || string(q[0].Waiters[0].Value) != "address" {
+		t.Errorf("queues: %+v", q)
+	}
+	if got := all[lease](s, "leases", query{}); len(got) != 2 || got[1].Name != "second" {
+		t.Errorf("leases: %+v", got)
+	}
+}

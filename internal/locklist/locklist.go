@@ -1,0 +1,134 @@
+// Package locklist lists locks, semaphores and elections with their holders and waiters. The commands
+// locks and top and the console use it, so that they show the same.
+//
+// Each lock is read at a revision of its own. Only [Read] starts goroutines, and waits for them.
+package locklist
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+)
+
+// Source makes the call List of the service Locks. Several goroutines call it at the same time.
+type Source func(context.Context, *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error)
+
+// ErrUnsupported means that the server cannot find the names of locks.
+var ErrUnsupported = errors.New("the server does not list all locks: it is etcd, or an earlier release of coordd")
+
+// Find returns the names of at most limit locks whose keys begin with prefix, and the number of further
+// ones. A limit of 0 means all. from is nil, or the result of [After] for the last name of an earlier call.
+func Find(ctx context.Context, list Source, prefix, from []byte, limit int64) (names [][]byte, more int64, err error) {
+	r := &coorddpb.ListLocksRequest{Find: true, Name: prefix, Limit: limit}
+	if suffix, ok := bytes.CutPrefix(from, prefix); ok {
+		r.From = suffix
+	} else if bytes.Compare(from, prefix) > 0 {
+		return nil, 0, nil
+	}
+	for {
+		resp, err := list(ctx, r)
+		if codeOf(err) == codes.Unimplemented || err == nil && resp.Found == nil {
+			return nil, 0, ErrUnsupported
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, suffix := range resp.Found.Suffixes {
+			// The slash is missing if it belongs to a namespace. That lock is outside of the namespace.
+			if name, ok := bytes.CutSuffix(slices.Concat(prefix, suffix), []byte("/")); ok {
+				names = append(names, name)
+			}
+			r.From = slices.Concat(suffix, []byte{0})
+		}
+		if limit > 0 {
+			r.Limit = limit - int64(len(names))
+		}
+		if resp.Found.More == 0 || limit > 0 && r.Limit <= 0 {
+			return names, resp.Found.More, nil
+		}
+	}
+}
+
+// After returns the position at which [Find] continues after a name.
+func After(name []byte) []byte { return slices.Concat(name, []byte("/\x00")) }
+
+// Kind is the use of a queue, as its first holder shows it.
+type Kind string
+
+// The kinds of queues. An election whose leader has no value looks like a lock.
+const (
+	Mutex     Kind = "lock"
+	Semaphore Kind = "semaphore"
+	Election  Kind = "election"
+)
+
+// Lock describes a lock, a semaphore or an election. If Holding is 0 and Err is nil, it is free.
+type Lock struct {
+	Name             []byte
+	Kind             Kind
+	Limit            int64                 // maximum number of holders of a semaphore
+	Holders, Waiters []*coorddpb.LockEntry // the first ones
+	Holding, Waiting int64                 // the numbers of all
+	Err              error                 // why this queue could not be read
+}
+
+// Options bound the work of [Read].
+type Options struct {
+	Entries  int64 // maximum number of holders, and of waiters, of each lock; 0 for all
+	Parallel int   // number of concurrent calls; at least 1
+}
+
+// Read returns the locks with some names, in that order. If a queue is too large, or the user may not
+// read it, only that lock has an error.
+func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, error) {
+	locks := make([]Lock, len(names))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(o.Parallel)
+	for i, name := range names {
+		g.Go(func() error {
+			resp, err := list(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: o.Entries, MaxHolders: o.Entries})
+			locks[i] = describe(name, resp, o.Entries)
+			if code := codeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
+				locks[i].Err, err = err, nil
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return locks, nil
+}
+
+// codeOf returns the code of an error of gRPC or of package client.
+func codeOf(err error) codes.Code {
+	if code := status.Code(err); code != codes.Unknown {
+		return code
+	}
+	return codes.Code(errs.KindOf(err))
+}
+
+// describe returns the lock in a response, which may be nil.
+func describe(name []byte, r *coorddpb.ListLocksResponse, entries int64) Lock {
+	l := Lock{Name: name, Kind: Mutex, Holders: r.GetHolders(), Waiters: r.GetWaiters(), Waiting: r.GetWaiting()}
+	// An earlier release returns all holders, and not their number.
+	if l.Holding = max(r.GetHolding(), int64(len(l.Holders))); 0 < entries && entries < int64(len(l.Holders)) {
+		l.Holders = l.Holders[:entries]
+	}
+	switch {
+	case len(l.Holders) == 0:
+	case l.Holders[0].Limit > 0:
+		l.Kind, l.Limit = Semaphore, l.Holders[0].Limit
+	case len(l.Holders[0].Value) > 0:
+		l.Kind = Election
+	}
+	return l
+}
