@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,8 +97,12 @@ func TestTopCountsWaiters(t *testing.T) {
 		l.wait(time.Second)
 		var f top.Frame
 		testnode.Must(l.t, json.Unmarshal([]byte(l.want("top -w json", 0)), &f))
-		if want := []top.Rate{{Name: "plain", Waiting: 2}, {Name: "two", Waiting: 1}}; !slices.Equal(f.Locks, want) {
-			l.t.Errorf("the locks are %+v", f.Locks)
+		var got []string
+		for _, r := range f.Locks {
+			got = append(got, fmt.Sprintf("%s %d %d", r.Name, r.Queue.Holding, r.Waiting))
+		}
+		if want := []string{"plain 1 2", "two 2 1", "readers 3 0"}; !slices.Equal(got, want) {
+			l.t.Errorf("the locks with their numbers of holders and waiters are %q", got)
 		}
 	})
 }

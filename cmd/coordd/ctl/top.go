@@ -75,6 +75,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 	var asking sync.WaitGroup
 	var used []string
 	var own *top.Measurement
+	clients := make([]*client.Client, len(measurements))
 	for i, member := range summary.Members {
 		result, endpoints := &measurements[i], member.ClientURLs
 		if result.Member = member.Name; member.Name == summary.SeenBy {
@@ -90,7 +91,7 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 		if result.Err = err; err != nil {
 			continue
 		}
-		used = append(used, strings.Join(endpoints, ","))
+		used, clients[i] = append(used, strings.Join(endpoints, ",")), c
 		asking.Go(func() { result.Activity, result.Err = m.ask(limited, c, member, depth) })
 	}
 	asking.Wait()
@@ -102,7 +103,14 @@ func (m *meter) measure(ctx context.Context, depth int) (top.Frame, error) {
 	if own != nil && !slices.ContainsFunc(measurements, func(m top.Measurement) bool { return m.Err == nil }) {
 		return top.Frame{}, own.Err
 	}
-	return top.NewFrame(summary, measurements), nil
+	frame := top.NewFrame(summary, measurements)
+	// Only a leader knows the TTLs. Without one, the calls would delay each frame until their timeout.
+	if i := slices.IndexFunc(measurements, func(m top.Measurement) bool { return m.Err == nil }); i >= 0 && summary.Leader != "" {
+		ctx, cancel := context.WithTimeout(ctx, m.commandTimeout)
+		defer cancel()
+		frame.AddHolders(ctx, clients[i].QueryLocks, measurements)
+	}
+	return frame, nil
 }
 
 // ask returns the activity of a member.

@@ -48,6 +48,7 @@ type Rate struct {
 	Name      string  `json:"name"`
 	PerSecond float64 `json:"per_second"`
 	Waiting   int64   `json:"waiting,omitempty"` // number of waiters of a lock
+	Queue     *Queue  `json:"queue,omitempty"`   // of a lock; nil if it is free or was not read
 }
 
 // Measurement is the answer of one member.
@@ -80,11 +81,14 @@ func NewFrame(s doctor.Summary, measurements []Measurement) Frame {
 		return cmp.Or(cmp.Compare(b.PerSecond, a.PerSecond), cmp.Compare(a.Name, b.Name))
 	})
 	for _, list := range [][]Rate{f.Prefixes, f.Clients, f.Watches, f.Locks} {
-		slices.SortFunc(list, func(a, b Rate) int {
-			return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.PerSecond, a.PerSecond), cmp.Compare(a.Name, b.Name))
-		})
+		slices.SortFunc(list, busiestFirst)
 	}
 	return f
+}
+
+// busiestFirst is the order of the lists of a frame.
+func busiestFirst(a, b Rate) int {
+	return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.PerSecond, a.PerSecond), cmp.Compare(a.Name, b.Name))
 }
 
 // add adds the activity of a member.

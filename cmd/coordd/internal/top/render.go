@@ -32,23 +32,40 @@ func Render(f Frame, width, height int) string {
 	for _, m := range f.Methods {
 		methods = append(methods, []string{m.Name, figure(m.PerSecond), figure(m.Errors), duration(m.MedianUs), duration(m.P99Us)})
 	}
-	locks := table{{"LOCK OR ELECTION", "WAITING", "TRIES/S"}}
-	for _, r := range f.Locks {
-		locks = append(locks, []string{r.Name, fmt.Sprint(r.Waiting), figure(r.PerSecond)})
-	}
 	prefixes, clients, watches := rates("PREFIX", "USES/S", f.Prefixes), rates("CLIENT", "CALLS/S", f.Clients), rates("WATCH", "EVENTS/S", f.Watches)
-	bands := [][]table{{methods}, {prefixes, clients}, {watches, locks}}
+	bands := [][]table{{methods}, {prefixes, clients}, {watches}}
 	if width < sideBySide {
-		bands = [][]table{{methods}, {prefixes}, {clients}, {watches}, {locks}}
+		bands = [][]table{{methods}, {prefixes}, {clients}, {watches}}
 	}
-	rows := max((height-len(lines))/len(bands)-1, 2)
+	var blocks [][]string
 	for _, band := range bands {
-		lines = append(append(lines, ""), beside(band, min(width, 2*sideBySide), rows)...)
+		blocks = append(blocks, beside(band, min(width, 2*sideBySide), max(height, 2)))
+	}
+	blocks = append(blocks, lockLines(f.Locks, min(width, 2*sideBySide)))
+	rows := rowsEach(blocks, height-len(lines))
+	for _, block := range blocks {
+		lines = append(append(lines, ""), block[:min(len(block), rows)]...)
 	}
 	for i, line := range lines {
 		lines[i] = ansi.Truncate(strings.TrimRight(line, " "), width, "…")
 	}
 	return strings.Join(lines[:min(len(lines), max(height, 1))], "\n")
+}
+
+// rowsEach returns the most lines that each block may have, so that all fit into a height with an empty
+// line before each. It is at least 2.
+func rowsEach(blocks [][]string, height int) int {
+	rows := 2
+	for ; rows < height; rows++ {
+		used := 0
+		for _, block := range blocks {
+			used += 1 + min(len(block), rows+1)
+		}
+		if used > height {
+			break
+		}
+	}
+	return rows
 }
 
 func rates(name, unit string, list []Rate) table {
