@@ -2,7 +2,7 @@
 // compaction, lease, member, endpoint, alarm, move-leader, defrag, snapshot, lock, elect, make-mirror, bench,
 // auth, user and role. Others use only files: hashkv, check data, and a part of snapshot. They accept the flags and
 // environment variables of etcdctl and etcdutl, and print the same output, so that scripts for these keep working.
-// The commands history and revert exist only in coordd.
+// The commands history, revert and locks exist only in coordd.
 // The commands status, doctor and top show what a cluster does. Package doctor draws their conclusions.
 //
 // The program adds the result of [Commands] to its root command. It executes that command with a
@@ -13,7 +13,7 @@
 //
 // Each command creates a client and sends one request, which must finish within --command-timeout.
 // The commands watch, lease keep-alive, lock, elect, snapshot save and make-mirror have no such
-// limit and can be interrupted. For history and revert, it applies to each response.
+// limit and can be interrupted. For history, revert and locks, it applies to each response.
 // The command passes the response to a printer as a view, which has
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All
 // output goes to the writers of the command, never directly to the standard output of the process.

@@ -15,6 +15,7 @@ import (
 func newElect(s *settings) *cobra.Command {
 	var listen bool
 	var ttl int
+	var holder nameFlag
 	c := &cobra.Command{
 		Use:   "elect <name> [proposal]",
 		Short: "Campaign in an election, or observe its leaders",
@@ -36,19 +37,20 @@ If there is no leader, it prints a message on the standard error.`,
 				})
 			}
 			return s.with(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				return s.campaign(ctx, c, p, args[0], args[1], ttl)
+				return s.campaign(ctx, c, p, args[0], args[1], ttl, holder)
 			})
 		},
 	}
 	c.Flags().BoolVarP(&listen, "listen", "l", false, "observe the election without campaigning")
 	c.Flags().IntVar(&ttl, "ttl", lockTTL, "time in seconds until others can lead if this process dies")
+	c.Flags().Var(&holder, "holder", holderUsage)
 	return c
 }
 
 // campaign campaigns, and leads until the leadership is lost or ctx ends, which is an interrupt by
 // the user.
-func (s *settings) campaign(ctx context.Context, c *client.Client, p *printer, name, value string, ttl int) (err error) {
-	session, err := s.session(ctx, c, ttl)
+func (s *settings) campaign(ctx context.Context, c *client.Client, p *printer, name, value string, ttl int, holder nameFlag) (err error) {
+	session, err := s.session(ctx, c, ttl, holder)
 	if err != nil {
 		return interrupted(ctx, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/internal/spelling"
 )
 
@@ -58,13 +59,15 @@ type timeToLiveJSON struct {
 	TTL        int64    `json:"ttl"`
 	GrantedTTL int64    `json:"granted-ttl"`
 	Keys       [][]byte `json:"keys"`
+	Name       string   `json:"name,omitempty"`
 }
 
 // errLeaseGone is the result of commands that have printed that a lease does not exist any more.
 var errLeaseGone = &ExitError{Code: exitError}
 
 func newLeaseGrant(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var name nameFlag
+	c := &cobra.Command{
 		Use:     "grant <ttl>",
 		Short:   "Create a lease that expires ttl seconds after its last renewal",
 		Example: "  coordd lease grant 60",
@@ -75,7 +78,7 @@ func newLeaseGrant(s *settings) *cobra.Command {
 				return fail(exitArguments, "bad TTL %q: %w", args[0], err)
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				r, err := c.Grant(ctx, ttl)
+				r, err := c.Grant(ctx, ttl, client.WithLeaseName(string(name)))
 				if err != nil {
 					return err
 				}
@@ -92,6 +95,8 @@ func newLeaseGrant(s *settings) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().Var(&name, "name", "name of the lease's user, which lists of locks and the console show")
+	return c
 }
 
 func newLeaseRevoke(s *settings) *cobra.Command {
@@ -122,7 +127,7 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 }
 
 func newLeaseTimeToLive(s *settings) *cobra.Command {
-	var keys bool
+	var keys, name bool
 	c := &cobra.Command{
 		Use:     "timetolive <leaseID>",
 		Short:   "Show the remaining TTL of a lease",
@@ -137,6 +142,9 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 			if keys {
 				opts = append(opts, client.WithAttachedKeys())
 			}
+			if name {
+				opts = append(opts, client.WithName())
+			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				r, err := c.TimeToLive(ctx, id, opts...)
 				if err != nil {
@@ -150,6 +158,7 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&keys, "keys", false, "also print the keys of the lease")
+	c.Flags().BoolVar(&name, "name", false, "also print the name of the lease, if it has one")
 	return c
 }
 
@@ -168,6 +177,9 @@ func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) view {
 				}
 				text = ", attached keys([" + strings.Join(names, " ") + "])"
 			}
+			if r.Name != "" {
+				text += ", name(" + keytext.Printable(r.Name) + ")"
+			}
 			w.line("lease %016x granted with TTL(%ds), remaining(%ds)%s", r.ID, r.GrantedTTL, r.TTL, text)
 		},
 		fields: func(w *lines) {
@@ -178,8 +190,11 @@ func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) view {
 			for _, k := range r.Keys {
 				w.field("Key", w.quoted(k))
 			}
+			if r.Name != "" {
+				w.field("Name", w.quoted([]byte(r.Name)))
+			}
 		},
-		json:    timeToLiveJSON{r.Header, r.ID, r.TTL, r.GrantedTTL, r.Keys},
+		json:    timeToLiveJSON{r.Header, r.ID, r.TTL, r.GrantedTTL, r.Keys, r.Name},
 		message: r,
 	}
 }

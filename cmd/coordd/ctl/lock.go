@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/keytext"
 )
 
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.
@@ -21,10 +22,11 @@ const lockTTL = 10
 
 // lockFlags has the flags of lock.
 type lockFlags struct {
-	ttl   int
-	limit int64
-	delay time.Duration
-	wait  waitFlags
+	ttl    int
+	holder nameFlag
+	limit  int64
+	delay  time.Duration
+	wait   waitFlags
 }
 
 func newLock(s *settings) *cobra.Command {
@@ -80,6 +82,7 @@ To acquire a lock with the name list, write: coordd lock -- list`,
 	c.Flags().IntVar(&f.ttl, "ttl", lockTTL, "time in seconds until others can acquire the lock if this process dies")
 	c.Flags().Int64Var(&f.limit, "limit", 1, "maximum number of holders; all callers must use the same number")
 	c.Flags().DurationVar(&f.delay, "delay", 0, "additional time that others wait after this process has lost the lock")
+	c.Flags().Var(&f.holder, "holder", holderUsage)
 	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
 	c.AddCommand(newLockList(s))
@@ -103,13 +106,17 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 }
 
 // session creates a session within --command-timeout.
-func (s *settings) session(ctx context.Context, c *client.Client, ttl int) (*concurrency.Session, error) {
+func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder nameFlag) (*concurrency.Session, error) {
 	if ttl <= 0 {
 		return nil, fail(exitArguments, "bad --ttl %d: want a positive number of seconds", ttl)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 	defer cancel()
-	return concurrency.NewSession(ctx, c, concurrency.WithTTL(time.Duration(ttl)*time.Second))
+	opts := []concurrency.SessionOption{concurrency.WithTTL(time.Duration(ttl) * time.Second)}
+	if holder != "" {
+		opts = append(opts, concurrency.WithName(string(holder)))
+	}
+	return concurrency.NewSession(ctx, c, opts...)
 }
 
 // locker is a lock that a session can hold: a concurrency.Mutex or a concurrency.Semaphore.
@@ -136,7 +143,7 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer,
 	name string, f lockFlags, command []string,
 ) (outcome int, err error) {
-	session, err := s.session(ctx, c, f.ttl)
+	session, err := s.session(ctx, c, f.ttl, f.holder)
 	if err != nil {
 		return lockFailed, interrupted(ctx, err)
 	}
@@ -278,7 +285,7 @@ func locksView(r *coorddpb.ListLocksResponse) view {
 	return view{
 		simple: func(w *lines) {
 			each(func(role string, e *coorddpb.LockEntry) {
-				w.line("%s %s lease %016x token %d ttl %s%s", role, w.text(e.Key), e.Lease, e.FencingToken, remaining(e), sharing(e))
+				w.line("%s %s lease %016x token %d ttl %s%s%s", role, w.text(e.Key), e.Lease, e.FencingToken, remaining(e), sharing(e), named(e.Name))
 			})
 			if more := r.Waiting - int64(len(r.Waiters)); more > 0 {
 				w.line("and %d more wait", more)
@@ -297,13 +304,14 @@ func locksView(r *coorddpb.ListLocksResponse) view {
 				w.field("GrantedTTLMillis", e.GrantedTtlMs)
 				w.field("RemainingTTLMillis", e.RemainingTtlMs)
 				w.field("Shared", e.Shared)
+				w.field("Name", w.quoted([]byte(e.Name)))
 			})
 			w.field("Waiting", r.Waiting)
 		},
 		table: func() [][]string {
-			rows := [][]string{{"ROLE", "KEY", "LEASE", "TOKEN", "TTL", "SHARED"}}
+			rows := [][]string{{"ROLE", "KEY", "LEASE", "TOKEN", "TTL", "SHARED", "NAME"}}
 			each(func(role string, e *coorddpb.LockEntry) {
-				rows = append(rows, []string{role, string(e.Key), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken), remaining(e), fmt.Sprint(e.Shared)})
+				rows = append(rows, []string{role, string(e.Key), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken), remaining(e), fmt.Sprint(e.Shared), keytext.Printable(e.Name)})
 			})
 			return rows
 		},

@@ -86,7 +86,7 @@ func TestLockOptions(t *testing.T) {
 }
 
 func TestLockCommand(t *testing.T) {
-	tl := newTool(t)
+	tl := newNamingTool(t)
 	begun, stop, end := tl.background(1, "lock", "m")
 	<-begun
 	tl.wait("m/", 1)
@@ -96,7 +96,7 @@ func TestLockCommand(t *testing.T) {
 	out, errOut, code := tl.run(context.Background(), "", "lock", "list", "m")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	if code != 0 || len(lines) != 2 || !strings.HasPrefix(lines[0], "holder m/") || !strings.HasPrefix(lines[1], "waiter m/") ||
-		!strings.HasSuffix(lines[0], "/10s") || !strings.HasSuffix(lines[1], "/5s") {
+		!strings.Contains(lines[0], "/10s name ") || !strings.Contains(lines[1], "/5s name ") {
 		t.Errorf("exit %d, %s%s", code, out, errOut)
 	}
 	for _, format := range []string{"table", "fields", "json", "protobuf"} {

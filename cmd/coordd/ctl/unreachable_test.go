@@ -58,6 +58,7 @@ downgrade cancel
 + snapshot save FILE
 lock a
 lock list a
+locks
 elect a b
 elect a --listen
 make-mirror 127.0.0.1:1

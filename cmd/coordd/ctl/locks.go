@@ -1,0 +1,102 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/locklist"
+)
+
+// parallelLocks is the number of locks that the command locks reads at the same time.
+const parallelLocks = 8
+
+func newLocks(s *settings) *cobra.Command {
+	var limit, entries int64
+	c := &cobra.Command{
+		Use:   "locks [flags] [prefix]",
+		Short: "List all locks, semaphores and elections, with their holders and waiters",
+		Long: `Lists the locks, semaphores and elections whose keys begin with the prefix, or all of them. The user must be allowed to
+read all keys with the prefix. Each holder and waiter has its lease, its fencing token, the remaining and the granted TTL,
+and its name, if it has one. A candidate of an election also has the first 256 bytes of its value. The role "delay" keeps
+a lost lock from others for the lock delay, which can end before its TTL.
+
+The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
+		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json",
+		Args:    arguments(0, 1, "at most a prefix"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limit < 0 || entries < 0 {
+				return fail(exitArguments, "--limit and --queue-limit must not be negative: set them to 0 for no limit")
+			}
+			prefix := ""
+			if len(args) > 0 {
+				prefix = args[0]
+			}
+			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				l, err := s.findLocks(ctx, c, prefix, limit, entries)
+				if err != nil {
+					return err
+				}
+				return l.show(p)
+			})
+		},
+	}
+	c.Flags().Int64Var(&limit, "limit", 100, "maximum number of locks to list; 0 for no limit")
+	c.Flags().Int64Var(&entries, "queue-limit", 10, "maximum number of holders, and of waiters, to list for each lock; 0 for no limit")
+	return c
+}
+
+// lockListing is the result of the command locks.
+type lockListing struct {
+	prefix string
+	locks  []locklist.Lock
+	more   int64 // number of locks beyond --limit
+}
+
+// findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
+func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix string, limit, entries int64) (*lockListing, error) {
+	list := func(ctx context.Context, r *coorddpb.ListLocksRequest) (*coorddpb.ListLocksResponse, error) {
+		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+		defer cancel()
+		return c.QueryLocks(ctx, r)
+	}
+	names, more, err := locklist.Find(ctx, list, []byte(prefix), nil, limit)
+	switch {
+	case errors.Is(err, locklist.ErrUnsupported):
+		return nil, &advised{err, "show the keys of one lock with `get --prefix NAME/`"}
+	case errors.Is(err, errs.ErrPermissionDenied):
+		return nil, &advised{err, fmt.Sprintf("the user may not read all keys that begin with %q: pass a prefix that its roles permit, as in `locks jobs/`", prefix)}
+	case err != nil:
+		return nil, err
+	}
+	locks, err := locklist.Read(ctx, list, names, locklist.Options{Entries: entries, Parallel: parallelLocks})
+	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
+	return &lockListing{prefix, slices.DeleteFunc(locks, released), more}, err
+}
+
+// show prints the listing, and returns an error if a lock could not be read.
+func (l *lockListing) show(p *printer) error {
+	if err := p.show(view{simple: l.simple, fields: l.fields, table: l.table, json: l.json()}); err != nil {
+		return err
+	}
+	if start := strings.TrimRight(l.prefix, "*"); len(l.locks) == 0 && start != l.prefix {
+		p.hint("A * is no wildcard. For all locks that begin with the text before it, write: " + keytext.Command("locks", start))
+	}
+	if l.more > 0 && p.format == "table" {
+		fmt.Fprintln(p.errOut, l.omitted()) //nolint:errcheck // there is no other place to report it
+	}
+	for _, lock := range l.locks {
+		if lock.Err != nil {
+			return fmt.Errorf("cannot read the lock %s: %w", keytext.Key(lock.Name), lock.Err)
+		}
+	}
+	return nil
+}

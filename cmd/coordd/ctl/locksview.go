@@ -1,0 +1,160 @@
+package ctl
+
+import (
+	"fmt"
+	"iter"
+	"strconv"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/locklist"
+)
+
+// roles yields the listed holders and waiters of a lock, each with its role.
+func roles(l locklist.Lock) iter.Seq2[string, *coorddpb.LockEntry] {
+	return func(yield func(string, *coorddpb.LockEntry) bool) {
+		for _, e := range l.Holders {
+			role := "holder"
+			if e.Guard {
+				role = "delay"
+			}
+			if !yield(role, e) {
+				return
+			}
+		}
+		for _, e := range l.Waiters {
+			if !yield("waiter", e) {
+				return
+			}
+		}
+	}
+}
+
+// unlisted returns what the listing of a lock lacks, or "".
+func unlisted(l locklist.Lock) string {
+	holders, waiters := l.Holding-int64(len(l.Holders)), l.Waiting-int64(len(l.Waiters))
+	switch {
+	case l.Err != nil:
+		return "cannot be read"
+	case holders > 0:
+		return fmt.Sprintf("and %d more holding, %d more waiting: raise --queue-limit", holders, waiters)
+	case waiters > 0:
+		return fmt.Sprintf("and %d more waiting: raise --queue-limit", waiters)
+	}
+	return ""
+}
+
+// omitted returns the note about the locks beyond --limit.
+func (l *lockListing) omitted() string {
+	return fmt.Sprintf("and %d more: pass a prefix, or raise --limit", l.more)
+}
+
+// dots returns the mark after a value that is cut.
+func dots(e *coorddpb.LockEntry) string {
+	if e.ValueCut {
+		return "…"
+	}
+	return ""
+}
+
+// limited returns the end of a text about a semaphore, or "" for another lock.
+func limited(l locklist.Lock) string {
+	if l.Limit == 0 {
+		return ""
+	}
+	return fmt.Sprint(" limit ", l.Limit)
+}
+
+func (l *lockListing) simple(w *lines) {
+	for _, lock := range l.locks {
+		w.line("%s %s%s", lock.Kind, w.key(lock.Name), limited(lock))
+		for role, e := range roles(lock) {
+			value := ""
+			if len(e.Value) > 0 {
+				value = " value " + w.key(e.Value) + dots(e)
+			}
+			w.line("  %s lease %016x token %d ttl %s%s%s%s", role, e.Lease, e.FencingToken, remaining(e), sharing(e), named(e.Name), value)
+		}
+		if text := unlisted(lock); text != "" {
+			w.line("  %s", text)
+		}
+	}
+	switch {
+	case l.more > 0:
+		w.line("%s", l.omitted())
+	case len(l.locks) > 0:
+	case l.prefix == "":
+		w.line("nobody holds a lock")
+	default:
+		w.line("nobody holds a lock that begins with %s", w.key([]byte(l.prefix)))
+	}
+}
+
+func (l *lockListing) fields(w *lines) {
+	for _, lock := range l.locks {
+		w.field("Lock", w.quoted(lock.Name))
+		w.field("Kind", strconv.Quote(string(lock.Kind)))
+		w.field("Limit", lock.Limit)
+		w.field("Holding", lock.Holding)
+		w.field("Waiting", lock.Waiting)
+		if lock.Err != nil {
+			w.field("Error", strconv.Quote(lock.Err.Error()))
+		}
+		for role, e := range roles(lock) {
+			w.field("Role", strconv.Quote(role))
+			w.field("Name", strconv.Quote(e.Name))
+			w.id("Lease", uint64(e.Lease))
+			w.field("FencingToken", e.FencingToken)
+			w.field("GrantedTTLMillis", e.GrantedTtlMs)
+			w.field("RemainingTTLMillis", e.RemainingTtlMs)
+			w.field("Shared", e.Shared)
+			w.field("Value", w.quoted(e.Value))
+			w.field("ValueCut", e.ValueCut)
+		}
+	}
+	w.field("More", l.more)
+}
+
+func (l *lockListing) table() [][]string {
+	rows := [][]string{{"LOCK", "KIND", "ROLE", "NAME", "LEASE", "TOKEN", "TTL", "VALUE"}}
+	for _, lock := range l.locks {
+		name, kind := keytext.Key(lock.Name), string(lock.Kind)+limited(lock)
+		for role, e := range roles(lock) {
+			rows = append(rows, []string{
+				name, kind, role + sharing(e), keytext.Printable(e.Name), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
+				remaining(e), keytext.Printable(string(e.Value)) + dots(e),
+			})
+		}
+		if text := unlisted(lock); text != "" {
+			rows = append(rows, []string{name, kind, "", text, "", "", "", ""})
+		}
+	}
+	return rows
+}
+
+// json returns the JSON form. Its holders and waiters are those of lock list, and bytes are in base64.
+func (l *lockListing) json() any {
+	type lock struct {
+		Name    []byte                `json:"name"`
+		Kind    locklist.Kind         `json:"kind"`
+		Limit   int64                 `json:"limit,omitempty"`
+		Holding int64                 `json:"holding"`
+		Waiting int64                 `json:"waiting"`
+		Holders []*coorddpb.LockEntry `json:"holders"`
+		Waiters []*coorddpb.LockEntry `json:"waiters"`
+		Error   string                `json:"error,omitempty"`
+	}
+	form := struct {
+		Locks []lock `json:"locks"`
+		More  int64  `json:"more"`
+	}{[]lock{}, l.more}
+	for _, x := range l.locks {
+		none := []*coorddpb.LockEntry{} // instead of null
+		item := lock{x.Name, x.Kind, x.Limit, x.Holding, x.Waiting, append(none, x.Holders...), append(none, x.Waiters...), ""}
+		if x.Err != nil {
+			item.Error = x.Err.Error()
+		}
+		form.Locks = append(form.Locks, item)
+	}
+	return form
+}
