@@ -145,7 +145,7 @@ func (l *Listing) Each(ctx context.Context, visit func(*kvpb.Event) error) error
 		return err
 	}
 	add := func(e *kvpb.Event) error {
-		if group = append(group, &kvpb.Event{Type: e.Type, Kv: e.Kv}); len(group) < parallel {
+		if group = append(group, &kvpb.Event{Type: e.Type, Kv: e.Kv, Expired: e.Expired}); len(group) < parallel {
 			return nil
 		}
 		return flush()

@@ -141,6 +141,9 @@ func (l *lines) version(e *kvpb.Event, keysOnly bool) {
 	what, notes, after := "updated", fmt.Sprintf("  version %d", e.Kv.Version), e.Kv
 	if e.Type == kvpb.Event_DELETE {
 		what, notes, after = "deleted", "", nil
+		if e.Expired {
+			what = "expired"
+		}
 	} else if e.Kv.Version == 1 {
 		what, notes = "created", ""
 	}
@@ -172,10 +175,11 @@ func historyJSON(ctx context.Context, p *printer, l *history.Listing) error {
 	separator := ""
 	err := l.Each(ctx, func(e *kvpb.Event) error {
 		b, err := json.Marshal(struct {
-			Type   string         `json:"type"`
-			Kv     *kvpb.KeyValue `json:"kv"`
-			PrevKv *kvpb.KeyValue `json:"prev_kv,omitempty"`
-		}{e.Type.String(), e.Kv, e.PrevKv})
+			Type    string         `json:"type"`
+			Kv      *kvpb.KeyValue `json:"kv"`
+			PrevKv  *kvpb.KeyValue `json:"prev_kv,omitempty"`
+			Expired bool           `json:"expired,omitempty"`
+		}{e.Type.String(), e.Kv, e.PrevKv, e.Expired})
 		if err == nil {
 			err = write("%s%s", separator, b)
 		}

@@ -192,11 +192,13 @@ func newGet(s *settings) *cobra.Command {
 // putFlags has the flags of put.
 type putFlags struct {
 	lease                            string
+	ttl                              ttlFlag
 	prevKV, ignoreValue, ignoreLease bool
 }
 
 func (f *putFlags) register(s *pflag.FlagSet) {
 	s.StringVar(&f.lease, "lease", "0", "id of the lease to attach, in hexadecimal")
+	s.Var(&f.ttl, "ttl", "time after which the key is deleted, in seconds or as a duration such as 5m")
 	s.BoolVar(&f.prevKV, "prev-kv", false, "print the previous pair")
 	s.BoolVar(&f.ignoreValue, "ignore-value", false, "keep the current value of the key")
 	s.BoolVar(&f.ignoreLease, "ignore-lease", false, "keep the current lease of the key")
@@ -209,6 +211,12 @@ func (f *putFlags) options() ([]client.PutOption, error) {
 		return nil, err
 	}
 	var opts []client.PutOption
+	if f.ttl != 0 {
+		if id != 0 || f.ignoreLease {
+			return nil, fail(exitArguments, "--ttl attaches the key to a new lease, so it excludes --lease and --ignore-lease: set only one of them")
+		}
+		opts = append(opts, client.WithTTL(time.Duration(f.ttl)))
+	}
 	if id != 0 {
 		opts = append(opts, client.WithLease(id))
 	}
@@ -231,8 +239,9 @@ func newPut(s *settings) *cobra.Command {
 		SuggestFor: []string{"set", "write"},
 		Short:      "Write a key",
 		Long: "Writes a key. Without a value argument, the value is read from the standard input, unless that is a terminal.\n" +
-			"Write -- before a key or a value that starts with a dash.",
-		Example: "  coordd put greeting hello\n  coordd put --lease 1234abcd /workers/7 ready\n  coordd put config < config.json",
+			"Write -- before a key or a value that starts with a dash.\n\n" +
+			"With --ttl, the key gets a lease of its own. A later put replaces the TTL, or removes it unless it has --ignore-lease.",
+		Example: "  coordd put greeting hello\n  coordd put --ttl 5m /sessions/42 alice\n  coordd put --lease 1234abcd /workers/7 ready\n  coordd put config < config.json",
 		Args:    arguments(1, 2, "a key and a value"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts, err := f.options()

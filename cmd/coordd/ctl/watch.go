@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,14 +19,15 @@ import (
 
 // watchFlags has the flags of watch.
 type watchFlags struct {
-	prefix, prevKV, progress bool
-	rev                      int64
+	prefix, prevKV, progress, expired bool
+	rev                               int64
 }
 
 func (f *watchFlags) register(s *pflag.FlagSet) {
 	s.BoolVar(&f.prefix, "prefix", false, "select all keys with the prefix <key>")
 	s.Int64Var(&f.rev, "rev", 0, "revision of the first changes; 0 for new changes only")
 	s.BoolVar(&f.prevKV, "prev-kv", false, "also print the previous pair")
+	s.BoolVar(&f.expired, "expired", false, "mark the deletions of keys whose TTL has ended")
 	s.BoolVar(&f.progress, "progress-notify", false, "print the current revision from time to time while there are no changes")
 }
 
@@ -42,7 +44,11 @@ With --interactive, it reads a command from each line of the standard input. wat
 arguments and flags of this command. progress prints the revision up to which all changes have been printed.
 
 A command after -- runs for each change. It finds these variables in its environment: ETCD_WATCH_REVISION,
-ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.`,
+ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are quoted.
+
+With --expired, the deletion of a key whose TTL has ended is printed as EXPIRED instead of DELETE. In other formats, the
+event has the field expired. The command finds true or false in COORDD_WATCH_EXPIRED. A revoke is an ordinary deletion,
+and so is each expiry in etcd or below format level 4.`,
 		Example: "  coordd watch --prefix /config/\n  coordd watch --rev 100 greeting\n  coordd watch greeting -- sh -c 'echo $ETCD_WATCH_VALUE'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if interactive {
@@ -123,6 +129,9 @@ func (f *watchFlags) follow(ctx context.Context, w *client.Watcher, p *printer, 
 			fmt.Fprintf(p.errOut, "watch was canceled (%v)\n", err) //nolint:errcheck // the error is returned too
 			return &ExitError{exitInterrupted, &watchEnded{err}}
 		}
+		if !f.expired {
+			r = withoutExpired(r)
+		}
 		if err := p.show(watchView(r)); err != nil {
 			return err
 		}
@@ -130,12 +139,25 @@ func (f *watchFlags) follow(ctx context.Context, w *client.Watcher, p *printer, 
 			if len(command) == 0 {
 				break
 			}
-			if err := execute(ctx, p, command, r, e); err != nil {
+			if err := f.execute(ctx, p, command, r, e); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// withoutExpired returns a response whose events are those of etcd. The client always asks for the
+// field expired.
+func withoutExpired(r *client.WatchResponse) *client.WatchResponse {
+	plain := *r
+	plain.Events = slices.Clone(r.Events)
+	for i, e := range plain.Events {
+		if e.Expired {
+			plain.Events[i] = &kvpb.Event{Type: e.Type, Kv: e.Kv, PrevKv: e.PrevKv}
+		}
+	}
+	return &plain
 }
 
 // watchEnded reports that the server has ended a watch. The reason has already been printed.
@@ -148,7 +170,7 @@ func (e *watchEnded) Error() string { return "watch is canceled by the server" }
 func (e *watchEnded) Unwrap() error { return e.why }
 
 // execute runs a command for an event.
-func execute(ctx context.Context, p *printer, command []string, r *client.WatchResponse, e *kvpb.Event) error {
+func (f *watchFlags) execute(ctx context.Context, p *printer, command []string, r *client.WatchResponse, e *kvpb.Event) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Env = append(os.Environ(),
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", r.Header.GetRevision()),
@@ -156,6 +178,9 @@ func execute(ctx context.Context, p *printer, command []string, r *client.WatchR
 		fmt.Sprintf("ETCD_WATCH_KEY=%q", e.Kv.GetKey()),
 		fmt.Sprintf("ETCD_WATCH_VALUE=%q", e.Kv.GetValue()),
 	)
+	if f.expired {
+		c.Env = append(c.Env, fmt.Sprintf("COORDD_WATCH_EXPIRED=%t", e.Expired))
+	}
 	c.Stdout, c.Stderr = p.out, p.errOut
 	if err := c.Run(); err != nil {
 		if ctx.Err() != nil {
@@ -186,7 +211,11 @@ func watchView(r *client.WatchResponse) view {
 				w.line("progress notify: %d", r.Revision)
 			}
 			for _, e := range r.Events {
-				w.line("%s", e.Type)
+				if e.Expired {
+					w.line("EXPIRED")
+				} else {
+					w.line("%s", e.Type)
+				}
 				if e.PrevKv != nil {
 					w.kv(e.PrevKv, false)
 				}
@@ -197,6 +226,9 @@ func watchView(r *client.WatchResponse) view {
 			w.header(r.Header)
 			for _, e := range r.Events {
 				w.field("Type", e.Type)
+				if e.Expired {
+					w.field("Expired", true)
+				}
 				if e.PrevKv != nil {
 					w.kvFields("Prev", e.PrevKv)
 				}
