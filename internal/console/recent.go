@@ -26,6 +26,7 @@ type change struct {
 	Key     []byte `json:"key"`
 	Version int64  `json:"version"` // 0 for a deletion
 	Size    int    `json:"size"`
+	Expired bool   `json:"expired,omitempty"` // whether the TTL of the key has caused the deletion
 }
 
 // recent contains the newest revisions of some events, the newest first.
@@ -48,7 +49,7 @@ func (r *recent) add(e *kvpb.Event) {
 		x.Puts++
 	}
 	if len(x.Changes) < changesPerRevision && !x.size.full() {
-		x.Changes = append(x.Changes, change{bytes.Clone(kv.GetKey()), kv.GetVersion(), len(kv.GetValue())})
+		x.Changes = append(x.Changes, change{bytes.Clone(kv.GetKey()), kv.GetVersion(), len(kv.GetValue()), e.Expired})
 		x.size.add(kv.GetKey())
 	}
 	if n := r.pageEnd(); n > 0 {

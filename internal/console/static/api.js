@@ -22,7 +22,8 @@
 
 /**
  * Revision summarizes what one revision has changed. Keys are base64, and version 0 is a deletion.
- * @typedef {{revision: string, puts: number, deletes: number, changes: {key: string, version: number, size: number}[]}} Revision
+ * @typedef {{revision: string, puts: number, deletes: number,
+ *   changes: {key: string, version: number, size: number, expired?: boolean}[]}} Revision
  */
 
 /** An error of the API, with its gRPC code. */

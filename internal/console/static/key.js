@@ -11,9 +11,9 @@ import { Dialog, Empty, Icon, LeaseLink, More, Notice, Progress, href, html, use
 /** @import { Session, Version } from "./api.js" */
 /** @import { Bytes } from "./text.js" */
 
-/** Shows what a change did to a key. @param {{version: number}} props */
-export const Kind = ({ version }) =>
-  html`<span class="badge kind ${["bad", "good"][version] ?? "info"}">${["Deleted", "Created"][version] ?? "Changed"}</span>`;
+/** Shows what a change did to a key. @param {{version: number, expired?: boolean}} props */
+export const Kind = ({ version, expired }) =>
+  html`<span class="badge kind ${["bad", "good"][version] ?? "info"}">${[expired ? "Expired" : "Deleted", "Created"][version] ?? "Changed"}</span>`;
 
 /** Ends a history whose rest takes too long to read. */
 export const TooOld = () => html`<${Notice}>Older revisions take too long to search for this page. Use <code>coordd history</code>.<//>`;
@@ -142,7 +142,7 @@ function History({ name, now, chosen, revert }) {
         <div class="versions">
           ${items.map((r) => html`
             <a key=${r.revision} href=${href("keys", { key: name, tab: "history", revision: r.revision })} aria-current=${r.revision === revision}>
-              <span class="digits">${r.revision}</span><${Kind} version=${r.changes[0].version} />
+              <span class="digits">${r.revision}</span><${Kind} version=${r.changes[0].version} expired=${r.changes[0].expired} />
             </a>`)}
           <${More} list=${list} />
           ${list.data?.compacted && html`<p class="hint">Revisions before ${list.data.compacted} are compacted.</p>`}

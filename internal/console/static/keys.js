@@ -217,7 +217,7 @@ const Revisions = ({ items, early, session, undo }) => items.length > 0 && html`
         <td>
           ${r.changes.map((c) => html`
             <div class="change">
-              <${Kind} version=${c.version} />
+              <${Kind} version=${c.version} expired=${c.expired} />
               <a class="name" href=${href("keys", { key: atob(c.key), tab: "history", revision: r.revision })}>${label(atob(c.key))}</a>
               <span class="muted">${c.version > 0 && !early && size(c.size)}</span>
             </div>`)}
