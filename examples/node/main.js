@@ -58,7 +58,7 @@ async function call(path, request) {
  */
 async function lock(name, onLost, value = '') {
   let sent = performance.now(), deadline = 0, token = ''
-  const { ID: lease } = await call('lease/grant', { TTL: ttlMs / 1000 })
+  const { ID: lease } = await call('lease/grant', { TTL: ttlMs / 1000, name: `${hostname()} node[${process.pid}]` })
   const key = base64(`${name}/${BigInt(lease).toString(16)}`)
   const ended = new AbortController()
   /** @type {NodeJS.Timeout | undefined} */

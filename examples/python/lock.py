@@ -80,7 +80,7 @@ class Lock:
         if not self._used.acquire(blocking=False):
             raise RuntimeError(f"this Lock of {self._name} was used before: create one for each with statement")
         self._sent = time.monotonic()  # of the last request that has renewed the lease
-        self._lease = call("lease/grant", {"TTL": TTL})["ID"]
+        self._lease = call("lease/grant", {"TTL": TTL, "name": f"{socket.gethostname()} python[{os.getpid()}]"})["ID"]
         self._key = encode(f"{self._name}/{int(self._lease):x}")
         for job in self._renew, self._watch_deadline:
             threading.Thread(target=job, daemon=True).start()
