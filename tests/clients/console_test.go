@@ -30,6 +30,7 @@ func TestConsole(t *testing.T) {
 	}
 	t.Run("foreign page", func(t *testing.T) { consoleForeignPage(t, browser, s.console) })
 	t.Run("users", func(t *testing.T) { consoleUsers(t, browser) })
+	t.Run("names", func(t *testing.T) { consoleNames(t, browser) })
 	t.Run("dead members", func(t *testing.T) { consoleDeadMembers(t, browser) })
 	t.Run("frozen members", func(t *testing.T) { consoleFrozenMembers(t, browser) })
 	t.Run("command", func(t *testing.T) { consoleCommand(t, browser) })
