@@ -20,7 +20,7 @@ var additions = []string{
 	"coordd.member.ClusterVersionSetRequest 20002 origin uint64 single",
 	"coordd.rpc.PutRequest 100 ttl_seconds int64 single",
 	"coordd.rpc.LeaseGrantRequest 100 name string single",
-	"coordd.rpc.LeaseTimeToLiveRequest 100 name bool single",
+	"coordd.rpc.LeaseTimeToLiveRequest 100 with_name bool single",
 	"coordd.rpc.LeaseTimeToLiveResponse 100 name string single",
 	"coordd.rpc.WatchCreateRequest 100 expired bool single",
 	"coordd.kv.Event 100 expired bool single",

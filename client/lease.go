@@ -104,7 +104,7 @@ func WithAttachedKeys() TimeToLiveOption {
 
 // WithName adds the name of the lease to the response, see [WithLeaseName].
 func WithName() TimeToLiveOption {
-	return func(r *rpcpb.LeaseTimeToLiveRequest) { r.Name = true }
+	return func(r *rpcpb.LeaseTimeToLiveRequest) { r.WithName = true }
 }
 
 // TimeToLive returns the remaining and the granted time to live of a lease, in seconds. If the

@@ -91,6 +91,7 @@ func TestPutWithTTL(t *testing.T) {
 
 func TestHoldersHaveNames(t *testing.T) {
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
+	testnode.AwaitLeaseLevel(t, c)
 	for _, opts := range [][]concurrency.SessionOption{nil, {concurrency.WithName("ann")}} {
 		s, err := concurrency.NewSession(ctx, c, append(opts, concurrency.WithTTL(time.Hour))...)
 		testnode.Must(t, err)

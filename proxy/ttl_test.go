@@ -17,7 +17,9 @@ import (
 // Watchers share the event of an expired key, but only those that ask get its mark.
 func TestExpiredMark(t *testing.T) {
 	ctx, address := testnode.Context(t), serve(t, []*embed.Node{testnode.Start(t)}, nil)
-	_, err := connect(t, address).Put(ctx, "k", "v", client.WithTTL(time.Second))
+	c := connect(t, address)
+	testnode.AwaitLeaseLevel(t, c)
+	_, err := c.Put(ctx, "k", "v", client.WithTTL(time.Second))
 	must(t, err)
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	must(t, err)

@@ -141,7 +141,7 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
-	if !r.GetKeys() && !r.GetName() {
+	if !r.GetKeys() && !r.GetWithName() {
 		return l.Lessor.LeaseTimeToLive(ctx, r)
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {

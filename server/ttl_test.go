@@ -59,7 +59,7 @@ func TestLeaseName(t *testing.T) {
 		}
 		for _, n := range c.nodes {
 			for asked, want := range map[bool]string{true: name, false: ""} {
-				r, err := n.Leases().LeaseTimeToLive(t.Context(), &rpcpb.LeaseTimeToLiveRequest{ID: granted.ID, Name: asked})
+				r, err := n.Leases().LeaseTimeToLive(t.Context(), &rpcpb.LeaseTimeToLiveRequest{ID: granted.ID, WithName: asked})
 				if err != nil || r.Name != want {
 					t.Errorf("asked for the name: %v; got %v, %v", asked, r, err)
 				}

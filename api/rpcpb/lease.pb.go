@@ -517,8 +517,8 @@ type LeaseTimeToLiveRequest struct {
 	ID int64 `protobuf:"varint,1,opt,name=ID,proto3" json:"ID,omitempty"`
 	// keys asks for the keys that are attached to the lease.
 	Keys bool `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
-	// name asks for the name of the lease. This is an addition of coordd.
-	Name          bool `protobuf:"varint,100,opt,name=name,proto3" json:"name,omitempty"`
+	// with_name asks for the name of the lease. This is an addition of coordd.
+	WithName      bool `protobuf:"varint,100,opt,name=with_name,json=withName,proto3" json:"with_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -567,9 +567,9 @@ func (x *LeaseTimeToLiveRequest) GetKeys() bool {
 	return false
 }
 
-func (x *LeaseTimeToLiveRequest) GetName() bool {
+func (x *LeaseTimeToLiveRequest) GetWithName() bool {
 	if x != nil {
-		return x.Name
+		return x.WithName
 	}
 	return false
 }
@@ -833,11 +833,11 @@ const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"\x16LeaseKeepAliveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
-	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"P\n" +
+	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"Y\n" +
 	"\x16LeaseTimeToLiveRequest\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x12\n" +
-	"\x04keys\x18\x02 \x01(\bR\x04keys\x12\x12\n" +
-	"\x04name\x18d \x01(\bR\x04name\"\xb7\x01\n" +
+	"\x04keys\x18\x02 \x01(\bR\x04keys\x12\x1b\n" +
+	"\twith_name\x18d \x01(\bR\bwithName\"\xb7\x01\n" +
 	"\x17LeaseTimeToLiveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +

@@ -465,9 +465,9 @@ func (m *LeaseTimeToLiveRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.Name {
+	if m.WithName {
 		i--
-		if m.Name {
+		if m.WithName {
 			dAtA[i] = 1
 		} else {
 			dAtA[i] = 0
@@ -859,7 +859,7 @@ func (m *LeaseTimeToLiveRequest) SizeVT() (n int) {
 	if m.Keys {
 		n += 2
 	}
-	if m.Name {
+	if m.WithName {
 		n += 3
 	}
 	n += len(m.unknownFields)
@@ -1909,7 +1909,7 @@ func (m *LeaseTimeToLiveRequest) UnmarshalVT(dAtA []byte) error {
 			m.Keys = bool(v != 0)
 		case 100:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field WithName", wireType)
 			}
 			var v int
 			for shift := uint(0); ; shift += 7 {
@@ -1926,7 +1926,7 @@ func (m *LeaseTimeToLiveRequest) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
-			m.Name = bool(v != 0)
+			m.WithName = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3377,7 +3377,7 @@ func (m *LeaseTimeToLiveRequest) UnmarshalVTUnsafe(dAtA []byte) error {
 			m.Keys = bool(v != 0)
 		case 100:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Name", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field WithName", wireType)
 			}
 			var v int
 			for shift := uint(0); ; shift += 7 {
@@ -3394,7 +3394,7 @@ func (m *LeaseTimeToLiveRequest) UnmarshalVTUnsafe(dAtA []byte) error {
 					break
 				}
 			}
-			m.Name = bool(v != 0)
+			m.WithName = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

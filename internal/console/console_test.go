@@ -131,15 +131,6 @@ func (s *site) logIn(user string) {
 	s.header = http.Header{userHeader: {user}, "Authorization": {login.Token}}
 }
 
-// bodyFor adapts a body with the fields of all routes to one route.
-func bodyFor(route string, body map[string]any) map[string]any {
-	if route == "v3/lease/timetolive" {
-		body = maps.Clone(body)
-		body["name"] = true
-	}
-	return body
-}
-
 // names returns the entries as text. A folder has the number of its keys.
 func names(entries []entry) string {
 	var words []string
@@ -240,7 +231,7 @@ func TestLoginRequired(t *testing.T) {
 	s.header.Set(userHeader, "root")
 	body := map[string]any{"key": []byte("a"), "names": [][]byte{{'a'}}, "name": "root", "role": "root", "user": "root", "ID": "1"}
 	for _, route := range slices.Concat(slices.Collect(maps.Keys(routes)), slices.Collect(maps.Keys(forwarded)), slices.Collect(maps.Keys(streams))) {
-		if code, text := s.call(route, bodyFor(route, body)); code == http.StatusOK || route != "v3/auth/authenticate" && !strings.Contains(text, "user name is empty") {
+		if code, text := s.call(route, body); code == http.StatusOK || route != "v3/auth/authenticate" && !strings.Contains(text, "user name is empty") {
 			t.Errorf("%s: %d %s", route, code, text)
 		}
 	}
@@ -370,7 +361,7 @@ func TestCertificateNeedsLogin(t *testing.T) {
 		"success": []any{map[string]any{"request_put": map[string]any{"key": []byte("a")}}},
 	}
 	for route, changes := range forwarded {
-		code, text := s.call(route, bodyFor(route, body))
+		code, text := s.call(route, body)
 		if refused := changes && route != "v3/kv/txn"; refused && !strings.Contains(text, "user name is empty") || !refused && code != http.StatusOK {
 			t.Errorf("%s: %d %s", route, code, text)
 		}

@@ -68,7 +68,7 @@ func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func
 	for worker := range min(parallel, len(ids)) {
 		g.Go(func() error {
 			for i := worker; i < len(ids); i += parallel {
-				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys, Name: keys})
+				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys, WithName: keys})
 				if keys && denied(err) {
 					resp, err = v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i]})
 				}

@@ -190,7 +190,7 @@ func (h *leaseUser) ask(t *leaseRecord) {
 	var r *rpcpb.LeaseTimeToLiveResponse
 	var err error
 	if !h.call(&elsewhere, time.Second, func(ctx context.Context, _ int, n *server.Node) {
-		r, err = n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: t.id, Name: true})
+		r, err = n.Leases().LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: t.id, WithName: true})
 	}) || err != nil {
 		return
 	}

@@ -187,7 +187,7 @@ func (l *Lessor) AnswerTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveR
 	}
 	resp := &rpcpb.LeaseTimeToLiveResponse{ID: r.ID, GrantedTTL: granted.TTL}
 	resp.TTL = max(0, int64(left/time.Second)) // an expired lease has nothing left until it is revoked
-	if r.Name {
+	if r.WithName {
 		resp.Name = table.Details(id).Name
 	}
 	if r.Keys {

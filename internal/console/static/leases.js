@@ -61,7 +61,7 @@ function LeaseView({ id, writable }) {
   const [revoking, setRevoking] = useState(false);
   const refused = useRef(false); // each refusal is a line in the audit log
   const lease = useLoad(id, async (signal) => {
-    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys, name: keys }, signal);
+    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys, with_name: keys }, signal);
     const answer = await ask(!refused.current).catch((error) => {
       if (!error.denied) throw error;
       refused.current = true;

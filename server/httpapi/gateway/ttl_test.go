@@ -16,7 +16,12 @@ func TestTTL(t *testing.T) {
 			t.Errorf("ttl=%s: %d %s", query, resp.StatusCode, body)
 		}
 	}
-	do(t, "PUT", url+"long?ttl=1h", "v", "If-None-Match", "*")
+	for { // a new cluster may not have its format level yet; the member waits before it says so
+		resp := do(t, "PUT", url+"long?ttl=1h", "v", "If-None-Match", "*")
+		if body, _ := io.ReadAll(resp.Body); !strings.Contains(string(body), "format level") {
+			break
+		}
+	}
 	do(t, "DELETE", url+"long", "")
 	do(t, "POST", base+"/v3/kv/put", `{"key": "aw==", "ttl_seconds": 1}`)
 	e := events{t, bufio.NewReader(do(t, "GET", url+"?prefix&watch&revision=2", "").Body)}
