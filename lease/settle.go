@@ -13,7 +13,14 @@ const settleStep = time.Second
 //
 // Settle skips leases that a client keeps alive, as [Expirer.Checkpoints] does: each of them would cost
 // another log entry at its next renewal. See [Duties.Checkpoint] for what propose may do.
-func (e *Expirer) Settle(propose func(term uint64, cs []Checkpoint)) {
+func (e *Expirer) Settle(propose func(term uint64, cs []Checkpoint)) { e.settle(false, propose) }
+
+// SettleImplicit is Settle for the implicit leases, before the leader stops without a successor. Otherwise keys with
+// a TTL would never expire in a member that restarts often. Other leases keep their time, because their clients
+// cannot renew them until they have connected again.
+func (e *Expirer) SettleImplicit(propose func(term uint64, cs []Checkpoint)) { e.settle(true, propose) }
+
+func (e *Expirer) settle(onlyImplicit bool, propose func(term uint64, cs []Checkpoint)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.primary || e.forgetful {
@@ -22,6 +29,9 @@ func (e *Expirer) Settle(propose func(term uint64, cs []Checkpoint)) {
 	now := e.clock()
 	var due []Checkpoint
 	for _, it := range e.items {
+		if onlyImplicit && it.deadlines != &e.implicit {
+			continue
+		}
 		left := it.deadline - now
 		aged := it.logged - left
 		if left <= 0 || aged < settleStep || it.renewed && it.logged == it.ttl && it.checkpointDue() > now {

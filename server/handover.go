@@ -95,6 +95,14 @@ func (h *handover) retire() {
 	}
 }
 
+// saveTTLs writes the remaining time of keys with a TTL to the log, if this member is still the leader at its end. It
+// waits for at most one election timeout.
+func (h *handover) saveTTLs() {
+	ctx, cancel := context.WithTimeout(context.Background(), h.electionTimeout)
+	defer cancel()
+	h.leases.SettleImplicit(ctx)
+}
+
 // depose makes another voter the leader if the member id is the leader. It waits for at most one election
 // timeout.
 func (h *handover) depose(ctx context.Context, id uint64) {

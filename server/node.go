@@ -316,6 +316,7 @@ func (n *Node) Close() error {
 		if len(n.data.Members().ConfState().GetVoters()) > 1 {
 			n.retire()
 		}
+		n.saveTTLs()
 		n.cancel()
 	})
 	<-n.done

@@ -125,16 +125,21 @@ func checkpointRequest(term uint64, cs []lease.Checkpoint) *requestpb.InternalRa
 // Settle writes the remaining time of every lease to the log, and waits until it is applied. Call it
 // before this member hands leadership over. If it fails, the next leader counts from the last
 // checkpoint, and leases live longer.
-func (l *Lessor) Settle(ctx context.Context) {
+func (l *Lessor) Settle(ctx context.Context) { l.settle(ctx, l.expirer.Settle) }
+
+// SettleImplicit is Settle for a leader that stops without a successor, see [lease.Expirer.SettleImplicit].
+func (l *Lessor) SettleImplicit(ctx context.Context) { l.settle(ctx, l.expirer.SettleImplicit) }
+
+func (l *Lessor) settle(ctx context.Context, due func(propose func(uint64, []lease.Checkpoint))) {
 	var waits []func() (any, error)
-	l.expirer.Settle(func(term uint64, cs []lease.Checkpoint) {
+	due(func(term uint64, cs []lease.Checkpoint) {
 		if wait, err := l.o.Member.Enqueue(ctx, checkpointRequest(term, cs)); err == nil {
 			waits = append(waits, wait)
 		}
 	})
 	for _, wait := range waits {
 		if _, err := wait(); err != nil {
-			l.o.Logger.Info("could not checkpoint leases before handing leadership over", zap.Error(err))
+			l.o.Logger.Info("could not checkpoint leases before the end of the leadership", zap.Error(err))
 		}
 	}
 }
