@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
@@ -59,6 +60,28 @@ func Find(ctx context.Context, list Source, prefix, from []byte, limit int64) (n
 
 // After returns the position at which [Find] continues after a name.
 func After(name []byte) []byte { return slices.Concat(name, []byte("/\x00")) }
+
+// Role is what a key of a queue stands for.
+type Role string
+
+// The roles of keys.
+const (
+	Holder Role = "holder"
+	Waiter Role = "waiter"
+	Delay  Role = "delay" // keeps a lost lock from others
+	Data   Role = "data"  // has nothing to do with the lock, but blocks it
+)
+
+// RoleOf returns the role of a key that the server lists as a holder or a waiter.
+func RoleOf(e *coorddpb.LockEntry, listed Role) Role {
+	switch {
+	case e.Lease == 0 || !bytes.HasSuffix(e.Key, strconv.AppendInt([]byte("/"), e.Lease, 16)):
+		return Data
+	case e.Guard && listed == Holder:
+		return Delay
+	}
+	return listed
+}
 
 // Kind is the use of a queue, as its first holder shows it.
 type Kind string
@@ -124,7 +147,7 @@ func describe(name []byte, r *coorddpb.ListLocksResponse, entries int64) Lock {
 		l.Holders = l.Holders[:entries]
 	}
 	switch {
-	case len(l.Holders) == 0:
+	case len(l.Holders) == 0 || RoleOf(l.Holders[0], Holder) == Data:
 	case l.Holders[0].Limit > 0:
 		l.Kind, l.Limit = Semaphore, l.Holders[0].Limit
 	case len(l.Holders[0].Value) > 0:

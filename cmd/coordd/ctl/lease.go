@@ -127,16 +127,16 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 }
 
 func newLeaseTimeToLive(s *settings) *cobra.Command {
-	var keys, name bool
+	var keys, name, ofKey bool
 	c := &cobra.Command{
 		Use:     "timetolive <leaseID>",
 		Short:   "Show the remaining TTL of a lease",
-		Example: "  coordd lease timetolive 32695410dcc0ca06 --keys",
+		Example: "  coordd lease timetolive 32695410dcc0ca06 --keys\n  coordd lease timetolive --of-key sessions/42",
 		Args:    arguments(1, 1, "a lease ID in hexadecimal"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := leaseID(args[0])
-			if err != nil {
-				return err
+			if err != nil && !ofKey {
+				return &advised{err, "if it is a key, add --of-key"}
 			}
 			var opts []client.TimeToLiveOption
 			if keys {
@@ -146,6 +146,11 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 				opts = append(opts, client.WithName())
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				if ofKey {
+					if id, err = leaseOfKey(ctx, c, args[0]); err != nil {
+						return err
+					}
+				}
 				r, err := c.TimeToLive(ctx, id, opts...)
 				if err != nil {
 					return err
@@ -158,6 +163,7 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&keys, "keys", false, "also print the keys of the lease")
+	c.Flags().BoolVar(&ofKey, "of-key", false, "the argument is a key: show the lease of that key")
 	c.Flags().BoolVar(&name, "name", false, "also print the name of the lease, if it has one")
 	return c
 }

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -261,10 +264,18 @@ func newLockList(s *settings) *cobra.Command {
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				r, err := c.ListLocks(ctx, args[0], limit)
-				if err != nil {
+				if status.Code(err) == codes.Unimplemented {
+					return &advised{err, "the server is not coordd: with etcd, show the keys of a lock with `get --prefix NAME/`"}
+				} else if err != nil {
 					return err
 				}
-				return p.show(locksView(r))
+				if err := p.show(locksView(r)); err != nil {
+					return err
+				}
+				if name := strings.TrimRight(args[0], "/"); len(r.Holders) == 0 && name != args[0] && name != "" {
+					p.hint("A slash at the end is part of the name. For the lock without it, write: " + keytext.Command("lock", "list", name))
+				}
+				return nil
 			})
 		},
 	}
@@ -275,11 +286,8 @@ func newLockList(s *settings) *cobra.Command {
 // locksView returns the view of the holders and waiters of a lock.
 func locksView(r *coorddpb.ListLocksResponse) view {
 	each := func(do func(role string, e *coorddpb.LockEntry)) {
-		for _, e := range r.Holders {
-			do("holder", e)
-		}
-		for _, e := range r.Waiters {
-			do("waiter", e)
+		for role, e := range roles(r.Holders, r.Waiters) {
+			do(role, e)
 		}
 	}
 	return view{

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -130,4 +131,16 @@ func TestLeaseNames(t *testing.T) {
 	} {
 		tl.match(exitArguments, "at most 256 bytes of UTF-8", args...)
 	}
+}
+
+// Data below the name of a lock are no holders, and a lock delay is none either.
+func TestOtherKeysInQueue(t *testing.T) {
+	tl := newNamingTool(t)
+	tl.match(0, "OK", "put", "cfg/plain", "x")
+	tl.match(0, "OK", "put", "cfg/short", "x", "--ttl", "1h")
+	tl.enqueue("cfg", "ann", "")
+	tl.match(0, `^lock cfg\n  data cfg/plain blocks .*\n  data cfg/short blocks .*\n  waiter .* name ann\n$`, "locks")
+	tl.match(0, `^data cfg/plain .*\ndata cfg/short .*\nwaiter cfg/`, "lock", "list", "cfg")
+	tl.enqueue("lost", "", lockpb.ModeMark+" guards=7")
+	tl.match(0, `^delay lost/`, "lock", "list", "lost")
 }

@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"strconv"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -10,20 +11,15 @@ import (
 	"github.com/coordd/coordd/internal/locklist"
 )
 
-// roles yields the listed holders and waiters of a lock, each with its role.
-func roles(l locklist.Lock) iter.Seq2[string, *coorddpb.LockEntry] {
+// roles yields holders and waiters, each with its role.
+func roles(holders, waiters []*coorddpb.LockEntry) iter.Seq2[string, *coorddpb.LockEntry] {
 	return func(yield func(string, *coorddpb.LockEntry) bool) {
-		for _, e := range l.Holders {
-			role := "holder"
-			if e.Guard {
-				role = "delay"
+		for i, e := range slices.Concat(holders, waiters) {
+			listed := locklist.Holder
+			if i >= len(holders) {
+				listed = locklist.Waiter
 			}
-			if !yield(role, e) {
-				return
-			}
-		}
-		for _, e := range l.Waiters {
-			if !yield("waiter", e) {
+			if !yield(string(locklist.RoleOf(e, listed)), e) {
 				return
 			}
 		}
@@ -68,7 +64,11 @@ func limited(l locklist.Lock) string {
 func (l *lockListing) simple(w *lines) {
 	for _, lock := range l.locks {
 		w.line("%s %s%s", lock.Kind, w.key(lock.Name), limited(lock))
-		for role, e := range roles(lock) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
+			if role == string(locklist.Data) {
+				w.line("  data %s blocks the lock: move this key, or use another name for the lock", w.key(e.Key))
+				continue
+			}
 			value := ""
 			if len(e.Value) > 0 {
 				value = " value " + w.key(e.Value) + dots(e)
@@ -100,7 +100,7 @@ func (l *lockListing) fields(w *lines) {
 		if lock.Err != nil {
 			w.field("Error", strconv.Quote(lock.Err.Error()))
 		}
-		for role, e := range roles(lock) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
 			w.field("Role", strconv.Quote(role))
 			w.field("Name", strconv.Quote(e.Name))
 			w.id("Lease", uint64(e.Lease))
@@ -119,9 +119,13 @@ func (l *lockListing) table() [][]string {
 	rows := [][]string{{"LOCK", "KIND", "ROLE", "NAME", "LEASE", "TOKEN", "TTL", "VALUE"}}
 	for _, lock := range l.locks {
 		name, kind := keytext.Key(lock.Name), string(lock.Kind)+limited(lock)
-		for role, e := range roles(lock) {
+		for role, e := range roles(lock.Holders, lock.Waiters) {
+			who := keytext.Printable(e.Name)
+			if role == string(locklist.Data) {
+				who = keytext.Key(e.Key)
+			}
 			rows = append(rows, []string{
-				name, kind, role + sharing(e), keytext.Printable(e.Name), fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
+				name, kind, role + sharing(e), who, fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
 				remaining(e), keytext.Printable(string(e.Value)) + dots(e),
 			})
 		}

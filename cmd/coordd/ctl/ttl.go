@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"time"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/lease"
 )
@@ -16,7 +18,7 @@ type ttlFlag time.Duration
 func (t *ttlFlag) Set(text string) error {
 	seconds, err := decimalOr(spelling.Seconds, text)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; write seconds, or a duration such as 5m", err)
 	}
 	if seconds < 1 || seconds > lease.MaxTTL {
 		return fmt.Errorf("it must be from 1 to %d seconds: for a key that does not expire, omit --ttl", int64(lease.MaxTTL))
@@ -30,3 +32,17 @@ func (t *ttlFlag) String() string { return fmt.Sprint(int64(time.Duration(*t) / 
 
 // Type implements [pflag.Value].
 func (*ttlFlag) Type() string { return "seconds" }
+
+// leaseOfKey returns the lease of a key, or an error if it has none.
+func leaseOfKey(ctx context.Context, c *client.Client, key string) (client.LeaseID, error) {
+	r, err := c.Get(ctx, key)
+	switch {
+	case err != nil:
+		return 0, err
+	case len(r.Kvs) == 0:
+		return 0, fail(exitError, "the key %q does not exist", key)
+	case r.Kvs[0].Lease == 0:
+		return 0, fail(exitError, "the key %q has no lease, so it does not expire", key)
+	}
+	return client.LeaseID(r.Kvs[0].Lease), nil
+}

@@ -104,3 +104,19 @@ func (w *stopAt) WriteString(s string) (int, error) {
 	}
 	return n, err
 }
+
+// The recipes of the manual.
+func TestTimeLeftOfKey(t *testing.T) {
+	tl := newNamingTool(t)
+	left := []string{"lease", "timetolive", "--of-key", "k"}
+	tl.match(exitError, "does not exist", left...)
+	tl.match(0, "OK", "put", "k", "v", "--ttl", "1h")
+	tl.match(0, `TTL\(3600s\)`, left...)
+	tl.match(exitArguments, "add --of-key", "lease", "timetolive", "k")
+	tl.match(0, "OK", "put", "k", "--ignore-value", "--ttl", "2h")
+	tl.match(0, "OK", "put", "k", "w", "--ignore-lease")
+	tl.match(0, `TTL\(7200s\)`, left...)
+	tl.match(0, "OK", "put", "k", "--ignore-value")
+	tl.match(exitError, "does not expire", left...)
+	tl.match(0, "^k\nw\n$", "get", "k")
+}
