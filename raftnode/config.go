@@ -86,6 +86,9 @@ type Config struct {
 	// OnCommit receives committed entries before the apply loop does, and the position of a snapshot as an entry
 	// without data. The drive loop calls it, so it must not block. nil = none.
 	OnCommit func(entries []*raftpb.Entry)
+	// OnFailure is called when an error has ended the drive loop. Run returns that error later, because it may have
+	// to wait for the disk. It must not block. nil = none.
+	OnFailure func()
 	// Floor returns an index that the cluster is known to have committed. While the log ends before it, this
 	// member votes but does not campaign. It must not block. nil = 0.
 	Floor func() uint64

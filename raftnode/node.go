@@ -141,6 +141,11 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	defer n.outbox.close()
 	defer close(n.done)
 	defer n.inbox.close()
+	defer func() {
+		if err != nil && n.cfg.OnFailure != nil {
+			n.cfg.OnFailure()
+		}
+	}()
 	defer recoverFailure(&err)
 	return n.drive(ctx)
 }
