@@ -43,12 +43,8 @@ func TestCaught(t *testing.T) {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {
-			undo, err := m.apply(dir)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer undo()
 			r := m.catch(t, dir)
+			r.bug = m.Name
 			t.Log(r)
 			rows = append(rows, r)
 		})
@@ -56,32 +52,42 @@ func TestCaught(t *testing.T) {
 	fmt.Fprint(t.Output(), table(rows))
 }
 
-// catch runs the simulation with the mutation. If the simulation finds nothing, catch runs the
-// tests of the mutated package.
+// quickSeeds is the number of seeds after which the tests of the package get their turn. They find most rare bugs
+// sooner than further seeds.
+const quickSeeds = 20
+
+// catch adds the bug to dir. It runs the first seeds, the tests of the mutated package and the other seeds, until one
+// of them fails.
 func (m Mutation) catch(t *testing.T, dir string) row {
-	drill := slices.Contains(drillMutations(), m)
-	caught, r := run(build(t, dir), drill)
-	r.bug = m.Name
-	if caught {
-		return r
+	undo, err := m.apply(dir)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if drill {
-		t.Errorf("not caught by the drills: %s", r.saw)
-		return row{bug: m.Name, by: "nothing", took: r.took}
+	defer undo()
+	sim, drill, first := build(t, dir), slices.Contains(drillMutations(), m), 1
+	if !drill && *seeds > quickSeeds {
+		caught, r := run(sim, 1, quickSeeds, false)
+		if caught {
+			return r
+		}
+		if test, took := runTests(dir, path.Dir(m.File), "."); test != "" {
+			undo()
+			if also, _ := runTests(dir, path.Dir(m.File), "^"+test+"$"); also != "" {
+				t.Fatalf("%s also fails without the bug", also)
+			}
+			return row{by: fmt.Sprintf("`%s` of `%s`", test, path.Dir(m.File)), saw: "by the simulation: " + r.saw, took: took}
+		}
+		first += quickSeeds
 	}
-	t.Logf("not caught by the simulation in %.0f s: %s", r.took.Seconds(), r.saw)
-	bySimulation := r.saw
-	caught, r = m.runOwn(dir)
-	r.bug = m.Name
+	caught, r := run(sim, first, *seeds-first+1, drill)
 	if !caught {
-		t.Errorf("not caught by the tests of its package either: %s", r.saw)
-		return row{bug: m.Name, by: "nothing", took: r.took}
+		t.Errorf("not caught: %s", r.saw)
+		r.by = "nothing"
 	}
-	r.saw = "by the simulation: " + bySimulation
 	return r
 }
 
-// copyModule copies the Go files of the module to dir.
+// copyModule copies the module to dir, with the files that its tests read.
 func copyModule(dir string) error {
 	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -93,14 +99,14 @@ func copyModule(dir string) error {
 		}
 		top, _, _ := strings.Cut(filepath.ToSlash(rel), "/")
 		switch {
-		case top == "tests" || top == "tools" || top == "bin" || strings.HasPrefix(top, ".") && top != ".":
+		case top == "tests" || top == "tools" || top == "bin" || top == "dist" || top == "coordd-data" || strings.HasPrefix(top, ".") && top != ".":
 			if d.IsDir() {
 				return fs.SkipDir
 			}
 			return nil
 		case d.IsDir():
 			return os.MkdirAll(filepath.Join(dir, rel), 0o755)
-		case !strings.HasSuffix(rel, ".go") && top != "go.mod" && top != "go.sum":
+		case !d.Type().IsRegular():
 			return nil
 		}
 		data, err := os.ReadFile(path)
@@ -148,10 +154,10 @@ var (
 
 // run runs the simulation until a seed fails, and returns the first violation. A seed that hangs
 // has failed, too.
-func run(sim string, drill bool) (caught bool, r row) {
+func run(sim string, first, n int, drill bool) (caught bool, r row) {
 	begin := time.Now()
 	cmd := exec.Command(sim, "-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0", "-sim.limit", limit.String(),
-		"-sim.seed", "1", "-sim.n", fmt.Sprint(*seeds), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0",
+		"-sim.seed", fmt.Sprint(first), "-sim.n", fmt.Sprint(n), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0",
 		fmt.Sprintf("-sim.drill=%t", drill))
 	cmd.Dir = filepath.Dir(sim)
 	text, err := cmd.CombinedOutput()
@@ -178,21 +184,16 @@ func run(sim string, drill bool) (caught bool, r row) {
 // failedTest matches the first failed test.
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 
-// runOwn runs the tests of the mutated package. They cover bugs that are too rare for the
-// simulation.
-func (m Mutation) runOwn(dir string) (caught bool, r row) {
+// runTests runs the tests of a package whose names match a pattern. It returns the first one that fails, or "".
+func runTests(dir, pkg, pattern string) (failed string, took time.Duration) {
 	begin := time.Now()
-	pkg := path.Dir(m.File)
-	cmd := exec.Command("go", "test", "-vet=off", "-failfast", "-count", "1", "-timeout", "5m", "./"+pkg)
+	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-failfast", "-count", "1", "-timeout", "5m", "-run", pattern, "./"+pkg)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
-	r.took = time.Since(begin)
 	if found := failedTest.FindSubmatch(text); err != nil && found != nil {
-		r.by = fmt.Sprintf("`%s` of `%s`", found[1], pkg)
-		return true, r
+		failed = string(found[1])
 	}
-	r.saw = string(text[max(0, len(text)-1000):])
-	return false, r
+	return failed, time.Since(begin)
 }
 
 // row is the result of one mutation.

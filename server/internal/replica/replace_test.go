@@ -46,6 +46,8 @@ func TestRepairNeedsSameMembers(t *testing.T) {
 		{[]uint64{1, 2, 3}, []uint64{5}, false}, // a new learner has replaced a lost one
 		{[]uint64{1, 2, 5}, []uint64{4}, false},
 		{[]uint64{1, 2, 3}, nil, false},
+		{[]uint64{1, 2, 3}, []uint64{4, 5}, false},
+		{[]uint64{1, 2, 3, 5}, []uint64{4}, false},
 		{[]uint64{1, 2, 3, 4}, nil, false},
 	} {
 		err := r.awaitLog(t.Context(), &raftpb.SnapshotMetadata{ConfState: &raftpb.ConfState{Voters: test.voters, Learners: test.learners}})
