@@ -31,9 +31,8 @@ type Keys struct {
 	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
-	room     uint64           // see Config.OutcomeBytes
-	minTTL   func() int64     // of a lease, in seconds
-	namesDue func() time.Time // see Leases.LeaseGrant
+	room     uint64 // see Config.OutcomeBytes
+	times    *leaseTimes
 
 	withdrawal *health.Withdrawal
 	ahead      *ahead.Detector // see Node.detectClientsAhead

@@ -92,7 +92,7 @@ type Leases struct {
 // lease with a name waits for the format level that stores it, but only shortly after the first such call.
 func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*rpcpb.LeaseGrantResponse, error) {
 	if r.GetName() != "" && l.keys.data.Members().Level() == member.FirstLevel {
-		if patience := time.Until(l.keys.namesDue()); patience > 0 {
+		if patience := time.Until(l.keys.times.namesDue()); patience > 0 {
 			if err := l.keys.awaitLevel(ctx, member.LeaseLevel, patience, nil); err != nil {
 				return nil, err
 			}

@@ -206,8 +206,10 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.Keys = &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
 		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
-		minTTL:   func() int64 { return n.leases.MinTTL() },
-		namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
+		times: &leaseTimes{
+			minTTL:   func() int64 { return n.leases.MinTTL() },
+			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
+		},
 	}
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,6 +12,12 @@ import (
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 )
+
+// leaseTimes has the times that puts with a TTL and named leases need. Keys points to it, so that it stays comparable.
+type leaseTimes struct {
+	minTTL   func() int64     // of a lease, in seconds
+	namesDue func() time.Time // see Leases.LeaseGrant
+}
 
 // prepareTTLs checks the puts with a TTL in req, and gives them the form for the log. The caller's messages stay as
 // they are. The checks are not in package apply/check, since the machine uses that for entries of earlier releases.
@@ -35,7 +42,7 @@ func (k *Keys) prepareTTLs(ctx context.Context, req *requestpb.InternalRaftReque
 // be part of the digest for an idempotency key.
 func (k *Keys) raiseTTLs(req *requestpb.InternalRaftRequest) {
 	for _, put := range ttlPuts(req) {
-		put.TtlSeconds = max(put.TtlSeconds, k.minTTL())
+		put.TtlSeconds = max(put.TtlSeconds, k.times.minTTL())
 	}
 }
 
