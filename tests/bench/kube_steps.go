@@ -314,6 +314,11 @@ func (o *operator) addVictim(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, m := range o.stay { // etcd ends if it asks a member that does not know it yet
+		if err := insist(ctx, func() error { return askRange(ctx, m) }); err != nil {
+			return err
+		}
+	}
 	o.victim.args = append(o.victim.args, "--initial-cluster-state", "existing")
 	if err := o.victim.start(); err != nil {
 		return err
