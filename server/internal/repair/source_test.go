@@ -1,0 +1,72 @@
+package repair
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/server/internal/replica"
+)
+
+// sourceOf returns the source of a leader whose data were compared up to these entries, and counts its open files.
+func sourceOf(t *testing.T, agreed, proven uint64) (s *Source, open *int) {
+	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = m.Close() }) // the files are deleted
+	open = new(int)
+	return &Source{
+		Data: replica.NewState(m, 1), IsLeader: func() bool { return true },
+		Agreed: func() uint64 { return agreed }, Proven: func() uint64 { return proven },
+		Snapshot: func(context.Context) (*peer.Snapshot, error) {
+			*open++
+			return &peer.Snapshot{Close: func() error { *open--; return nil }}, nil
+		},
+	}, open
+}
+
+// A leader whose rows nobody has compared could replace right data by wrong ones.
+func TestOnlyComparedDataAreSent(t *testing.T) {
+	for _, x := range []struct {
+		agreed, proven uint64
+		want           codes.Code
+		files          int
+	}{
+		{agreed: 9, proven: 10, want: codes.Unavailable},
+		{agreed: 10, proven: 9, want: codes.Unavailable},
+		{agreed: 10, proven: 10, want: codes.OK, files: 1},
+	} {
+		s, open := sourceOf(t, x.agreed, x.proven)
+		if _, err := s.Open(t.Context(), &peerpb.DataRequest{Agreed: 10}); status.Code(err) != x.want || *open != x.files {
+			t.Errorf("%+v: %v, with %d open files", x, err, *open)
+		}
+	}
+}
+
+func TestOneTransferAtATime(t *testing.T) {
+	s, _ := sourceOf(t, 0, 0)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := s.Open(ended, &peerpb.DataRequest{Applied: 100}); err == nil {
+		t.Fatal("the file was opened before it had the entry")
+	}
+	for range 2 {
+		file, err := s.Open(t.Context(), new(peerpb.DataRequest))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Open(t.Context(), new(peerpb.DataRequest)); status.Code(err) != codes.Unavailable {
+			t.Errorf("a second transfer: %v", err)
+		}
+		if err := file.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
