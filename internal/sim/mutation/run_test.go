@@ -22,7 +22,7 @@ import (
 var (
 	only    = flag.String("mutate.only", "", "pattern for the names of the mutations to run")
 	seeds   = flag.Int("mutate.seeds", 200, "largest number of seeds for each mutation")
-	seconds = flag.Int("mutate.seconds", 180, "time limit for each mutation in seconds, without compiling")
+	seconds = flag.Int("mutate.seconds", 180, "time limit for each series of seeds in seconds; a mutation has up to two")
 	limit   = flag.Duration("mutate.limit", time.Minute, "time after which a seed counts as hanging; use more on a busy machine")
 )
 
@@ -65,21 +65,21 @@ func (m Mutation) catch(t *testing.T, dir string) row {
 	}
 	defer undo()
 	sim, drill, first := build(t, dir), slices.Contains(drillMutations(), m), 1
-	if !drill && *seeds > quickSeeds {
-		caught, r := run(sim, 1, quickSeeds, false)
+	if !drill {
+		caught, r := run(sim, 1, min(*seeds, quickSeeds), false)
 		if caught {
 			return r
 		}
-		if test, took := runTests(dir, path.Dir(m.File), "."); test != "" {
+		if test, took := runTests(t, dir, path.Dir(m.File), "."); test != "" {
 			undo()
-			if also, _ := runTests(dir, path.Dir(m.File), "^"+test+"$"); also != "" {
+			if also, _ := runTests(t, dir, path.Dir(m.File), "^"+test+"$"); also != "" {
 				t.Fatalf("%s also fails without the bug", also)
 			}
 			return row{by: fmt.Sprintf("`%s` of `%s`", test, path.Dir(m.File)), saw: "by the simulation: " + r.saw, took: took}
 		}
 		first += quickSeeds
 	}
-	caught, r := run(sim, first, *seeds-first+1, drill)
+	caught, r := run(sim, first, max(1, *seeds-first+1), drill)
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
 		r.by = "nothing"
@@ -185,13 +185,15 @@ func run(sim string, first, n int, drill bool) (caught bool, r row) {
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 
 // runTests runs the tests of a package whose names match a pattern. It returns the first one that fails, or "".
-func runTests(dir, pkg, pattern string) (failed string, took time.Duration) {
+func runTests(t *testing.T, dir, pkg, pattern string) (failed string, took time.Duration) {
 	begin := time.Now()
 	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-failfast", "-count", "1", "-timeout", "5m", "-run", pattern, "./"+pkg)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
 	if found := failedTest.FindSubmatch(text); err != nil && found != nil {
 		failed = string(found[1])
+	} else if err != nil {
+		t.Logf("the tests of %s ended without naming a test: %v\n%s", pkg, err, text[:min(len(text), 2000)])
 	}
 	return failed, time.Since(begin)
 }
