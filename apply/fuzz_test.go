@@ -23,7 +23,10 @@ func FuzzEntry(f *testing.F) {
 		{Range: &rpcpb.RangeRequest{Key: []byte("a"), RangeEnd: []byte{0}, Limit: 1 << 62, SortOrder: 2}},
 		{Compaction: &rpcpb.CompactionRequest{Revision: 1}},
 	}
-	for _, req := range seeds {
+	foreign := put("k", "v", 0) // see foreign.go
+	foreign.Put.ProtoReflect().SetUnknown([]byte{0xa2, 0x06, 1, 'x'})
+	inTxn := &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestPut{RequestPut: foreign.Put}}}}
+	for _, req := range append(seeds, foreign, &requestpb.InternalRaftRequest{Txn: inTxn}) {
 		data, err := req.MarshalVT()
 		if err != nil {
 			f.Fatal(err)

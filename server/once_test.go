@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -44,6 +45,31 @@ func TestLargestRequestWithID(t *testing.T) {
 		}
 		if _, err := n.Put(outcome.NewContext(t.Context(), outcome.ID{Key: "a"}), r); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// Members with other election timeouts raise a short TTL differently. The write is still the same one.
+func TestRepeatedPutWithShortTTL(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.cfgs[0].Tick, c.cfgs[1].Tick = 200*time.Millisecond, 400*time.Millisecond
+		c.run()
+		if ttl := c.nodes[0].leases.MinTTL(); ttl == c.nodes[1].leases.MinTTL() {
+			t.Fatalf("the shortest TTL is %d s at both members", ttl)
+		}
+		revisions := map[int64]bool{}
+		for _, n := range c.nodes {
+			c.raised(n)
+			r, err := n.Put(outcome.NewContext(t.Context(), outcome.ID{Key: "a"}), &rpcpb.PutRequest{Key: []byte("k"), TtlSeconds: 1})
+			if err != nil {
+				t.Fatal(err)
+			}
+			revisions[r.Header.Revision] = true
+		}
+		if len(revisions) != 1 {
+			t.Errorf("revisions %v", revisions)
 		}
 	})
 }

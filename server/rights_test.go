@@ -1,43 +1,52 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 )
+
+func changeUsers(t *testing.T, n *Node, r *requestpb.InternalRaftRequest) {
+	t.Helper()
+	if _, err := n.ChangeUsers(auth.AsMember(t.Context()), r); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// enableAnn turns authentication on, and returns the context of a user whose role dev may read the key k.
+func enableAnn(t *testing.T, n *Node) context.Context {
+	for _, r := range []*requestpb.InternalRaftRequest{
+		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
+		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},
+		{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "ann", HashedPassword: "x"}},
+		{AuthRoleAdd: &rpcpb.AuthRoleAddRequest{Name: "dev"}},
+		{AuthRoleGrantPermission: &rpcpb.AuthRoleGrantPermissionRequest{Name: "dev", Perm: &authpb.Permission{Key: []byte("k")}}},
+		{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "ann", Role: "dev"}},
+		{AuthEnable: &rpcpb.AuthEnableRequest{}},
+	} {
+		changeUsers(t, n, r)
+	}
+	return auth.NewContext(t.Context(), &auth.Caller{User: "ann", Revision: n.Users().Revision})
+}
 
 // If a right is revoked while a member reads, the rows can be newer than the change. So the read fails.
 func TestRevokedWhileReading(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t, 1).run().nodes[0]
-		change := func(r *requestpb.InternalRaftRequest) {
-			t.Helper()
-			if _, err := n.ChangeUsers(auth.AsMember(t.Context()), r); err != nil {
-				t.Fatal(err)
-			}
-		}
-		for _, r := range []*requestpb.InternalRaftRequest{
-			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: auth.Root, HashedPassword: "x"}},
-			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}},
-			{AuthUserAdd: &rpcpb.AuthUserAddRequest{Name: "ann", HashedPassword: "x"}},
-			{AuthRoleAdd: &rpcpb.AuthRoleAddRequest{Name: "dev"}},
-			{AuthRoleGrantPermission: &rpcpb.AuthRoleGrantPermissionRequest{Name: "dev", Perm: &authpb.Permission{Key: []byte("k")}}},
-			{AuthUserGrantRole: &rpcpb.AuthUserGrantRoleRequest{User: "ann", Role: "dev"}},
-			{AuthEnable: &rpcpb.AuthEnableRequest{}},
-		} {
-			change(r)
-		}
+		ann := enableAnn(t, n)
 		if _, err := n.Put(auth.AsMember(t.Context()), &rpcpb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
-		ann := auth.NewContext(t.Context(), &auth.Caller{User: "ann", Revision: n.Users().Revision})
 		read := func(visit func()) error {
 			_, err := n.Range(ann, &rpcpb.RangeRequest{Key: []byte("k")}, func([]byte) error {
 				visit()
@@ -49,10 +58,37 @@ func TestRevokedWhileReading(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := read(func() {
-			change(&requestpb.InternalRaftRequest{AuthRoleDelete: &rpcpb.AuthRoleDeleteRequest{Role: "dev"}})
+			changeUsers(t, n, &requestpb.InternalRaftRequest{AuthRoleDelete: &rpcpb.AuthRoleDeleteRequest{Role: "dev"}})
 		})
 		if !errors.Is(err, errs.ErrPermissionDenied) {
 			t.Errorf("the role was deleted during the read: %v", err)
+		}
+	})
+}
+
+// The leader tells the name of a lease. A member that lags does not know yet that the lease has a secret key.
+func TestLeaseNameAtAMemberThatLags(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		leader, late, root := c.leader(), c.nodes[c.follower()], auth.AsMember(t.Context())
+		granted, err := leader.Leases().LeaseGrant(root, &rpcpb.LeaseGrantRequest{TTL: 60, Name: "bob"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ann, ask := enableAnn(t, late), &rpcpb.LeaseTimeToLiveRequest{ID: granted.ID, WithName: true}
+		if r, err := late.Leases().LeaseTimeToLive(ann, ask); err != nil || r.Name != "bob" {
+			t.Fatalf("without keys: %v, %v", r, err)
+		}
+		go func() {
+			_ = late.applier.Do(root, func(*apply.Machine) error { time.Sleep(100 * time.Millisecond); return nil }) // fails after the end only
+		}()
+		synctest.Wait()
+		if _, err := leader.Put(root, &rpcpb.PutRequest{Key: []byte("secret"), Lease: granted.ID}); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := late.Leases().LeaseTimeToLive(ann, ask); !errors.Is(err, errs.ErrPermissionDenied) {
+			t.Errorf("with a secret key: %v, %v", r, err)
 		}
 	})
 }

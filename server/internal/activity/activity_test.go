@@ -25,6 +25,19 @@ func TestPrefix(t *testing.T) {
 	}
 }
 
+func TestQueueOf(t *testing.T) {
+	for put, want := range map[*rpcpb.PutRequest]string{
+		{Key: []byte("job/1f"), Lease: 0x1f}:                                "job",
+		{Key: []byte("job/1f"), Lease: 0x20}:                                "",
+		{Key: []byte("job/0")}:                                              "",
+		{Key: []byte("job/1"), Lease: 1, IgnoreLease: true, TtlSeconds: 60}: "",
+	} {
+		if name, ok := queueOf(put); ok != (want != "") || ok && string(name) != want {
+			t.Errorf("%v: %q, %v", put, name, ok)
+		}
+	}
+}
+
 // A tally stays bounded, never counts too much, and misses at most its share of the total.
 func TestTally(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

@@ -70,10 +70,7 @@ func prefix(key []byte, depth int) []byte {
 // queueOf returns the name of the queue if a put writes an owner key. Clients that implement locks
 // themselves do that.
 func queueOf(r *rpcpb.PutRequest) (name []byte, ok bool) {
-	if r.GetTtlSeconds() != 0 { // its field lease has no effect
-		return nil, false
-	}
-	if r.GetLease() == 0 {
+	if r.GetLease() == 0 || r.GetTtlSeconds() != 0 { // with a TTL, the field lease has no effect
 		return nil, false
 	}
 	return bytes.CutSuffix(r.GetKey(), strconv.AppendInt([]byte("/"), r.GetLease(), 16))
