@@ -76,3 +76,10 @@ func (m *Machine) SetClock(c Clock) error {
 	}
 	return nil
 }
+
+// LowerLevel sets a format level below [member.LeaseLevel] for the successor that [Machine.Found] creates next, and
+// removes the state that the releases of that level would treat differently.
+func (m *Machine) LowerLevel(level member.Level) {
+	m.Members.SetLevel(level)
+	m.Leases.DropDetails()
+}

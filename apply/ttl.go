@@ -39,10 +39,3 @@ func (x *executor) endSpent(events []mvcc.Event) {
 		}
 	}
 }
-
-// LowerLevel sets a format level below [member.LeaseLevel] for the successor that [Machine.Found] creates next, and
-// removes the state that the releases of that level would treat differently.
-func (m *Machine) LowerLevel(level member.Level) {
-	m.Members.SetLevel(level)
-	m.Leases.DropDetails()
-}

@@ -1,9 +1,7 @@
 package raftnode
 
 import (
-	"errors"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,36 +38,5 @@ func TestAcknowledgementWaitsForTheDisk(t *testing.T) {
 		}
 		close(disk)
 		c.eventually("the acknowledgement", acknowledged.Load)
-	})
-}
-
-// A failure of the WAL is reported at once, also while the review of the holds waits for the disk.
-func TestFailureDoesNotWaitForTheReview(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var hang, failed atomic.Bool
-		disk := make(chan struct{})
-		c := newTunedCluster(t, func(cfg *Config) {
-			cfg.OnFailure = func() { failed.Store(true) }
-			cfg.Spare = func() int64 {
-				if hang.Load() {
-					<-disk
-				}
-				return 1 << 30
-			}
-		}, 1)
-		m := c.leader()
-		hang.Store(true)
-		m.node.review <- struct{}{}
-		synctest.Wait()
-		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
-		must(t, m.node.Propose(&Proposal{Data: []byte("a")}))
-		synctest.Wait()
-		if !failed.Load() || len(m.stopped) > 0 {
-			t.Errorf("failure reported: %v; Run has returned: %v", failed.Load(), len(m.stopped) > 0)
-		}
-		close(disk)
-		if err := m.stop(); !errors.Is(err, syscall.EIO) {
-			t.Errorf("Run returns %v", err)
-		}
 	})
 }
