@@ -84,6 +84,9 @@ func (b *Backend) DeleteRows(rows []RowID) {
 // Removing returns the number of rows that the next commit removes.
 func (b *Backend) Removing() int { return len(b.active.removed) }
 
+// Removable returns how many more rows the next commit can remove without holding up the one after it.
+func (b *Backend) Removable() int { return b.removals.get() - b.Removing() }
+
 // Publish makes the rows appended so far visible to readers.
 func (b *Backend) Publish() {
 	rows := b.active.rows

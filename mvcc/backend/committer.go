@@ -38,7 +38,8 @@ func (b *Backend) commitLoop() {
 				_ = b.Check(context.Background(), nil) // damage sets Err
 			}
 			b.awaitReplaced(t)
-			for rest := t; rest != nil && b.Err() == nil; {
+			parts := 0
+			for rest := t; rest != nil && b.Err() == nil; parts++ {
 				b.makeRoom(rest)
 				var part *batch
 				part, rest = b.divide(rest)
@@ -46,6 +47,7 @@ func (b *Backend) commitLoop() {
 					b.commit(&batch{pos: t.pos, window: t.window})
 				}
 			}
+			b.removals.adapt(len(t.removed), parts)
 			close(t.done)
 		case c := <-b.defrag.copies:
 			c.done <- b.replaceFile(c)

@@ -2,10 +2,12 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"iter"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -27,6 +29,27 @@ const (
 	// from the disk, and a long commit counts as a hanging disk.
 	maxRemoved = 64 << 20
 )
+
+// firstRemovals is the number of rows that the first batch of a compaction may remove.
+const firstRemovals = 256
+
+// removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the committer
+// works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop all writes.
+type removalLimit struct{ rows atomic.Int64 } // 0 = firstRemovals
+
+func (l *removalLimit) get() int { return int(cmp.Or(l.rows.Load(), firstRemovals)) }
+
+// adapt records that a batch has needed some commits to remove its rows. Only the committer calls it.
+func (l *removalLimit) adapt(removed, parts int) {
+	switch limit := l.get(); {
+	case removed == 0: // the next compaction may have other rows
+		l.rows.Store(int64(min(limit, firstRemovals)))
+	case parts > 1:
+		l.rows.Store(int64(max(removed/parts, 1)))
+	default:
+		l.rows.Store(int64(max(limit, 2*removed)))
+	}
+}
 
 // readerPatience is the longest wait of a commit for readers.
 const readerPatience = 30 * time.Second

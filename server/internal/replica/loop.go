@@ -202,9 +202,13 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 	if m.Damage() != nil { // see endures
 		return nil
 	}
-	if m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
+	step := l.o.CompactionBatch
+	if m.KV.RemovesRows() {
+		step = min(step, m.Backend.Removable())
+	}
+	if step > 0 && m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
 		begin, before := time.Now(), m.KV.Removed()
-		more := m.CompactStep(l.o.CompactionBatch)
+		more := m.CompactStep(step)
 		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
 	}
 	if err := errors.Join(m.CommitIfDue(), l.releaser.step(m)); err != nil {
