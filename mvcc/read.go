@@ -68,6 +68,22 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 	return res, err
 }
 
+// Fetch has the system read the current rows of some keys, see [backend.View.Fetch]. Any goroutine.
+func (s *Store) Fetch(keys [][]byte) {
+	st, v, err := s.pin()
+	if err != nil {
+		return
+	}
+	defer v.Release()
+	var rows []backend.Revision
+	for _, key := range keys {
+		if e := st.index.Get(key); e != nil && e.Live() {
+			rows = append(rows, e.Rev())
+		}
+	}
+	v.Fetch(rows)
+}
+
 // KeyBytes returns the number of keys in an interval at the current revision, and the sum of their lengths. end has
 // the same meaning as for Range. KeyBytes reads only the index. Any goroutine.
 func (s *Store) KeyBytes(key, end []byte) (keys, bytes int64) {

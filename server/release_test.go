@@ -6,8 +6,10 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
@@ -186,4 +188,51 @@ func segments(t *testing.T, n *Node) (count int) {
 		}
 	}
 	return count
+}
+
+// A compaction of scattered rows needs many commits. Writes must get theirs in between, or the tail fills.
+func TestWritesPassASlowCompaction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const rows, commit = 4000, 500 * time.Millisecond
+		var slow atomic.Bool
+		c := newCluster(t, 1)
+		c.cfgs[0].CommitBy = func(write func() error) error {
+			if slow.Load() {
+				time.Sleep(commit)
+			}
+			return write()
+		}
+		n := c.run().nodes[0]
+		put := func(key int) (revision int64) {
+			r, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: fmt.Append(nil, key), Value: make([]byte, 24<<10)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r.Header.Revision
+		}
+		for i := range rows {
+			put(i * min(i%3, 1)) // every third row is replaced
+		}
+		last := put(0)
+		time.Sleep(time.Second)
+		slow.Store(true)
+		compacted := make(chan error, 1)
+		go func() {
+			_, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: last, Physical: true})
+			compacted <- err
+		}()
+		var longest time.Duration
+		for len(compacted) == 0 {
+			put(0)
+			begin := time.Now()
+			for index := n.data.AppliedIndex(); n.data.File().Position().Index < index; {
+				time.Sleep(10 * time.Millisecond)
+			}
+			longest = max(longest, time.Since(begin))
+		}
+		if err := <-compacted; err != nil || longest > 5*commit {
+			t.Errorf("a write reached the data file after %v; the compaction returns %v", longest, err)
+		}
+	})
 }

@@ -35,6 +35,7 @@ type Loop struct {
 	answers  []answer    // memory for the answers of a run
 	users    *auth.State // the state of the last call of UsersChanged
 	releaser *releaser
+	cold     coldRows
 	closing  sync.WaitGroup // data files that snapshots have replaced
 	held     bool           // no entries are applied, see hold
 	distrust bool           // the result of the last call of publishTrust
@@ -136,7 +137,8 @@ func (l *Loop) applyBatch(b raftnode.Batch) error {
 // applyRun applies entries one by one, publishes their effects together, and then answers their
 // callers. So a caller that has an answer can read the effect.
 func (l *Loop) applyRun(entries []*raftpb.Entry) error {
-	m := l.state.machine.Load()
+	m, begin := l.state.machine.Load(), time.Now()
+	l.cold.before(m, entries, begin)
 	answers := l.answers[:0]
 	for _, e := range entries {
 		l.releaser.bytes += len(e.GetData())
@@ -161,6 +163,7 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	if rev != before {
 		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))
 	}
+	l.cold.after(m, len(entries), begin)
 	l.o.Meter.Published(len(entries))
 	l.state.applied.Trigger(pos.Index)
 	for _, a := range answers {
