@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -109,4 +110,28 @@ func TestOpenTablesOnly(t *testing.T) {
 	must(t, errors.Join(err, w.Close()))
 	_, err = Open(b.Path(), o)
 	must(t, named(err, b.Path()))
+}
+
+// After a fetch, a reader of some rows hardly waits for the disk.
+func TestFetchedRowsTakeFewFaults(t *testing.T) {
+	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 10_000 })
+	rows := []Revision{{}, {Main: 1 << 60}} // not in the file
+	for i := 0; i < len(ids); i += 5 {
+		rows = append(rows, ids[i].Revision)
+	}
+	evict(t, b)
+	v := b.View()
+	defer v.Release()
+	v.Fetch(rows)
+	var before, after unix.Rusage
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	read := 0
+	for _, id := range rows[2:] {
+		row, _ := v.Row(id)
+		read += len(bytes.Clone(row))
+	}
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	if faults, pages := int(after.Majflt-before.Majflt), read/os.Getpagesize(); pages == 0 || faults > pages/8 {
+		t.Errorf("the reader has waited for %d of %d pages", faults, pages)
+	}
 }
