@@ -43,8 +43,8 @@ func newSnapshotStatus(s *settings) *cobra.Command {
 		Args:    arguments(1, 1, "a file name"),
 	}
 	s.registerLockTimeout(c.Flags())
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := open(args[0], s.lockTimeout)
+	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
+		f, err := open(plain, s.lockTimeout)
 		if err != nil {
 			return err
 		}
@@ -54,7 +54,7 @@ func newSnapshotStatus(s *settings) *cobra.Command {
 			return interrupted(cmd.Context(), err)
 		}
 		return s.printer(cmd).show(snapshotView(st))
-	}
+	})
 	return c
 }
 
@@ -90,15 +90,15 @@ func newSnapshotVerify(s *settings) *cobra.Command {
 		Args:    arguments(1, 1, "a file name"),
 	}
 	s.registerLockTimeout(c.Flags())
-	c.RunE = func(cmd *cobra.Command, args []string) error {
+	c.RunE = onSnapshot(func(cmd *cobra.Command, file, plain string) error {
 		p := newProgress(cmd)
-		err := snapshot.Verify(args[0], p.update)
+		err := snapshot.Verify(plain, p.update)
 		p.end()
 		if err != nil {
 			return fileError(err)
 		}
-		return s.check(cmd, args[0], s.lockTimeout)
-	}
+		return s.check(cmd, file, plain)
+	})
 	return c
 }
 
@@ -118,7 +118,7 @@ func newCheck(s *settings) *cobra.Command {
 		if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
 			return s.checkMember(cmd, datadir.Dir{Root: args[0], WAL: *walDir})
 		}
-		return s.check(cmd, args[0], s.lockTimeout)
+		return onSnapshot(s.check)(cmd, args)
 	}
 	live := s.online(newCheckPerf(s), newCheckDataScale(s))
 	for _, c := range live {
@@ -144,12 +144,12 @@ func (s *settings) checkMember(cmd *cobra.Command, d datadir.Dir) error {
 	} else {
 		fmt.Fprintf(cmd.ErrOrStderr(), "the WAL in %s is correct up to entry %d\n", d.WALDir(), last) //nolint:errcheck // likewise
 	}
-	return s.check(cmd, d.Root, s.lockTimeout)
+	return s.check(cmd, d.Root, d.Root)
 }
 
-// check reads all data of a file and prints what it has found.
-func (s *settings) check(cmd *cobra.Command, path string, timeout time.Duration) error {
-	f, err := open(path, timeout)
+// check reads all data of a file from its [unpacked] path, and prints what it has found.
+func (s *settings) check(cmd *cobra.Command, path, plain string) error {
+	f, err := open(plain, s.lockTimeout)
 	if err != nil {
 		return err
 	}
@@ -179,8 +179,8 @@ func newHashKV(s *settings) *cobra.Command {
 	}
 	rev := c.Flags().Int64("rev", 0, "revision up to which to hash; 0 = the last one")
 	s.registerLockTimeout(c.Flags())
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := open(args[0], s.lockTimeout)
+	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
+		f, err := open(plain, s.lockTimeout)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func newHashKV(s *settings) *cobra.Command {
 				w.field("Compact revision", h.Compacted)
 			},
 		})
-	}
+	})
 	return c
 }
 
@@ -258,26 +258,34 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := newProgress(cmd)
-		var accept func(error)
-		if *force {
-			accept = func(damage error) {
-				p.end()
-				warnOfDamage(cmd, damage)
-			}
-		}
-		made, err := snapshot.Restore(snapshot.Restoring{
-			Path: args[0], Dir: datadir.Dir{Root: *dir, WAL: *walDir}, NoSum: *noSum, Progress: p.update,
-			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Clock: clock.Clock, Force: accept,
+		made, err := restore(cmd, *force, snapshot.Restoring{
+			Path: args[0], Dir: datadir.Dir{Root: *dir, WAL: *walDir}, NoSum: *noSum,
+			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Clock: clock.Clock,
 		})
-		p.end()
 		if err != nil {
-			return restoreError(err)
+			return err
 		}
 		clock.note(cmd, datadir.Dir{Root: *dir})
 		return s.printer(cmd).show(restoredView(*dir, made.Self, made.Cluster))
 	}
 	return c
+}
+
+// restore restores a snapshot, which may be compressed, and shows the progress. With force, it warns of damage.
+func restore(cmd *cobra.Command, force bool, r snapshot.Restoring) (made datadir.New, err error) {
+	err = unpacked(cmd, r.Path, func(plain string) (err error) {
+		p := newProgress(cmd)
+		defer p.end()
+		if r.Path, r.Progress = plain, p.update; force {
+			r.Force = func(damage error) {
+				p.end()
+				warnOfDamage(cmd, damage)
+			}
+		}
+		made, err = snapshot.Restore(r)
+		return restoreError(err)
+	})
+	return made, err
 }
 
 // checkRevisionFlags returns an error if the flags of a restore about its revisions contradict each other.
