@@ -20,6 +20,8 @@ var ownMethods = []string{
 	"/coordd.Locks/Hold coordd.native.HoldRequest stream:coordd.native.HoldResponse",
 	"/coordd.Locks/List coordd.native.ListLocksRequest coordd.native.ListLocksResponse",
 	"/coordd.Elections/Observe coordd.native.ObserveRequest stream:coordd.native.ObserveResponse",
+	"/coordd.History/Times coordd.native.TimesRequest coordd.native.TimesResponse",
+	"/coordd.History/RevisionAt coordd.native.RevisionAtRequest coordd.native.RevisionAtResponse",
 	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
 	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
 	"/coordd.Calls/Begin coordd.native.BeginRequest coordd.native.BeginResponse",
@@ -52,6 +54,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterElectionServer(s, services.UnimplementedElectionServer{})
 	services.RegisterLocksServer(s, services.UnimplementedLocksServer{})
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
+	services.RegisterHistoryServer(s, services.UnimplementedHistoryServer{})
 	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
 	services.RegisterCallsServer(s, services.UnimplementedCallsServer{})
 	services.RegisterPeerServer(s, services.UnimplementedPeerServer{})
@@ -102,7 +105,7 @@ func TestClientMethods(t *testing.T) {
 	clients := []any{
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
-		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
+		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewHistoryClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
 	}
 	var got []string
 	for _, client := range clients {

@@ -48,6 +48,7 @@ var additions = []string{
 	"coordd.request.IdempotencyKey 1 name bytes single",
 	"coordd.request.IdempotencyKey 2 request bytes single",
 	"coordd.request.InternalRaftRequest 20002 epoch_end coordd.request.EpochEndRequest single",
+	"coordd.request.InternalRaftRequest 20003 unix_ms int64 single",
 	"coordd.request.EpochEndRequest 1 epoch uint64 single",
 	"coordd.request.DivergenceRequest 1 member fixed64 single",
 	"coordd.request.DivergenceRequest 2 since uint64 single",

@@ -82,4 +82,5 @@ func (m *Machine) SetClock(c Clock) error {
 func (m *Machine) LowerLevel(level member.Level) {
 	m.Members.SetLevel(level)
 	m.Leases.DropDetails()
+	m.Times.DropAll()
 }

@@ -25,7 +25,8 @@
 //
 // The proposing member chooses the ids and TTLs of leases, except that the id of the lease for a put
 // with a TTL follows from the revision and the key. Lease revokes and checkpoints depend on the
-// leader's clock. They carry its term, and are refused if another leader has taken over.
+// leader's clock. They carry its term, and are refused if another leader has taken over. The times of
+// revisions are in the entries, see [Stamper].
 //
 // An error of a request is an outcome as well: all members return the same error, and the request
 // changes nothing. Damage that only this member has, such as a row that cannot be read, must not

@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -19,6 +20,7 @@ type executor struct {
 	members *member.Set
 	alarms  *Alarms
 	auth    *auth.Store
+	times   *timeline.Table
 	index   uint64 // of the current entry
 
 	implied []lease.Change // that the writes of the current entry have caused, see leaseFor

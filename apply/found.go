@@ -72,6 +72,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 			return failed(err)
 		}
 		x.rev, x.compacted = rev, rev
+		x.times.DropAll() // the last mark would date the raised revision
 	}
 	if beginsOrigin(r, x.members.Version()) {
 		x.members.SetOrigin(r.GetOrigin())

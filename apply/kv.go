@@ -191,6 +191,7 @@ func (x *executor) compact(r *rpcpb.CompactionRequest) Result {
 			return failed(err)
 		}
 		x.compacted = rev
+		x.times.Compact(rev)
 	}
 	return Result{Response: &rpcpb.CompactionResponse{Header: x.header()}}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -41,6 +42,8 @@ type Machine struct {
 	Auth    *auth.Store
 	// Outcomes has the outcomes of writes that clients may send again.
 	Outcomes *outcome.Table
+	// Times has the times of the revisions.
+	Times *timeline.Table
 
 	verify verify.Level
 	exec   *executor
@@ -77,7 +80,7 @@ func Open(path string, o Options) (*Machine, error) {
 
 func load(b *backend.Backend, o Options) (*Machine, error) {
 	m := &Machine{Backend: b, pos: b.Position(), verify: o.Verify}
-	var failed [6]error // all are reported, so that the user learns of all damaged parts
+	var failed [7]error // all are reported, so that the user learns of all damaged parts
 	m.Alarms, failed[0] = openAlarms(b)
 	m.Members, failed[1] = member.Open(b)
 	m.Auth, failed[2] = auth.Open(b)
@@ -91,11 +94,12 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 	}
 	m.KV, failed[4] = mvcc.Open(b, o.Store)
 	m.Outcomes, failed[5] = outcome.Open(b)
+	m.Times, failed[6] = timeline.Open(b)
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
 	m.exec = &executor{
-		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes,
+		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes, times: m.Times,
 		rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
 	}
 	if !o.Backend.ReadOnly {
@@ -133,7 +137,8 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 		return 0, Result{}
 	}
 	req := &m.request.InternalRaftRequest
-	if err := m.request.decode(e.GetData()); err != nil {
+	unixMs, data, stamped := cutStamp(e.GetData())
+	if err := m.request.decode(data); err != nil {
 		return 0, failed(m.stopAt(e, err))
 	}
 	m.advance(e)
@@ -150,6 +155,9 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	}
 	if m.broken != nil && needsKeys(req) {
 		return id, failed(errs.ErrDiverged)
+	}
+	if stamped && m.Members.Level() >= member.LeaseLevel {
+		m.Times.Mark(m.exec.rev+1, unixMs)
 	}
 	res = m.chain.Apply(c)
 	c.Caller = nil

@@ -12,6 +12,9 @@ import (
 // allows everything.
 const Root = "root"
 
+// Backup is the name of a role that permits snapshots, once an operator has added it.
+const Backup = "coordd:backup"
+
 // User is a user. Callers must not modify its fields.
 type User struct {
 	Name string

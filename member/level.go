@@ -21,8 +21,8 @@ const (
 	// FailoverLevel is the level from which members elect a leader as soon as the process of the
 	// old one is gone, and remember the results of writes that clients may repeat.
 	FailoverLevel Level = 3
-	// LeaseLevel is the level from which leases have names, puts have a TTL, and deletions record
-	// that a lease has expired.
+	// LeaseLevel is the level from which leases have names, puts have a TTL, deletions record
+	// that a lease has expired, and revisions have times.
 	LeaseLevel Level = 4
 	// MaxLevel is the highest level that this release supports. It grows with new releases.
 	MaxLevel = LeaseLevel

@@ -96,6 +96,9 @@ type Config struct {
 	// that reports whether an entry must wait. Such entries are offered again at each tick, and others
 	// overtake them, until MaxBatchBytes wait. Neither function may block. nil = no entry waits.
 	Defer func() func(*raftpb.Entry) bool
+	// Stamp may replace the data of entries just before this member appends them as the leader. It returns nil, or a
+	// function that is called if they were appended. Neither function may block. nil = none.
+	Stamp func(term uint64, entries []*raftpb.Entry) (appended func())
 
 	Logger *zap.Logger // nil = none
 }

@@ -85,7 +85,7 @@ func (n *Node) propose(forwarded []*Proposal, tick bool) {
 	m := &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &n.cfg.ID, Entries: entriesOf(props)}
 	if !leads {
 		n.forward(m, now, !tick && allLater(props))
-	} else if n.rn.Step(m) != nil {
+	} else if n.appendAsLeader(m, now.GetTerm()) != nil {
 		n.loop.blocked = true
 		n.inbox.putBack(props)
 		clear(props)
@@ -96,6 +96,19 @@ func (n *Node) propose(forwarded []*Proposal, tick bool) {
 		p.term.Store(now.GetTerm())
 	}
 	clear(props)
+}
+
+// appendAsLeader passes proposals to raft, which takes all of them or none.
+func (n *Node) appendAsLeader(m *raftpb.Message, term uint64) error {
+	var appended func()
+	if n.cfg.Stamp != nil {
+		appended = n.cfg.Stamp(term, m.Entries)
+	}
+	err := n.rn.Step(m)
+	if err == nil && appended != nil {
+		appended()
+	}
+	return err
 }
 
 // outdated reports whether the proposal is bound to another term than the current one. Such a

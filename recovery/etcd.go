@@ -196,6 +196,7 @@ func (e *Etcd) Convert(ctx context.Context, path string, progress func(done, tot
 	if err != nil {
 		return err
 	}
+	m.Times.DropAll() // etcd keeps those of a snapshot of coordd, which would date all its writes
 	err = e.replay(m, func(size int) error {
 		advance(size)
 		return cmp.Or(context.Cause(ctx), m.CommitIfDue())

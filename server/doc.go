@@ -14,7 +14,7 @@
 //	readIndexer          makes local reads linearizable (read.go)
 //	rights               decides on this member what callers may do (rights.go)
 //	access.Access        verifies the credentials of callers
-//	Keys                 reads and writes keys (kv.go)
+//	Keys                 reads and writes keys (kv.go), and dates their revisions (times.go)
 //	Contents             reads the whole data file: checksums and snapshots (contents.go)
 //	handover             transfers the leadership to another voter (handover.go)
 //	admission.Place      lets Raft run when this member may take part, and stores its addresses (admission.go)

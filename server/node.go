@@ -190,7 +190,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin,
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() },
+		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data),
 	})
 	if err != nil {
 		return err

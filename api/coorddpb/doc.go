@@ -1,4 +1,4 @@
-// Package coorddpb contains the messages of the services Locks, Elections, Diagnostics and Calls, which
+// Package coorddpb contains the messages of the services Locks, Elections, History, Diagnostics and Calls, which
 // the v3 API does not have.
 //
 // The code is generated from api/proto by tools/pbgen. Besides the usual protobuf methods, each

@@ -449,7 +449,9 @@ type ListLocksRequest struct {
 	// maximum number of names, and the member may return fewer.
 	Find bool `protobuf:"varint,5,opt,name=find,proto3" json:"find,omitempty"`
 	// from makes find omit the locks whose item in FoundLocks.suffixes is less than this.
-	From          []byte `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	From []byte `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	// since asks when each holder got the lock. The member reads earlier revisions of the queue for that.
+	Since         bool `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +528,13 @@ func (x *ListLocksRequest) GetFrom() []byte {
 	return nil
 }
 
+func (x *ListLocksRequest) GetSince() bool {
+	if x != nil {
+		return x.Since
+	}
+	return false
+}
+
 // LockEntry is a holder or a waiter of a lock.
 type LockEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -552,7 +561,12 @@ type LockEntry struct {
 	// limit is the maximum number of holders if the key belongs to a semaphore, and otherwise 0.
 	Limit int64 `protobuf:"varint,10,opt,name=limit,proto3" json:"limit,omitempty"`
 	// guard is true if the key only keeps a lost lock from others, for the lock delay.
-	Guard         bool `protobuf:"varint,11,opt,name=guard,proto3" json:"guard,omitempty"`
+	Guard bool `protobuf:"varint,11,opt,name=guard,proto3" json:"guard,omitempty"`
+	// held_revision is the revision at which a holder got the lock, and held_since is its time. If that
+	// revision is compacted, they are those of the compaction, and before is set. They need since in the
+	// request, and may be missing if a semaphore has many holders.
+	HeldRevision  int64       `protobuf:"varint,12,opt,name=held_revision,json=heldRevision,proto3" json:"held_revision,omitempty"`
+	HeldSince     *ChangeTime `protobuf:"bytes,13,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -662,6 +676,20 @@ func (x *LockEntry) GetGuard() bool {
 		return x.Guard
 	}
 	return false
+}
+
+func (x *LockEntry) GetHeldRevision() int64 {
+	if x != nil {
+		return x.HeldRevision
+	}
+	return 0
+}
+
+func (x *LockEntry) GetHeldSince() *ChangeTime {
+	if x != nil {
+		return x.HeldSince
+	}
+	return nil
 }
 
 // FoundLocks contains names of locks and elections.
@@ -927,7 +955,7 @@ var File_coordd_native_native_proto protoreflect.FileDescriptor
 
 const file_coordd_native_native_proto_rawDesc = "" +
 	"\n" +
-	"\x1acoordd/native/native.proto\x12\rcoordd.native\x1a\x12coordd/kv/kv.proto\x1a\x17coordd/rpc/header.proto\"\xe4\x01\n" +
+	"\x1acoordd/native/native.proto\x12\rcoordd.native\x1a\x12coordd/kv/kv.proto\x1a\x1bcoordd/native/history.proto\x1a\x17coordd/rpc/header.proto\"\xe4\x01\n" +
 	"\vHoldRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12\x10\n" +
@@ -946,7 +974,7 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\x05lease\x18\x05 \x01(\x03R\x05lease\x12#\n" +
 	"\rfencing_token\x18\x06 \x01(\x03R\ffencingToken\x12(\n" +
 	"\x10remaining_ttl_ms\x18\a \x01(\x03R\x0eremainingTtlMs\x12\x14\n" +
-	"\x05ahead\x18\b \x01(\x03R\x05ahead\"\xa9\x01\n" +
+	"\x05ahead\x18\b \x01(\x03R\x05ahead\"\xbf\x01\n" +
 	"\x10ListLocksRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\"\n" +
@@ -954,7 +982,8 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\vmax_holders\x18\x04 \x01(\x03R\n" +
 	"maxHolders\x12\x12\n" +
 	"\x04find\x18\x05 \x01(\bR\x04find\x12\x12\n" +
-	"\x04from\x18\x06 \x01(\fR\x04from\"\xb3\x02\n" +
+	"\x04from\x18\x06 \x01(\fR\x04from\x12\x14\n" +
+	"\x05since\x18\a \x01(\bR\x05since\"\x92\x03\n" +
 	"\tLockEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\x03R\x05lease\x12#\n" +
@@ -967,7 +996,10 @@ const file_coordd_native_native_proto_rawDesc = "" +
 	"\tvalue_cut\x18\t \x01(\bR\bvalueCut\x12\x14\n" +
 	"\x05limit\x18\n" +
 	" \x01(\x03R\x05limit\x12\x14\n" +
-	"\x05guard\x18\v \x01(\bR\x05guard\"<\n" +
+	"\x05guard\x18\v \x01(\bR\x05guard\x12#\n" +
+	"\rheld_revision\x18\f \x01(\x03R\fheldRevision\x128\n" +
+	"\n" +
+	"held_since\x18\r \x01(\v2\x19.coordd.native.ChangeTimeR\theldSince\"<\n" +
 	"\n" +
 	"FoundLocks\x12\x1a\n" +
 	"\bsuffixes\x18\x01 \x03(\fR\bsuffixes\x12\x12\n" +
@@ -1028,24 +1060,26 @@ var file_coordd_native_native_proto_goTypes = []any{
 	(*ObserveRequest)(nil),       // 9: coordd.native.ObserveRequest
 	(*ObserveResponse)(nil),      // 10: coordd.native.ObserveResponse
 	(*rpcpb.ResponseHeader)(nil), // 11: coordd.rpc.ResponseHeader
-	(*kvpb.KeyValue)(nil),        // 12: coordd.kv.KeyValue
+	(*ChangeTime)(nil),           // 12: coordd.native.ChangeTime
+	(*kvpb.KeyValue)(nil),        // 13: coordd.kv.KeyValue
 }
 var file_coordd_native_native_proto_depIdxs = []int32{
 	11, // 0: coordd.native.HoldResponse.header:type_name -> coordd.rpc.ResponseHeader
 	0,  // 1: coordd.native.HoldResponse.state:type_name -> coordd.native.HoldState
 	1,  // 2: coordd.native.HoldResponse.reason:type_name -> coordd.native.HoldReason
-	11, // 3: coordd.native.ListLocksResponse.header:type_name -> coordd.rpc.ResponseHeader
-	6,  // 4: coordd.native.ListLocksResponse.holders:type_name -> coordd.native.LockEntry
-	6,  // 5: coordd.native.ListLocksResponse.waiters:type_name -> coordd.native.LockEntry
-	7,  // 6: coordd.native.ListLocksResponse.found:type_name -> coordd.native.FoundLocks
-	11, // 7: coordd.native.ObserveResponse.header:type_name -> coordd.rpc.ResponseHeader
-	2,  // 8: coordd.native.ObserveResponse.change:type_name -> coordd.native.LeadershipChange
-	12, // 9: coordd.native.ObserveResponse.leader:type_name -> coordd.kv.KeyValue
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	12, // 3: coordd.native.LockEntry.held_since:type_name -> coordd.native.ChangeTime
+	11, // 4: coordd.native.ListLocksResponse.header:type_name -> coordd.rpc.ResponseHeader
+	6,  // 5: coordd.native.ListLocksResponse.holders:type_name -> coordd.native.LockEntry
+	6,  // 6: coordd.native.ListLocksResponse.waiters:type_name -> coordd.native.LockEntry
+	7,  // 7: coordd.native.ListLocksResponse.found:type_name -> coordd.native.FoundLocks
+	11, // 8: coordd.native.ObserveResponse.header:type_name -> coordd.rpc.ResponseHeader
+	2,  // 9: coordd.native.ObserveResponse.change:type_name -> coordd.native.LeadershipChange
+	13, // 10: coordd.native.ObserveResponse.leader:type_name -> coordd.kv.KeyValue
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_native_proto_init() }
@@ -1053,6 +1087,7 @@ func file_coordd_native_native_proto_init() {
 	if File_coordd_native_native_proto != nil {
 		return
 	}
+	file_coordd_native_history_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

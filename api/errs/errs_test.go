@@ -115,6 +115,9 @@ var reference = []struct {
 	{errs.ErrTooManyIdempotencyKeys, "ErrTooManyIdempotencyKeys", errs.ResourceExhausted, errs.ResourceExhausted, "coordd: too many idempotency keys in the last minutes: try again in a minute, or send the write without a key"},
 	{errs.ErrLeaseNameInvalid, "ErrLeaseNameInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the name of the lease is invalid: use at most 256 bytes of UTF-8"},
 	{errs.ErrPutTTLInvalid, "ErrPutTTLInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the TTL of the put is invalid: it must be positive, and cannot be combined with a lease"},
+	{errs.ErrTimeTooEarly, "ErrTimeTooEarly", errs.OutOfRange, errs.OutOfRange, "coordd: the history does not reach back to that time"},
+	{errs.ErrTimeAmbiguous, "ErrTimeAmbiguous", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: that time fits several revisions, because a clock was changed"},
+	{errs.ErrTimesUnsupported, "ErrTimesUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster records no times, which needs release 0.4 and format level 4: name a revision instead"},
 	{errs.ErrPutTTLUnsupported, "ErrPutTTLUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: a put with a TTL needs coordd with format level 4, which a cluster gets when all its members run and accept it: until then, grant a lease and attach the key to it"},
 }
 

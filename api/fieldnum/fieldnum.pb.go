@@ -125,4 +125,5 @@ const (
 	InternalRaftRequestWindowEnd                protowire.Number = 20000
 	InternalRaftRequestDivergence               protowire.Number = 20001
 	InternalRaftRequestEpochEnd                 protowire.Number = 20002
+	InternalRaftRequestUnixMs                   protowire.Number = 20003
 )

@@ -243,8 +243,11 @@ type InternalRaftRequest struct {
 	WindowEnd                *WindowEndRequest                      `protobuf:"bytes,20000,opt,name=window_end,json=windowEnd,proto3" json:"window_end,omitempty"`
 	Divergence               *DivergenceRequest                     `protobuf:"bytes,20001,opt,name=divergence,proto3" json:"divergence,omitempty"`
 	EpochEnd                 *EpochEndRequest                       `protobuf:"bytes,20002,opt,name=epoch_end,json=epochEnd,proto3" json:"epoch_end,omitempty"`
-	unknownFields            protoimpl.UnknownFields
-	sizeCache                protoimpl.SizeCache
+	// unix_ms is the time of the leader, in milliseconds since 1970. It has an effect only as the first
+	// field of an entry, and needs format level 4.
+	UnixMs        int64 `protobuf:"varint,20003,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InternalRaftRequest) Reset() {
@@ -520,6 +523,13 @@ func (x *InternalRaftRequest) GetEpochEnd() *EpochEndRequest {
 		return x.EpochEnd
 	}
 	return nil
+}
+
+func (x *InternalRaftRequest) GetUnixMs() int64 {
+	if x != nil {
+		return x.UnixMs
+	}
+	return 0
 }
 
 // EpochEndRequest ends an epoch, so that idempotency keys expire. It needs format level 3.
@@ -861,7 +871,7 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
 	"\x0eIdempotencyKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
-	"\arequest\x18\x02 \x01(\fR\arequest\"\xf4\x13\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\x8f\x14\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -909,7 +919,8 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
 	"divergence\x18\xa1\x9c\x01 \x01(\v2!.coordd.request.DivergenceRequestR\n" +
 	"divergence\x12>\n" +
-	"\tepoch_end\x18\xa2\x9c\x01 \x01(\v2\x1f.coordd.request.EpochEndRequestR\bepochEndJ\x04\b\x02\x10\x03R\x02v2\"'\n" +
+	"\tepoch_end\x18\xa2\x9c\x01 \x01(\v2\x1f.coordd.request.EpochEndRequestR\bepochEnd\x12\x19\n" +
+	"\aunix_ms\x18\xa3\x9c\x01 \x01(\x03R\x06unixMsJ\x04\b\x02\x10\x03R\x02v2\"'\n" +
 	"\x0fEpochEndRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\x12\n" +
 	"\x10WindowEndRequest\"\xaf\x01\n" +

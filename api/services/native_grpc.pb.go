@@ -286,6 +286,154 @@ var Elections_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	History_Times_FullMethodName      = "/coordd.History/Times"
+	History_RevisionAt_FullMethodName = "/coordd.History/RevisionAt"
+)
+
+// HistoryClient is the client API for History service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// History relates revisions to times. Every user may call it.
+type HistoryClient interface {
+	// Times returns the times at which revisions were written.
+	Times(ctx context.Context, in *coorddpb.TimesRequest, opts ...grpc.CallOption) (*coorddpb.TimesResponse, error)
+	// RevisionAt returns the revision that was current at a time.
+	RevisionAt(ctx context.Context, in *coorddpb.RevisionAtRequest, opts ...grpc.CallOption) (*coorddpb.RevisionAtResponse, error)
+}
+
+type historyClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewHistoryClient(cc grpc.ClientConnInterface) HistoryClient {
+	return &historyClient{cc}
+}
+
+func (c *historyClient) Times(ctx context.Context, in *coorddpb.TimesRequest, opts ...grpc.CallOption) (*coorddpb.TimesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.TimesResponse)
+	err := c.cc.Invoke(ctx, History_Times_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *historyClient) RevisionAt(ctx context.Context, in *coorddpb.RevisionAtRequest, opts ...grpc.CallOption) (*coorddpb.RevisionAtResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.RevisionAtResponse)
+	err := c.cc.Invoke(ctx, History_RevisionAt_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// HistoryServer is the server API for History service.
+// All implementations must embed UnimplementedHistoryServer
+// for forward compatibility.
+//
+// History relates revisions to times. Every user may call it.
+type HistoryServer interface {
+	// Times returns the times at which revisions were written.
+	Times(context.Context, *coorddpb.TimesRequest) (*coorddpb.TimesResponse, error)
+	// RevisionAt returns the revision that was current at a time.
+	RevisionAt(context.Context, *coorddpb.RevisionAtRequest) (*coorddpb.RevisionAtResponse, error)
+	mustEmbedUnimplementedHistoryServer()
+}
+
+// UnimplementedHistoryServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedHistoryServer struct{}
+
+func (UnimplementedHistoryServer) Times(context.Context, *coorddpb.TimesRequest) (*coorddpb.TimesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Times not implemented")
+}
+func (UnimplementedHistoryServer) RevisionAt(context.Context, *coorddpb.RevisionAtRequest) (*coorddpb.RevisionAtResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevisionAt not implemented")
+}
+func (UnimplementedHistoryServer) mustEmbedUnimplementedHistoryServer() {}
+func (UnimplementedHistoryServer) testEmbeddedByValue()                 {}
+
+// UnsafeHistoryServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to HistoryServer will
+// result in compilation errors.
+type UnsafeHistoryServer interface {
+	mustEmbedUnimplementedHistoryServer()
+}
+
+func RegisterHistoryServer(s grpc.ServiceRegistrar, srv HistoryServer) {
+	// If the following call panics, it indicates UnimplementedHistoryServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&History_ServiceDesc, srv)
+}
+
+func _History_Times_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.TimesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).Times(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_Times_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).Times(ctx, req.(*coorddpb.TimesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _History_RevisionAt_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.RevisionAtRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).RevisionAt(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_RevisionAt_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).RevisionAt(ctx, req.(*coorddpb.RevisionAtRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// History_ServiceDesc is the grpc.ServiceDesc for History service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var History_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.History",
+	HandlerType: (*HistoryServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Times",
+			Handler:    _History_Times_Handler,
+		},
+		{
+			MethodName: "RevisionAt",
+			Handler:    _History_RevisionAt_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "coordd/services/native.proto",
+}
+
+const (
 	Diagnostics_Describe_FullMethodName = "/coordd.Diagnostics/Describe"
 	Diagnostics_Activity_FullMethodName = "/coordd.Diagnostics/Activity"
 )

@@ -51,7 +51,7 @@ var allowed = []string{
 	"/etcdserverpb.KV/", "/etcdserverpb.Watch/", "/etcdserverpb.Lease/",
 	"/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/etcdserverpb.Auth/",
 	"/v3lockpb.Lock/", "/v3electionpb.Election/", "/coordd.Locks/", "/coordd.Elections/",
-	"/coordd.Calls/Begin",
+	"/coordd.History/", "/coordd.Calls/Begin",
 }
 
 // allow returns an error for methods that would leave the namespace.

@@ -69,9 +69,11 @@ func (v *visit) history(ctx context.Context, q *query) (any, error) {
 	p := s.page()
 	p.Total, p.Partial = r.keys, r.partial
 	if q.Prefix && len(q.Cursor) == 0 && s.since == 0 && !s.ended() && s.found.pageEnd() == 0 {
-		p.Early, err = s.sample(ctx, r.scope)
+		if p.Early, err = s.sample(ctx, r.scope); err != nil {
+			return nil, err
+		}
 	}
-	return p, err
+	return p, date(ctx, c, slices.Concat(p.Items, p.Early))
 }
 
 // oldest returns the oldest revision of the search.

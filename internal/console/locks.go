@@ -89,14 +89,15 @@ type queue struct {
 
 // owner is a holder or a waiter. It lacks the key, which can be long.
 type owner struct {
-	Name      string `json:"name,omitempty"` // of the lease
-	Lease     int64  `json:"lease,string"`
-	Token     int64  `json:"token,string"`
-	LeftMs    int64  `json:"leftMs"` // -1 if the leader has not answered
-	GrantedMs int64  `json:"grantedMs"`
-	Shared    bool   `json:"shared,omitempty"`
-	Guard     bool   `json:"guard,omitempty"` // whether it is the lock delay after a loss
-	Value     []byte `json:"value,omitempty"` // of a candidate
+	Name      string  `json:"name,omitempty"` // of the lease
+	Lease     int64   `json:"lease,string"`
+	Token     int64   `json:"token,string"`
+	LeftMs    int64   `json:"leftMs"` // -1 if the leader has not answered
+	GrantedMs int64   `json:"grantedMs"`
+	Shared    bool    `json:"shared,omitempty"`
+	Guard     bool    `json:"guard,omitempty"` // whether it is the lock delay after a loss
+	Value     []byte  `json:"value,omitempty"` // of a candidate
+	Since     *moment `json:"since,omitempty"` // when a holder got the lock
 }
 
 // queues returns the queues with the names q.Names, in that order.
@@ -104,7 +105,7 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 	if len(q.Names) > locksPerPage {
 		return nil, status.Errorf(codes.InvalidArgument, "ask for at most %d queues", locksPerPage)
 	}
-	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{Entries: ownersPerLock, Parallel: parallel})
+	locks, err := locklist.Read(ctx, v.listLocks, q.Names, locklist.Options{Entries: ownersPerLock, Parallel: parallel, Since: true})
 	var p page[queue]
 	for _, l := range locks {
 		item := queue{
@@ -122,9 +123,13 @@ func (v *visit) queues(ctx context.Context, q *query) (any, error) {
 // owners returns the entries of a queue in the form for the page.
 func owners(entries []*coorddpb.LockEntry) (all []owner) {
 	for _, e := range entries {
+		var since *moment
+		if t := e.HeldSince; t.GetUnixMs() != 0 {
+			since = &moment{t.UnixMs, t.Before}
+		}
 		all = append(all, owner{
 			Name: e.Name, Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs,
-			Shared: e.Shared, Guard: e.Guard, Value: e.Value,
+			Shared: e.Shared, Guard: e.Guard, Value: e.Value, Since: since,
 		})
 	}
 	return all

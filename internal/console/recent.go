@@ -15,6 +15,7 @@ const (
 // revision summarizes what one revision has done to the keys of a scope.
 type revision struct {
 	Revision int64    `json:"revision,string"`
+	Time     *moment  `json:"time,omitempty"`
 	Puts     int      `json:"puts"`
 	Deletes  int      `json:"deletes"`
 	Changes  []change `json:"changes"` // the first ones

@@ -35,8 +35,10 @@ func list(t *testing.T, k Keys, q Query) (*Listing, []version) {
 	l, err := k.List(t.Context(), q)
 	testnode.Must(t, err)
 	var got []version
-	testnode.Must(t, l.Each(t.Context(), func(e *kvpb.Event) error {
-		got = append(got, version{e.Kv.ModRevision, string(e.Kv.Key), string(e.Kv.Value), string(e.PrevKv.GetValue())})
+	testnode.Must(t, l.Each(t.Context(), func(group []*kvpb.Event) error {
+		for _, e := range group {
+			got = append(got, version{e.Kv.ModRevision, string(e.Kv.Key), string(e.Kv.Value), string(e.PrevKv.GetValue())})
+		}
 		return nil
 	}))
 	return l, got
@@ -147,7 +149,7 @@ func TestUnreadableRevisions(t *testing.T) {
 	testnode.Must(t, err)
 	_, err = c.Compact(ctx, 4)
 	testnode.Must(t, err)
-	if err := l.Each(ctx, func(*kvpb.Event) error { return nil }); !errors.Is(err, errs.ErrCompacted) {
+	if err := l.Each(ctx, func([]*kvpb.Event) error { return nil }); !errors.Is(err, errs.ErrCompacted) {
 		t.Errorf("after a compaction: got %v", err)
 	}
 	for to, want := range map[int64]error{3: errs.ErrCompacted, 5: errs.ErrFutureRev} {

@@ -15,6 +15,7 @@ import (
 
 // Query selects versions.
 type Query struct {
+	From     int64 // first revision; 0 for the oldest one
 	To       int64 // last revision; 0 for the current one
 	Limit    int   // number of the newest versions; 0 for all
 	KeysOnly bool  // omit values and previous versions
@@ -28,6 +29,7 @@ type Listing struct {
 
 	keys      Keys
 	keysOnly  bool
+	from      int64
 	survivors []*kvpb.KeyValue // without values, oldest first
 	start     position         // of the first event
 }
@@ -44,7 +46,7 @@ func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Listing{Revision: cmp.Or(q.To, current), keys: k, keysOnly: q.KeysOnly}
+	l := &Listing{Revision: cmp.Or(q.To, current), keys: k, keysOnly: q.KeysOnly, from: q.From}
 	if l.Revision > current {
 		return nil, fmt.Errorf("cannot read revision %d, because the cluster is at revision %d: %w", q.To, current, errs.ErrFutureRev)
 	}
@@ -57,14 +59,14 @@ func (k Keys) List(ctx context.Context, q Query) (*Listing, error) {
 	if l.Revision < l.Compacted {
 		return nil, fmt.Errorf("cannot read revision %d, because the history begins at revision %d: %w", q.To, l.Compacted, errs.ErrCompacted)
 	}
-	l.start.rev = max(l.Compacted, 1)
+	l.start.rev = min(max(l.Compacted, q.From, 1), l.Revision+1)
 	events := 0
 	if q.Limit > 0 {
 		if events, err = l.findStart(ctx, q.Limit, current); err != nil {
 			return nil, err
 		}
 	}
-	if l.Compacted > 0 && !l.More {
+	if l.Compacted > q.From && !l.More {
 		room := -1
 		if q.Limit > 0 {
 			room = q.Limit - events
@@ -119,7 +121,7 @@ func (l *Listing) findSurvivors(ctx context.Context, n int) error {
 		if err != nil {
 			return err
 		}
-		if kv.ModRevision < l.Compacted {
+		if l.from <= kv.ModRevision && kv.ModRevision < l.Compacted {
 			l.survivors = append(l.survivors, kv)
 		}
 		if n >= 0 && len(l.survivors)/2 > n {
@@ -130,16 +132,15 @@ func (l *Listing) findSurvivors(ctx context.Context, n int) error {
 	return nil
 }
 
-// Each calls visit for the versions, oldest first. A survivor appears as a put. PrevKv is the version
+// Each calls visit for the versions, oldest first and a few at a time.
+// A survivor appears as a put. PrevKv is the version
 // before the event. It is nil if the key did not exist, or if that version is compacted.
-func (l *Listing) Each(ctx context.Context, visit func(*kvpb.Event) error) error {
+func (l *Listing) Each(ctx context.Context, visit func([]*kvpb.Event) error) error {
 	var group []*kvpb.Event
 	flush := func() error {
 		err := Together(ctx, len(group), func(ctx context.Context, i int) error { return l.complete(ctx, group[i]) })
-		for _, e := range group {
-			if err == nil {
-				err = visit(e)
-			}
+		if err == nil && len(group) > 0 {
+			err = visit(group)
 		}
 		group = nil
 		return err

@@ -107,6 +107,7 @@ type Lock struct {
 type Options struct {
 	Entries  int64 // maximum number of holders, and of waiters, of each lock; 0 for all
 	Parallel int   // number of concurrent calls; at least 1
+	Since    bool  // whether to ask when the holders got their locks
 }
 
 // Read returns the locks with some names, in that order. If a queue is too large, or the user may not
@@ -117,7 +118,7 @@ func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, 
 	g.SetLimit(o.Parallel)
 	for i, name := range names {
 		g.Go(func() error {
-			resp, err := list(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: o.Entries, MaxHolders: o.Entries})
+			resp, err := list(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: o.Entries, MaxHolders: o.Entries, Since: o.Since})
 			locks[i] = describe(name, resp, o.Entries)
 			if code := codeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
 				locks[i].Err, err = err, nil

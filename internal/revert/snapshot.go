@@ -45,6 +45,20 @@ func OpenSnapshot(ctx context.Context, path string, progress snapshot.Progress) 
 // Close closes the file.
 func (s *Snapshot) Close() error { return s.m.Close() }
 
+// RevisionAt returns the revision of the snapshot for a time, like [client.Client.RevisionAt].
+func (s *Snapshot) RevisionAt(_ context.Context, t time.Time) (int64, error) {
+	return s.m.Times.View(s.m.KV.CompactedRevision(), s.m.KV.Revision()).At(t)
+}
+
+// LastChange returns the last revision of the snapshot, and its time if that is known.
+func (s *Snapshot) LastChange() (revision int64, at time.Time) {
+	revision = s.m.KV.Revision()
+	if ms, before := s.m.Times.View(0, revision).Time(revision); !before {
+		at = time.UnixMilli(ms)
+	}
+	return revision, at
+}
+
 // state returns keys at a revision of the snapshot, where 0 is the last one.
 func (s *Snapshot) state(keys history.Keys, rev int64) (state, error) {
 	first, last := max(s.m.KV.CompactedRevision(), 1), s.m.KV.Revision()

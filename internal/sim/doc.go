@@ -68,6 +68,8 @@
 //     clocks are taken into account (shape.shortest, shape.longest). A key is deleted with the
 //     lease to which it was last attached, together with all other keys of that lease. The
 //     event says whether the lease has expired. The lease of a put with a TTL ends with its key.
+//   - Times. Each member dates a put between a second before its call and its answer, and finds its
+//     revision by these times (checkTime).
 //   - Locks and elections against the ledger (lockChecker). A client that was told that it holds a
 //     lock held it at the revision of the answer. An owner key exists only if a client asked for
 //     it. It is deleted only by its owner, or when its lease may have ended. A client that gives up

@@ -54,8 +54,12 @@ func (u *ttlUser) write() {
 	if u.rng.IntN(3) == 0 { // a transaction
 		actions = append(actions, u.draw(u.keys[(i+1)%len(u.keys)], n.Leases().MinTTL()))
 	}
-	if o := do(actions...); o.known && before.known {
+	o := do(actions...)
+	if o.known && before.known {
 		u.checkGone(ctx, before.results[0].cell.Lease, n.Leases().LeaseTimeToLive)
+	}
+	if o.known && actions[0].kind == put {
+		u.c.checkTime(u.rng, o)
 	}
 }
 

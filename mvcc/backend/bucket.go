@@ -17,6 +17,7 @@ const (
 	BucketAuthUsers
 	BucketAuthRoles
 	BucketOutcomes
+	BucketTimes
 	bucketCount
 )
 
@@ -33,6 +34,7 @@ var bucketNames = [bucketCount]string{
 	BucketAuthUsers:      "authUsers",
 	BucketAuthRoles:      "authRoles",
 	BucketOutcomes:       "coorddOutcomes",
+	BucketTimes:          "coorddTimes",
 }
 
 // String returns the name of the bucket in the file.

@@ -150,6 +150,7 @@
 //	authUsers        name                                             marshalled authpb.User
 //	authRoles        name                                             marshalled authpb.Role
 //	coorddOutcomes   see package internal/outcome; empty below format level 3
+//	coorddTimes      see package internal/timeline; empty below format level 4
 //
 // # Errors
 //

@@ -166,7 +166,7 @@ func (b *Backend) Hash(ctx context.Context) (uint32, error) {
 // Checksum is like Hash, but leaves out nothing.
 func (b *Backend) Checksum(ctx context.Context) (uint32, error) { return b.hash(ctx) }
 
-// hash computes the checksum without some keys of the bucket meta, and then also without BucketOutcomes.
+// hash computes the checksum without some keys of the bucket meta, and then also without the buckets that etcd lacks.
 func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	if err := b.Check(ctx, nil); err != nil {
 		return 0, err
@@ -182,8 +182,8 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	}
 	var sum uint32
 	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
-		if len(without) > 0 && string(name) == BucketOutcomes.String() {
-			return nil // members of earlier releases lack it
+		if len(without) > 0 && (string(name) == BucketOutcomes.String() || string(name) == BucketTimes.String()) {
+			return nil // members of earlier releases lack them
 		}
 		if sum = crc32.Update(sum, castagnoli, name); string(name) == BucketKey.String() {
 			sum = rows.after(sum)

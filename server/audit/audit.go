@@ -196,6 +196,8 @@ var kinds = map[string]kind{
 	services.Locks_Hold_FullMethodName:            write,
 	services.Locks_List_FullMethodName:            read,
 	services.Elections_Observe_FullMethodName:     read,
+	services.History_Times_FullMethodName:         read,
+	services.History_RevisionAt_FullMethodName:    read,
 	services.Diagnostics_Describe_FullMethodName:  read,
 	services.Diagnostics_Activity_FullMethodName:  read,
 	services.Calls_Begin_FullMethodName:           carrier,

@@ -84,7 +84,7 @@ func (a *access) cors(h http.Header, r *http.Request) {
 	allowed := corsHeaders
 	if strings.HasPrefix(r.URL.Path, "/v1/") {
 		allowed += keysHeaders
-		h.Set("Access-Control-Expose-Headers", "ETag")
+		h.Set("Access-Control-Expose-Headers", "ETag, Coordd-Revision, Coordd-Time")
 	}
 	if strings.Contains(strings.ToLower(r.Header.Get("Access-Control-Request-Headers")), "idempotency-key") {
 		allowed += ", idempotency-key" // only on request, so that other responses are those of etcd

@@ -47,6 +47,9 @@ func (s *Service) List(ctx context.Context, r *coorddpb.ListLocksRequest) (*coor
 			resp.Waiters = append(resp.Waiters, k.entry())
 		}
 	}
+	if r.GetSince() {
+		s.fillHeld(ctx, r.GetName(), rev, resp.Holders)
+	}
 	s.fillTTLs(ctx, resp.Holders, resp.Waiters)
 	return resp, ctx.Err()
 }

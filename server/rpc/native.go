@@ -49,6 +49,9 @@ func (s *LocksService) List(ctx context.Context, r *coorddpb.ListLocksRequest) (
 	} else {
 		resp, err = s.locks.List(ctx, r)
 	}
+	if n, ok := s.id.(dated); ok && err == nil && r.GetSince() {
+		err = dateHolders(ctx, n, resp.Holders)
+	}
 	if err != nil {
 		return nil, lockError(err)
 	}

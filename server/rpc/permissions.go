@@ -35,6 +35,8 @@ const (
 	needRoot
 	// needAlarm allows all users to list alarms, and root to change them.
 	needAlarm
+	// needBackup allows users with the role root or [auth.Backup].
+	needBackup
 )
 
 // permission is the row of a method.
@@ -77,7 +79,7 @@ var permissions = map[string]permission{
 	services.Maintenance_Defragment_FullMethodName: {need: needRoot},
 	services.Maintenance_Hash_FullMethodName:       {need: needRoot, read: true},
 	services.Maintenance_HashKV_FullMethodName:     {need: needRoot, read: true},
-	services.Maintenance_Snapshot_FullMethodName:   {need: needRoot, read: true},
+	services.Maintenance_Snapshot_FullMethodName:   {need: needBackup, read: true},
 	services.Maintenance_MoveLeader_FullMethodName: {need: needRoot, late: true},
 	services.Maintenance_Downgrade_FullMethodName:  {need: needRoot, late: true},
 
@@ -110,6 +112,9 @@ var permissions = map[string]permission{
 	services.Locks_List_FullMethodName:        {need: needKeys},
 	services.Elections_Observe_FullMethodName: {need: needKeys},
 
+	services.History_Times_FullMethodName:      {need: needUser, read: true},
+	services.History_RevisionAt_FullMethodName: {need: needUser, read: true},
+
 	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
 	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
 
@@ -139,6 +144,11 @@ func (n need) check(st *auth.State, c auth.Caller, req any) error {
 		return st.Admin(c)
 	case needAlarm:
 		if r, ok := req.(*rpcpb.AlarmRequest); ok && r.GetAction() == rpcpb.AlarmRequest_GET {
+			return st.Known(c)
+		}
+		return st.Admin(c)
+	case needBackup:
+		if u := st.User(c.User); u != nil && slices.Contains(u.Roles, auth.Backup) {
 			return st.Known(c)
 		}
 		return st.Admin(c)

@@ -263,6 +263,8 @@ func (m *guardedMember) operatorCases() []permissionCase {
 		unaryCase(services.Cluster_MemberRemove_FullMethodName, "", onlyRoot, c.MemberRemove, &rpcpb.MemberRemoveRequest{}),
 		unaryCase(services.Cluster_MemberUpdate_FullMethodName, "", onlyRoot, c.MemberUpdate, &rpcpb.MemberUpdateRequest{}),
 		unaryCase(services.Cluster_MemberPromote_FullMethodName, "", onlyRoot, c.MemberPromote, &rpcpb.MemberPromoteRequest{}),
+		unaryCase(services.History_Times_FullMethodName, "", allUsers, services.NewHistoryClient(m.conn).Times, &coorddpb.TimesRequest{}),
+		unaryCase(services.History_RevisionAt_FullMethodName, "", allUsers, services.NewHistoryClient(m.conn).RevisionAt, &coorddpb.RevisionAtRequest{}),
 		unaryCase(services.Diagnostics_Describe_FullMethodName, "", allUsers, d.Describe, &coorddpb.DescribeRequest{}),
 		unaryCase(services.Diagnostics_Activity_FullMethodName, "", onlyRoot, d.Activity, &coorddpb.ActivityRequest{DurationMs: 1}),
 		unaryCase(services.Maintenance_Status_FullMethodName, "", allUsers, mt.Status, &rpcpb.StatusRequest{}),

@@ -230,6 +230,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterElectionServer(r, s.Election)
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
+	services.RegisterHistoryServer(r, historyService{node: s.cfg.Node})
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	s.registerCalls(r)
 	healthpb.RegisterHealthServer(r, s.health)

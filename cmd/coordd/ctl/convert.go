@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/recovery"
@@ -151,9 +152,11 @@ func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
 	if len(from) > 1 || from[0].WAL != "" {
 		return fail(exitArguments, "%s is no data directory; omit --from and --wal-dir", from[0].Root)
 	}
-	p := newProgress(cmd)
-	defer p.end()
-	err := snapshot.Copy(path, from[0].Root, p.update)
+	err := unpacked(cmd, from[0].Root, func(plain string) error {
+		p := newProgress(cmd)
+		defer p.end()
+		return snapshot.Copy(path, plain, p.update)
+	})
 	if errors.Is(err, snapshot.ErrNoChecksum) {
 		return fail(exitError, "%w; for a data file, name its data directory", err)
 	}
@@ -172,6 +175,9 @@ func (e *forEtcd) catchUp(ctx context.Context, c *client.Client, timeout time.Du
 		defer cancel()
 	}
 	_, err := c.Get(ctx, "any", client.WithCountOnly())
+	if errors.Is(err, errs.ErrPermissionDenied) { // the role for backups permits no keys
+		_, err = c.MemberList(ctx)
+	}
 	if code := status.Code(err); err == nil || code == codes.PermissionDenied || code == codes.InvalidArgument || code == codes.Unauthenticated {
 		return err
 	}

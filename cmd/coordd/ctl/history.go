@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -21,29 +22,41 @@ const shownByDefault = 20
 func newHistory(s *settings) *cobra.Command {
 	var q history.Query
 	var prefix bool
+	var since, until timeFlag
 	c := &cobra.Command{
 		Use:   "history [flags] <key>",
 		Short: "List the versions of keys, with deletions and differences",
-		Long: `Lists the newest versions of a key or a prefix, oldest first. Each has its revision, and its difference from the version
-before it. Long differences are cut; -w json has the whole values. Compaction removes old versions, and the output says where.
+		Long: `Lists the newest versions of a key or a prefix, oldest first. Each has its revision, its time, and its difference from
+the version before it. Long differences are cut; -w json has the whole values. Compaction removes old versions, and the output
+says where.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
-		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only",
+		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only\n  coordd history config/ --prefix --since '1h ago'",
 		Args:    arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Limit < 0 || q.To < 0 {
 				return fail(exitArguments, "--limit and --to-rev must not be negative")
 			}
-			if err := s.textOrJSON(); err != nil {
+			if err := cmp.Or(s.textOrJSON(), until.excludes("to-rev", q.To), inOrder(since, until)); err != nil {
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				keys := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}
+				err := since.resolve(ctx, s.revisionAt(c), p, &q.From)
+				if errors.Is(err, errs.ErrTimeTooEarly) {
+					_, _ = fmt.Fprintln(p.errOut, "--since is before the oldest known time, so it leaves out nothing.") // only information
+				} else if err != nil {
+					return err
+				}
+				if err := until.resolve(ctx, s.revisionAt(c), p, &q.To); err != nil {
+					return err
+				}
 				l, err := keys.List(ctx, q)
+				each := func(visit func(*kvpb.Event, client.ChangeTime) error) error { return s.eachVersion(ctx, c, l, visit) }
 				if err == nil && p.format == "json" {
-					err = historyJSON(ctx, p, l)
+					err = historyJSON(p, l, each)
 				} else if err == nil {
-					err = historyText(ctx, p, l, keys, q.KeysOnly)
+					err = historyText(ctx, p, l, each, keys, q)
 				}
 				if errors.Is(err, errs.ErrCompacted) && q.To == 0 {
 					return &advised{err, "the history was compacted while the command read it: run the command again"}
@@ -55,8 +68,24 @@ before it. Long differences are cut; -w json has the whole values. Compaction re
 	c.Flags().BoolVar(&prefix, "prefix", false, "list all keys with this prefix")
 	c.Flags().IntVar(&q.Limit, "limit", shownByDefault, "number of the newest versions to list; 0 for all")
 	c.Flags().Int64Var(&q.To, "to-rev", 0, "last revision to list; 0 for the current one")
+	since.register(c.Flags(), "since", "time of the first change to list")
+	until.register(c.Flags(), "until", "time of the last change to list")
 	c.Flags().BoolVar(&q.KeysOnly, "keys-only", false, "omit values and differences")
 	return c
+}
+
+// versions calls visit for each version of a listing, with its time.
+type versions func(visit func(*kvpb.Event, client.ChangeTime) error) error
+
+// eachVersion implements [versions].
+func (s *settings) eachVersion(ctx context.Context, c *client.Client, l *history.Listing, visit func(*kvpb.Event, client.ChangeTime) error) error {
+	return l.Each(ctx, func(group []*kvpb.Event) error {
+		times, err := s.changeTimes(ctx, c, revisionsOf(group))
+		for i := 0; err == nil && i < len(group); i++ {
+			err = visit(group[i], times[i])
+		}
+		return err
+	})
 }
 
 // textOrJSON returns an error unless the format is simple or json.
@@ -112,9 +141,9 @@ func leaseName(id int64) string {
 }
 
 // historyText prints a listing for people.
-func historyText(ctx context.Context, p *printer, l *history.Listing, keys history.Keys, keysOnly bool) error {
+func historyText(ctx context.Context, p *printer, l *history.Listing, each versions, keys history.Keys, q history.Query) error {
 	err := p.print(func(w *lines) {
-		if l.Compacted > 0 {
+		if l.Compacted > q.From {
 			w.line("The history is compacted at revision %d. Of earlier versions, only those that were current then remain.", l.Compacted)
 		}
 		if l.More {
@@ -125,19 +154,22 @@ func historyText(ctx context.Context, p *printer, l *history.Listing, keys histo
 		return err
 	}
 	found := false
-	err = l.Each(ctx, func(e *kvpb.Event) error {
+	err = each(func(e *kvpb.Event, t client.ChangeTime) error {
 		found = true
-		return p.print(func(w *lines) { w.version(e, keysOnly) })
+		return p.print(func(w *lines) { w.version(e, t, q.KeysOnly) })
 	})
 	if err != nil || found {
 		return err
 	}
 	defer p.hint(keysSlip(ctx, keys))
+	if q.From > 0 {
+		return p.print(func(w *lines) { w.line("No versions in that period.") })
+	}
 	return p.print(func(w *lines) { w.line("No versions up to revision %d.", l.Revision) })
 }
 
 // version adds one event of a history.
-func (l *lines) version(e *kvpb.Event, keysOnly bool) {
+func (l *lines) version(e *kvpb.Event, t client.ChangeTime, keysOnly bool) {
 	what, notes, after := "updated", fmt.Sprintf("  version %d", e.Kv.Version), e.Kv
 	if e.Type == kvpb.Event_DELETE {
 		what, notes, after = "deleted", "", nil
@@ -149,6 +181,9 @@ func (l *lines) version(e *kvpb.Event, keysOnly bool) {
 	}
 	if e.Kv.Lease != 0 {
 		notes += "  lease " + leaseName(e.Kv.Lease)
+	}
+	if text := timeText(t); text != "" {
+		notes += "  " + text
 	}
 	l.line("revision %d  %s  %s%s", e.Kv.ModRevision, what, l.key(e.Kv.Key), notes)
 	switch {
@@ -165,7 +200,7 @@ func (l *lines) version(e *kvpb.Event, keysOnly bool) {
 
 // historyJSON prints a listing as one JSON object, an event at a time. After an error, the object is
 // incomplete.
-func historyJSON(ctx context.Context, p *printer, l *history.Listing) error {
+func historyJSON(p *printer, l *history.Listing, each versions) error {
 	write := func(format string, args ...any) error {
 		return p.print(func(w *lines) { fmt.Fprintf(w, format, args...) })
 	}
@@ -173,13 +208,14 @@ func historyJSON(ctx context.Context, p *printer, l *history.Listing) error {
 		return err
 	}
 	separator := ""
-	err := l.Each(ctx, func(e *kvpb.Event) error {
+	err := each(func(e *kvpb.Event, t client.ChangeTime) error {
 		b, err := json.Marshal(struct {
 			Type    string         `json:"type"`
 			Kv      *kvpb.KeyValue `json:"kv"`
 			PrevKv  *kvpb.KeyValue `json:"prev_kv,omitempty"`
 			Expired bool           `json:"expired,omitempty"`
-		}{e.Type.String(), e.Kv, e.PrevKv, e.Expired})
+			jsonTime
+		}{e.Type.String(), e.Kv, e.PrevKv, e.Expired, newJSONTime(t)})
 		if err == nil {
 			err = write("%s%s", separator, b)
 		}

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -155,15 +156,16 @@ func consistency(v string) (bool, error) {
 
 func newGet(s *settings) *cobra.Command {
 	var f getFlags
+	var at, since, until timeFlag
 	c := &cobra.Command{
 		Use:        "get <key> [range_end]",
 		SuggestFor: []string{"read", "ls", "list"},
 		Short:      "Read keys",
-		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only",
+		Example:    "  coordd get greeting\n  coordd get --prefix /config/ --keys-only\n  coordd get greeting --at '10m ago'",
 		Args:       arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			key, opts, err := f.options(args)
-			if err != nil {
+			_, _, err := f.options(args)
+			if err := cmp.Or(err, at.excludes("rev", f.rev), since.excludes("min-mod-rev", f.minMod), until.excludes("max-mod-rev", f.maxMod), inOrder(since, until)); err != nil {
 				return err
 			}
 			if f.countOnly && s.format == "simple" {
@@ -173,6 +175,11 @@ func newGet(s *settings) *cobra.Command {
 				return fail(exitArguments, "--print-value-only needs -w simple")
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				err := cmp.Or(at.resolve(ctx, c.RevisionAt, p, &f.rev), since.resolve(ctx, c.RevisionAt, p, &f.minMod), until.resolve(ctx, c.RevisionAt, p, &f.maxMod))
+				if err != nil {
+					return err
+				}
+				key, opts, _ := f.options(args) // checked above
 				if f.stream && f.inKeyOrder() {
 					return scan(ctx, c, p, key, opts, f.valueOnly)
 				}
@@ -186,6 +193,9 @@ func newGet(s *settings) *cobra.Command {
 		},
 	}
 	f.register(c.Flags())
+	at.register(c.Flags(), "at", "read the keys as they were at this time")
+	since.register(c.Flags(), "since", "select keys whose last change is after this time")
+	until.register(c.Flags(), "until", "select keys whose last change is before this time")
 	return c
 }
 

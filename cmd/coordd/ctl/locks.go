@@ -26,8 +26,8 @@ func newLocks(s *settings) *cobra.Command {
 		Short: "List all locks, semaphores and elections, with their holders and waiters",
 		Long: `Lists the locks, semaphores and elections whose keys begin with the prefix, or all of them. The user must be allowed to
 read all keys with the prefix. Each holder and waiter has its lease, its fencing token, the remaining and the granted TTL,
-and its name, if it has one. A candidate of an election also has the first 256 bytes of its value. The role "delay" keeps
-a lost lock from others for the lock delay, which can end before its TTL.
+and its name, if it has one. A holder has the time at which it got the lock, and a candidate of an election the first 256
+bytes of its value. The role "delay" keeps a lost lock from others for the lock delay, which can end before its TTL.
 
 The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
 		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json",
@@ -77,7 +77,7 @@ func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix strin
 	case err != nil:
 		return nil, err
 	}
-	locks, err := locklist.Read(ctx, list, names, locklist.Options{Entries: entries, Parallel: parallelLocks})
+	locks, err := locklist.Read(ctx, list, names, locklist.Options{Entries: entries, Parallel: parallelLocks, Since: true})
 	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
 	return &lockListing{prefix, slices.DeleteFunc(locks, released), more}, err
 }

@@ -64,19 +64,20 @@ func TestLocks(t *testing.T) {
 	tl.enqueue("jobs/a", "", "")
 
 	const entry = ` lease [0-9a-f]{16} token \d+ ttl \S+/1h0m0s`
+	const since = ` since \d{4}-\d\d-\d\d \S+ \S+`
 	own := fmt.Sprintf(`.*\[%d\]`, os.Getpid())
 	tl.match(0, `^lock jobs/a
-  holder`+entry+` name `+own+`"?
+  holder`+entry+` name `+own+`"?`+since+`
   waiter`+entry+` name "second\\x1b\[2J\\n"
   waiter`+entry+`
 election scheduler
-  holder`+entry+` name boss value 10.0.0.1:80
+  holder`+entry+` name boss value 10.0.0.1:80`+since+`
 semaphore uploads limit 3
-  holder`+entry+` name "up 1"
-  holder`+entry+` name "up 2"
+  holder`+entry+` name "up 1"`+since+`
+  holder`+entry+` name "up 2"`+since+`
 $`, "locks")
 	tl.match(0, `^lock jobs/a\n.*\n.*\n  and 1 more waiting: .*\nand 2 more: .*--limit\n$`, "locks", "--limit", "1", "--queue-limit", "1")
-	tl.match(0, `"up 1"\n  and 1 more holding, 0 more waiting`, "locks", "up", "--queue-limit", "1")
+	tl.match(0, `"up 1"`+since+`\n  and 1 more holding, 0 more waiting`, "locks", "up", "--queue-limit", "1")
 	tl.match(0, `(?s)second\\x1b.*1 more waiting.*and 2 more`, "locks", "--limit", "1", "--queue-limit", "1", "-w", "table")
 	tl.match(0, `(?s)^"Lock" : "scheduler"\n"Kind" : "election".*"Name" : "boss".*"Value" : "10.0.0.1:80".*"More" : 0\n$`, "locks", "sch", "-w", "fields")
 	tl.match(0, `begins with none\n$`, "locks", "none")
@@ -111,7 +112,7 @@ func TestLocksOfRestrictedUser(t *testing.T) {
 	} {
 		tl.match(0, "", strings.Fields(line)...)
 	}
-	tl.match(0, `^lock jobs/a\n  holder .* name mine\n$`, "locks", "jobs/a/", "--user", "u:p")
+	tl.match(0, `^lock jobs/a\n  holder .* name mine since .*\n$`, "locks", "jobs/a/", "--user", "u:p")
 	tl.match(exitError, "pass a prefix that its roles permit", "locks", "--user", "u:p")
 	tl.match(exitError, "permission denied", "locks", "jobs/", "--user", "u:p")
 }

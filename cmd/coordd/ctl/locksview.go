@@ -5,8 +5,10 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/internal/locklist"
 )
@@ -53,6 +55,14 @@ func dots(e *coorddpb.LockEntry) string {
 	return ""
 }
 
+// heldSince returns the time at which a holder got the lock, or "".
+func heldSince(e *coorddpb.LockEntry) string {
+	if e.HeldSince.GetUnixMs() == 0 {
+		return ""
+	}
+	return timeText(client.ChangeTime{Time: time.UnixMilli(e.HeldSince.UnixMs), Before: e.HeldSince.Before})
+}
+
 // limited returns the end of a text about a semaphore, or "" for another lock.
 func limited(l locklist.Lock) string {
 	if l.Limit == 0 {
@@ -73,7 +83,11 @@ func (l *lockListing) simple(w *lines) {
 			if len(e.Value) > 0 {
 				value = " value " + w.key(e.Value) + dots(e)
 			}
-			w.line("  %s lease %016x token %d ttl %s%s%s%s", role, e.Lease, e.FencingToken, remaining(e), sharing(e), named(e.Name), value)
+			since := heldSince(e)
+			if since != "" {
+				since = " since " + since
+			}
+			w.line("  %s lease %016x token %d ttl %s%s%s%s%s", role, e.Lease, e.FencingToken, remaining(e), sharing(e), named(e.Name), value, since)
 		}
 		if text := unlisted(lock); text != "" {
 			w.line("  %s", text)
@@ -107,6 +121,7 @@ func (l *lockListing) fields(w *lines) {
 			w.field("FencingToken", e.FencingToken)
 			w.field("GrantedTTLMillis", e.GrantedTtlMs)
 			w.field("RemainingTTLMillis", e.RemainingTtlMs)
+			w.field("Since", strconv.Quote(heldSince(e)))
 			w.field("Shared", e.Shared)
 			w.field("Value", w.quoted(e.Value))
 			w.field("ValueCut", e.ValueCut)
@@ -116,7 +131,7 @@ func (l *lockListing) fields(w *lines) {
 }
 
 func (l *lockListing) table() [][]string {
-	rows := [][]string{{"LOCK", "KIND", "ROLE", "NAME", "LEASE", "TOKEN", "TTL", "VALUE"}}
+	rows := [][]string{{"LOCK", "KIND", "ROLE", "NAME", "LEASE", "TOKEN", "TTL", "VALUE", "SINCE"}}
 	for _, lock := range l.locks {
 		name, kind := keytext.Key(lock.Name), string(lock.Kind)+limited(lock)
 		for role, e := range roles(lock.Holders, lock.Waiters) {
@@ -126,11 +141,11 @@ func (l *lockListing) table() [][]string {
 			}
 			rows = append(rows, []string{
 				name, kind, role + sharing(e), who, fmt.Sprintf("%016x", e.Lease), fmt.Sprint(e.FencingToken),
-				remaining(e), keytext.Printable(string(e.Value)) + dots(e),
+				remaining(e), keytext.Printable(string(e.Value)) + dots(e), heldSince(e),
 			})
 		}
 		if text := unlisted(lock); text != "" {
-			rows = append(rows, []string{name, kind, "", text, "", "", "", ""})
+			rows = append(rows, []string{name, kind, "", text, "", "", "", "", ""})
 		}
 	}
 	return rows

@@ -25,6 +25,7 @@ type reverting struct {
 	cmd *cobra.Command
 
 	request     revert.Request
+	at          timeFlag
 	snapshot    string
 	yes, dryRun bool
 	report      revertReport
@@ -34,30 +35,23 @@ func newRevert(s *settings) *cobra.Command {
 	r := &reverting{s: s}
 	r.cmd = &cobra.Command{
 		Use:   "revert [flags] <key>",
-		Short: "Make keys what they were at a revision or in a snapshot",
-		Long: `Makes a key or a prefix what it was at a revision, by new writes. Keys that did not exist then are deleted. The command
-shows the changes and asks first. It writes in several transactions, while the cluster serves.
+		Short: "Make keys what they were at a revision, at a time or in a snapshot",
+		Long: `Makes a key or a prefix what it was at a revision or a time, by new writes. Keys that did not exist then are deleted. The
+command shows the changes and asks first. It writes in several transactions, while the cluster serves.
 
 Keys that change after the preview are left as they are, and the exit code is 1. Keys whose lease has ended are left out,
 and so are the keys of locks and elections. Before it writes, the command prints how to continue after an interruption.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
-		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run",
+		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run",
 		Args:    arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.request.Keys.Key = args[0]
-			if err := cmp.Or(s.textOrJSON(), r.check()); err != nil {
+			if err := cmp.Or(s.textOrJSON(), r.checkBase(), r.check()); err != nil {
 				return err
 			}
 			if r.snapshot != "" {
-				progress := newProgress(cmd)
-				file, err := revert.OpenSnapshot(cmd.Context(), r.snapshot, progress.update)
-				progress.end()
-				if err != nil {
-					return interrupted(cmd.Context(), fileError(err))
-				}
-				defer file.Close() //nolint:errcheck // only read
-				r.request.Snapshot, s.extra = file, append(slices.Clip(s.extra), revert.ReadOrigin())
+				return unpacked(cmd, r.snapshot, r.fromSnapshot)
 			}
 			return s.follow(cmd, r.run)
 		},
@@ -65,7 +59,8 @@ and so are the keys of locks and elections. Before it writes, the command prints
 	f := r.cmd.Flags()
 	f.BoolVar(&r.request.Keys.Prefix, "prefix", false, "revert all keys with this prefix")
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
-	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev is set")
+	r.at.register(f, "at", "time of the old state, before the mistake")
+	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev or --at is set")
 	f.Int64Var(&r.request.Base, "unchanged-since", 0, "write only keys that have not changed after this revision, such as that of an earlier preview")
 	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
 	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert keys that end with a slash and the id of their lease; unsafe if a lock or an election uses them")
@@ -81,12 +76,12 @@ func (r *reverting) check() error {
 	switch {
 	case given("from-snapshot") && r.snapshot == "":
 		return fail(exitArguments, "--from-snapshot is empty: name the file of a snapshot")
-	case r.snapshot == "" && !given("rev"):
-		return fail(exitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --from-snapshot")
+	case r.at.set && given("rev"):
+		return fail(exitArguments, "--at and --rev exclude each other")
+	case r.snapshot == "" && !given("rev") && !r.at.set:
+		return fail(exitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
 	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:
 		return fail(exitArguments, "--rev and --unchanged-since must be greater than 0")
-	case r.snapshot == "" && given("unchanged-since") && r.request.Base < r.request.Revision:
-		return fail(exitArguments, "--unchanged-since is before --rev, so no key could be written: set it to the revision of the preview")
 	case r.request.SkipLeased && r.request.IncludeLocks:
 		return fail(exitArguments, "--skip-leased leaves the keys that --include-locks would revert: set only one of them")
 	case r.report.limit < 0:
@@ -101,6 +96,19 @@ func (r *reverting) check() error {
 	return nil
 }
 
+// fromSnapshot runs the command with the old state from a snapshot.
+func (r *reverting) fromSnapshot(path string) error {
+	progress := newProgress(r.cmd)
+	file, err := revert.OpenSnapshot(r.cmd.Context(), path, progress.update)
+	progress.end()
+	if err != nil {
+		return interrupted(r.cmd.Context(), fileError(err))
+	}
+	defer file.Close() //nolint:errcheck // only read
+	r.request.Snapshot, r.s.extra = file, append(slices.Clip(r.s.extra), revert.ReadOrigin())
+	return r.s.follow(r.cmd, r.run)
+}
+
 // run shows the preview, asks, and writes.
 func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error {
 	r.request.Keys = history.Keys{Client: c, Key: r.request.Keys.Key, Prefix: r.request.Keys.Prefix, Timeout: r.s.commandTimeout}
@@ -110,6 +118,9 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error
 		if r.report.OtherCluster, err = r.request.Snapshot.Foreign(ctx, r.request.Keys); err != nil {
 			return err
 		}
+	}
+	if err := r.findRevision(ctx, c, p); err != nil {
+		return err
 	}
 	progress := newKeyBar(r.cmd, "compared")
 	plan, err := revert.Prepare(ctx, r.request, r.report.observer(progress))
@@ -143,6 +154,38 @@ func (r *reverting) run(ctx context.Context, c *client.Client, p *printer) error
 		return r.stopped(ctx, plan, err)
 	}
 	return cmp.Or(shown, r.incomplete(plan))
+}
+
+// findRevision replaces --at by --rev, so that the printed commands mean the same state whatever clocks do.
+func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *printer) error {
+	if !r.at.set {
+		return nil
+	}
+	at := r.s.revisionAt(c)
+	if r.request.Snapshot != nil {
+		at = r.request.Snapshot.RevisionAt
+	}
+	err := r.at.resolve(ctx, at, p, &r.request.Revision)
+	if errors.Is(err, errs.ErrTimeTooEarly) {
+		return &advised{err, "nothing was written; take the old state from a backup of that time: " + r.line(0, "yes", "write-out", "unchanged-since", "from-snapshot=FILE")}
+	}
+	if err != nil {
+		return err
+	}
+	if file := r.request.Snapshot; file != nil {
+		if last, at := file.LastChange(); last == r.request.Revision && !at.IsZero() {
+			r.note("Warning: the snapshot ends with a change of " + timeText(client.ChangeTime{Time: at}) + ". It lacks what was written after it was saved, also before --at.")
+		}
+	}
+	return cmp.Or(r.cmd.Flags().Set("rev", fmt.Sprint(r.request.Revision)), r.checkBase())
+}
+
+// checkBase returns an error if --unchanged-since would prevent all writes.
+func (r *reverting) checkBase() error {
+	if r.snapshot == "" && 0 < r.request.Base && r.request.Base < r.request.Revision {
+		return fail(exitArguments, "--unchanged-since is before --rev, so no key could be written: set it to the revision of the preview")
+	}
+	return nil
 }
 
 // note writes a line to the standard error.
@@ -223,7 +266,7 @@ func (r *reverting) line(base int64, edits ...string) string {
 	if base != 0 {
 		edits = append(edits, fmt.Sprint("unchanged-since=", base))
 	}
-	omit := []string{"password", "auth-jwt-token"}
+	omit := []string{"password", "auth-jwt-token", "at"}
 	var flags, added []string
 	for _, edit := range edits {
 		name, _, set := strings.Cut(edit, "=")

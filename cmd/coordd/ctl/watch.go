@@ -1,16 +1,21 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
@@ -19,13 +24,16 @@ import (
 
 // watchFlags has the flags of watch.
 type watchFlags struct {
-	prefix, prevKV, progress, expired bool
-	rev                               int64
+	prefix, prevKV, progress, expired, times bool
+	rev                                      int64
+	since                                    timeFlag
 }
 
 func (f *watchFlags) register(s *pflag.FlagSet) {
 	s.BoolVar(&f.prefix, "prefix", false, "select all keys with the prefix <key>")
 	s.Int64Var(&f.rev, "rev", 0, "revision of the first changes; 0 for new changes only")
+	f.since.register(s, "since", "time of the first changes")
+	s.BoolVar(&f.times, "times", false, "print the time of each change")
 	s.BoolVar(&f.prevKV, "prev-kv", false, "also print the previous pair")
 	s.BoolVar(&f.expired, "expired", false, "mark the deletions of keys whose TTL has ended")
 	s.BoolVar(&f.progress, "progress-notify", false, "print the current revision from time to time while there are no changes")
@@ -48,7 +56,10 @@ ETCD_WATCH_EVENT_TYPE, ETCD_WATCH_KEY and ETCD_WATCH_VALUE. The last three are q
 
 With --expired, the deletion of a key whose TTL has ended is printed as EXPIRED instead of DELETE. In other formats, the
 event has the field expired. The command finds true or false in COORDD_WATCH_EXPIRED. A revoke is an ordinary deletion,
-and so is each expiry in etcd or below format level 4.`,
+and so is each expiry in etcd or below format level 4.
+
+With --times, the time of a change follows its type. JSON has a list Times with an item for each event, and the command
+finds the time in COORDD_WATCH_TIME.`,
 		Example: "  coordd watch --prefix /config/\n  coordd watch --rev 100 greeting\n  coordd watch greeting -- sh -c 'echo $ETCD_WATCH_VALUE'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if interactive {
@@ -61,7 +72,11 @@ and so is each expiry in etcd or below format level 4.`,
 				return err
 			}
 			return s.stream(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				return f.follow(ctx, c.Watch(ctx, key, opts...), p, command)
+				w, err := f.start(ctx, s, c, p, key, opts)
+				if err != nil {
+					return err
+				}
+				return f.follow(ctx, c, w, p, command)
 			})
 		},
 	}
@@ -102,10 +117,10 @@ func (s *settings) watchKeys() (args []string) {
 // options returns the key and the options for the flags and arguments.
 func (f *watchFlags) options(args []string) (string, []client.WatchOption, error) {
 	key, keys, err := span(args, f.prefix, false)
-	if err != nil {
+	if err := cmp.Or(err, f.since.excludes("rev", f.rev)); err != nil {
 		return "", nil, err
 	}
-	opts := []client.WatchOption{client.WithRev(f.rev)}
+	var opts []client.WatchOption
 	for _, o := range keys {
 		opts = append(opts, o)
 	}
@@ -118,9 +133,22 @@ func (f *watchFlags) options(args []string) (string, []client.WatchOption, error
 	return key, opts, nil
 }
 
+// start returns a watcher from the revision or the time in the flags.
+func (f *watchFlags) start(ctx context.Context, s *settings, c *client.Client, p *printer, key string, opts []client.WatchOption) (*client.Watcher, error) {
+	if f.times { // so a server without times is refused at once
+		if _, err := s.revisionAt(c)(ctx, time.Now()); errors.Is(err, errs.ErrTimesUnsupported) {
+			return nil, fail(exitError, "the cluster records no times, which needs release 0.4 and format level 4: omit --times")
+		}
+	}
+	if err := f.since.resolve(ctx, s.revisionAt(c), p, &f.rev); err != nil {
+		return nil, err
+	}
+	return c.Watch(ctx, key, append(opts, client.WithRev(f.rev))...), nil
+}
+
 // follow prints the responses of a watcher until the watcher ends, and runs the command for each
 // event.
-func (f *watchFlags) follow(ctx context.Context, w *client.Watcher, p *printer, command []string) error {
+func (f *watchFlags) follow(ctx context.Context, c *client.Client, w *client.Watcher, p *printer, command []string) error {
 	for r, err := range w.All() {
 		if err != nil {
 			if ctx.Err() != nil {
@@ -132,14 +160,20 @@ func (f *watchFlags) follow(ctx context.Context, w *client.Watcher, p *printer, 
 		if !f.expired {
 			r = withoutExpired(r)
 		}
-		if err := p.show(watchView(r)); err != nil {
+		var times []client.ChangeTime
+		if f.times {
+			if times, err = c.Times(ctx, revisionsOf(r.Events)...); err != nil {
+				return err
+			}
+		}
+		if err := p.show(watchView(r, times...)); err != nil {
 			return err
 		}
-		for _, e := range r.Events {
+		for i, e := range r.Events {
 			if len(command) == 0 {
 				break
 			}
-			if err := f.execute(ctx, p, command, r, e); err != nil {
+			if err := f.execute(ctx, p, command, r, e, timeOf(times, i)); err != nil {
 				return err
 			}
 		}
@@ -170,7 +204,7 @@ func (e *watchEnded) Error() string { return "watch is canceled by the server" }
 func (e *watchEnded) Unwrap() error { return e.why }
 
 // execute runs a command for an event.
-func (f *watchFlags) execute(ctx context.Context, p *printer, command []string, r *client.WatchResponse, e *kvpb.Event) error {
+func (f *watchFlags) execute(ctx context.Context, p *printer, command []string, r *client.WatchResponse, e *kvpb.Event, at string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Env = append(os.Environ(),
 		fmt.Sprintf("ETCD_WATCH_REVISION=%d", r.Header.GetRevision()),
@@ -180,6 +214,9 @@ func (f *watchFlags) execute(ctx context.Context, p *printer, command []string, 
 	)
 	if f.expired {
 		c.Env = append(c.Env, fmt.Sprintf("COORDD_WATCH_EXPIRED=%t", e.Expired))
+	}
+	if f.times {
+		c.Env = append(c.Env, "COORDD_WATCH_TIME="+at)
 	}
 	c.Stdout, c.Stderr = p.out, p.errOut
 	if err := c.Run(); err != nil {
@@ -195,8 +232,16 @@ func (f *watchFlags) execute(ctx context.Context, p *printer, command []string, 
 	return nil
 }
 
-// watchView returns the view of a watch response.
-func watchView(r *client.WatchResponse) view {
+// timeOf returns the text of the time of an event, or "" without times.
+func timeOf(times []client.ChangeTime, event int) string {
+	if len(times) == 0 {
+		return ""
+	}
+	return timeText(times[event])
+}
+
+// watchView returns the view of a watch response. It has no times, or one for each event.
+func watchView(r *client.WatchResponse, times ...client.ChangeTime) view {
 	type form struct {
 		Header          *rpcpb.ResponseHeader
 		Events          []*kvpb.Event
@@ -204,18 +249,23 @@ func watchView(r *client.WatchResponse) view {
 		Canceled        bool
 		Created         bool
 		CancelReason    string
+		Times           []jsonTime `json:",omitempty"`
+	}
+	var inJSON []jsonTime
+	for _, t := range times {
+		inJSON = append(inJSON, newJSONTime(t))
 	}
 	return view{
 		simple: func(w *lines) {
 			if r.IsProgress() {
 				w.line("progress notify: %d", r.Revision)
 			}
-			for _, e := range r.Events {
+			for i, e := range r.Events {
+				kind := e.Type.String()
 				if e.Expired {
-					w.line("EXPIRED")
-				} else {
-					w.line("%s", e.Type)
+					kind = "EXPIRED"
 				}
+				w.line("%s", strings.TrimSpace(kind+" "+timeOf(times, i)))
 				if e.PrevKv != nil {
 					w.kv(e.PrevKv, false)
 				}
@@ -224,8 +274,11 @@ func watchView(r *client.WatchResponse) view {
 		},
 		fields: func(w *lines) {
 			w.header(r.Header)
-			for _, e := range r.Events {
+			for i, e := range r.Events {
 				w.field("Type", e.Type)
+				if len(times) > 0 {
+					w.field("Time", strconv.Quote(timeOf(times, i)))
+				}
 				if e.Expired {
 					w.field("Expired", true)
 				}
@@ -235,7 +288,7 @@ func watchView(r *client.WatchResponse) view {
 				w.kvFields("", e.Kv)
 			}
 		},
-		json:    form{Header: r.Header, Events: r.Events, Created: r.Created},
+		json:    form{Header: r.Header, Events: r.Events, Created: r.Created, Times: inJSON},
 		message: &rpcpb.WatchResponse{Header: r.Header, Events: r.Events, Created: r.Created},
 	}
 }

@@ -92,6 +92,6 @@ func (s *settings) watchLine(ctx context.Context, c *client.Client, p *printer, 
 	if err != nil {
 		return nil, nil, err
 	}
-	w := c.Watch(ctx, key, opts...)
-	return w, func() error { return f.follow(ctx, w, p, command) }, nil
+	w, err := f.start(ctx, s, c, p, key, opts)
+	return w, func() error { return f.follow(ctx, c, w, p, command) }, err
 }

@@ -22,7 +22,7 @@
 
 /**
  * Revision summarizes what one revision has changed. Keys are base64, and version 0 is a deletion.
- * @typedef {{revision: string, puts: number, deletes: number,
+ * @typedef {{revision: string, time?: import("./text.js").Moment, puts: number, deletes: number,
  *   changes: {key: string, version: number, size: number, expired?: boolean}[]}} Revision
  */
 

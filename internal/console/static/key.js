@@ -5,7 +5,7 @@ import { Conflict, LeaseEnded, mayWrite, read, write } from "./api.js";
 import { difference } from "./diff.js";
 import { useHistory } from "./history.js";
 import { kubernetes } from "./kubernetes.js";
-import { escaped, fromHex, hexLines, indented, isText, jsonToken, label, size, toArray, toBytes, toText, unescaped, valueText } from "./text.js";
+import { escaped, fromHex, hexLines, indented, isText, jsonToken, label, moment, size, toArray, toBytes, toText, unescaped, valueText } from "./text.js";
 import { Dialog, Empty, Icon, LeaseLink, More, Notice, Progress, href, html, useLoad } from "./ui.js";
 
 /** @import { Session, Version } from "./api.js" */
@@ -142,7 +142,7 @@ function History({ name, now, chosen, revert }) {
         <div class="versions">
           ${items.map((r) => html`
             <a key=${r.revision} href=${href("keys", { key: name, tab: "history", revision: r.revision })} aria-current=${r.revision === revision}>
-              <span class="digits">${r.revision}</span><${Kind} version=${r.changes[0].version} expired=${r.changes[0].expired} />
+              <span class="digits">${r.revision}</span><${Kind} version=${r.changes[0].version} expired=${r.changes[0].expired} /><time>${moment(r.time)}</time>
             </a>`)}
           <${More} list=${list} />
           ${list.data?.compacted && html`<p class="hint">Revisions before ${list.data.compacted} are compacted.</p>`}

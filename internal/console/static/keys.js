@@ -4,7 +4,7 @@ import { useLayoutEffect, useRef, useState } from "./lib/hooks.js";
 import { APIError, follow, mayWrite } from "./api.js";
 import { useHistory } from "./history.js";
 import { Editor, KeyView, Kind, TooOld } from "./key.js";
-import { count, label, number, size, unescaped } from "./text.js";
+import { count, label, moment, number, size, unescaped } from "./text.js";
 import { Empty, Icon, More, Notice, Progress, Search, href, html, useList, useSettled, whenVisible } from "./ui.js";
 import { Undo } from "./undo.js";
 
@@ -213,7 +213,7 @@ const Revisions = ({ items, early, session, undo }) => items.length > 0 && html`
     <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
     <tbody>${items.map((r) => html`
       <tr key=${r.revision}>
-        <td class="digits">${r.revision}</td>
+        <td class="digits">${r.revision}<time>${moment(r.time)}</time></td>
         <td>
           ${r.changes.map((c) => html`
             <div class="change">

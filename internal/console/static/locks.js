@@ -2,12 +2,12 @@
 
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { label, nameLabel, number, unescaped } from "./text.js";
+import { label, moment, nameLabel, number, unescaped } from "./text.js";
 import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
  * @typedef {{name?: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, guard?: boolean,
- *   value?: string}} Owner
+ *   value?: string, since?: import("./text.js").Moment}} Owner
  * @typedef {{name: string, election: boolean, limit?: number, holders?: Owner[], waiters?: Owner[], holding: number,
  *   waiting: number, error?: string}} Queue
  */
@@ -48,7 +48,7 @@ function QueueView({ queue }) {
   /** @param {Owner} owner @param {unknown} place */
   const row = (owner, place) => html`
     <tr key=${`${owner.lease} ${owner.token}`}>
-      <td>${place}</td>
+      <td>${place}${owner.since && html`<time>since ${moment(owner.since)}</time>`}</td>
       <td class="name">${nameLabel(owner.name ?? "")}</td>
       <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
       <td class="digits" data-label="Token">${owner.token}</td>

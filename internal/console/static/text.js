@@ -132,6 +132,19 @@ export function size(bytes) {
   return `${rounded(bytes / 1024 ** unit)} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
 }
 
+/**
+ * Moment is the time of a change. With before, the change is older.
+ * @typedef {{unixMs: number, before?: boolean}} Moment
+ */
+
+/** Returns a moment in the zone of the browser, in the form that the commands accept. @param {Moment | undefined} t */
+export function moment(t) {
+  if (!t) return "";
+  const ms = t.unixMs + (t.before ? 1000 : 0), east = -new Date(ms).getTimezoneOffset();
+  const iso = (/** @type {number} */ at) => new Date(at).toISOString().replace("T", " ");
+  return `${t.before ? "before " : ""}${iso(ms + east * 60000).slice(0, 19)} ${east < 0 ? "-" : "+"}${iso(Math.abs(east) * 60000).slice(11, 16)}`;
+}
+
 /** Returns a time in its two largest units. @param {number} seconds */
 export function duration(seconds) {
   const s = Math.max(0, Math.round(seconds));

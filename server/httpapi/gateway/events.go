@@ -84,7 +84,7 @@ type watchResult struct {
 func (k *keyRequest) lastEvent() (int64, error) {
 	id := k.Header.Get("Last-Event-ID")
 	if id == "" {
-		return k.number("revision")
+		return k.revision()
 	}
 	last, err := strconv.ParseInt(id, 10, 64)
 	if err != nil || last < 0 {
@@ -138,13 +138,13 @@ func (k *keyRequest) sendEvents(responses <-chan watchResult, start int64) error
 				return nil // likewise
 			}
 			err := endOf(r)
+			if err == nil {
+				text, err = k.eventText(r.GetEvents())
+			}
 			if done = err != nil; done {
 				text = fmt.Appendf(nil, "event: end\ndata: %s\n\n", errorBody(status.Convert(grpcerr.ToStatus(err))))
-			} else {
-				text = appendEvents(nil, r.GetEvents())
-				if len(text) == 0 {
-					text = fmt.Appendf(nil, "id: %d\n\n", r.GetHeader().GetRevision())
-				}
+			} else if len(text) == 0 {
+				text = fmt.Appendf(nil, "id: %d\n\n", r.GetHeader().GetRevision())
 			}
 			quiet.Reset(beat)
 		case <-quiet.C:
@@ -173,8 +173,16 @@ func endOf(r watchResult) error {
 	return status.Error(codes.Unavailable, reason)
 }
 
-// appendEvents appends events to text.
-func appendEvents(text []byte, events []*kvpb.Event) []byte {
+// eventText returns events in the form for the stream.
+func (k *keyRequest) eventText(events []*kvpb.Event) (text []byte, err error) {
+	keys := make([]keyValue, len(events))
+	for i, e := range events {
+		keys[i] = newKeyValue(e.GetKv(), e.GetType() == kvpb.Event_PUT)
+		keys[i].Expired = e.GetExpired()
+	}
+	if err := k.addTimes(keys); err != nil {
+		return nil, err
+	}
 	for i, e := range events {
 		revision := e.GetKv().GetModRevision()
 		if i+1 == len(events) || events[i+1].GetKv().GetModRevision() != revision {
@@ -184,13 +192,11 @@ func appendEvents(text []byte, events []*kvpb.Event) []byte {
 		if e.GetType() == kvpb.Event_DELETE {
 			kind = "delete"
 		}
-		kv := newKeyValue(e.GetKv(), e.GetType() == kvpb.Event_PUT)
-		kv.Expired = e.GetExpired()
-		data, err := json.Marshal(kv)
+		data, err := json.Marshal(keys[i])
 		if err != nil {
 			data = []byte("{}") // not reached: all fields can be encoded
 		}
 		text = fmt.Appendf(text, "event: %s\ndata: %s\n\n", kind, data)
 	}
-	return text
+	return text, nil
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
@@ -46,14 +47,14 @@ type keyRequest struct {
 
 // parameters are the names of the query parameters, by method.
 var parameters = map[string][]string{
-	http.MethodGet:    {"prefix", "keys", "limit", "after", "revision", "serializable", "watch"},
-	http.MethodHead:   {"prefix", "keys", "limit", "after", "revision", "serializable"}, // net/http omits the body
+	http.MethodGet:    {"prefix", "keys", "limit", "after", "revision", "at", "since", "times", "serializable", "watch"},
+	http.MethodHead:   {"prefix", "keys", "limit", "after", "revision", "at", "times", "serializable"}, // net/http omits the body
 	http.MethodPut:    {"lease", "ttl"},
 	http.MethodDelete: {"prefix"},
 }
 
 // switches are the parameters that are true or false.
-var switches = []string{"prefix", "keys", "serializable", "watch"}
+var switches = []string{"prefix", "keys", "times", "serializable", "watch"}
 
 // keys serves the paths of keys.
 func (g *Gateway) keys(w http.ResponseWriter, r *http.Request) {
@@ -138,7 +139,7 @@ func tag(revision int64) string { return `"` + strconv.FormatInt(revision, 10) +
 
 // get returns the value of a key.
 func (k *keyRequest) get() ([]byte, error) {
-	revision, err := k.number("revision")
+	revision, err := k.revision()
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +153,16 @@ func (k *keyRequest) get() ([]byte, error) {
 	kv := resp.GetKvs()[0]
 	h := k.w.Header()
 	h.Set("ETag", tag(kv.GetModRevision()))
+	if k.query.Has("at") {
+		h.Set("Coordd-Revision", strconv.FormatInt(revision, 10))
+	}
+	dated := []keyValue{{Revision: kv.GetModRevision()}}
+	if err := k.addTimes(dated); err != nil {
+		return nil, err
+	}
+	if t := dated[0].Time; !t.IsZero() { // Last-Modified would let browsers answer from their caches
+		h.Set("Coordd-Time", t.Format(time.RFC3339Nano))
+	}
 	if slices.Contains(tags(k.Header, "If-None-Match"), tag(kv.GetModRevision())) {
 		k.w.WriteHeader(http.StatusNotModified)
 		return nil, nil
@@ -182,6 +193,9 @@ type keyValue struct {
 	Version     int64   `json:"version,omitempty"`
 	Lease       int64   `json:"lease,omitempty,string"`
 	Expired     bool    `json:"expired,omitempty"` // in the event of a deletion
+	// With the parameter times, one of these may be set.
+	Time   time.Time `json:"time,omitzero"`
+	Before time.Time `json:"before,omitzero"`
 }
 
 // newKeyValue returns a key in JSON, with its value if there is one.
@@ -213,7 +227,7 @@ type keyList struct {
 
 // list returns the keys with a prefix.
 func (k *keyRequest) list() ([]byte, error) {
-	revision, err := k.number("revision")
+	revision, err := k.revision()
 	if err != nil {
 		return nil, err
 	}
@@ -243,8 +257,12 @@ func (k *keyRequest) list() ([]byte, error) {
 	for _, kv := range resp.GetKvs() {
 		l.Keys = append(l.Keys, newKeyValue(kv, !r.GetKeysOnly()))
 	}
+	if err := k.addTimes(l.Keys); err != nil {
+		return nil, err
+	}
 	if n := len(resp.GetKvs()); n > 0 && resp.GetMore() {
 		next := k.query
+		next.Del("at")
 		next.Set("after", string(resp.GetKvs()[n-1].GetKey()))
 		next.Set("revision", strconv.FormatInt(l.Revision, 10))
 		l.Next = k.URL.EscapedPath() + "?" + next.Encode()

@@ -223,7 +223,7 @@ func TestIDOfQuietEvents(t *testing.T) {
 func TestKeysFromBrowser(t *testing.T) {
 	url := start(t, func(c *embed.Config) { c.CORS = []string{"http://a.example"} })
 	h := do(t, "OPTIONS", url+"/v1/kv/k", "", "Origin", "http://a.example").Header
-	if !strings.Contains(h.Get("Access-Control-Allow-Headers"), "if-match") || h.Get("Access-Control-Expose-Headers") != "ETag" {
+	if !strings.Contains(h.Get("Access-Control-Allow-Headers"), "if-match") || h.Get("Access-Control-Expose-Headers") != "ETag, Coordd-Revision, Coordd-Time" {
 		t.Errorf("%v", h)
 	}
 	for origin, want := range map[string]int{"http://a.example": 200, "http://b.example": 403, "": 200} {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -76,6 +77,12 @@ func (s *State) Revision() int64 { return s.machine.Load().KV.Revision() }
 
 // CompactedRevision returns the revision of the last compaction.
 func (s *State) CompactedRevision() int64 { return s.machine.Load().KV.CompactedRevision() }
+
+// Timeline returns the times of the published revisions.
+func (s *State) Timeline() timeline.View {
+	m := s.machine.Load()
+	return m.Times.View(m.KV.CompactedRevision(), m.KV.Revision())
+}
 
 // File returns the current data file.
 func (s *State) File() File { return s.machine.Load().Backend }

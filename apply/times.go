@@ -1,0 +1,60 @@
+package apply
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/coordd/coordd/api/fieldnum"
+	"github.com/coordd/coordd/internal/timeline"
+)
+
+// Stamper puts the leader's time in front of entries, see package internal/timeline. It belongs to the goroutine that
+// appends them. The zero value is ready to use.
+type Stamper struct {
+	term   uint64 // of the last mark
+	unixMs int64
+}
+
+// Stamp adds the time to the first entry that may change keys, unless the last mark still dates it. If it has done so, it
+// returns a function that the caller must call when the entries are in its log.
+func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (appended func()) {
+	ms := now.UnixMilli()
+	if age := ms - s.unixMs; term == s.term && 0 <= age && age < timeline.Span.Milliseconds() {
+		return nil
+	}
+	i := slices.IndexFunc(entries, mayChangeKeys)
+	if i < 0 {
+		return nil
+	}
+	tag := protowire.AppendTag(nil, fieldnum.InternalRaftRequestUnixMs, protowire.VarintType)
+	entries[i].Data = slices.Concat(protowire.AppendVarint(tag, uint64(ms)), entries[i].Data)
+	return func() { s.term, s.unixMs = term, ms }
+}
+
+// mayChangeKeys reports whether an entry may create a revision. A mark for the others would be a change that members
+// compare with another entry, so a cluster would never become idle.
+func mayChangeKeys(e *raftpb.Entry) bool {
+	return slices.ContainsFunc([]protowire.Number{
+		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn,
+		fieldnum.InternalRaftRequestDeleteRange, fieldnum.InternalRaftRequestLeaseRevoke,
+	}, func(field protowire.Number) bool {
+		_, ok := requestField(e, field)
+		return ok
+	})
+}
+
+// cutStamp returns the time in front of the data of an entry, and the rest. The time counts even if the rest is malformed.
+func cutStamp(data []byte) (unixMs int64, rest []byte, ok bool) {
+	number, typ, tag := protowire.ConsumeTag(data)
+	if number != fieldnum.InternalRaftRequestUnixMs || typ != protowire.VarintType {
+		return 0, data, false
+	}
+	ms, n := protowire.ConsumeVarint(data[tag:])
+	if n < 0 {
+		return 0, data, false
+	}
+	return int64(ms), data[tag+n:], true
+}

@@ -1,0 +1,143 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/timeline"
+)
+
+// timeFlag is a flag that selects a revision by its time.
+type timeFlag struct {
+	name string // at, since or until
+	time time.Time
+	set  bool
+}
+
+func (f *timeFlag) register(s *pflag.FlagSet, name, usage string) {
+	f.name = name
+	s.Var(f, name, usage+`, such as 14:05, "2026-12-26 14:05" or "10m ago"`)
+}
+
+// Set implements [pflag.Value].
+func (f *timeFlag) Set(text string) (err error) {
+	parse := spelling.PastTime
+	if f.name == "until" {
+		parse = spelling.Time
+	}
+	f.time, err = parse(text, time.Now())
+	f.set = err == nil
+	return err
+}
+
+// String implements [pflag.Value]. The result means the same time in a later command.
+func (f *timeFlag) String() string {
+	if !f.set {
+		return ""
+	}
+	return f.time.Format(time.RFC3339Nano)
+}
+
+// Type implements [pflag.Value].
+func (*timeFlag) Type() string { return "time" }
+
+// excludes returns an error if both f and another flag name a revision.
+func (f *timeFlag) excludes(other string, revision int64) error {
+	if f.set && revision != 0 {
+		return fail(exitArguments, "--%s and --%s exclude each other", f.name, other)
+	}
+	return nil
+}
+
+// inOrder returns an error if a period ends before it begins.
+func inOrder(since, until timeFlag) error {
+	if since.set && until.set && until.time.Before(since.time) {
+		return fail(exitArguments, "--until is before --since: exchange them, or add the dates")
+	}
+	return nil
+}
+
+// revisionAt is [client.Client.RevisionAt], or the same for a snapshot.
+type revisionAt func(context.Context, time.Time) (int64, error)
+
+// revisionAt returns the function of a client, with --command-timeout.
+func (s *settings) revisionAt(c *client.Client) revisionAt {
+	return func(ctx context.Context, t time.Time) (int64, error) {
+		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+		defer cancel()
+		return c.RevisionAt(ctx, t)
+	}
+}
+
+// resolve sets the revision for the flag, if that is given, and prints it. Times are exact to a second. So --at selects
+// no change that may be later, while --since and --until select all that may belong to the period.
+func (f *timeFlag) resolve(ctx context.Context, at revisionAt, p *printer, revision *int64) error {
+	if !f.set {
+		return nil
+	}
+	t, shown := f.time, f.time.Format(spelling.TimeLayout)
+	if f.name == "until" {
+		t = t.Truncate(time.Second).Add(time.Second - 1 + timeline.Span) // times are shown without their fractions
+	}
+	found, err := at(ctx, t)
+	if err != nil {
+		return fmt.Errorf("--%s %s: %w", f.name, shown, err)
+	}
+	if f.name == "since" {
+		found++
+	}
+	*revision = found
+	_, _ = fmt.Fprintf(p.errOut, "--%s %s is revision %d.\n", f.name, shown, found) // only information
+	return nil
+}
+
+// revisionsOf returns the revision of each event.
+func revisionsOf(events []*kvpb.Event) (revisions []int64) {
+	for _, e := range events {
+		revisions = append(revisions, e.Kv.GetModRevision())
+	}
+	return revisions
+}
+
+// changeTimes returns the times of revisions. They are zero for a server that has none.
+func (s *settings) changeTimes(ctx context.Context, c *client.Client, revisions []int64) ([]client.ChangeTime, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	defer cancel()
+	times, err := c.Times(ctx, revisions...)
+	if errors.Is(err, errs.ErrTimesUnsupported) {
+		return make([]client.ChangeTime, len(revisions)), nil
+	}
+	return times, err
+}
+
+// timeText returns a time for people, in the local zone, or "" if it is unknown.
+func timeText(t client.ChangeTime) string {
+	switch {
+	case t.Time.IsZero():
+		return ""
+	case t.Before: // rounding down would make it untrue
+		return "before " + t.Time.Add(time.Second).Format(spelling.TimeLayout)
+	}
+	return t.Time.Format(spelling.TimeLayout)
+}
+
+// jsonTime is the time of a change in JSON. At most one field is set.
+type jsonTime struct {
+	Time   time.Time `json:"time,omitzero"`
+	Before time.Time `json:"before,omitzero"`
+}
+
+func newJSONTime(t client.ChangeTime) jsonTime {
+	if t.Before {
+		return jsonTime{Before: t.Time.UTC()}
+	}
+	return jsonTime{Time: t.Time.UTC()}
+}

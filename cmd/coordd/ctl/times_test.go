@@ -1,0 +1,167 @@
+package ctl
+
+import (
+	"archive/zip"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+// writeByMinute puts k/a with the values 1 to 3, a minute apart, and returns the times as they are printed.
+func (l *lab) writeByMinute() (times []string) {
+	for i := range 3 {
+		times = append(times, time.Now().Format(spelling.TimeLayout))
+		l.want(fmt.Sprint("put k/a ", i+1), 0)
+		l.wait(time.Minute)
+	}
+	return times
+}
+
+func TestCommandsByTime(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		times := l.writeByMinute()
+		l.restart(func(*embed.Config) {})
+		first, _ := spelling.Time(times[0], time.Now())
+		after := func(d time.Duration) string { return first.Add(d).Format(time.RFC3339) }
+
+		l.want("history k/a --keys-only", 0, "revision 2 created k/a "+times[0], "revision 4 updated k/a version 3 "+times[2])
+		l.want("history k/a -w json", 0, `"time":"`+first.UTC().Format("2006-01-02T15:04:05"))
+		if out := l.want("history k/a --since "+after(time.Minute)+" --until "+after(time.Minute), 0, "revision 3 "); strings.Count(out, "k/a") != 1 {
+			l.t.Error(out)
+		}
+		l.want("history k/a --since now", 0, "No versions in that period")
+		l.want("get k/a --at "+after(90*time.Second), 0, "is revision 3. k/a 2")
+		l.want("get k/a --at "+after(time.Minute), 0, "is revision 2. k/a 1") // the time that history shows is before the change
+		l.want("get k/a --count-only -w fields --at 1h", 0, "is revision 1.", `"Count" : 0`)
+		l.want("get k/a -w json --since now", 0, `},"count":1}`) // the count includes the keys that are left out
+		l.want("get k/a --since 1h --until now", 0, "k/a 3")
+
+		l.want("snapshot save "+l.path("backup.db"), 0)
+		if out := l.want("revert k/a --yes --at "+after(time.Minute), 0, "--rev=2", "Reverted 1 key."); strings.Contains(out, "--at=") {
+			l.t.Error(out)
+		}
+		l.want("compaction 5", 0)
+		l.want("history k/a --since 1h", 0, "leaves out nothing", "revision 5 ")
+		l.want("revert k/a --yes --at "+after(90*time.Second), exitError, "does not reach back", "up to revision 5", "--from-snapshot=FILE")
+		l.want("revert k/a --yes --from-snapshot "+l.path("backup.db")+" --at "+after(90*time.Second), 0, "is revision 3.")
+		l.want("get k/a", 0, "k/a 2")
+		l.want("revert k/a --dry-run --at now --from-snapshot "+l.path("backup.db"), 0, "the snapshot ends with a change of "+times[2])
+
+		for line, want := range map[string]string{
+			"get k --at 1h --rev 2": "exclude each other", "revert k --yes --at 1h --rev 2": "exclude each other", "watch k --since 1h --rev 2": "exclude each other",
+			"history k --since 1h --until 2h": "is before --since", "get k --at 2100-01-01": "in the future", "get k --at 4711": "could be a revision",
+		} {
+			l.want(line, exitArguments, want)
+		}
+	})
+}
+
+func TestWatchWithTimes(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		times := l.writeByMinute()
+		// The command for the first event is missing, which ends the watch.
+		l.want("watch k/a --times --since 150s -- "+l.path("missing"), exitIO, "is revision 3.", "PUT "+times[1]+" k/a 2")
+		l.want("watch k/a --times --rev 4 -w json -- "+l.path("missing"), exitIO, `"Times":[{"time":"`)
+	})
+}
+
+func TestTimesBelowTheirLevel(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.MaxFormatLevel = 3 }
+		l.found("m1")
+		l.writeByMinute()
+		l.want("history k/a --keys-only --limit 2", 0, "version 2 revision 4")
+		l.want("get k/a --at 1m", exitError, "records no times")
+		l.want("watch k/a --times", exitError, "omit --times")
+
+		l.stop("m1")
+		l.flags = func(*embed.Config) {}
+		l.found("m1")
+		l.want("get k/a --at 1m", exitError, "no change has a time yet")
+		l.want("put k/a 4", 0)
+		l.want("history k/a --keys-only", 0, "version 3 before ")
+		l.want("get k/a --at 1m", exitError, "the times begin with revision 5")
+	})
+}
+
+// A holder that has waited has the lock since the hand-over.
+func TestLockHeldSince(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		var keys []string
+		begin := time.Now()
+		for range 2 {
+			lease := strings.Fields(l.want("lease grant 3600", 0))[1]
+			keys = append(keys, "job/"+strings.TrimLeft(lease, "0"))
+			l.want("put "+keys[len(keys)-1]+" v --lease "+lease, 0)
+			l.writeByMinute()
+		}
+		l.want("locks", 0, "since "+begin.Format(spelling.TimeLayout)+" waiter")
+		handed := time.Now()
+		l.want("del "+keys[0], 0)
+		l.writeByMinute()
+		l.want("locks", 0, "since "+handed.Format(spelling.TimeLayout))
+		l.want("compaction 13", 0)
+		l.want("locks", 0, "since before ")
+	})
+}
+
+func TestCommandsReadArchives(t *testing.T) {
+	tl := newTool(t)
+	plain, packed := filepath.Join(tl.dir, "backup.db"), filepath.Join(tl.dir, "backup.zip")
+	for _, line := range []string{"put k 1", "snapshot save " + plain, "put k 2"} {
+		tl.expect(line, 0)
+	}
+	data, err := os.ReadFile(plain)
+	testnode.Must(t, err)
+	pack := func() {
+		var b strings.Builder
+		z := zip.NewWriter(&b)
+		w, err := z.Create("backup/snapshot")
+		testnode.Must(t, err)
+		_, err = w.Write(data)
+		testnode.Must(t, err)
+		testnode.Must(t, z.Close())
+		testnode.Must(t, os.WriteFile(packed, []byte(b.String()), 0o600))
+	}
+	pack()
+	tl.expect("snapshot status "+packed, 0, tl.expect("snapshot status "+plain, 0))
+	tl.expect("hashkv "+packed, 0, tl.expect("hashkv "+plain, 0))
+	tl.expect("snapshot verify "+packed, 0, packed+" is correct")
+	tl.expect("check data "+packed, 0, packed+" is correct")
+	tl.expect("snapshot convert "+packed+" "+plain+".etcd --for-etcd 3.7", 0)
+	tl.expect("revert k --yes --from-snapshot "+packed, 0, "Reverted 1 key.")
+	ids, _, _ := strings.Cut(tl.expect("snapshot restore "+plain+" --data-dir "+plain+".a", 0), " to ")
+	tl.expect("snapshot restore "+packed+" --data-dir "+plain+".b", 0, ids) // founders may have either form
+
+	data[len(data)-1]++
+	pack()
+	tl.expect("snapshot restore "+packed+" --data-dir "+plain+".c", exitError, "snapshot "+packed+" is damaged")
+}
+
+func TestRoleForBackups(t *testing.T) {
+	tl := newTool(t)
+	for _, line := range []string{
+		"user add root:secret", "user add cron:secret", "user add ann:secret", "role add coordd:backup", "user grant-role cron coordd:backup", "auth enable",
+	} {
+		tl.expect(line, 0)
+	}
+	save := "snapshot save " + filepath.Join(tl.dir, "backup.db")
+	tl.expect(save+" --user ann:secret", exitError, "permission denied")
+	tl.expect(save+" --user cron:secret", 0)
+	tl.expect(save+" --user cron:secret --for-etcd 3.7", 0)
+	for _, line := range []string{"put k v", "compaction 1", "user add eve:secret", "defrag", "member remove 1"} {
+		tl.expect(line+" --user cron:secret", exitError, "permission denied")
+	}
+	tl.expect("role delete coordd:backup --user root:secret", 0)
+	tl.expect(save+" --user cron:secret", exitError, "permission denied")
+}

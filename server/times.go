@@ -1,0 +1,69 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/timeline"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server/internal/replica"
+)
+
+// stamps returns the function for raftnode.Config.Stamp.
+func stamps(data *replica.State) func(term uint64, entries []*raftpb.Entry) (appended func()) {
+	var s apply.Stamper
+	return func(term uint64, entries []*raftpb.Entry) func() {
+		if data.Members().Level() < member.LeaseLevel {
+			return nil
+		}
+		return s.Stamp(term, entries, time.Now())
+	}
+}
+
+// Times returns the times at which revisions were written. It needs a quorum only if this member lacks one of them.
+func (k *Keys) Times(ctx context.Context, revisions []int64) ([]*coorddpb.ChangeTime, error) {
+	after := func(current int64) bool {
+		return slices.ContainsFunc(revisions, func(r int64) bool { return r > current })
+	}
+	v, err := k.timeline(ctx, after(k.data.Revision()))
+	if err != nil {
+		return nil, err
+	}
+	if after(v.Revision()) {
+		return nil, errs.ErrFutureRev
+	}
+	times := make([]*coorddpb.ChangeTime, len(revisions))
+	for i, revision := range revisions {
+		ms, before := v.Time(revision)
+		times[i] = &coorddpb.ChangeTime{UnixMs: ms, Before: before}
+	}
+	return times, nil
+}
+
+// RevisionAt returns the last revision that was certainly not written after t. Errors of package errs may be wrapped.
+func (k *Keys) RevisionAt(ctx context.Context, t time.Time) (int64, error) {
+	v, err := k.timeline(ctx, true)
+	if err != nil {
+		return 0, err
+	}
+	if k.data.Members().Level() < member.LeaseLevel {
+		return 0, errs.ErrTimesUnsupported
+	}
+	return v.At(t)
+}
+
+// timeline returns the times of the published revisions.
+func (k *Keys) timeline(ctx context.Context, linearizable bool) (timeline.View, error) {
+	err := cmp.Or(k.withdrawal.Err(), k.data.Trusted())
+	if err == nil && linearizable {
+		err = k.reads.wait(ctx)
+	}
+	return k.data.Timeline(), err
+}
