@@ -2,19 +2,28 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server/retention"
 )
 
-// compactHistory compacts the history as configured, until ctx ends.
+// compactHistory compacts the history as configured, until ctx ends. It begins when the member is ready, so that a
+// program that runs only for a moment compacts, too.
 func (n *Node) compactHistory(ctx context.Context) error {
+	select {
+	case <-n.Ready():
+	case <-ctx.Done():
+		return nil
+	}
 	return retention.Run(ctx, n.cfg.AutoCompaction, retentionMember{n}, n.lg)
 }
 
-// retentionMember implements [retention.Member].
+// retentionMember implements [retention.Member] and [retention.Dated].
 type retentionMember struct{ n *Node }
+
+var _ retention.Dated = retentionMember{}
 
 func (m retentionMember) IsLeader() bool { return m.n.Leader() == m.n.id }
 
@@ -26,4 +35,20 @@ func (m retentionMember) Revisions() (current, compacted int64) {
 func (m retentionMember) Compact(ctx context.Context, revision int64) error {
 	_, err := m.n.Compact(auth.AsMember(ctx), &rpcpb.CompactionRequest{Revision: revision})
 	return err
+}
+
+func (m retentionMember) Aged(t, now time.Time) int64 { return m.n.data.Timeline().Aged(t, now) }
+
+func (m retentionMember) TrustsClock(ctx context.Context, within time.Duration) bool {
+	voters, agree := 0, 0
+	for _, d := range m.n.Describe(ctx).Members {
+		if d.Member.GetIsLearner() {
+			continue
+		}
+		voters++
+		if d.Report.GetUnixMs() != 0 && max(d.ClockOffsetMs, -d.ClockOffsetMs) <= within.Milliseconds() {
+			agree++
+		}
+	}
+	return agree > voters/2 && (voters > 1 || m.n.space.Short())
 }

@@ -3,8 +3,12 @@
 //
 // A [Policy] keeps the history of a period, or a number of revisions. Every member runs [Run], but
 // only the leader compacts. With a period, all members record which revision they had at which time.
-// So a new leader knows how old the revisions are, and continues at once. After a start, a member
-// does not know this, and keeps its whole history for one more period.
+// So a new leader knows how old the revisions are, and continues at once. These records use the monotonic
+// clock, so a jump of the wall clock has no effect.
+//
+// The age of what was written before the start follows only from the stored times and the wall clock, which
+// may be wrong after a boot. A member trusts it if a majority of several members agree, or if it is alone and
+// space is getting short ([Dated]). Otherwise it keeps that history for one more period.
 //
 // A member that lags behind, or whose clock stands still, keeps more history than the policy demands,
 // never less. Two leaders that compact at the same time do no harm: the log orders the compactions,
@@ -91,6 +95,7 @@ type compactor struct {
 	policy  Policy
 	member  Member
 	lg      *zap.Logger
+	begun   int64     // the revision at the first step
 	samples samples   // not used if the policy keeps a number of revisions
 	last    time.Time // when this member last compacted successfully
 }
@@ -100,12 +105,18 @@ func (c *compactor) step(ctx context.Context, now time.Time) {
 	current, compacted := c.member.Revisions()
 	rev := current - c.policy.Revisions
 	if c.policy.Revisions == 0 {
+		if len(c.samples) == 0 {
+			c.begun = current
+		}
 		c.samples.add(now, current)
 		rev = c.samples.before(now.Add(-c.policy.Period))
 	}
 	// Ticks may be a little early or late.
 	early := c.policy.step() / 2
-	if rev <= max(compacted, 1) || !c.member.IsLeader() || now.Sub(c.last) < c.policy.interval()-early {
+	if !c.member.IsLeader() || now.Sub(c.last) < c.policy.interval()-early {
+		return
+	}
+	if rev = max(rev, c.aged(ctx, now, max(rev, compacted, 1))); rev <= max(compacted, 1) {
 		return
 	}
 	switch err := c.member.Compact(ctx, rev); {

@@ -101,6 +101,9 @@ func (q *Quota) raise(ctx context.Context) {
 	}
 }
 
+// Short reports whether the live data fill half of the quota, or whether the alarm NOSPACE of this member is active.
+func (q *Quota) Short() bool { return q.reached(float64(q.Bytes)/2) || q.alarmed() }
+
 // reached reports whether there is a quota and at least limit bytes of live data.
 func (q *Quota) reached(limit float64) bool {
 	_, used := q.Data.File().Size()

@@ -1,0 +1,65 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/server/retention"
+)
+
+// A mark is a change that members compare. That must not cause another mark.
+func TestIdleClusterWritesNoMarks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		n := c.leader()
+		c.raised(n)
+		c.write(0, "k")
+		time.Sleep(time.Minute)
+		index := n.data.AppliedIndex()
+		time.Sleep(time.Minute)
+		if now := n.data.AppliedIndex(); now != index {
+			t.Errorf("the log has grown from %d to %d", index, now)
+		}
+	})
+}
+
+// The members run for a moment every hour. Only a lone member with enough space doubts its clock.
+func TestRetentionAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	for name, x := range map[string]struct {
+		members, value int
+		policy         retention.Policy
+		compacted      int64
+	}{
+		"revisions":              {1, 1, retention.Policy{Revisions: 2}, 3},
+		"a cluster":              {3, 1, retention.Policy{Period: 150 * time.Minute}, 3},
+		"alone":                  {1, 1, retention.Policy{Period: 150 * time.Minute}, -1},
+		"alone, short of space":  {1, 1 << 20, retention.Policy{Period: 150 * time.Minute}, 3},
+		"short of space, longer": {1, 1 << 20, retention.Policy{Period: 5 * time.Hour}, -1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, x.members)
+				for i := range c.cfgs {
+					c.cfgs[i].AutoCompaction, c.cfgs[i].QuotaBytes = x.policy, 7<<20
+				}
+				for range 4 {
+					c.raised(c.run().leader())
+					if _, err := c.leader().Put(t.Context(), putRequest("k", strings.Repeat("v", x.value))); err != nil {
+						t.Fatal(err)
+					}
+					c.stopAll()
+					time.Sleep(time.Hour)
+				}
+				c.run()
+				time.Sleep(5 * time.Second)
+				if got := c.leader().data.CompactedRevision(); got != x.compacted {
+					t.Errorf("compacted at %d, want %d", got, x.compacted)
+				}
+			})
+		})
+	}
+}
