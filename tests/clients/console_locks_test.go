@@ -43,7 +43,7 @@ func consoleLocks(s *store, b *tab) {
 	b.see("[aria-label^=Locks] tr", "jobs/nightly-report1")
 	b.open(keyPage(fmt.Sprintf("jobs/nightly-report/%x", waiter)))
 	b.click("button", "Delete")
-	b.see(".notice.warn", "holds the lock or election jobs/nightly-report,")
+	b.see(".notice.warn", "holds the lock or election “jobs/nightly-report”,")
 	b.screenshot("delete-holder")
 	b.submit("Cancel")
 }

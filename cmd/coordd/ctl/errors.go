@@ -235,7 +235,7 @@ var hints = []struct {
 	step string
 }{
 	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction` to the current revision frees the history and deleted keys; see `alarm list` and `endpoint status`"},
-	{errs.ErrTimeTooEarly, "use a later time; `history` shows the known ones"},
+	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
 	{errs.ErrTimeAmbiguous, "`history --to-rev` shows the changes up to each of them"},
 	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
 	{errs.ErrFutureRev, "the revision does not exist yet: use an older one; the current one is in `endpoint status -w json`"},

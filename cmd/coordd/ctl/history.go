@@ -44,7 +44,7 @@ says where.
 				keys := history.Keys{Client: c, Key: args[0], Prefix: prefix, Timeout: s.commandTimeout}
 				err := since.resolve(ctx, s.revisionAt(c), p, &q.From)
 				if errors.Is(err, errs.ErrTimeTooEarly) {
-					_, _ = fmt.Fprintln(p.errOut, "--since is before the oldest known time, so it leaves out nothing.") // only information
+					_, _ = fmt.Fprintln(p.errOut, "--since is before the oldest known time, so the list has all versions that are left.") // only information
 				} else if err != nil {
 					return err
 				}
@@ -70,6 +70,7 @@ says where.
 	c.Flags().Int64Var(&q.To, "to-rev", 0, "last revision to list; 0 for the current one")
 	since.register(c.Flags(), "since", "time of the first change to list")
 	until.register(c.Flags(), "until", "time of the last change to list")
+	refuseSplitTimes(c, &since, &until)
 	c.Flags().BoolVar(&q.KeysOnly, "keys-only", false, "omit values and differences")
 	return c
 }

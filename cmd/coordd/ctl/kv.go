@@ -196,6 +196,7 @@ func newGet(s *settings) *cobra.Command {
 	at.register(c.Flags(), "at", "read the keys as they were at this time")
 	since.register(c.Flags(), "since", "select keys whose last change is after this time")
 	until.register(c.Flags(), "until", "select keys whose last change is before this time")
+	refuseSplitTimes(c, &at, &since, &until)
 	return c
 }
 

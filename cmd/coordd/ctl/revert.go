@@ -60,6 +60,7 @@ and so are the keys of locks and elections. Before it writes, the command prints
 	f.BoolVar(&r.request.Keys.Prefix, "prefix", false, "revert all keys with this prefix")
 	f.Int64Var(&r.request.Revision, "rev", 0, "revision of the old state: the last one before the mistake")
 	r.at.register(f, "at", "time of the old state, before the mistake")
+	refuseSplitTimes(r.cmd, &r.at)
 	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev or --at is set")
 	f.Int64Var(&r.request.Base, "unchanged-since", 0, "write only keys that have not changed after this revision, such as that of an earlier preview")
 	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
@@ -167,10 +168,14 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *print
 	}
 	err := r.at.resolve(ctx, at, p, &r.request.Revision)
 	if errors.Is(err, errs.ErrTimeTooEarly) {
-		return &advised{err, "nothing was written; take the old state from a backup of that time: " + r.line(0, "yes", "write-out", "unchanged-since", "from-snapshot=FILE")}
+		return &advised{err, "nothing was written; take the old state from a backup that has that time: " + r.line(0, "yes", "write-out", "unchanged-since", "at="+r.at.String(), "from-snapshot=FILE")}
 	}
 	if err != nil {
 		return err
+	}
+	if r.request.Revision == 1 {
+		return &advised{errors.New("that time is before the first change, so the revert would delete all these keys"),
+			"nothing was written; check the zone and the date, or use --rev 1"}
 	}
 	if file := r.request.Snapshot; file != nil {
 		if last, at := file.LastChange(); last == r.request.Revision && !at.IsZero() {

@@ -4,13 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/internal/timeline"
 )
@@ -18,13 +22,14 @@ import (
 // timeFlag is a flag that selects a revision by its time.
 type timeFlag struct {
 	name string // at, since or until
+	text string // as typed
 	time time.Time
 	set  bool
 }
 
 func (f *timeFlag) register(s *pflag.FlagSet, name, usage string) {
 	f.name = name
-	s.Var(f, name, usage+`, such as 14:05, "2026-12-26 14:05" or "10m ago"`)
+	s.Var(f, name, usage+`, such as 14:05, "2026-12-26 14:05 +01:00" or "10m ago"`)
 }
 
 // Set implements [pflag.Value].
@@ -33,9 +38,41 @@ func (f *timeFlag) Set(text string) (err error) {
 	if f.name == "until" {
 		parse = spelling.Time
 	}
-	f.time, err = parse(text, time.Now())
-	f.set = err == nil
-	return err
+	now := time.Now()
+	if f.time, err = parse(text, now); err != nil {
+		return err
+	}
+	// Go takes UTC for a zone that it cannot load, while other programs may understand it.
+	elsewhere, _ := parse(text, now.In(time.FixedZone("", 3600)))
+	if zone := os.Getenv("TZ"); !elsewhere.Equal(f.time) && time.Local.String() == "UTC" && !isUTC.MatchString(zone) {
+		return fmt.Errorf("the zone %q in TZ is unknown here: add an offset to the time, such as +01:00", zone)
+	}
+	f.text, f.set = text, true
+	return nil
+}
+
+var isUTC = regexp.MustCompile(`^:?((UTC|GMT)[+-]?0*)?$`)
+
+// refuseSplitTimes makes a command refuse an argument that continues the time in a flag. It would be the end of a range.
+func refuseSplitTimes(c *cobra.Command, flags ...*timeFlag) {
+	check := c.Args
+	c.Args = func(cmd *cobra.Command, args []string) error {
+		keys := args
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 { // a command follows
+			keys = args[:dash]
+		}
+		for _, f := range flags {
+			for _, arg := range keys {
+				if _, err := spelling.Time(f.text+" "+arg, time.Now()); err == nil && f.set && len(keys) > 1 && arg != "" {
+					return fail(exitArguments, "put the whole time in quotes: --%s %s", f.name, keytext.Command(f.text+" "+arg))
+				}
+			}
+		}
+		if check == nil {
+			return nil
+		}
+		return check(cmd, args)
+	}
 }
 
 // String implements [pflag.Value]. The result means the same time in a later command.
@@ -84,7 +121,7 @@ func (f *timeFlag) resolve(ctx context.Context, at revisionAt, p *printer, revis
 		return nil
 	}
 	t, shown := f.time, f.time.Format(spelling.TimeLayout)
-	if f.name == "until" {
+	if f.name == "until" || f.name == "at" && f.text == "now" {
 		t = t.Truncate(time.Second).Add(time.Second - 1 + timeline.Span) // times are shown without their fractions
 	}
 	found, err := at(ctx, t)

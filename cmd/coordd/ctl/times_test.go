@@ -48,9 +48,11 @@ func TestCommandsByTime(t *testing.T) {
 		if out := l.want("revert k/a --yes --at "+after(time.Minute), 0, "--rev=2", "Reverted 1 key."); strings.Contains(out, "--at=") {
 			l.t.Error(out)
 		}
+		l.want("get k/a --at now", 0, "is revision 5.")
+		l.want("revert k/a --yes --at 1h", exitError, "before the first change")
 		l.want("compaction 5", 0)
-		l.want("history k/a --since 1h", 0, "leaves out nothing", "revision 5 ")
-		l.want("revert k/a --yes --at "+after(90*time.Second), exitError, "does not reach back", "up to revision 5", "--from-snapshot=FILE")
+		l.want("history k/a --since 1h", 0, "all versions that are left", "revision 5 ")
+		l.want("revert k/a --yes --at "+after(90*time.Second), exitError, "does not reach back", "up to revision 5", "--at=2000-", "--from-snapshot=FILE")
 		l.want("revert k/a --yes --from-snapshot "+l.path("backup.db")+" --at "+after(90*time.Second), 0, "is revision 3.")
 		l.want("get k/a", 0, "k/a 2")
 		l.want("revert k/a --dry-run --at now --from-snapshot "+l.path("backup.db"), 0, "the snapshot ends with a change of "+times[2])
@@ -58,6 +60,7 @@ func TestCommandsByTime(t *testing.T) {
 		for line, want := range map[string]string{
 			"get k --at 1h --rev 2": "exclude each other", "revert k --yes --at 1h --rev 2": "exclude each other", "watch k --since 1h --rev 2": "exclude each other",
 			"history k --since 1h --until 2h": "is before --since", "get k --at 2100-01-01": "in the future", "get k --at 4711": "could be a revision",
+			"get k --at 20s ago": "in quotes", "history --since 1999-12-31 14:05 k": "in quotes", "watch k --since yesterday 14:05 -- true": "in quotes",
 		} {
 			l.want(line, exitArguments, want)
 		}

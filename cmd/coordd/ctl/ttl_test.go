@@ -85,7 +85,7 @@ func TestExpiryIsMarked(t *testing.T) {
 		t.Errorf("command: %s", got)
 	}
 	tl.match(0, `(?s)  deleted  k/deleted  .*  expired  k/short  `, "history", "--prefix", "k/")
-	tl.match(0, `"expired":true}]}`, "history", "k/short", "-w", "json")
+	tl.match(0, `"expired":true,"time":"[^"]+"}]}`, "history", "k/short", "-w", "json")
 }
 
 // stopAt collects output, and calls stop when that contains a text.

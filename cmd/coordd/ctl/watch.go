@@ -81,6 +81,7 @@ finds the time in COORDD_WATCH_TIME.`,
 		},
 	}
 	f.register(c.Flags())
+	refuseSplitTimes(c, &f.since)
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "read commands from the standard input: watch with its arguments, and progress")
 	return c
 }

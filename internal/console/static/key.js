@@ -200,7 +200,7 @@ function Replace({ name, seen, next, wrote, close }) {
       <p class="name">${label(name)}</p>
       ${!next && isOwnerKey(name, now) && html`
         <p class="notice warn" role="alert"><${Icon} name="warning" /><span>
-          <b>This key holds the lock or election ${label(name.slice(0, name.lastIndexOf("/")))}, or waits for it.</b> If
+          <b>This key holds the lock or election “${label(name.slice(0, name.lastIndexOf("/")))}”, or waits for it.</b> If
           you delete the key of a holder, the next waiter starts at once, while that holder may still be working.
           Stop its process first.
         </span></p>`}

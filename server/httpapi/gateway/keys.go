@@ -423,7 +423,6 @@ var keyStatus = []struct {
 	{errs.ErrUserEmpty, http.StatusUnauthorized, needsToken},
 	{errs.ErrInvalidAuthToken, http.StatusUnauthorized, needsToken},
 	{errs.ErrRequestTooLarge, http.StatusRequestEntityTooLarge, ""},
-	{errs.ErrCompacted, http.StatusGone, ""},
 	{errChanged, http.StatusPreconditionFailed, ""},
 	{errExists, http.StatusPreconditionFailed, ""},
 	{errMissing, http.StatusPreconditionFailed, ""},
@@ -433,6 +432,9 @@ var keyStatus = []struct {
 func failKey(w http.ResponseWriter, err error) {
 	s := status.Convert(grpcerr.ToStatus(err))
 	code := httpStatus(s)
+	if reasonOf(s) == reasons[errs.ErrCompacted] {
+		code = http.StatusGone
+	}
 	for _, x := range keyStatus {
 		if errors.Is(grpcerr.FromStatus(err), x.err) {
 			code, s = x.code, status.New(s.Code(), s.Message()+x.next)

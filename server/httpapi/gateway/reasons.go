@@ -29,6 +29,9 @@ var reasons = map[*errs.Error]string{
 
 // reasonOf returns the reason for an error, or "" if it has none.
 func reasonOf(s *status.Status) string {
+	if strings.HasPrefix(s.Message(), errs.ErrTimeTooEarly.Error()) { // its text continues
+		return reasons[errs.ErrCompacted]
+	}
 	e, _ := errs.FromText(s.Message())
 	return reasons[e]
 }

@@ -9,7 +9,8 @@ import (
 )
 
 func TestTimes(t *testing.T) {
-	url := start(t, nil) + "/v1/kv/"
+	base := start(t, nil)
+	url := base + "/v1/kv/"
 	for do(t, "GET", url+"?prefix&at=now", "").StatusCode != 200 { // a new cluster may not have its format level yet
 	}
 	do(t, "PUT", url+"a", "1")
@@ -35,5 +36,10 @@ func TestTimes(t *testing.T) {
 	e.next()
 	if got := e.next(); !strings.Contains(got, `"revision":2,"created":2,"version":1,"time":"20`) {
 		t.Errorf("event %q", got)
+	}
+	do(t, "POST", base+"/v3/kv/compaction", `{"revision": 3}`)
+	resp := do(t, "GET", url+"a?at=1h", "")
+	if body, _ := io.ReadAll(resp.Body); resp.StatusCode != 410 || !strings.Contains(string(body), `"reason":"compacted"`) {
+		t.Errorf("after a compaction: %d %s", resp.StatusCode, body)
 	}
 }
