@@ -1,8 +1,7 @@
 package apply
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
+	"hash/crc32"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/lease"
@@ -19,9 +18,10 @@ func (x *executor) leaseFor(r *rpcpb.PutRequest, otherwise int64) int64 {
 	if r.GetTtlSeconds() <= 0 || x.members.Level() < member.LeaseLevel {
 		return otherwise
 	}
-	// All members must choose the same id. It looks random, so that it does not take one that a client will ask for.
-	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(nil, uint64(x.rev)), r.GetKey()...))
-	for id := lease.ID(binary.BigEndian.Uint64(sum[:])>>2 | 1<<61); ; id++ {
+	// All members must choose the same id. Ids rise with the revision, so a commit changes few pages of the table of
+	// leases. Their ends look random, so that they do not take one that a client will ask for.
+	rising := uint64(x.rev)<<20 | uint64(crc32.ChecksumIEEE(r.GetKey())>>12)
+	for id := lease.ID(1<<61 | rising%(1<<61)); ; id++ {
 		if change, err := x.leases.GrantWith(id, min(r.GetTtlSeconds(), lease.MaxTTL), lease.Details{Implicit: true}); err == nil {
 			x.implied = append(x.implied, change)
 			return int64(id)
