@@ -114,7 +114,7 @@ var masks = []struct {
 	{regexp.MustCompile(`(?m)^[0-9a-f]+(, started, )`), "HEX$1"},
 	{regexp.MustCompile(`(?m)^(m1:\d+), [0-9a-f]+(, 3\.)`), "$1, HEX$2"},
 	// The first writes of a new cluster may have no times. times_test.go checks them.
-	{regexp.MustCompile(`(?m)  (before )?\d{4}-\d\d-\d\d \S+ \S+$|,"(time|before)":"[^"]+"`), ""},
+	{regexp.MustCompile(`(?m)^(before )?\d{4}-\d\d-\d\d \S+ \S+\n|,"(time|before)":"[^"]+"`), ""},
 	{regexp.MustCompile(`took = [0-9.]+.?s`), "took = TIME"},
 	{regexp.MustCompile(`(keys at revision \d+), \d+ kB`), "$1, SIZE"},
 	{regexp.MustCompile(`\d+ kB before, \d+ kB now`), "SIZE before, SIZE now"},

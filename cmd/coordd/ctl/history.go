@@ -26,9 +26,9 @@ func newHistory(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history [flags] <key>",
 		Short: "List the versions of keys, with deletions and differences",
-		Long: `Lists the newest versions of a key or a prefix, oldest first. Each has its revision, its time, and its difference from
-the version before it. Long differences are cut; -w json has the whole values. Compaction removes old versions, and the output
-says where.
+		Long: `Lists the newest versions of a key or a prefix, oldest first. Each has its revision, and its difference from the version
+before it. A line with a time dates the versions below it. Long differences are cut; -w json has the whole values. Compaction
+removes old versions, and the output says where.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
 		Example: "  coordd history config/db\n  coordd history config/ --prefix --limit 100 --keys-only\n  coordd history config/ --prefix --since '1h ago'",
@@ -154,10 +154,16 @@ func historyText(ctx context.Context, p *printer, l *history.Listing, each versi
 	if err != nil {
 		return err
 	}
-	found := false
+	found, heading := false, ""
 	err = each(func(e *kvpb.Event, t client.ChangeTime) error {
 		found = true
-		return p.print(func(w *lines) { w.version(e, t, q.KeysOnly) })
+		return p.print(func(w *lines) {
+			if text := timeText(t); text != heading { // on a line of its own, since scripts read those of the versions
+				heading = text
+				w.line("%s", text)
+			}
+			w.version(e, q.KeysOnly)
+		})
 	})
 	if err != nil || found {
 		return err
@@ -170,7 +176,7 @@ func historyText(ctx context.Context, p *printer, l *history.Listing, each versi
 }
 
 // version adds one event of a history.
-func (l *lines) version(e *kvpb.Event, t client.ChangeTime, keysOnly bool) {
+func (l *lines) version(e *kvpb.Event, keysOnly bool) {
 	what, notes, after := "updated", fmt.Sprintf("  version %d", e.Kv.Version), e.Kv
 	if e.Type == kvpb.Event_DELETE {
 		what, notes, after = "deleted", "", nil
@@ -182,9 +188,6 @@ func (l *lines) version(e *kvpb.Event, t client.ChangeTime, keysOnly bool) {
 	}
 	if e.Kv.Lease != 0 {
 		notes += "  lease " + leaseName(e.Kv.Lease)
-	}
-	if text := timeText(t); text != "" {
-		notes += "  " + text
 	}
 	l.line("revision %d  %s  %s%s", e.Kv.ModRevision, what, l.key(e.Kv.Key), notes)
 	switch {

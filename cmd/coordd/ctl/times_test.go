@@ -32,7 +32,7 @@ func TestCommandsByTime(t *testing.T) {
 		first, _ := spelling.Time(times[0], time.Now())
 		after := func(d time.Duration) string { return first.Add(d).Format(time.RFC3339) }
 
-		l.want("history k/a --keys-only", 0, "revision 2 created k/a "+times[0], "revision 4 updated k/a version 3 "+times[2])
+		l.want("history k/a --keys-only", 0, times[0]+" revision 2 created k/a", times[2]+" revision 4 updated k/a")
 		l.want("history k/a -w json", 0, `"time":"`+first.UTC().Format("2006-01-02T15:04:05"))
 		if out := l.want("history k/a --since "+after(time.Minute)+" --until "+after(time.Minute), 0, "revision 3 "); strings.Count(out, "k/a") != 1 {
 			l.t.Error(out)
@@ -91,7 +91,7 @@ func TestTimesBelowTheirLevel(t *testing.T) {
 		l.found("m1")
 		l.want("get k/a --at 1m", exitError, "no change has a time yet")
 		l.want("put k/a 4", 0)
-		l.want("history k/a --keys-only", 0, "version 3 before ")
+		l.want("history k/a --keys-only", 0, "before "+time.Now().Add(time.Second).Format(spelling.TimeLayout)+" revision 2 ")
 		l.want("get k/a --at 1m", exitError, "the times begin with revision 5")
 	})
 }

@@ -84,7 +84,7 @@ func TestExpiryIsMarked(t *testing.T) {
 	if got := watch(`"k/z"`, "--", "sh", "-c", script); !strings.Contains(got, `"DELETE" "k/short" unset.`) {
 		t.Errorf("command: %s", got)
 	}
-	tl.match(0, `(?s)  deleted  k/deleted  .*  expired  k/short  `, "history", "--prefix", "k/")
+	tl.match(0, `(?s)  deleted  k/deleted\n.*  expired  k/short\n`, "history", "--prefix", "k/")
 	tl.match(0, `"expired":true,"time":"[^"]+"}]}`, "history", "k/short", "-w", "json")
 }
 
