@@ -19,6 +19,7 @@ func consoleHistory(s *store, b *tab) {
 	b.submit("Revert")
 	s.expect(key, changed)
 	b.count(".versions a", 4)
+	b.see(".versions time", ":")
 	b.click(".versions a", "Changed")
 	b.see(".difference .removed", "2.14.0")
 	b.screenshot("history")

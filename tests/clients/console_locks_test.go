@@ -18,6 +18,7 @@ func consoleLocks(s *store, b *tab) {
 	s.enqueue("scheduler", "node-a.example:8443")
 	s.enqueue("scheduler", "node-b.example:8443")
 	b.see(".queue tr", fmt.Sprint("Holder", hexID(holder), token), "Waiter 1"+hexID(waiter), "Waiter 2", "of 30 min", "node-a.example", "Candidate 1")
+	b.see(".queue time", "since 20")
 	b.see(".queue header", "2 waiting", "Election")
 	b.screenshot("locks")
 	s.enqueue(markup, markup)

@@ -210,10 +210,11 @@ function FolderView({ prefix, session, again, wrote }) {
 /** Early revisions lack sizes, and may lack changes. @param {{items: Revision[], early?: boolean, session?: Session, undo: (revision: string) => void}} props */
 const Revisions = ({ items, early, session, undo }) => items.length > 0 && html`
   <table class="changes ${early ? "early" : ""}">
-    <thead><tr><th>Revision</th><th>Changes</th><th></th></tr></thead>
+    <thead><tr><th>Revision</th><th>Time</th><th>Changes</th><th></th></tr></thead>
     <tbody>${items.map((r) => html`
       <tr key=${r.revision}>
-        <td class="digits">${r.revision}<time>${moment(r.time)}</time></td>
+        <td class="digits">${r.revision}</td>
+        <td><time>${moment(r.time)}</time></td>
         <td>
           ${r.changes.map((c) => html`
             <div class="change">

@@ -48,12 +48,13 @@ function QueueView({ queue }) {
   /** @param {Owner} owner @param {unknown} place */
   const row = (owner, place) => html`
     <tr key=${`${owner.lease} ${owner.token}`}>
-      <td>${place}${owner.since && html`<time>since ${moment(owner.since)}</time>`}</td>
+      <td>${place}</td>
       <td class="name">${nameLabel(owner.name ?? "")}</td>
       <td>${owner.lease === "0" ? html`<span class="muted">none</span>` : html`<${LeaseLink} id=${owner.lease} />`}</td>
       <td class="digits" data-label="Token">${owner.token}</td>
       <td>${owner.lease !== "0" && html`<${TimeLeft} left=${owner.leftMs / 1000} granted=${owner.grantedMs / 1000} />`}</td>
-      <td class=${election ? "name" : "muted"}>${election ? label(atob(owner.value ?? "")) : mode(owner)}</td>
+      <td class=${election ? "name" : "muted"}>${election ? label(atob(owner.value ?? "")) : mode(owner)}${
+        owner.since && html`<time>since ${moment(owner.since)}</time>`}</td>
     </tr>`;
   return html`
     <section class="card queue">
