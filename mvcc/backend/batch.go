@@ -99,15 +99,15 @@ func (b *Backend) Publish() {
 	b.state.Store(&state{tail: rows[:len(rows):len(rows)], sealed: st.sealed, file: st.file})
 }
 
-// CommitIfDue calls Commit if the active batch has enough changes or bytes, or if BatchInterval has passed
-// since CommitIfDue first found a change in it. It waits only if the tail has reached its bound. pos is the
+// CommitIfDue calls Commit if the active batch has enough changes, bytes or removals, or if BatchInterval has
+// passed since CommitIfDue first found a change in it. It waits only if the tail has reached its bound. pos is the
 // position of the last entry whose changes have been written. The error is that of [Backend.Err].
 func (b *Backend) CommitIfDue(pos Position) error {
 	t := b.active
 	if t.ops() == 0 {
 		return b.Err()
 	}
-	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes {
+	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes && b.Removable() > 0 {
 		now := time.Now()
 		if t.since.IsZero() {
 			t.since = now
