@@ -51,9 +51,10 @@ func (f *timeFlag) Set(text string) (err error) {
 	return nil
 }
 
-var isUTC = regexp.MustCompile(`^:?((UTC|GMT)[+-]?0*)?$`)
+var isUTC = regexp.MustCompile(`^:?((Etc/)?(UTC|GMT)[+-]?0*)?$`)
 
-// refuseSplitTimes makes a command refuse an argument that continues the time in a flag. It would be the end of a range.
+// refuseSplitTimes makes a command refuse an argument that continues the time in a flag. It would be the end of a
+// range.
 func refuseSplitTimes(c *cobra.Command, flags ...*timeFlag) {
 	check := c.Args
 	c.Args = func(cmd *cobra.Command, args []string) error {
