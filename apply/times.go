@@ -18,8 +18,8 @@ type Stamper struct {
 	unixMs int64
 }
 
-// Stamp adds the time to the first entry that may change keys, unless the last mark still dates it. If it has done so, it
-// returns a function that the caller must call when the entries are in its log.
+// Stamp adds the time to the first entry that may change keys, unless the last mark still dates it. If it has done
+// so, it returns a function that the caller must call when the entries are in its log.
 func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (appended func()) {
 	ms := now.UnixMilli()
 	if age := ms - s.unixMs; term == s.term && 0 <= age && age < timeline.Span.Milliseconds() {
@@ -46,7 +46,8 @@ func mayChangeKeys(e *raftpb.Entry) bool {
 	})
 }
 
-// cutStamp returns the time in front of the data of an entry, and the rest. The time counts even if the rest is malformed.
+// cutStamp returns the time in front of the data of an entry, and the rest. The time counts even if the rest is
+// malformed.
 func cutStamp(data []byte) (unixMs int64, rest []byte, ok bool) {
 	number, typ, tag := protowire.ConsumeTag(data)
 	if number != fieldnum.InternalRaftRequestUnixMs || typ != protowire.VarintType {

@@ -43,8 +43,8 @@ type ChangeTime struct {
 // timesPerCall is the number of revisions for which Times makes one call.
 const timesPerCall = 10_000
 
-// Times returns a time for each revision, such as the ModRevision of a key or an event. It returns errs.ErrFutureRev for
-// a revision that does not exist yet, and errs.ErrTimesUnsupported for etcd and for releases before 0.4.
+// Times returns a time for each revision, such as the ModRevision of a key or an event. It returns errs.ErrFutureRev
+// for a revision that does not exist yet, and errs.ErrTimesUnsupported for etcd and for releases before 0.4.
 func (c *Client) Times(ctx context.Context, revisions ...int64) ([]ChangeTime, error) {
 	times := make([]ChangeTime, 0, len(revisions))
 	for some := range slices.Chunk(revisions, timesPerCall) {

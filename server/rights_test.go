@@ -66,7 +66,7 @@ func TestRevokedWhileReading(t *testing.T) {
 	})
 }
 
-// The leader tells the name of a lease. A member that lags does not know yet that the lease has a secret key.
+// The leader returns the name of a lease. A member that lags does not know yet that the lease has a secret key.
 func TestLeaseNameAtAMemberThatLags(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

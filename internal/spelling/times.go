@@ -27,8 +27,8 @@ var (
 	}
 )
 
-// Time returns a moment. Without a zone, it is in that of now. Without a date, it is on the day of now. A duration counts
-// back from now, with or without "ago".
+// Time returns a moment. Without a zone, it is in that of now. Without a date, it is on the day of now. A duration
+// counts back from now, with or without "ago".
 func Time(text string, now time.Time) (time.Time, error) {
 	text = strings.ToLower(trim(text))
 	if text == "now" {

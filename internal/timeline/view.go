@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/spelling"
 )
 
 // View dates the revisions of a store at one moment.
@@ -55,8 +56,8 @@ func (v View) Time(revision int64) (unixMs int64, before bool) {
 // namedCandidates is the number of revisions that the error for an ambiguous time names.
 const namedCandidates = 5
 
-// At returns the last revision that was certainly not written after t. It includes all that were written a [Span] before t.
-// The error wraps errs.ErrTimeTooEarly or errs.ErrTimeAmbiguous, and has times in the zone of t.
+// At returns the last revision that was certainly not written after t. It includes all that were written a [Span]
+// before t. The error wraps errs.ErrTimeTooEarly or errs.ErrTimeAmbiguous, and has times in the zone of t.
 func (v View) At(t time.Time) (revision int64, err error) {
 	limit, first := t.Add(-Span).UnixMilli(), max(v.upTo(v.compacted)-1, 0)
 	var fits []int // marks up to the limit whose next one is after it; first-1 stands for all earlier revisions
@@ -101,7 +102,7 @@ func (v View) ambiguous(fits []int, zone *time.Location) error {
 }
 
 func (v View) text(i int, zone *time.Location) string {
-	return time.UnixMilli(v.marks.at(i).unixMs).In(zone).Format("2006-01-02 15:04:05 -07:00")
+	return time.UnixMilli(v.marks.at(i).unixMs).In(zone).Format(spelling.TimeLayout)
 }
 
 // Aged returns a revision up to which all were written before t, or 0. A mark whose time has fallen, or lies after now,

@@ -1,8 +1,10 @@
-// Package unpack takes a snapshot out of a compressed file or an archive: gzip, zstd, bzip2, zip and tar. All but zip may
-// be within another one. Formats and snapshots are recognized by their first bytes, so names and other files in an archive do not matter.
+// Package unpack takes a snapshot out of a compressed file or an archive: gzip, zstd, bzip2, zip and tar. All but zip
+// may be within another one. Formats and snapshots are recognized by their first bytes, so names and other files in
+// an archive do not matter.
 //
 // bbolt needs a file, so the snapshot is written to a temporary one. Its size is bounded by what its own first pages
-// declare, and that must fit on the disk. The package checks nothing else: the caller reads the result like any snapshot.
+// declare, and that must fit on the disk. The package checks nothing else: the caller reads the result like any
+// snapshot.
 package unpack
 
 import (
@@ -75,8 +77,8 @@ type Options struct {
 	Progress func(done, size int64)          // of the unpacked bytes
 }
 
-// Snapshot returns the path of the snapshot in a file, and a function that removes it. For anything but the formats of this
-// package, also for a path that cannot be read, it returns the path itself.
+// Snapshot returns the path of the snapshot in a file, and a function that removes it. For anything but the formats
+// of this package, also for a path that cannot be read, it returns the path itself.
 func Snapshot(ctx context.Context, path string, o Options) (plain string, remove func(), err error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -114,7 +116,7 @@ func Snapshot(ctx context.Context, path string, o Options) (plain string, remove
 	return u.to, remove, nil
 }
 
-// SpaceError is an error of the temporary file. It says nothing about the snapshot.
+// SpaceError is an error of the temporary file. The snapshot may be intact.
 type SpaceError struct{ Err error }
 
 // Error implements error.

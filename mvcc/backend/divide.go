@@ -33,8 +33,9 @@ const (
 // firstRemovals is the number of rows that the first batch of a compaction may remove.
 const firstRemovals = 256
 
-// removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the committer
-// works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop all writes.
+// removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the
+// committer works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop
+// all writes.
 type removalLimit struct{ rows atomic.Int64 } // 0 = firstRemovals
 
 func (l *removalLimit) get() int { return int(cmp.Or(l.rows.Load(), firstRemovals)) }

@@ -10,7 +10,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// unpacked calls read with the path of the snapshot in a file, which may be compressed or an archive. Errors name the file.
+// unpacked calls read with the path of the snapshot in a file, which may be compressed or an archive. Errors name the
+// file.
 func unpacked(cmd *cobra.Command, file string, read func(plain string) error) error {
 	p := newProgress(cmd)
 	plain, remove, err := unpack.Snapshot(cmd.Context(), file, unpack.Options{Free: vfs.OS().Free, Progress: p.update})

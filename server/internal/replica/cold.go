@@ -17,7 +17,7 @@ const (
 	coldTime = 10 * time.Second
 )
 
-// coldRows keeps the loop from waiting for the disk at each entry. Alone, that would limit a member to some hundred
+// coldRows keeps the loop from waiting for the disk at each entry. That wait would limit a member to some hundred
 // transactions per second. The more entries wait, the more reads are in flight. Fetching rows that are in memory
 // wastes a few microseconds for each, so it begins only after a slow run.
 type coldRows struct{ until time.Time }
