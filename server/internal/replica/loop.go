@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -48,7 +49,7 @@ type Loop struct {
 func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
-	return &Loop{o: o, state: s, calls: make(chan applyCall), releaser: &releaser{
+	return &Loop{o: o, state: s, calls: make(chan applyCall), cold: coldRows{pageFaults: backend.PageFaults}, releaser: &releaser{
 		state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 		count: o.ReleaseEntries, released: s.AppliedIndex(),
 	}}
@@ -138,7 +139,9 @@ func (l *Loop) applyBatch(b raftnode.Batch) error {
 // callers. So a caller that has an answer can read the effect.
 func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	m, begin := l.state.machine.Load(), time.Now()
-	l.cold.before(m, entries, begin)
+	if l.cold.fetches(begin) {
+		m.Fetch(entries)
+	}
 	answers := l.answers[:0]
 	for _, e := range entries {
 		l.releaser.bytes += len(e.GetData())
@@ -163,7 +166,8 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	if rev != before {
 		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))
 	}
-	l.cold.after(m, len(entries), begin)
+	size, _ := m.Backend.Size()
+	l.cold.ran(len(entries), begin, time.Now(), size)
 	l.o.Meter.Published(len(entries))
 	l.state.applied.Trigger(pos.Index)
 	for _, a := range answers {
