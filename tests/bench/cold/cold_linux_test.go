@@ -174,7 +174,7 @@ func processorTime(pid int) time.Duration {
 
 // awaitIdle waits until a process has hardly computed for three seconds.
 func awaitIdle(pid int) {
-	for last := -time.Second; processorTime(pid)-last > 30*time.Millisecond; time.Sleep(3 * time.Second) {
+	for last := -time.Second; processorTime(pid)-last > 300*time.Millisecond; time.Sleep(3 * time.Second) {
 		last = processorTime(pid)
 	}
 }
