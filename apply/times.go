@@ -18,14 +18,14 @@ type Stamper struct {
 	unixMs int64
 }
 
-// Stamp adds the time to the first entry that may change keys, unless the last mark still dates it. If it has done
+// Stamp adds the time to the first entry that needs one, unless the last mark still dates it. If it has done
 // so, it returns a function that the caller must call when the entries are in its log.
 func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (appended func()) {
 	ms := now.UnixMilli()
 	if age := ms - s.unixMs; term == s.term && 0 <= age && age < timeline.Span.Milliseconds() {
 		return nil
 	}
-	i := slices.IndexFunc(entries, mayChangeKeys)
+	i := slices.IndexFunc(entries, isDated)
 	if i < 0 {
 		return nil
 	}
@@ -34,16 +34,29 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 	return func() { s.term, s.unixMs = term, ms }
 }
 
-// mayChangeKeys reports whether an entry may create a revision. A mark for the others would be a change that members
-// compare with another entry, so a cluster would never become idle.
-func mayChangeKeys(e *raftpb.Entry) bool {
-	return slices.ContainsFunc([]protowire.Number{
-		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn,
-		fieldnum.InternalRaftRequestDeleteRange, fieldnum.InternalRaftRequestLeaseRevoke,
-	}, func(field protowire.Number) bool {
+// isDated reports whether an entry may change keys, their history, leases or users, which a restore to a time must
+// exclude. A mark for the others would be a change that members compare with another entry, so a cluster would never
+// become idle.
+func isDated(e *raftpb.Entry) bool {
+	return BeginsRun(e) && !has(e, fieldnum.InternalRaftRequestClusterVersionSet) || has(e,
+		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn, fieldnum.InternalRaftRequestDeleteRange,
+		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke)
+}
+
+func has(e *raftpb.Entry, fields ...protowire.Number) bool {
+	return slices.ContainsFunc(fields, func(field protowire.Number) bool {
 		_, ok := requestField(e, field)
 		return ok
 	})
+}
+
+// StampOf returns the time in front of an entry, in milliseconds since 1970. ok is false if it has none.
+func StampOf(e *raftpb.Entry) (unixMs int64, ok bool) {
+	if e.GetType() != raftpb.EntryNormal {
+		return 0, false
+	}
+	unixMs, _, ok = cutStamp(e.GetData())
+	return unixMs, ok
 }
 
 // cutStamp returns the time in front of the data of an entry, and the rest. The time counts even if the rest is

@@ -109,11 +109,12 @@ type Config struct {
 	TracingInstanceID   string // name of this member in traces
 	TracingSamplingRate int    // number of traced requests per million
 
-	Backup                  BackupOptions // snapshots that this member saves at intervals
-	AutoCompactionMode      string        // "periodic" or "revision"
-	AutoCompactionRetention string        // time or number of revisions to keep; "0" keeps all
-	CompactionBatch         int           // rows that one step deletes; 0 stands for 1000
-	CompactionSleep         time.Duration // no effect
+	Backup                  BackupOptions  // snapshots that this member saves at intervals
+	Archive                 ArchiveOptions // continuous archive of the cluster
+	AutoCompactionMode      string         // "periodic" or "revision"
+	AutoCompactionRetention string         // time or number of revisions to keep; "0" keeps all
+	CompactionBatch         int            // rows that one step deletes; 0 stands for 1000
+	CompactionSleep         time.Duration  // no effect
 
 	CorruptCheckTime        time.Duration // interval of comparisons between members; 0 disables it
 	CompactHashCheckTime    time.Duration // interval between comparisons of compacted revisions
@@ -299,7 +300,7 @@ func NewConfig() *Config {
 		},
 		Metrics: "basic", TracingAddress: "localhost:4317", TracingServiceName: "etcd",
 
-		Backup: BackupOptions{Interval: 24 * time.Hour, Keep: 7},
+		Backup: BackupOptions{Interval: 24 * time.Hour, Keep: 7}, Archive: ArchiveOptions{Interval: time.Second, Retention: 7 * 24 * time.Hour},
 
 		AutoCompactionMode: "periodic", AutoCompactionRetention: "0", CompactHashCheckTime: time.Minute,
 		DowngradeCheckTime: 5 * time.Second, WarnApply: 100 * time.Millisecond, WarnRequest: 300 * time.Millisecond,

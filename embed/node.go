@@ -189,6 +189,9 @@ func (n *Node) open(ctx context.Context) (err error) {
 		zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint64("snapshot-count", c.SnapshotCount))
 	member := n.serverConfig()
 	member.PeerClientTLS = tls.dialPeers
+	if member.Archive, err = c.Archive.open(); err != nil {
+		return err
+	}
 	if err := tls.registerExpiry(c.Registerer); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func readAsTyped(all []*setting) {
 func (l *loader) expandHome() error {
 	for _, s := range l.all {
 		last := s.flag[strings.LastIndexByte(s.flag, '-')+1:]
-		if p, ok := s.value.field.(*string); ok && (last == "dir" || last == "file" || last == "path") {
+		if p, ok := s.value.field.(*string); ok && (last == "dir" || last == "file" || last == "path" || s.flag == "backup-url") {
 			*p = spelling.Home(*p)
 		}
 	}

@@ -159,6 +159,12 @@ func monitorSettings(t *table, c *Config) {
 }
 
 func maintenanceSettings(t *table, c *Config) {
+	t.add("backup-url", text(&c.Archive.URL), "directory or s3://BUCKET/PREFIX for a continuous archive of the cluster; equal for all members")
+	t.add("backup-retention", duration(&c.Archive.Retention), "how far back the archive can be restored, such as 7d; 0 keeps everything")
+	t.add("backup-upload-interval", duration(&c.Archive.Interval), "time between two uploads to the archive")
+	t.add("backup-recipients", list(&c.Archive.Recipients), "public keys of age for which the archive is encrypted")
+	t.add("backup-restore", boolean(&c.Archive.Restore), "found a new cluster with the newest state in the archive, if no member has data")
+	t.add("backup-identity-file", text(&c.Archive.IdentityFile), "file with the identities of age with which backup-restore decrypts the archive")
 	t.add("backup-dir", text(&c.Backup.Dir), "directory in which this member saves snapshots of its data; empty disables this")
 	t.add("backup-interval", duration(&c.Backup.Interval), "time between two snapshots in backup-dir, at least 1s")
 	t.add("backup-keep", unsigned(&c.Backup.Keep), "number of snapshots of this member to keep in backup-dir, at least 1")

@@ -155,6 +155,9 @@ func (c *Config) checkMaintenance() error {
 	if c.Backup.Keep < 1 || c.Backup.Keep > 1_000_000 {
 		return fmt.Errorf("--backup-keep is %d: set it to a number from 1 to 1000000", c.Backup.Keep)
 	}
+	if err := c.checkArchive(); err != nil {
+		return err
+	}
 	if c.TracingSamplingRate < 0 || c.TracingSamplingRate > 1_000_000 {
 		return fmt.Errorf("--distributed-tracing-sampling-rate is %d: set it to a number from 0 to 1000000", c.TracingSamplingRate)
 	}

@@ -59,6 +59,9 @@ type Config struct {
 	Spare func() int64
 	// DownMargin is the part of Spare that only a leader uses, and only for members that are not down.
 	DownMargin int64
+	// ReaderBytes makes a leader hold entries for a reader outside of Raft, see [Node.Hold]: up to this size, or to
+	// DataBytes if that is larger. 0 = there is no reader.
+	ReaderBytes int64
 
 	// Log is the WAL, opened to append after Start. Only the drive loop writes to it. The caller
 	// closes it after Run.

@@ -199,6 +199,8 @@
 //   - When the member is down, unless HoldWhileDown is set.
 //   - When its entries cannot be read.
 //
+// The archive has one more hold (reader.go). It ends at Config.ReaderBytes, or when the disk has no room for it.
+//
 // Heartbeats contain the oldest hold of the leader, in the field Index, which raft and earlier releases
 // ignore. Followers keep the same entries if their disks have room. A new leader assumes that each
 // member needs all entries after the floor, until the member answers. So it continues a catch-up.

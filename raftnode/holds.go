@@ -47,6 +47,7 @@ type holds struct {
 	members map[uint64]*hold // of the other members, in that term
 	// shared is the oldest hold of the leader. The leader announces it, and each follower has it as its only hold.
 	shared hold
+	reader hold // of a leader, see Config.ReaderBytes
 }
 
 // budget is what the holds may use at one moment.
@@ -83,6 +84,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 	if term != h.term {
 		backlog = h.log.BytesAfter(floor)                          // the last leader may have sent a snapshot
 		h.term, h.members, first = term, map[uint64]*hold{}, floor // until a member answers, it may need everything
+		h.reader = hold{need: floor}
 	}
 	for id := range h.members {
 		if _, ok := progress[id]; !ok {
@@ -90,6 +92,9 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 		}
 	}
 	h.shared.need = math.MaxUint64
+	if h.cfg.ReaderBytes > 0 && h.reader.need >= floor {
+		h.shared.need = h.reader.need
+	}
 	for id, pr := range progress {
 		m := h.members[id]
 		if m == nil {
@@ -136,6 +141,7 @@ func (h *holds) lead(b budget) (floor uint64) {
 			floor = min(floor, m.need)
 		}
 	}
+	floor = h.holdForReader(b, floor)
 	for id, why := range ends {
 		if m := h.members[id]; m.need < floor { // otherwise an older hold keeps its entries
 			h.end(id, m, why, nil)
@@ -171,7 +177,7 @@ func (h *holds) exceedsDisk(m *hold, b budget) bool { return h.log.BytesToHold(b
 // mirror returns the new floor of a member that does not lead.
 func (h *holds) mirror(b budget) (floor uint64) {
 	m := &h.shared
-	if m.need < b.floor || m.need >= b.cut || h.cfg.CatchUpEntries == 0 {
+	if m.need < b.floor || m.need >= b.cut || h.cfg.CatchUpEntries == 0 && h.cfg.ReaderBytes == 0 {
 		return b.cut
 	}
 	if !h.exceedsDisk(m, b) {

@@ -52,7 +52,7 @@ type backupAttempt struct {
 
 // backups describes the backups of this member.
 func (n *Node) backups() *coorddpb.Backups {
-	b := new(coorddpb.Backups)
+	b := &coorddpb.Backups{Archive: n.archiveReport()}
 	if n.cfg.Backup.Dir == "" {
 		return b
 	}

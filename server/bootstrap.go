@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/archive"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/internal/boot"
@@ -35,10 +36,14 @@ func openStorage(ctx context.Context, cfg Config, m *metrics) (*boot.Storage, er
 
 // bootConfig returns the configuration for the start of the member.
 func (c Config) bootConfig(m *metrics) boot.Config {
+	var restore *archive.Archive
+	if c.Archive.Restore {
+		restore = c.Archive.Archive
+	}
 	return boot.Config{
 		Dir: c.dir(), Name: c.Name, PeerURLs: c.PeerURLs,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.NewCluster, Join: c.Join, Expect: c.Expect,
-		ForceNewCluster: c.ForceNewCluster, TakeoverWithout: c.TakeoverWithout,
+		ForceNewCluster: c.ForceNewCluster, TakeoverWithout: c.TakeoverWithout, Restore: restore,
 		Version: c.Version, Release: c.release().Release(),
 		Network: c.network.Network, Dialing: c.dialing(), Listeners: c.network.relays, LookupHost: c.LookupHost,
 		Tick: c.Tick, ElectionTimeout: c.electionTimeout(), RequestTimeout: c.requestTimeout(),

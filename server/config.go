@@ -91,6 +91,7 @@ type Config struct {
 
 	AutoCompaction retention.Policy // history to keep when this member is the leader
 	Backup         backup.Policy    // snapshots that this member saves at intervals
+	Archive        ArchiveConfig    // continuous archive that this member writes when it is the leader
 
 	AuthToken    string        // kind of tokens, see access.Options
 	AuthTokenTTL time.Duration // idle time after which a simple token expires; 0 = 300 s
@@ -121,6 +122,8 @@ type Config struct {
 	// Clock times leases and confirmations of leadership, see lease.NewExpirer. A simulation has
 	// members whose clocks run at different rates. nil = package clock.
 	Clock func() time.Duration
+	// WallClock dates writes and the archive. A simulation has clocks that jump. nil = time.Now.
+	WallClock func() time.Time
 
 	// CommitBy does each commit of the data file, see backend.Options, and replaces the file by a
 	// snapshot of the leader. Tests use it to simulate a slow disk, since the data file is not on FS.
@@ -176,6 +179,9 @@ func (c Config) withDefaults() Config {
 	c.WarnApply = or(c.WarnApply, 100*time.Millisecond)
 	if c.CommitBy == nil {
 		c.CommitBy = func(write func() error) error { return write() }
+	}
+	if c.WallClock == nil {
+		c.WallClock = time.Now
 	}
 	if c.LookupHost == nil {
 		c.LookupHost = net.DefaultResolver.LookupHost

@@ -71,7 +71,7 @@ func (n *Node) report() *coorddpb.MemberReport {
 	h := n.Health()
 	r := &coorddpb.MemberReport{
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
-		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: time.Now().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
+		UptimeMs: time.Since(n.started).Milliseconds(), UnixMs: n.cfg.WallClock().UnixMilli(), Term: n.Term(), AuthEnabled: n.Users().Enabled,
 		Absent: h.Absent(), Aside: h.Aside, Split: h.Split, HangingDisk: h.Disk, Damage: h.Damage, Repairing: h.Diverged,
 		OriginalUrl: n.place.Keeper.Original(), Copies: n.place.Keeper.Copies(), Contested: n.place.Keeper.Contested(),
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),

@@ -27,6 +27,7 @@
 //	repair.Repairer      replaces the data of this member if they are wrong (integrity.go)
 //	retention            compacts the history automatically (compaction.go)
 //	backup               saves snapshots at intervals (backup.go)
+//	archiver.Archiver    writes the continuous archive while this member is the leader (archive.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
 //	membership           connects to the other members, and publishes this one
 //	stall.Guard          finds disks that hang (health.go)

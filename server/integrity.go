@@ -17,7 +17,7 @@ import (
 func (n *Node) newChecker() *integrity.Checker {
 	o := integrity.Options{
 		ID: n.id, Member: checkedMember{n}, Peers: n.transport,
-		CompactInterval: n.cfg.CompactCheck, RowsInterval: n.cfg.CorruptCheck, Logger: n.lg,
+		CompactInterval: n.cfg.CompactCheck, RowsInterval: n.cfg.CorruptCheck, Alone: n.cfg.Archive.Archive != nil, Logger: n.lg,
 	}
 	if n.cfg.NoCompactCheck {
 		o.CompactInterval = 0

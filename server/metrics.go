@@ -128,6 +128,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.add(versionCollector{n})
 	n.registerQueues(r)
 	n.registerHolds(r)
+	n.registerArchive(r)
 	n.registerHealth(r)
 	registerProcess(r)
 	registerUnused(r)

@@ -25,6 +25,7 @@ import (
 	"github.com/coordd/coordd/server/integrity"
 	"github.com/coordd/coordd/server/internal/admission"
 	"github.com/coordd/coordd/server/internal/ahead"
+	"github.com/coordd/coordd/server/internal/archiver"
 	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -69,6 +70,7 @@ type Node struct {
 	scrubber  *scrub.Scrubber
 	space     *space.Quota
 	checker   *integrity.Checker
+	archiver  *archiver.Archiver // nil without an archive
 
 	disks      *stall.Guard
 	withdrawal *health.Withdrawal
@@ -187,10 +189,10 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.Log, Start: n.store.Start,
 		HoldWhileDown: n.cfg.holdsWhileDown(), DataBytes: n.dataBytes,
-		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin,
+		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data),
+		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.cfg.WallClock),
 	})
 	if err != nil {
 		return err
@@ -229,7 +231,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()
 	n.Contents.loop = n.applier
-	n.checker = n.newChecker()
+	n.checker, n.archiver = n.newChecker(), n.newArchiver()
 	return n.registerNode(reg)
 }
 
@@ -248,7 +250,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls,
+		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
@@ -316,6 +318,7 @@ func (n *Node) closeParts() error {
 // first transfers the leadership. The error is that of Err. Further calls return the same.
 func (n *Node) Close() error {
 	n.close.Do(func() {
+		n.flushArchive()
 		if len(n.data.Members().ConfState().GetVoters()) > 1 {
 			n.retire()
 		}

@@ -17,13 +17,13 @@ import (
 )
 
 // stamps returns the function for raftnode.Config.Stamp.
-func stamps(data *replica.State) func(term uint64, entries []*raftpb.Entry) (appended func()) {
+func stamps(data *replica.State, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
 		if data.Members().Level() < member.LeaseLevel {
 			return nil
 		}
-		return s.Stamp(term, entries, time.Now())
+		return s.Stamp(term, entries, now())
 	}
 }
 

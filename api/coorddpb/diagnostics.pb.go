@@ -1357,7 +1357,9 @@ type Backups struct {
 	OnDataDisk bool `protobuf:"varint,4,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
 	// sent_unix_ms is the time at which a client has last received a whole snapshot, or 0 if none has
 	// since the start.
-	SentUnixMs    int64 `protobuf:"varint,5,opt,name=sent_unix_ms,json=sentUnixMs,proto3" json:"sent_unix_ms,omitempty"`
+	SentUnixMs int64 `protobuf:"varint,5,opt,name=sent_unix_ms,json=sentUnixMs,proto3" json:"sent_unix_ms,omitempty"`
+	// archive is set if the member has a continuous archive.
+	Archive       *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1427,6 +1429,131 @@ func (x *Backups) GetSentUnixMs() int64 {
 	return 0
 }
 
+func (x *Backups) GetArchive() *Archive {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+// Archive describes the continuous archive of a cluster, as one member sees it.
+type Archive struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// location is the directory or the bucket.
+	Location string `protobuf:"bytes,1,opt,name=location,proto3" json:"location,omitempty"`
+	// writing is true if this member writes the archive, which the leader does.
+	Writing bool `protobuf:"varint,2,opt,name=writing,proto3" json:"writing,omitempty"`
+	// newest_unix_ms is the time of the newest write that can be restored, or 0.
+	NewestUnixMs int64 `protobuf:"varint,3,opt,name=newest_unix_ms,json=newestUnixMs,proto3" json:"newest_unix_ms,omitempty"`
+	// behind_ms is the time since which the archive may lack writes, or 0 if it has all.
+	BehindMs int64 `protobuf:"varint,4,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`
+	// interval_ms is the time between two uploads.
+	IntervalMs int64 `protobuf:"varint,5,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	// error is the reason why this member cannot write the archive.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// tidy_error is the reason why it cannot merge or delete objects.
+	TidyError string `protobuf:"bytes,7,opt,name=tidy_error,json=tidyError,proto3" json:"tidy_error,omitempty"`
+	// fork is true if another side of the cluster has written to the archive.
+	Fork bool `protobuf:"varint,8,opt,name=fork,proto3" json:"fork,omitempty"`
+	// gap_unix_ms is the time at which this member has last found a gap, or 0.
+	GapUnixMs     int64 `protobuf:"varint,9,opt,name=gap_unix_ms,json=gapUnixMs,proto3" json:"gap_unix_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Archive) Reset() {
+	*x = Archive{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Archive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Archive) ProtoMessage() {}
+
+func (x *Archive) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Archive.ProtoReflect.Descriptor instead.
+func (*Archive) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Archive) GetLocation() string {
+	if x != nil {
+		return x.Location
+	}
+	return ""
+}
+
+func (x *Archive) GetWriting() bool {
+	if x != nil {
+		return x.Writing
+	}
+	return false
+}
+
+func (x *Archive) GetNewestUnixMs() int64 {
+	if x != nil {
+		return x.NewestUnixMs
+	}
+	return 0
+}
+
+func (x *Archive) GetBehindMs() int64 {
+	if x != nil {
+		return x.BehindMs
+	}
+	return 0
+}
+
+func (x *Archive) GetIntervalMs() int64 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+func (x *Archive) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Archive) GetTidyError() string {
+	if x != nil {
+		return x.TidyError
+	}
+	return ""
+}
+
+func (x *Archive) GetFork() bool {
+	if x != nil {
+		return x.Fork
+	}
+	return false
+}
+
+func (x *Archive) GetGapUnixMs() int64 {
+	if x != nil {
+		return x.GapUnixMs
+	}
+	return 0
+}
+
 // Refusal is a client that has reached a limit.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1440,7 +1567,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1579,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1592,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1514,7 +1641,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1653,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1666,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1631,7 +1758,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1770,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1783,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1708,7 +1835,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1847,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1860,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1780,7 +1907,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1919,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1932,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -1890,7 +2017,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2029,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2042,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -1966,7 +2093,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2105,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2118,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2132,7 +2259,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"free_bytes\x18\x03 \x01(\x03R\tfreeBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x04 \x01(\x03R\tdiskBytes\x12'\n" +
-	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\"\xa8\x01\n" +
+	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\"\xda\x01\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +
@@ -2141,7 +2268,20 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fon_data_disk\x18\x04 \x01(\bR\n" +
 	"onDataDisk\x12 \n" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
-	"sentUnixMs\"5\n" +
+	"sentUnixMs\x120\n" +
+	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\"\x8c\x02\n" +
+	"\aArchive\x12\x1a\n" +
+	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
+	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
+	"\x0enewest_unix_ms\x18\x03 \x01(\x03R\fnewestUnixMs\x12\x1b\n" +
+	"\tbehind_ms\x18\x04 \x01(\x03R\bbehindMs\x12\x1f\n" +
+	"\vinterval_ms\x18\x05 \x01(\x03R\n" +
+	"intervalMs\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"tidy_error\x18\a \x01(\tR\ttidyError\x12\x12\n" +
+	"\x04fork\x18\b \x01(\bR\x04fork\x12\x1e\n" +
+	"\vgap_unix_ms\x18\t \x01(\x03R\tgapUnixMs\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xe7\x02\n" +
@@ -2202,7 +2342,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(CatchUp_Phase)(0),           // 0: coordd.native.CatchUp.Phase
 	(*DescribeRequest)(nil),      // 1: coordd.native.DescribeRequest
@@ -2218,48 +2358,50 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*Sample)(nil),               // 11: coordd.native.Sample
 	(*Space)(nil),                // 12: coordd.native.Space
 	(*Backups)(nil),              // 13: coordd.native.Backups
-	(*Refusal)(nil),              // 14: coordd.native.Refusal
-	(*Setup)(nil),                // 15: coordd.native.Setup
-	(*Certificate)(nil),          // 16: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 17: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 18: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 19: coordd.native.MethodActivity
-	(*Tally)(nil),                // 20: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 21: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 22: coordd.rpc.Member
+	(*Archive)(nil),              // 14: coordd.native.Archive
+	(*Refusal)(nil),              // 15: coordd.native.Refusal
+	(*Setup)(nil),                // 16: coordd.native.Setup
+	(*Certificate)(nil),          // 17: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 18: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 19: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 20: coordd.native.MethodActivity
+	(*Tally)(nil),                // 21: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 22: coordd.rpc.ResponseHeader
+	(*rpcpb.Member)(nil),         // 23: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	21, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	22, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	22, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	23, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	5,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	10, // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
 	9,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
 	11, // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
 	12, // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
 	13, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	14, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	15, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	20, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	15, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	16, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	21, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
 	8,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
 	7,  // 14: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
 	6,  // 15: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
 	0,  // 16: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	16, // 17: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	21, // 18: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	19, // 19: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	20, // 20: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	20, // 21: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	20, // 22: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	20, // 23: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	20, // 24: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	20, // 25: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	14, // 17: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	17, // 18: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	22, // 19: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	20, // 20: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	21, // 21: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	21, // 22: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	21, // 23: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	21, // 24: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	21, // 25: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	21, // 26: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -2273,7 +2415,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

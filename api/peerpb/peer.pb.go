@@ -1479,7 +1479,9 @@ type FoundingRecord struct {
 	// cluster_id is the id of the new cluster.
 	ClusterId uint64 `protobuf:"varint,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// members contains the founding members, sorted by id.
-	Members       []*FoundingMember `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*FoundingMember `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
+	// seed is the position in the archive with which the cluster begins, or empty.
+	Seed          string `protobuf:"bytes,3,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1526,6 +1528,13 @@ func (x *FoundingRecord) GetMembers() []*FoundingMember {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *FoundingRecord) GetSeed() string {
+	if x != nil {
+		return x.Seed
+	}
+	return ""
 }
 
 // FoundRequest is a question of a member without data. Everybody may ask, since the caller does not
@@ -1627,7 +1636,9 @@ type FoundResponse struct {
 	// voted is the ballot of the vote.
 	Voted uint64 `protobuf:"varint,10,opt,name=voted,proto3" json:"voted,omitempty"`
 	// vote is the last vote of the member about the record.
-	Vote          FoundRequest_Verdict `protobuf:"varint,11,opt,name=vote,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"vote,omitempty"`
+	Vote FoundRequest_Verdict `protobuf:"varint,11,opt,name=vote,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"vote,omitempty"`
+	// seeded is true if the member founds a cluster only from the archive.
+	Seeded        bool `protobuf:"varint,12,opt,name=seeded,proto3" json:"seeded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1737,6 +1748,13 @@ func (x *FoundResponse) GetVote() FoundRequest_Verdict {
 		return x.Vote
 	}
 	return FoundRequest_NONE
+}
+
+func (x *FoundResponse) GetSeeded() bool {
+	if x != nil {
+		return x.Seeded
+	}
+	return false
 }
 
 // JoinRequest asks the leader to add a member without data to the cluster. The member must answer
@@ -1962,11 +1980,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0eFoundingMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\x12\x1b\n" +
-	"\tpeer_urls\x18\x03 \x03(\tR\bpeerUrls\"f\n" +
+	"\tpeer_urls\x18\x03 \x03(\tR\bpeerUrls\"z\n" +
 	"\x0eFoundingRecord\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x125\n" +
-	"\amembers\x18\x02 \x03(\v2\x1b.coordd.peer.FoundingMemberR\amembers\"\xab\x02\n" +
+	"\amembers\x18\x02 \x03(\v2\x1b.coordd.peer.FoundingMemberR\amembers\x12\x12\n" +
+	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xab\x02\n" +
 	"\fFoundRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingRecordR\x06record\x122\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1e.coordd.peer.FoundRequest.StepR\x04step\x12\x16\n" +
@@ -1981,7 +2000,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\aVerdict\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05VALID\x10\x01\x12\b\n" +
-	"\x04VOID\x10\x02\"\xdb\x02\n" +
+	"\x04VOID\x10\x02\"\xf3\x02\n" +
 	"\rFoundResponse\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingMemberR\x06member\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\x12\x12\n" +
@@ -1996,7 +2015,8 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\bpromised\x18\t \x01(\x04R\bpromised\x12\x14\n" +
 	"\x05voted\x18\n" +
 	" \x01(\x04R\x05voted\x125\n" +
-	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\"P\n" +
+	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\x12\x16\n" +
+	"\x06seeded\x18\f \x01(\bR\x06seeded\"P\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +

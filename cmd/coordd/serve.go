@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/cmd/coordd/tracing"
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/embed/offsite"
 )
 
 // serve runs the server with its flags until ctx ends.
@@ -40,6 +41,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	}
 	defer surviveClosedPipes()()
 	loaded.Config.Logger, loaded.Config.ConsoleHandler = lg, console.Handler
+	loaded.Config.Archive.Driver = offsite.Driver()
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)

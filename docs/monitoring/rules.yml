@@ -128,6 +128,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not save a backup for an hour."
+      - alert: CoorddArchiveBehind
+        expr: coordd_archive_behind_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the archive lacks the writes of {{ $value | humanizeDuration }}."
+      - alert: CoorddArchiveFails
+        expr: |
+          increase(coordd_archive_failures_total[10m]) > 0
+          or coordd_archive_fork > 0
+          or time() - (coordd_archive_last_gap_timestamp_seconds > 0) < 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the archive fails, or has a fork or a gap."
       - alert: CoorddCertificateExpires
         expr: coordd_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

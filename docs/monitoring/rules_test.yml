@@ -31,6 +31,10 @@ tests:
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="coordd", instance="a"}', values: '1e9x60'}
       - {series: 'etcd_server_quota_backend_bytes{job="coordd", instance="a"}', values: '2e9x60'}
       - {series: 'coordd_backup_failures_total{job="coordd", instance="a"}', values: '0x60'}
+      - {series: 'coordd_archive_behind_seconds{job="coordd", instance="a"}', values: '1x60'}
+      - {series: 'coordd_archive_failures_total{job="coordd", instance="a"}', values: '0x60'}
+      - {series: 'coordd_archive_fork{job="coordd", instance="a"}', values: '0x60'}
+      - {series: 'coordd_archive_last_gap_timestamp_seconds{job="coordd", instance="a"}', values: '0x60'}
       - {series: 'coordd_tls_certificate_expiry_timestamp_seconds{job="coordd", instance="a", use="clients"}', values: '3e6x60'}
       - {series: 'os_fd_used{job="coordd", instance="a"}', values: '100x60'}
       - {series: 'os_fd_limit{job="coordd", instance="a"}', values: '1024x60'}
@@ -59,6 +63,8 @@ tests:
       - {alertname: CoorddApplyLag, eval_time: 59m}
       - {alertname: CoorddSpaceLow, eval_time: 59m}
       - {alertname: CoorddBackupFails, eval_time: 59m}
+      - {alertname: CoorddArchiveBehind, eval_time: 59m}
+      - {alertname: CoorddArchiveFails, eval_time: 59m}
       - {alertname: CoorddCertificateExpires, eval_time: 59m}
       - {alertname: CoorddFilesLow, eval_time: 59m}
       - {alertname: CoorddClientsLimited, eval_time: 59m}
@@ -293,6 +299,37 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
             exp_annotations: {summary: "a could not save a backup for an hour."}
+
+  - name: CoorddArchiveBehind
+    interval: 1m
+    input_series:
+      - {series: 'coordd_archive_behind_seconds{job="coordd", instance="a"}', values: '0+60x10'}
+    alert_rule_test:
+      - {alertname: CoorddArchiveBehind, eval_time: 5m}
+      - alertname: CoorddArchiveBehind
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "a: the archive lacks the writes of 6m 0s."}
+
+  - name: CoorddArchiveFails
+    interval: 1m
+    input_series:
+      - {series: 'coordd_archive_failures_total{job="coordd", instance="a"}', values: '0+1x30 30x60'}
+      - {series: 'coordd_archive_failures_total{job="coordd", instance="once"}', values: '0 1x90'}
+      - {series: 'coordd_archive_fork{job="coordd", instance="b"}', values: '1x30 0x60'}
+      - {series: 'coordd_archive_last_gap_timestamp_seconds{job="coordd", instance="c"}', values: '0 60x90'}
+    alert_rule_test:
+      - alertname: CoorddArchiveFails
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "a: the archive fails, or has a fork or a gap."}
+          - exp_labels: {severity: warning, job: coordd, instance: b}
+            exp_annotations: {summary: "b: the archive fails, or has a fork or a gap."}
+          - exp_labels: {severity: warning, job: coordd, instance: c}
+            exp_annotations: {summary: "c: the archive fails, or has a fork or a gap."}
+      - {alertname: CoorddArchiveFails, eval_time: 70m}
 
   - name: CoorddCertificateExpires
     interval: 1m

@@ -198,13 +198,13 @@ func (e *exam) backups() {
 			"A lost disk takes its backups with it, and backups can fill the disk of the data.",
 			e.restart(scheduled, "with a --backup-dir on another disk"))
 	}
-	if age, ok := e.backupAge(); len(scheduled) == 0 && e.complete() && (!ok || age > oldBackup) {
+	if age, ok := e.backupAge(); len(scheduled) == 0 && len(e.archiving()) == 0 && e.complete() && (!ok || age > oldBackup) {
 		seen := "No member saves backups, and no client has saved a snapshot since the members started."
 		if ok {
 			seen = fmt.Sprintf("No member saves backups, and the last snapshot that a client has saved is %s old.", Span(age))
 		}
 		e.add("no-backup", Advice, seen, "Replicas do not help against a mistaken deletion or the loss of all disks.",
-			save, e.restart(e.members, "with a --backup-dir on another disk"))
+			save, e.restart(e.members, "with a --backup-url, or a --backup-dir on another disk"))
 	}
 }
 

@@ -32,6 +32,7 @@ type Summary struct {
 	Tolerates   int       `json:"tolerated_failures"` // of any voters, in addition to the current ones
 	Alarms      []string  `json:"alarms"`
 	BackupAge   *int64    `json:"last_backup_age_seconds"` // nil if no member knows of a backup
+	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member  `json:"members"`
 }
 
@@ -69,6 +70,9 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	}
 	if age, ok := c.backupAge(); ok {
 		s.BackupAge = new(int64(age.Seconds()))
+	}
+	if s.Archive = c.summarizeArchive(); s.Archive != nil && s.Archive.Trouble != "" {
+		impaired = true
 	}
 	if !c.serves() {
 		s.Condition = Unavailable

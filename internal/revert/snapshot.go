@@ -35,6 +35,11 @@ func OpenSnapshot(ctx context.Context, path string, progress snapshot.Progress) 
 	if err := snapshot.Check(ctx, path); err != nil {
 		return nil, err
 	}
+	return OpenChecked(path)
+}
+
+// OpenChecked opens a snapshot or data file that the caller has checked.
+func OpenChecked(path string) (*Snapshot, error) {
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{ReadOnly: true, LockTimeout: time.Second}})
 	if err != nil {
 		return nil, err

@@ -2,10 +2,10 @@
 //
 // # Terms
 //
-// A mark is a time with the next revision. The leader puts its time in front of an entry that may change keys, unless
-// its last mark is younger than a [Span] (apply.Stamper). So a mark dates all revisions up to the next mark: the
-// leader has appended them to its log at that time, or less than a Span later. A mark shares the flush of its entry,
-// and an idle cluster writes none.
+// A mark is a time with the next revision. The leader puts its time in front of an entry that may change keys, leases
+// or users, unless its last mark is younger than a [Span] (apply.Stamper). So a mark dates all revisions up to the next
+// mark: the leader has appended them to its log at that time, or less than a Span later. A mark shares the flush of its
+// entry, and an idle cluster writes none.
 //
 // # Invariants
 //

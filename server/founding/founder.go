@@ -31,6 +31,7 @@ type answer struct {
 	Member candidate
 	Expect int  // number of founding members in its settings
 	Busy   bool // the member holds a record, or may only join
+	Seeded bool // its settings ask for a seed
 
 	Cluster member.ID // the cluster of the member, or 0
 	Leader  []string  // peer URLs of the leader of Cluster, if the member knows one
@@ -57,6 +58,7 @@ type call struct {
 type options struct {
 	PeerURLs []string // of this member, sorted
 	Expect   int      // number of members that found a cluster; 0 means that this member only joins
+	Seeded   bool     // a record needs a seed
 	// NewID returns a random id.
 	NewID func() member.ID
 	// Save stores the state durably. After an error, the founder must not be used any more.
@@ -76,11 +78,20 @@ type founder struct {
 	options
 	state   state
 	problem string // what this member waits for, or ""
+	// A founder that would propose a record sets wantsSeed. The caller then sets seed, which lasts for one round.
+	wantsSeed bool
+	seed      *seed
 
 	sights []sight // answers of the last complete round to the question who is there
 	seeing []sight // the same of the current round
 
 	bond
+}
+
+// seed is the result of Config.Seed.
+type seed struct {
+	name string
+	err  error
 }
 
 // sight is the answer of the member at a URL.
@@ -135,7 +146,7 @@ func (f *founder) answer(q question) (answer, error) {
 		return answer{}, err
 	}
 	s := &f.state
-	a := answer{Member: f.self(), Expect: f.Expect, Busy: s.Record != nil || s.OnlyJoin}
+	a := answer{Member: f.self(), Expect: f.Expect, Seeded: f.Seeded, Busy: s.Record != nil || s.OnlyJoin}
 	if s.Founded {
 		a.Cluster = s.Record.Cluster
 	}
@@ -250,7 +261,9 @@ func (f *founder) hear(c call, a answer, err error) error {
 
 // end ends a round and acts on its answers.
 func (f *founder) end() error {
-	own := answer{Member: f.self(), Expect: f.Expect}
+	defer func() { f.seed = nil }()
+	f.wantsSeed = false
+	own := answer{Member: f.self(), Expect: f.Expect, Seeded: f.Seeded}
 	for _, url := range f.PeerURLs {
 		f.seeing = append(f.seeing, sight{url: url, answer: own})
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// Config is the configuration of a Formation. All fields are required, except Expect and OnWait.
+// Config is the configuration of a Formation. All fields are required, except Expect, Seed and OnWait.
 type Config struct {
 	PeerURLs []string // of this member, in canonical form and sorted
 	Join     []string // addresses of all members, see CheckJoin
@@ -35,6 +35,9 @@ type Config struct {
 	AskToJoin func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
 	// LookupHost returns the IP addresses of a DNS name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// Seed names the data with which a new cluster begins, or returns "" for none. The proposer calls it when all
+	// founders are there. While it fails, no cluster is founded. It must be set for all founders, or for none.
+	Seed func(ctx context.Context) (string, error)
 
 	Pause       time.Duration       // between two rounds
 	Timeout     time.Duration       // of a question
@@ -61,7 +64,8 @@ type Formation struct {
 type Result struct {
 	Self, Cluster member.ID
 	Members       []member.Member
-	Founder       bool // whether this member founds the cluster; otherwise it joins a running one
+	Founder       bool   // whether this member founds the cluster; otherwise it joins a running one
+	Seed          string // of a founder, see Config.Seed
 }
 
 // New returns a Formation that continues with the stored state, if there is one.
@@ -72,7 +76,7 @@ func New(c Config) (*Formation, error) {
 		return nil, err
 	}
 	f.founder, err = newFounder(stored, options{
-		PeerURLs: c.PeerURLs, Expect: c.Expect, NewID: randomID,
+		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil, NewID: randomID,
 		Save: func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
@@ -110,6 +114,11 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 			}
 		}
 		f.log()
+		if f.founder.wantsSeed {
+			if err := f.do(ctx, &wg, f.askSeed); err != nil {
+				return nil, err
+			}
+		}
 		if s := f.founder.state; s.Record == was.Record && s.Vote == was.Vote { // otherwise the next step can follow at once
 			if err := f.do(ctx, &wg, f.pause); err != nil {
 				return nil, err
@@ -119,7 +128,7 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 }
 
 func (f *Formation) result(r *record) *Result {
-	out := &Result{Self: f.founder.state.ID, Cluster: r.Cluster, Founder: true}
+	out := &Result{Self: f.founder.state.ID, Cluster: r.Cluster, Founder: true, Seed: r.Seed}
 	for _, m := range r.Members {
 		out.Members = append(out.Members, member.Member{ID: m.ID, PeerURLs: m.PeerURLs})
 	}
@@ -162,6 +171,17 @@ func (f *Formation) pause(ctx context.Context) func() error {
 	case <-ctx.Done():
 	}
 	return func() error { return nil }
+}
+
+// seedPause is the number of pauses after Config.Seed has failed.
+const seedPause = 10
+
+func (f *Formation) askSeed(ctx context.Context) func() error {
+	name, err := f.Seed(ctx)
+	for i := 0; err != nil && i < seedPause; i++ {
+		f.pause(ctx)
+	}
+	return func() error { f.founder.seed = &seed{name, err}; return nil }
 }
 
 // round asks all others once.

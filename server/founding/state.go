@@ -19,6 +19,8 @@ type record struct {
 	Cluster member.ID `json:"cluster"`
 	// Members is sorted by id. The first member is the proposer.
 	Members []candidate `json:"members"`
+	// Seed names the data with which the cluster begins, or is "". See Config.Seed.
+	Seed string `json:"seed,omitempty"`
 }
 
 // rank returns the index of a member, or -1 if the record does not have it.

@@ -26,6 +26,8 @@ func (f *founder) obstacle(members []candidate) string {
 			return fmt.Sprintf("%s is another member without data", s.url)
 		case a.Expect != f.Expect:
 			return fmt.Sprintf("%s expects %d members and this member %d: set --expect to the same number on all members", s.url, a.Expect, f.Expect)
+		case a.Seeded != f.Seeded:
+			return fmt.Sprintf("%s and this member differ in --backup-restore: set it on all members or on none", s.url)
 		}
 		at[s.url] = a.Member.ID
 	}
@@ -111,9 +113,23 @@ func (f *founder) propose() error {
 		return nil
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for a record of the member at " + urlsOf(members[:1])
+		if f.Seeded {
+			f.problem += ", which reads the archive and logs its errors"
+		}
 		return nil
 	}
-	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: &record{Cluster: f.NewID(), Members: members}})
+	r := &record{Members: members}
+	if f.Seeded {
+		if f.wantsSeed = f.seed == nil || f.seed.err != nil; f.wantsSeed {
+			if f.problem = "it reads the archive"; f.seed != nil {
+				f.problem = "it cannot restore the data from the archive: " + f.seed.err.Error()
+			}
+			return nil
+		}
+		r.Seed = f.seed.name
+	}
+	r.Cluster = f.NewID()
+	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: r})
 }
 
 // candidates returns all members without data, sorted by id, and the URL of one that cannot accept

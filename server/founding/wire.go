@@ -26,7 +26,7 @@ func candidateFrom(m *peerpb.FoundingMember) (candidate, error) {
 func (q question) toWire() *peerpb.FoundRequest {
 	r := &peerpb.FoundRequest{Step: peerpb.FoundRequest_Step(q.Step), Ballot: q.Ballot, Verdict: peerpb.FoundRequest_Verdict(q.Verdict)}
 	if q.Record != nil {
-		r.Record = &peerpb.FoundingRecord{ClusterId: uint64(q.Record.Cluster)}
+		r.Record = &peerpb.FoundingRecord{ClusterId: uint64(q.Record.Cluster), Seed: q.Record.Seed}
 		for _, m := range q.Record.Members {
 			r.Record.Members = append(r.Record.Members, m.toWire())
 		}
@@ -44,7 +44,7 @@ func questionFrom(r *peerpb.FoundRequest) (question, error) {
 	if r.Record == nil {
 		return q, nil
 	}
-	q.Record = &record{Cluster: member.ID(r.Record.ClusterId)}
+	q.Record = &record{Cluster: member.ID(r.Record.ClusterId), Seed: r.Record.Seed}
 	if q.Record.Cluster == 0 || len(r.Record.Members) > MaxMembers {
 		return q, errMalformed
 	}
@@ -62,7 +62,7 @@ func questionFrom(r *peerpb.FoundRequest) (question, error) {
 
 func (a answer) toWire() *peerpb.FoundResponse {
 	return &peerpb.FoundResponse{
-		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
+		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, Seeded: a.Seeded, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
 		Void: a.Void, Holds: a.Holds, Reason: a.Reason, Promised: a.Promised, Voted: a.Voted, Vote: peerpb.FoundRequest_Verdict(a.Vote),
 	}
 }
@@ -70,7 +70,7 @@ func (a answer) toWire() *peerpb.FoundResponse {
 func answerFrom(r *peerpb.FoundResponse) (answer, error) {
 	m, err := candidateFrom(r.Member)
 	return answer{
-		Member: m, Expect: int(r.Expect), Busy: r.Busy, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
+		Member: m, Expect: int(r.Expect), Busy: r.Busy, Seeded: r.Seeded, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
 		Void: r.Void, Holds: r.Holds, Reason: r.Reason, Promised: r.Promised, Voted: r.Voted, Vote: verdict(r.Vote),
 	}, err
 }

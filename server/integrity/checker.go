@@ -66,6 +66,8 @@ type Options struct {
 	CompactInterval time.Duration
 	// RowsInterval is the time between two comparisons of all rows; 0 disables them.
 	RowsInterval time.Duration
+	// Alone makes the only member end windows, too. An archive keeps their checksums.
+	Alone bool
 	Logger       *zap.Logger
 }
 
@@ -123,7 +125,9 @@ func (c *Checker) Run(ctx context.Context) error {
 		}
 		e := c.electorate()
 		if !c.Member.IsLeader() || len(e.all()) < 2 {
-			c.seen, c.fixed, c.open = nil, nil, nil
+			if c.seen, c.fixed, c.open = nil, nil, nil; c.Alone && c.Member.IsLeader() {
+				c.endWindow(ctx)
+			}
 			continue
 		}
 		c.compareWindows(ctx, e)

@@ -59,7 +59,7 @@ func commands(s *settings) []*cobra.Command {
 		s.register(c.PersistentFlags())
 		prepare(c)
 	}
-	for _, c := range []*cobra.Command{newHashKV(s), newMigrate(s), newCheck(s), newImport(s), newRecover(s), newOverrule(s), newAbortTakeover(s)} {
+	for _, c := range []*cobra.Command{newBackup(s), newHashKV(s), newMigrate(s), newCheck(s), newImport(s), newRecover(s), newOverrule(s), newAbortTakeover(s)} {
 		s.registerOutput(c.PersistentFlags())
 		prepare(s.offline(c))
 		list = append(list, c)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"os"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -226,47 +224,22 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		Args: arguments(1, 1, "a file name"),
 	}
 	f := c.Flags()
-	name := f.String("name", "default", "name of this member")
-	dir := f.String("data-dir", "", "data directory to create; an existing one must be empty; without a value, it is NAME.etcd")
-	walDir := f.String("wal-dir", "", "directory for the WAL; without a value, it is within the data directory")
-	advertised := f.String("initial-advertise-peer-urls", "http://localhost:2380", "URLs of this member for the other members, separated by commas")
-	cluster := f.String("initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
-	token := f.String("initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
+	var to restoreFlags
+	to.register(f)
 	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
 	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
-	keep := f.Bool("keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
-	var clock clockFlag
-	clock.register(f)
-	bump := f.Uint64("bump-revision", 0, "accepted for scripts; the revision is always raised")
-	mark := f.Bool("mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
-	f.Uint64("initial-memory-map-size", 10<<30, "accepted for scripts, without effect")
-	for _, hidden := range []string{"bump-revision", "mark-compacted", "initial-memory-map-size"} {
-		f.Lookup(hidden).Hidden = true
-	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if *dir == "" {
-			*dir = *name + ".etcd"
-		}
-		urls := strings.Split(*advertised, ",")
-		if !f.Changed("initial-cluster") {
-			*cluster = *name + "=" + strings.Join(urls, ","+*name+"=")
-		}
-		if err := checkRevisionFlags(*bump, *mark, *keep, clock); err != nil {
-			return err
-		}
-		urls, err := ownurls.Respell(cmd.Context(), net.DefaultResolver, *name, *cluster, urls)
+		r, err := to.restoring(cmd)
 		if err != nil {
 			return err
 		}
-		made, err := restore(cmd, *force, snapshot.Restoring{
-			Path: args[0], Dir: datadir.Dir{Root: *dir, WAL: *walDir}, NoSum: *noSum,
-			Name: *name, PeerURLs: urls, Cluster: *cluster, Token: *token, KeepRevisions: *keep, Clock: clock.Clock,
-		})
+		r.Path, r.NoSum = args[0], *noSum
+		made, err := restore(cmd, *force, r)
 		if err != nil {
 			return err
 		}
-		clock.note(cmd, datadir.Dir{Root: *dir})
-		return s.printer(cmd).show(restoredView(*dir, made.Self, made.Cluster))
+		to.clock.note(cmd, r.Dir)
+		return s.printer(cmd).show(restoredView(r.Dir.Root, made.Self, made.Cluster))
 	}
 	return c
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/history"
 	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/replay"
 	"github.com/coordd/coordd/internal/revert"
 )
 
@@ -27,6 +28,8 @@ type reverting struct {
 	request     revert.Request
 	at          timeFlag
 	snapshot    string
+	backup      string // URL of an archive
+	archive     archiveFlags
 	yes, dryRun bool
 	report      revertReport
 }
@@ -35,7 +38,7 @@ func newRevert(s *settings) *cobra.Command {
 	r := &reverting{s: s}
 	r.cmd = &cobra.Command{
 		Use:   "revert [flags] <key>",
-		Short: "Make keys what they were at a revision, at a time or in a snapshot",
+		Short: "Make keys what they were at a revision, at a time or in a backup",
 		Long: `Makes a key or a prefix what it was at a revision or a time, by new writes. Keys that did not exist then are deleted. The
 command shows the changes and asks first. It writes in several transactions, while the cluster serves.
 
@@ -43,8 +46,9 @@ Keys that change after the preview are left as they are, and the exit code is 1.
 and so are the keys of locks and elections. Before it writes, the command prints how to continue after an interruption.
 
 --command-timeout limits each response of the cluster, not the whole command.`,
-		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run",
-		Args:    arguments(1, 1, "a key"),
+		Example: "  coordd revert config/ --prefix --rev 4711\n  coordd revert config/ --prefix --at 14:05\n  coordd revert config/ --prefix --from-snapshot backup.db --dry-run\n" +
+			"  coordd revert config/ --prefix --from-backup s3://backups/prod --at \"2h ago\"",
+		Args: arguments(1, 1, "a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.request.Keys.Key = args[0]
 			if err := cmp.Or(s.textOrJSON(), r.checkBase(), r.check()); err != nil {
@@ -52,6 +56,9 @@ and so are the keys of locks and elections. Before it writes, the command prints
 			}
 			if r.snapshot != "" {
 				return unpacked(cmd, r.snapshot, r.fromSnapshot)
+			}
+			if r.backup != "" {
+				return r.fromBackup()
 			}
 			return s.follow(cmd, r.run)
 		},
@@ -62,6 +69,8 @@ and so are the keys of locks and elections. Before it writes, the command prints
 	r.at.register(f, "at", "time of the old state, before the mistake")
 	refuseSplitTimes(r.cmd, &r.at)
 	f.StringVar(&r.snapshot, "from-snapshot", "", "snapshot file with the old state, at its last revision unless --rev or --at is set")
+	f.StringVar(&r.backup, "from-backup", "", "URL or directory of an archive with the old state at --at, --rev or --position")
+	r.archive.register(f)
 	f.Int64Var(&r.request.Base, "unchanged-since", 0, "write only keys that have not changed after this revision, such as that of an earlier preview")
 	f.BoolVar(&r.request.SkipLeased, "skip-leased", false, "leave all keys that have a lease, now or in the old state")
 	f.BoolVar(&r.request.IncludeLocks, "include-locks", false, "also revert keys that end with a slash and the id of their lease; unsafe if a lock or an election uses them")
@@ -77,9 +86,13 @@ func (r *reverting) check() error {
 	switch {
 	case given("from-snapshot") && r.snapshot == "":
 		return fail(exitArguments, "--from-snapshot is empty: name the file of a snapshot")
+	case given("from-backup") && (r.backup == "" || r.snapshot != ""):
+		return fail(exitArguments, "--from-backup needs the URL of an archive, and excludes --from-snapshot")
+	case r.backup == "" && (given("position") || given("identity-file")):
+		return fail(exitArguments, "--position and --identity-file need --from-backup")
 	case r.at.set && given("rev"):
 		return fail(exitArguments, "--at and --rev exclude each other")
-	case r.snapshot == "" && !given("rev") && !r.at.set:
+	case r.snapshot == "" && !given("rev") && !r.at.set && !given("position"):
 		return fail(exitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
 	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:
 		return fail(exitArguments, "--rev and --unchanged-since must be greater than 0")
@@ -105,6 +118,36 @@ func (r *reverting) fromSnapshot(path string) error {
 	if err != nil {
 		return interrupted(r.cmd.Context(), fileError(err))
 	}
+	return r.from(file)
+}
+
+// fromBackup runs the command with the old state from an archive. The commands that it prints name the position.
+func (r *reverting) fromBackup() error {
+	a, plan, err := r.archive.choose(r.cmd, r.backup, r.at, r.request.Revision)
+	if err != nil {
+		return err
+	}
+	return r.archive.build(r.cmd, a, plan, "", func(path string, state replay.State) error {
+		if r.at.set && state.Revision == 1 {
+			return errBeforeFirstChange()
+		}
+		r.note(fmt.Sprintf("Replayed the archive up to %v.", newReplayed(state)))
+		r.at.set = false
+		file, err := revert.OpenChecked(path)
+		if err := cmp.Or(err, r.cmd.Flags().Set("position", state.Position.String())); err != nil {
+			return err
+		}
+		return r.from(file)
+	})
+}
+
+func errBeforeFirstChange() error {
+	return &advised{errors.New("that time is before the first change, so the revert would delete all these keys"),
+		"nothing was written; check the zone and the date, or use --rev 1"}
+}
+
+// from runs the command with the old state from a file, and closes it.
+func (r *reverting) from(file *revert.Snapshot) error {
 	defer file.Close() //nolint:errcheck // only read
 	r.request.Snapshot, r.s.extra = file, append(slices.Clip(r.s.extra), revert.ReadOrigin())
 	return r.s.follow(r.cmd, r.run)
@@ -174,8 +217,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *print
 		return err
 	}
 	if r.request.Revision == 1 {
-		return &advised{errors.New("that time is before the first change, so the revert would delete all these keys"),
-			"nothing was written; check the zone and the date, or use --rev 1"}
+		return errBeforeFirstChange()
 	}
 	if file := r.request.Snapshot; file != nil {
 		if last, at := file.LastChange(); last == r.request.Revision && !at.IsZero() {
@@ -187,7 +229,7 @@ func (r *reverting) findRevision(ctx context.Context, c *client.Client, p *print
 
 // checkBase returns an error if --unchanged-since would prevent all writes.
 func (r *reverting) checkBase() error {
-	if r.snapshot == "" && 0 < r.request.Base && r.request.Base < r.request.Revision {
+	if r.snapshot == "" && r.backup == "" && 0 < r.request.Base && r.request.Base < r.request.Revision {
 		return fail(exitArguments, "--unchanged-since is before --rev, so no key could be written: set it to the revision of the preview")
 	}
 	return nil

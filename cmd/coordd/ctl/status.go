@@ -85,7 +85,12 @@ func writeStatus(w *lines, s doctor.Summary) {
 	w.line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.line("May restart:  %s", restart)
 	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
-	w.line("Last backup:  %s", backup)
+	if s.Archive == nil || s.BackupAge != nil {
+		w.line("Last backup:  %s", backup)
+	}
+	if s.Archive != nil {
+		w.line("Archive:      %v (%s)", s.Archive, s.Archive.Location)
+	}
 	if s.Condition != doctor.Healthy {
 		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
 	}

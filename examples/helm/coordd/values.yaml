@@ -31,6 +31,19 @@ backups:
   size: 20Gi
   storageClass: ""
 
+archive:
+  # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/backup.md for its parameters.
+  url: ""
+  # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without it, the URL needs credentials=iam.
+  secret: ""
+  retention: 7d
+  # Public keys of age for which the archive is encrypted.
+  recipients: []
+  # Members that have all lost their volumes begin with the newest state in the archive.
+  restore: false
+  # Secret with the key "identity": the identity file of age, for restores from an encrypted archive.
+  identitySecret: ""
+
 compaction:
   # periodic or revision
   mode: periodic

@@ -13,7 +13,8 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  * @typedef {{name: string, id: string, role: string, trouble: string, answers: boolean, may_restart: boolean, lag_entries: number,
  *   release: string, used_bytes: number, quota_bytes: number, disk_free_bytes: number, client_urls: string[]}} Member
  * @typedef {{cluster_id: string, condition: "healthy" | "degraded" | "unavailable", seen_by: string, leader: string, voters: number,
- *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[]}} Summary
+ *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[],
+ *   archive?: Archive}} Summary
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
  * @typedef {{summary: Summary, revision: string, findings?: Finding[], restricted: boolean, points: Record<string, Point[]>}} State
@@ -95,6 +96,16 @@ const Unknown = () => html`
     <div class="verdict"><${Icon} name="warning" /><div><h2>Unknown</h2><p class="muted">Open the console of another member, or run <code>coordd status</code>.</p></div></div>
   </section>`;
 
+/** @typedef {{location: string, newest_write_age_seconds: number | null, trouble: string}} Archive */
+
+/** @param {{archive: Archive}} props */
+function NewestArchived({ archive }) {
+  const age = archive.newest_write_age_seconds;
+  return html`<div><dt>Newest archived write</dt><dd title=${archive.location}>
+    ${age === null ? "None known" : `${duration(age)} ago`}${archive.trouble && html` <span class="badge chip bad">${archive.trouble}</span>`}
+  </dd></div>`;
+}
+
 /** @param {{summary: Summary, revision: string}} props */
 function Condition({ summary, revision }) {
   const { condition, tolerated_failures: tolerated, last_backup_age_seconds: backup } = summary;
@@ -108,7 +119,8 @@ function Condition({ summary, revision }) {
         <div><dt>Leader</dt><dd>${summary.leader || "None known"}</dd></div>
         <div><dt>Working voters</dt><dd>${summary.working_voters} of ${summary.voters}</dd></div>
         <div><dt>${condition === "unavailable" ? "Last known revision" : "Revision"}</dt><dd>${revision}</dd></div>
-        <div><dt>Last backup</dt><dd>${backup === null ? "None known" : `${duration(backup)} ago`}</dd></div>
+        ${(!summary.archive || backup !== null) && html`<div><dt>Last backup</dt><dd>${backup === null ? "None known" : `${duration(backup)} ago`}</dd></div>`}
+        ${summary.archive && html`<${NewestArchived} archive=${summary.archive} />`}
         <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
       </dl>
     </section>`;

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/archive"
 	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
@@ -29,6 +30,7 @@ type Config struct {
 	Expect          int
 	ForceNewCluster bool
 	TakeoverWithout []string
+	Restore         *archive.Archive // with whose newest state a new cluster begins; nil = none
 
 	Version string
 	Release string // the version of a cluster that this member begins

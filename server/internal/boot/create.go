@@ -28,6 +28,9 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 		n, err = former(ctx, cfg)
 	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
+		if err == nil && cfg.Restore != nil {
+			err = cfg.restoreAlone(ctx, &n)
+		}
 	case join:
 		n, err = joiner(ctx, cfg)
 	default:
@@ -78,8 +81,12 @@ func former(ctx context.Context, cfg Config) (datadir.New, error) {
 		return datadir.New{}, err
 	}
 	network := cfg.Network
+	var seed func(context.Context) (string, error)
+	if cfg.Restore != nil {
+		seed = cfg.newest
+	}
 	f, err := founding.New(founding.Config{
-		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(),
+		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(), Seed: seed,
 		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return network.Found(ctx, ask.Address(to), r)
 		},
@@ -99,5 +106,6 @@ func former(ctx context.Context, cfg Config) (datadir.New, error) {
 		n = datadir.Founder(cluster.Self, cluster.Members)
 	}
 	n.Cluster = cluster.Cluster
-	return n, nil
+	err = cfg.restore(ctx, &n, cluster.Seed)
+	return n, err
 }

@@ -73,6 +73,7 @@ spec:
             - --backup-interval={{ .Values.backups.interval }}
             - --backup-keep={{ int64 .Values.backups.keep }}
             {{- end }}
+            {{- include "coordd.archiveArgs" . | trim | nindent 12 }}
             {{- if .Values.tls.clients.enabled }}
             - --cert-file=/etc/coordd/clients/tls.crt
             - --key-file=/etc/coordd/clients/tls.key
@@ -96,6 +97,7 @@ spec:
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             {{- include "coordd.commandEnv" . | nindent 12 }}
+            {{- include "coordd.archiveEnv" . | trim | nindent 12 }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
@@ -133,6 +135,7 @@ spec:
         {{- include "coordd.tlsVolume" (list $ $use) | nindent 8 }}
         {{- end }}
         {{- end }}
+        {{- include "coordd.archiveVolume" . | trim | nindent 8 }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}

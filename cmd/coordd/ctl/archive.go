@@ -1,0 +1,172 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/archive/remote"
+	"github.com/coordd/coordd/internal/replay"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+// positionFlag is the value of --position.
+type positionFlag struct{ archive.Position }
+
+// Set implements [pflag.Value].
+func (f *positionFlag) Set(text string) (err error) {
+	f.Position, err = archive.ParsePosition(text)
+	return err
+}
+
+// String implements [pflag.Value].
+func (f *positionFlag) String() string {
+	if f.Position == (archive.Position{}) {
+		return ""
+	}
+	return f.Position.String()
+}
+
+// Type implements [pflag.Value].
+func (*positionFlag) Type() string { return "string" }
+
+// archiveFlags are the flags of commands that read an archive.
+type archiveFlags struct {
+	identity string
+	position positionFlag
+	force    bool
+}
+
+func (o *archiveFlags) register(f *pflag.FlagSet) {
+	f.StringVar(&o.identity, "identity-file", "", "file with the identities of age that decrypt the archive")
+	f.Var(&o.position, "position", "exact state in the archive, from `backup list`; with --at or --rev, it selects the period")
+}
+
+// load lists the archive at a URL.
+func (o *archiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
+	a, err := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity)}.Open(remote.Driver{})
+	if err != nil {
+		return nil, &ExitError{exitArguments, err}
+	}
+	catalog, err := a.Load(cmd.Context())
+	return catalog, archiveError(cmd, err)
+}
+
+// choose lists the archive at a URL, and returns the plan for the flags.
+func (o *archiveFlags) choose(cmd *cobra.Command, url string, at timeFlag, revision int64) (*archive.Archive, archive.Plan, error) {
+	if err := at.excludes("rev", revision); err != nil {
+		return nil, archive.Plan{}, err
+	}
+	if revision < 0 || revision == 0 && cmd.Flags().Changed("rev") {
+		return nil, archive.Plan{}, fail(exitArguments, "--rev must be greater than 0")
+	}
+	catalog, err := o.load(cmd, url)
+	if err != nil {
+		return nil, archive.Plan{}, err
+	}
+	target := archive.Target{Position: o.position.Position, Revision: revision}
+	if at.set && at.text != "now" {
+		target.At = at.time
+	}
+	plan, err := catalog.Choose(cmd.Context(), target)
+	if err == nil && !target.At.IsZero() && plan.Until == plan.Period.End().Index {
+		note(cmd, "The archive has no change after %s. If the cluster has written later, before --at, that is missing.",
+			plan.Period.Until().Format(spelling.TimeLayout))
+	}
+	return catalog.Archive, plan, archiveError(cmd, err)
+}
+
+// replaying returns the options of a replay that shows its progress. The caller must call end.
+func (o *archiveFlags) replaying(cmd *cobra.Command) (_ replay.Options, end func()) {
+	p, stage := newProgress(cmd), replay.Stage("")
+	options := replay.Options{Progress: func(s replay.Stage, done, size int64) {
+		if s != stage {
+			p.begin, p.unit, stage = time.Now(), ", "+string(s), s
+			if p.last.Before(p.begin.Add(-progressPause)) {
+				p.last = p.begin.Add(-progressPause / 2)
+			}
+		}
+		p.update(done, size)
+	}}
+	if o.force {
+		options.Differs = func(err error) {
+			p.end()
+			warnOfDamage(cmd, err)
+		}
+	}
+	return options, p.end
+}
+
+// build replays a plan into a temporary file in a directory, and calls use with it. "" stands for TMPDIR.
+func (o *archiveFlags) build(cmd *cobra.Command, a *archive.Archive, plan archive.Plan, parent string, use func(string, replay.State) error) error {
+	return inScratch(parent, func(path string) error {
+		options, end := o.replaying(cmd)
+		state, err := replay.Build(cmd.Context(), a, plan, path, options)
+		if end(); err != nil {
+			return archiveError(cmd, err)
+		}
+		return use(path, state)
+	})
+}
+
+// inScratch calls f with a path in a new temporary directory in parent, and deletes that afterwards.
+func inScratch(parent string, f func(path string) error) error {
+	dir, err := os.MkdirTemp(parent, "coordd-replay.*.part")
+	if err != nil {
+		return fileError(fmt.Errorf("cannot create a temporary directory: %w", err))
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // the result does not depend on it
+	if err = f(filepath.Join(dir, "db")); errors.Is(err, syscall.ENOSPC) && parent == "" {
+		return &advised{err, "set TMPDIR to a directory that has room for the data"}
+	}
+	return err
+}
+
+// archiveError adds the next step to an error of reading an archive.
+func archiveError(cmd *cobra.Command, err error) error {
+	const earlier = "an earlier state may still be whole: try --at with an earlier time"
+	switch {
+	case err == nil:
+		return nil
+	case cmd.Context().Err() != nil:
+		return interrupted(cmd.Context(), err)
+	case errors.Is(err, archive.ErrEncrypted):
+		return &advised{err, "set --identity-file to a file with the identity of one of the --backup-recipients of that time"}
+	case errors.Is(err, archive.ErrDamaged), archive.Vanished(err):
+		return &advised{err, "take that object from a copy or an earlier version of the archive; without one, " + earlier}
+	case errors.Is(err, replay.ErrDiffers):
+		return &advised{err, "that leader may have had wrong data; `backup restore --force` accepts the replay, or " + earlier}
+	}
+	return fileError(err)
+}
+
+// note writes a line to the standard error.
+func note(cmd *cobra.Command, format string, args ...any) {
+	fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) //nolint:errcheck // there is no other place to report it
+}
+
+// replayed describes a state from an archive.
+type replayed struct {
+	Revision int64     `json:"revision"`
+	Time     time.Time `json:"time,omitzero"`
+	Position string    `json:"position"`
+}
+
+func newReplayed(s replay.State) replayed {
+	return replayed{s.Revision, s.Time.UTC(), s.Position.String()}
+}
+
+// String returns the revision with its time.
+func (r replayed) String() string {
+	if r.Time.IsZero() {
+		return fmt.Sprint("revision ", r.Revision)
+	}
+	return fmt.Sprintf("revision %d, of %s", r.Revision, r.Time.Local().Format(spelling.TimeLayout))
+}

@@ -1,0 +1,274 @@
+package ctl
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/replay"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/snapshot"
+)
+
+const archiveArgument = "the URL or directory of the archive, as in --backup-url"
+
+func newBackup(s *settings) *cobra.Command {
+	return group("backup", "List, verify and restore the continuous archive of --backup-url",
+		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupDelete(s))
+}
+
+func newBackupVerify(s *settings) *cobra.Command {
+	var from archiveFlags
+	var at timeFlag
+	c := &cobra.Command{
+		Use:   "verify <url>",
+		Short: "Replay the archive, and compare its checksums",
+		Long: "Replays all periods of the archive, and compares the result with the checksums of the leader and with each snapshot.\n" +
+			"With --latest, --at, --rev or --position, it does only what a restore of that state does. TMPDIR needs room for the data.",
+		Example: "  coordd backup verify s3://backups/prod\n  coordd backup verify /backup --latest",
+		Args:    arguments(1, 1, archiveArgument),
+	}
+	from.register(c.Flags())
+	at.register(c.Flags(), "at", "verify only the state at this time")
+	refuseSplitTimes(c, &at)
+	revision := c.Flags().Int64("rev", 0, "verify only this revision")
+	latest := c.Flags().Bool("latest", false, "verify only the newest state")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := s.textOrJSON(); err != nil {
+			return err
+		}
+		if !*latest && !at.set && !cmd.Flags().Changed("rev") && !cmd.Flags().Changed("position") {
+			return s.verifyArchive(cmd, &from, args[0])
+		}
+		a, plan, err := from.choose(cmd, args[0], at, *revision)
+		if err != nil {
+			return err
+		}
+		return from.build(cmd, a, plan, "", func(_ string, state replay.State) error {
+			return s.printer(cmd).show(verifiedView([]replay.State{state}))
+		})
+	}
+	return c
+}
+
+// verifyArchive verifies all periods. It fails if one is damaged, or if the newest writes of a cluster cannot be restored.
+func (s *settings) verifyArchive(cmd *cobra.Command, from *archiveFlags, url string) error {
+	catalog, err := from.load(cmd, url)
+	if err != nil {
+		return err
+	}
+	var states []replay.State
+	var failures []error
+	for _, c := range catalog.Clusters {
+		for i, p := range c.Periods {
+			if i > 0 && !p.Fork {
+				note(cmd, "Warning: the entries from %d to %d of origin %016x are missing.", c.Periods[i-1].End().Index+1, p.First(), c.Origin)
+			}
+			if len(p.Bases) == 0 {
+				note(cmd, "Warning: the period that ends at %v has no snapshot, so it cannot be restored.", p.End())
+				continue
+			}
+			err := inScratch("", func(path string) error {
+				options, end := from.replaying(cmd)
+				defer end()
+				state, err := replay.Verify(cmd.Context(), catalog.Archive, p, path, options)
+				if err == nil {
+					states = append(states, state)
+				}
+				return err
+			})
+			if err != nil {
+				failures = append(failures, archiveError(cmd, err))
+			}
+		}
+	}
+	if err := s.printer(cmd).show(verifiedView(states)); err != nil || len(failures) > 0 {
+		for _, other := range failures[min(len(failures), 1):] {
+			note(cmd, "Error: %v", other)
+		}
+		return cmp.Or(append(failures, err)...)
+	}
+	if _, err = catalog.Choose(cmd.Context(), archive.Target{}); err != nil && !errors.Is(err, archive.ErrEmpty) {
+		return fmt.Errorf("a restore of the newest state would fail: %w", err)
+	}
+	return err
+}
+
+func verifiedView(states []replay.State) view {
+	type verified struct {
+		replayed
+		Entries   int64 `json:"entries"`
+		Checksums int64 `json:"checksums"`
+	}
+	all := []verified{}
+	for _, s := range states {
+		all = append(all, verified{newReplayed(s), s.Entries, s.Sums})
+	}
+	return view{json: map[string][]verified{"verified": all}, simple: func(w *lines) {
+		for _, v := range all {
+			w.line("Verified up to %v (position %s). Entries replayed: %s. Checksums of the cluster compared: %s.",
+				v.replayed, v.Position, humanize.Comma(v.Entries), humanize.Comma(v.Checksums))
+		}
+	}}
+}
+
+func newBackupRestore(s *settings) *cobra.Command {
+	var from archiveFlags
+	var to restoreFlags
+	var at timeFlag
+	var etcd forEtcd
+	c := &cobra.Command{
+		Use:   "restore <url>",
+		Short: "Create the data directory of a member, or a snapshot, from the archive",
+		Long: "Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
+			"state, unless --at, --rev or --position names another one. For a cluster of several members, run the command for each of\n" +
+			"them with the same --initial-cluster and the --position that the first one prints.",
+		Example: "  coordd backup restore s3://backups/prod --data-dir /var/lib/coordd\n" +
+			"  coordd backup restore /backup --at 14:05 --data-dir /var/lib/coordd\n" +
+			"  coordd backup restore /backup --to-snapshot etcd.db --for-etcd 3.6",
+		Args: arguments(1, 1, archiveArgument),
+	}
+	f := c.Flags()
+	from.register(f)
+	to.register(f)
+	etcd.register(f)
+	at.register(f, "at", "restore the state at this time")
+	refuseSplitTimes(c, &at)
+	revision := f.Int64("rev", 0, "restore this revision")
+	file := f.String("to-snapshot", "", "write a snapshot to this file, instead of a data directory")
+	f.BoolVar(&from.force, "force", false, "accept a replay that differs from the checksums of the leader")
+	f.Bool("skip-hash-check", false, "accepted for scripts, without effect")
+	f.Lookup("skip-hash-check").Hidden = true
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		r, err := to.restoring(cmd)
+		if err := cmp.Or(err, s.textOrJSON(), checkDestination(cmd, *file, from.identity)); err != nil {
+			return err
+		}
+		a, plan, err := from.choose(cmd, args[0], at, *revision)
+		if err != nil {
+			return err
+		}
+		if *file != "" {
+			return s.snapshotFromArchive(cmd, &from, a, plan, *file, &etcd)
+		}
+		options, end := from.replaying(cmd)
+		made, state, err := replay.Restore(cmd.Context(), a, plan, r, options)
+		if end(); err != nil {
+			return archiveError(cmd, err)
+		}
+		to.clock.note(cmd, r.Dir)
+		return s.printer(cmd).show(replayedView(r.Dir.Root, made.Self, made.Cluster, len(made.Members), newReplayed(state)))
+	}
+	return c
+}
+
+// checkDestination returns an error unless the flags of backup restore describe either a member or a snapshot.
+func checkDestination(cmd *cobra.Command, file, identity string) error {
+	given := cmd.Flags().Changed
+	ofMember := []string{"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls", "keep-revisions", "revision-clock"}
+	switch i := slices.IndexFunc(ofMember, given); {
+	case file == "" && (given("to-snapshot") || given("for-etcd")):
+		return fail(exitArguments, "name the file of the snapshot with --to-snapshot")
+	case file == "":
+		return nil
+	case i >= 0:
+		return fail(exitArguments, "--to-snapshot creates no member: omit --%s, or set it when you restore the snapshot", ofMember[i])
+	}
+	return cmp.Or(refuseTerminal(cmd, file), refuseOverwrite(file, identity))
+}
+
+func replayedView(dir string, self, cluster member.ID, members int, r replayed) view {
+	return view{
+		simple: func(w *lines) {
+			w.line("Replayed the archive up to %v", r)
+			restoredView(dir, self, cluster).simple(w)
+			if members > 1 {
+				w.line("Restore the other members with --position %s, and without --at or --rev", r.Position)
+			}
+		},
+		json: struct {
+			ClusterID member.ID `json:"cluster_id"`
+			MemberID  member.ID `json:"member_id"`
+			DataDir   string    `json:"data_dir"`
+			replayed
+		}{cluster, self, dir, r},
+	}
+}
+
+// snapshotFromArchive writes the state of a plan to a snapshot.
+func (s *settings) snapshotFromArchive(cmd *cobra.Command, from *archiveFlags, a *archive.Archive, plan archive.Plan, file string, etcd *forEtcd) error {
+	parent := ""
+	if !isStream(file) {
+		parent = filepath.Dir(file)
+	}
+	return from.build(cmd, a, plan, parent, func(path string, state replay.State) error {
+		write := func(w io.Writer) error {
+			if etcd.version != "" {
+				return etcd.release.Convert(cmd.Context(), w, path)
+			}
+			return replay.WriteSnapshot(w, path)
+		}
+		var err error
+		if file == "-" {
+			err = write(cmd.OutOrStdout())
+		} else {
+			err = snapshot.Write(file, write)
+		}
+		r := newReplayed(state)
+		if err != nil || isStream(file) {
+			return interrupted(cmd.Context(), fileError(err))
+		}
+		return s.printer(cmd).show(view{
+			simple: func(w *lines) { w.line("Replayed the archive up to %v\nSnapshot saved at %s", r, file) },
+			json: struct {
+				File string `json:"file"`
+				replayed
+			}{file, r},
+		})
+	})
+}
+
+func newBackupDelete(s *settings) *cobra.Command {
+	var from archiveFlags
+	c := &cobra.Command{
+		Use:   "delete <url>",
+		Short: "Delete one period of the archive",
+		Long: "Deletes the period that ends at --position: that of an earlier cluster, or the wrong side of a fork. Members never\n" +
+			"delete those by themselves. Stop the members that write it first. Without --yes, it only describes the period.",
+		Example: "  coordd backup delete s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
+		Args:    arguments(1, 1, archiveArgument),
+	}
+	c.Flags().Var(&from.position, "position", "end of the period, from `backup list`")
+	yes := c.Flags().Bool("yes", false, "delete the period")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("position") {
+			return fail(exitArguments, "name the period with --position: `coordd backup list` shows them")
+		}
+		catalog, err := from.load(cmd, args[0])
+		if err := cmp.Or(s.textOrJSON(), err); err != nil {
+			return err
+		}
+		all := listPeriods(catalog)
+		i := slices.IndexFunc(all, func(p listedPeriod) bool { return p.Position == from.position.String() })
+		if i < 0 {
+			return fail(exitError, "no period ends at %v, and nothing was deleted: if it has grown since `backup list`, members still write it", &from.position)
+		}
+		if !*yes {
+			note(cmd, "Nothing was deleted. Add --yes to delete this period for good.")
+			return s.printer(cmd).show(periodsView(all[i : i+1]))
+		}
+		n, err := catalog.Discard(cmd.Context(), all[i].period)
+		if err != nil {
+			return interrupted(cmd.Context(), fmt.Errorf("%w; run the command again", err))
+		}
+		return s.printer(cmd).show(view{json: map[string]int{"deleted_objects": n}, simple: func(w *lines) { w.line("Deleted %d objects.", n) }})
+	}
+	return c
+}

@@ -1,0 +1,115 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+func newBackupList(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list <url>",
+		Short: "Show the periods that can be restored",
+		Long: "Shows the periods of the archive, with gaps, forks and earlier clusters. It needs no identity file. A period ends with\n" +
+			"its last change, so that of an idle cluster ends in the past.",
+		Example: "  coordd backup list s3://backups/prod",
+		Args:    arguments(1, 1, archiveArgument),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			catalog, err := new(archiveFlags).load(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			if len(catalog.Clusters) == 0 {
+				_, err = catalog.Choose(cmd.Context(), archive.Target{})
+				return err
+			}
+			return s.printer(cmd).show(periodsView(listPeriods(catalog)))
+		},
+	}
+}
+
+// listedPeriod is a line of backup list.
+type listedPeriod struct {
+	Origin      string    `json:"origin"`
+	Predecessor string    `json:"predecessor,omitempty"` // origin with whose data this one has begun
+	From        time.Time `json:"from,omitzero"`         // not set if the period cannot be restored
+	To          time.Time `json:"to,omitzero"`
+	Revision    int64     `json:"first_revision,omitempty"`
+	Position    string    `json:"position"`
+	Snapshots   int       `json:"snapshots"`
+	Bytes       int64     `json:"bytes"`
+	Encrypted   bool      `json:"encrypted"`
+	AfterGap    bool      `json:"after_gap"`
+	Fork        bool      `json:"fork"`
+
+	period *archive.Period
+}
+
+func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
+	for _, c := range catalog.Clusters {
+		for i, p := range c.Periods {
+			l := listedPeriod{
+				Origin: fmt.Sprintf("%016x", c.Origin), From: p.Since().UTC(), To: archive.Later(p.Since(), p.Until()).UTC(),
+				Position: p.End().String(), Snapshots: len(p.Bases), Bytes: p.Size(), AfterGap: i > 0 && !p.Fork, Fork: p.Fork, period: p,
+				Encrypted: slices.ContainsFunc(p.Bases, func(b archive.Base) bool { return b.Recipients != 0 }),
+			}
+			if c.Parent != 0 {
+				l.Predecessor = fmt.Sprintf("%016x", c.Parent)
+			}
+			if len(p.Bases) > 0 {
+				l.Revision = p.Bases[0].Revision
+			}
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// notes returns what is special about a period.
+func (p listedPeriod) notes() (notes []string) {
+	if p.Snapshots == 0 {
+		notes = append(notes, "cannot be restored without a snapshot")
+	}
+	switch {
+	case p.Fork:
+		notes = append(notes, "side of a fork")
+	case p.AfterGap:
+		notes = append(notes, "after a gap")
+	case p.Predecessor != "":
+		notes = append(notes, "restored from "+p.Predecessor)
+	}
+	if p.Encrypted {
+		notes = append(notes, "encrypted")
+	}
+	return notes
+}
+
+func periodsView(all []listedPeriod) view {
+	rows := [][]string{{"FROM", "TO", "SIZE", "POSITION", "NOTES"}}
+	for _, p := range all {
+		from, to := "-", "-"
+		if !p.From.IsZero() { // rounding down would name a time that cannot be restored
+			from = p.From.Add(time.Second - 1).Local().Format(spelling.TimeLayout)
+		}
+		if !p.To.IsZero() {
+			to = archive.Later(p.To, p.From.Add(time.Second-1)).Local().Format(spelling.TimeLayout)
+		}
+		rows = append(rows, []string{from, to, humanize.IBytes(uint64(p.Bytes)), p.Position, cmp.Or(strings.Join(p.notes(), ", "), "-")})
+	}
+	return view{json: map[string][]listedPeriod{"periods": all}, table: func() [][]string { return rows }, simple: func(w *lines) {
+		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		for _, row := range rows {
+			fmt.Fprintln(table, strings.Join(row, "\t")) //nolint:errcheck // writes to memory
+		}
+		table.Flush() //nolint:errcheck // likewise
+	}}
+}

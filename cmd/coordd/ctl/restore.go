@@ -1,0 +1,55 @@
+package ctl
+
+import (
+	"cmp"
+	"net"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ownurls"
+	"github.com/coordd/coordd/snapshot"
+)
+
+// restoreFlags describe the member that a restore creates.
+type restoreFlags struct {
+	name, dir, walDir, advertised, cluster, token string
+	keep, mark                                    bool
+	bump                                          uint64
+	clock                                         clockFlag
+}
+
+func (o *restoreFlags) register(f *pflag.FlagSet) {
+	f.StringVar(&o.name, "name", "default", "name of this member")
+	f.StringVar(&o.dir, "data-dir", "", "data directory to create; an existing one must be empty; without a value, it is NAME.etcd")
+	f.StringVar(&o.walDir, "wal-dir", "", "directory for the WAL; without a value, it is within the data directory")
+	f.StringVar(&o.advertised, "initial-advertise-peer-urls", "http://localhost:2380", "URLs of this member for the other members, separated by commas")
+	f.StringVar(&o.cluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
+	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
+	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
+	o.clock.register(f)
+	f.Uint64Var(&o.bump, "bump-revision", 0, "accepted for scripts; the revision is always raised")
+	f.BoolVar(&o.mark, "mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
+	f.Uint64("initial-memory-map-size", 10<<30, "accepted for scripts, without effect")
+	for _, hidden := range []string{"bump-revision", "mark-compacted", "initial-memory-map-size"} {
+		f.Lookup(hidden).Hidden = true
+	}
+}
+
+// restoring checks the flags, and returns the fields that they set.
+func (o *restoreFlags) restoring(cmd *cobra.Command) (snapshot.Restoring, error) {
+	urls, cluster := strings.Split(o.advertised, ","), o.cluster
+	if !cmd.Flags().Changed("initial-cluster") {
+		cluster = o.name + "=" + strings.Join(urls, ","+o.name+"=")
+	}
+	if err := checkRevisionFlags(o.bump, o.mark, o.keep, o.clock); err != nil {
+		return snapshot.Restoring{}, err
+	}
+	urls, err := ownurls.Respell(cmd.Context(), net.DefaultResolver, o.name, cluster, urls)
+	return snapshot.Restoring{
+		Dir:  datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir},
+		Name: o.name, PeerURLs: urls, Cluster: cluster, Token: o.token, KeepRevisions: o.keep, Clock: o.clock.Clock,
+	}, err
+}

@@ -1,0 +1,73 @@
+package embed
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/server"
+)
+
+// ArchiveOptions describe the continuous archive of the cluster, from which it can be restored to any second. All
+// voters need the same ones.
+type ArchiveOptions struct {
+	URL        string        // a directory, or s3://BUCKET/PREFIX; "" = no archive
+	Interval   time.Duration // time between two uploads
+	Retention  time.Duration // how far back a restore must be possible; 0 = for ever
+	Recipients []string      // public keys of age for which the archive is encrypted
+	// Restore makes members that found a cluster begin with the newest state in the archive. An encrypted one needs
+	// IdentityFile for that.
+	Restore      bool
+	IdentityFile string
+	// Driver is needed for a bucket and for encryption. Set it to Driver() of package offsite.
+	Driver ArchiveDriver
+}
+
+// ArchiveDriver reaches buckets and encrypts. Only package offsite implements it.
+type ArchiveDriver = archive.Driver
+
+// checkArchive checks the settings of the archive. They may contain a secret by mistake, so no error repeats them.
+func (c *Config) checkArchive() error {
+	o := c.Archive
+	if o.URL == "" {
+		if o.Restore || len(o.Recipients) > 0 || o.IdentityFile != "" {
+			return errors.New("--backup-restore, --backup-recipients and --backup-identity-file need --backup-url; they have no effect on --backup-dir")
+		}
+		return nil
+	}
+	if _, err := archive.ParseLocation(o.URL); err != nil {
+		return fmt.Errorf("--backup-url: %w", err)
+	}
+	listed, _ := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken) // others check it
+	switch {
+	case o.Interval < 10*time.Millisecond || o.Interval > time.Hour:
+		return fmt.Errorf("--backup-upload-interval is %v: set it to a time from 10ms to 1h", o.Interval)
+	case o.Retention != 0 && o.Retention < time.Second:
+		return fmt.Errorf("--backup-retention is %v: set it to a time such as 7d, or to 0 to keep everything", o.Retention)
+	case slices.ContainsFunc(o.Recipients, func(r string) bool { return !strings.HasPrefix(r, "age1") || strings.ContainsAny(r, " \n") }):
+		return errors.New("--backup-recipients must be public keys of age, which begin with age1, separated by commas: " +
+			"`age-keygen -y FILE` prints that of an identity file")
+	case strings.Contains(strings.ToUpper(o.IdentityFile), "AGE-SECRET-KEY-"):
+		return errors.New("--backup-identity-file must name a file, not the key")
+	case o.Restore && len(c.Join) == 0 && len(listed) > 1:
+		return errors.New("--backup-restore needs --join and --expect, which prove that no member has data: use them instead of --initial-cluster")
+	}
+	return nil
+}
+
+// open returns the configuration of the member's archive. It makes no request.
+func (o ArchiveOptions) open() (c server.ArchiveConfig, err error) {
+	if o.URL == "" {
+		return c, nil
+	}
+	c.Interval, c.Retention, c.Restore = o.Interval, o.Retention, o.Restore
+	access := archive.Access{URL: o.URL, Recipients: o.Recipients, IdentityFile: o.IdentityFile}
+	if c.Archive, err = access.Open(o.Driver); err != nil {
+		return c, fmt.Errorf("cannot use the archive of --backup-url: %w", err)
+	}
+	return c, nil
+}

@@ -1,0 +1,47 @@
+{{/* The values of an earlier release lack the key archive. Each result is empty, or begins with a new line. */}}
+
+{{/* The flags for the archive. */}}
+{{- define "coordd.archiveArgs" -}}
+{{- $archive := .Values.archive | default dict }}
+{{- if $archive.url }}
+{{- if contains "@" $archive.url }}{{ fail "archive.url must not contain credentials: set archive.secret" }}{{ end }}
+{{- if and (hasPrefix "s3:" $archive.url) (not $archive.secret) (not (contains "credentials=iam" $archive.url)) }}
+{{- fail "set archive.secret to a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" }}
+{{- end }}
+{{- if and $archive.restore $archive.recipients (not $archive.identitySecret) }}
+{{- fail "set archive.identitySecret, with which archive.restore decrypts the archive" }}
+{{- end }}
+- {{ include "coordd.literal" (print "--backup-url=" $archive.url) }}
+{{- if hasKey $archive "retention" }}
+- --backup-retention={{ $archive.retention }}
+{{- end }}
+{{- with $archive.recipients }}
+{{- range . }}{{ if not (hasPrefix "age1" .) }}{{ fail "archive.recipients must be public keys of age, which begin with age1" }}{{ end }}{{ end }}
+- {{ include "coordd.literal" (print "--backup-recipients=" (join "," .)) }}
+{{- end }}
+{{- if $archive.restore }}
+- --backup-restore
+{{- if $archive.identitySecret }}
+- --backup-identity-file=/etc/coordd/archive/identity
+{{- end }}
+{{- end }}
+{{- else if or $archive.restore $archive.secret $archive.recipients }}
+{{- fail "set archive.url, without which the other values of archive have no effect" }}
+{{- end }}
+{{- end }}
+
+{{/* The variables with the keys for the bucket. */}}
+{{- define "coordd.archiveEnv" -}}
+{{- with $secret := (.Values.archive).secret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- {name: {{ . }}, valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The volume with the identity file. */}}
+{{- define "coordd.archiveVolume" -}}
+{{- with (.Values.archive).identitySecret }}
+- {name: archive-identity, secret: {secretName: {{ quote . }}, items: [{key: identity, path: identity}]}}
+{{- end }}
+{{- end }}

@@ -1,0 +1,279 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/timeline"
+)
+
+// namedChoices is the number of choices that an error names.
+const namedChoices = 8
+
+// ErrEmpty is wrapped by the error for an archive without objects.
+var ErrEmpty = errors.New("has no backups")
+
+// Cluster is all that an archive has of one origin.
+type Cluster struct {
+	Origin  uint64
+	Parent  uint64    // the origin with whose data it has begun, or 0
+	Periods []*Period // ordered by their ends; at least one
+}
+
+func (c *Cluster) last() *Period { return c.Periods[len(c.Periods)-1] }
+
+// Catalog lists an archive.
+type Catalog struct {
+	*Archive
+	Clusters []*Cluster // ordered by the beginning of their first periods
+}
+
+// Load lists the archive. The result takes about 100 bytes for each object.
+func (a *Archive) Load(ctx context.Context) (c *Catalog, err error) {
+	for range 3 { // a leader may merge logs meanwhile
+		if c, err = a.load(ctx); !Vanished(err) {
+			break
+		}
+	}
+	return c, err
+}
+
+func (a *Archive) load(ctx context.Context) (*Catalog, error) {
+	origins, err := a.Origins(ctx)
+	if err != nil {
+		return nil, err
+	}
+	catalog := &Catalog{Archive: a}
+	for _, origin := range origins {
+		bases, err := a.Bases(ctx, origin)
+		if err != nil {
+			return nil, err
+		}
+		c := &Cluster{Origin: origin}
+		if c.Periods, err = a.Periods(ctx, Range{Origin: origin}, bases); err != nil {
+			return nil, err
+		}
+		for _, b := range bases {
+			c.Parent = cmp.Or(c.Parent, b.Parent)
+		}
+		if len(c.Periods) > 0 {
+			catalog.Clusters = append(catalog.Clusters, c)
+		}
+	}
+	slices.SortFunc(catalog.Clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
+	return catalog, nil
+}
+
+// Target says which state to restore. The zero value stands for the newest one.
+type Target struct {
+	// Position selects the period. Without the fields below, it is also the state.
+	Position Position
+	At       time.Time // the last state that is certainly not after this time
+	Revision int64
+}
+
+// Plan says how to compute a state.
+type Plan struct {
+	Period *Period
+	Base   Base
+	// The replay ends with the entry Until, or before that when it has reached Revision, unless that is 0.
+	Until    uint64
+	Revision int64
+}
+
+// Choose returns the plan for a target. It refuses if the archive has several answers, and names them.
+func (c *Catalog) Choose(ctx context.Context, t Target) (Plan, error) {
+	if len(c.Clusters) == 0 {
+		return Plan{}, fmt.Errorf("%s %w: compare it with --backup-url of the members", c.Location, ErrEmpty)
+	}
+	p, err := c.period(ctx, t)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan := Plan{Period: p, Until: p.End().Index, Revision: t.Revision}
+	switch {
+	case len(p.Bases) == 0:
+		return Plan{}, refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because their snapshot is missing or still being written",
+			p.First()+1, p.End().Index), c.restorable())
+	case !t.At.IsZero():
+		plan.Until, err = c.indexAt(ctx, p, t.At)
+	case t.Revision == 0 && t.Position != Position{}:
+		plan.Until = t.Position.Index
+	}
+	if err != nil {
+		return Plan{}, err
+	}
+	for i, b := range p.Bases { // a base at the revision may also have later changes of users and leases
+		if b.At.Index <= plan.Until && (t.Revision == 0 || b.Revision < t.Revision || i == 0 && b.Revision == t.Revision) {
+			plan.Base = b
+		}
+	}
+	if plan.Base == (Base{}) {
+		return Plan{}, fmt.Errorf("that state is too early: the period begins with revision %d, at %s", p.Bases[0].Revision, text(p.Since()))
+	}
+	return plan, nil
+}
+
+// period returns the period for a target.
+func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
+	var all []*Period
+	for _, cluster := range c.Clusters {
+		all = append(all, cluster.Periods...)
+	}
+	switch {
+	case t.Position != Position{}:
+		for _, p := range all {
+			if has, err := c.Has(ctx, p, t.Position); has || err != nil {
+				return p, err
+			}
+		}
+		return nil, refusal(fmt.Sprintf("%s does not have the position %v", c.Location, t.Position), c.restorable())
+	case !t.At.IsZero():
+		return c.periodAt(t.At)
+	case t.Revision != 0:
+		return c.only(fmt.Sprintf("revision %d", t.Revision), func(p, next *Period) bool {
+			return p.Bases[0].Revision <= t.Revision && (next == nil || len(next.Bases) == 0 || t.Revision < next.Bases[0].Revision)
+		})
+	}
+	var ends []*Period
+	for _, p := range all {
+		if c.next(p) == nil {
+			ends = append(ends, p)
+		}
+	}
+	if len(ends) != 1 {
+		return nil, refusal(several("a newest state", ends), ends)
+	}
+	return ends[0], nil
+}
+
+// next returns the period that follows p: the next one of its cluster, or the first one of a cluster that has taken
+// its place. It returns nil for a side of a fork, and if the cluster went on after a copy was made of it.
+func (c *Catalog) next(p *Period) *Period {
+	for _, cluster := range c.Clusters {
+		if i := slices.Index(cluster.Periods, p); i >= 0 && i+1 < len(cluster.Periods) && !p.Fork {
+			return cluster.Periods[i+1]
+		}
+	}
+	for _, cluster := range c.Clusters {
+		if first := cluster.Periods[0]; cluster.Parent == p.End().Origin && !p.Until().After(first.begun().Add(clockSlack)) {
+			return first
+		}
+	}
+	return nil
+}
+
+// periodAt returns the period for a time.
+func (c *Catalog) periodAt(at time.Time) (*Period, error) {
+	p, err := c.only(text(at), func(p, next *Period) bool {
+		return !at.Before(p.Since()) && (next == nil || next.begun().IsZero() || at.Before(next.begun().Add(timeline.Span)))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if next := c.next(p); next != nil && next.End().Origin == p.End().Origin && at.After(p.Until().Add(timeline.Span)) {
+		return nil, refusal(fmt.Sprintf("%s is in a gap of the archive, which lacks the entries from %d to %d",
+			text(at), p.End().Index+1, next.First()), c.restorable())
+	}
+	return p, nil
+}
+
+// only returns the one period that can be restored and fits.
+func (c *Catalog) only(what string, fits func(p, next *Period) bool) (*Period, error) {
+	found := slices.DeleteFunc(c.restorable(), func(p *Period) bool { return !fits(p, c.next(p)) })
+	switch len(found) {
+	case 0:
+		return nil, refusal(fmt.Sprintf("%s does not reach back to %s", c.Location, what), c.restorable())
+	case 1:
+		return found[0], nil
+	}
+	return nil, refusal(several(what, found), found)
+}
+
+func (c *Catalog) restorable() (periods []*Period) {
+	for _, cluster := range c.Clusters {
+		periods = append(periods, cluster.Periods...)
+	}
+	return slices.DeleteFunc(periods, func(p *Period) bool { return len(p.Bases) == 0 })
+}
+
+func several(what string, periods []*Period) string {
+	if slices.ContainsFunc(periods, func(p *Period) bool { return p.Fork }) {
+		return "the archive has a fork: two sides of a split cluster have written to it, and each has " + what
+	}
+	return "several clusters in the archive have " + what
+}
+
+// refusal returns an error that names the periods among which a person can choose.
+func refusal(problem string, choices []*Period) error {
+	if len(choices) == 0 {
+		return errors.New(problem + "; nothing in the archive can be restored")
+	}
+	var lines []string
+	for _, p := range choices[max(len(choices)-namedChoices, 0):] {
+		what := "cannot be restored"
+		if len(p.Bases) > 0 {
+			what = fmt.Sprintf("from %s to %s", text(p.Since()), text(Later(p.Since(), p.Until())))
+		}
+		lines = append(lines, fmt.Sprintf("--position %v (%s)", p.End(), what))
+	}
+	return fmt.Errorf("%s; choose the end of a period: %s", problem, strings.Join(lines, ", or "))
+}
+
+// Later returns the later one of two times.
+func Later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func text(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }
+
+// indexAt returns the last entry of a period that was certainly not written after a time. As in package timeline, it is
+// before a mark that may date later entries, and after one that cannot. If a clock was set back, there are several.
+func (c *Catalog) indexAt(ctx context.Context, p *Period, at time.Time) (uint64, error) {
+	limit, first := at.Add(-timeline.Span).UnixMilli(), p.Bases[0]
+	early, seen := first.UnixMs <= limit, first.At.Index // whether the last mark is up to the limit, and its index
+	var fits []string
+	var index uint64
+	for _, l := range p.LogsFrom(first.At.Index + 1) {
+		if l.Latest == 0 || early && l.Latest <= limit || !early && l.Earliest > limit {
+			seen = l.To.Index
+			continue
+		}
+		chunks, err := c.ReadLog(ctx, l, nil)
+		if err != nil {
+			return 0, err
+		}
+		for _, chunk := range chunks {
+			for _, m := range chunk.Marks {
+				if m.Index > seen && early && m.UnixMs > limit {
+					index = m.Index - 1
+					fits = append(fits, fmt.Sprintf("--position %v (before a change at %s)", chunk.At(index), text(time.UnixMilli(m.UnixMs))))
+				}
+				if m.Index > seen {
+					early, seen = m.UnixMs <= limit, m.Index
+				}
+			}
+		}
+		seen = l.To.Index
+	}
+	if early {
+		index, fits = p.End().Index, append(fits, fmt.Sprintf("--position %v (the end)", p.End()))
+	}
+	switch len(fits) {
+	case 0:
+		return 0, fmt.Errorf("%s is too early: the period begins at %s", text(at), text(p.Since()))
+	case 1:
+		return index, nil
+	}
+	return 0, fmt.Errorf("%s fits several states, because a clock was changed; replace the time by %s",
+		text(at), strings.Join(fits[:min(len(fits), namedChoices)], ", or "))
+}

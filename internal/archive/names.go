@@ -1,0 +1,105 @@
+package archive
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// Position identifies an entry, and the state after it.
+type Position struct {
+	Origin uint64 `json:"origin"`
+	Index  uint64 `json:"index"`
+	Print  uint32 `json:"print"` // 0 if it is unknown
+}
+
+const positionFormat = "%016x-%d-%08x"
+
+// String returns the form that [ParsePosition] reads.
+func (p Position) String() string { return fmt.Sprintf(positionFormat, p.Origin, p.Index, p.Print) }
+
+// ParsePosition reads a position as people copy it.
+func ParsePosition(text string) (p Position, err error) {
+	text = strings.ToLower(strings.TrimSpace(text))
+	if _, err := fmt.Sscanf(text, positionFormat, &p.Origin, &p.Index, &p.Print); err != nil || p.String() != text || p.Print == 0 {
+		return Position{}, fmt.Errorf("%q is no position: copy one from the output of `coordd backup list`", text)
+	}
+	return p, nil
+}
+
+// PositionOf returns the position of an entry.
+func PositionOf(origin uint64, e *raftpb.Entry) Position {
+	h := sha256.New()
+	h.Write(binary.AppendUvarint(appendEntryHead(nil, e), e.GetIndex()))
+	h.Write(e.GetData())
+	return Position{origin, e.GetIndex(), max(binary.BigEndian.Uint32(h.Sum(nil)), 1)}
+}
+
+// Base is the name of a snapshot.
+type Base struct {
+	At Position `json:"at"`
+	// Revision and UnixMs were read just after the snapshot was opened. It has no later revision or write.
+	Revision int64 `json:"revision"`
+	UnixMs   int64 `json:"unixMs"`
+	// Parent is the origin of the cluster with whose data this one has begun, or 0.
+	Parent uint64 `json:"parent"`
+	// Recipients is a checksum of those who can decrypt it, or 0 if it is not encrypted.
+	Recipients uint32 `json:"recipients"`
+	Size       int64  `json:"-"` // of the object, if it was listed
+}
+
+const baseFormat = "%016x/base/%020d-%08x-%d-%d-%x-%x"
+
+// Name returns the name of the object.
+func (b Base) Name() string {
+	return fmt.Sprintf(baseFormat, b.At.Origin, b.At.Index, b.At.Print, b.Revision, b.UnixMs, b.Parent, b.Recipients)
+}
+
+func parseBase(o Object) (b Base, ok bool) {
+	_, err := fmt.Sscanf(o.Name, baseFormat, &b.At.Origin, &b.At.Index, &b.At.Print, &b.Revision, &b.UnixMs, &b.Parent, &b.Recipients)
+	b.Size = o.Size
+	return b, err == nil && b.Name() == o.Name
+}
+
+// Log is the name of the entries after From, up to To.
+type Log struct {
+	From, To Position
+	// Earliest and Latest are the bounds of the times in front of these entries, in milliseconds since 1970, or 0.
+	Earliest, Latest int64
+	Size             int64 // of the object, if it is known
+}
+
+const logFormat = "%016x/log/%020d-%08x-%d-%08x-%d-%d"
+
+// Name returns the name of the object.
+func (l Log) Name() string {
+	return fmt.Sprintf(logFormat, l.To.Origin, l.To.Index, l.To.Print, l.From.Index, l.From.Print, l.Earliest, l.Latest)
+}
+
+func parseLog(o Object) (l Log, ok bool) {
+	_, err := fmt.Sscanf(o.Name, logFormat, &l.To.Origin, &l.To.Index, &l.To.Print, &l.From.Index, &l.From.Print, &l.Earliest, &l.Latest)
+	l.From.Origin, l.Size = l.To.Origin, o.Size
+	return l, err == nil && l.Name() == o.Name && l.From.Index < l.To.Index
+}
+
+// addTime widens the bounds of the times, unless unixMs is 0.
+func (l *Log) addTime(unixMs int64) {
+	switch {
+	case unixMs == 0:
+	case l.Latest == 0:
+		l.Earliest, l.Latest = unixMs, unixMs
+	default:
+		l.Earliest, l.Latest = min(l.Earliest, unixMs), max(l.Latest, unixMs)
+	}
+}
+
+// Joined returns the name of l followed by next.
+func (l Log) Joined(next Log) Log {
+	l.To, l.Size = next.To, l.Size+next.Size
+	l.addTime(next.Earliest)
+	l.addTime(next.Latest)
+	return l
+}

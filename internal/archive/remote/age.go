@@ -1,0 +1,53 @@
+package remote
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"filippo.io/age"
+
+	"github.com/coordd/coordd/internal/archive"
+)
+
+// Encrypter implements [archive.Driver]. A recipient may be a secret by mistake, so no error repeats one.
+func (Driver) Encrypter(recipients []string) (archive.Encrypt, error) {
+	var all []age.Recipient
+	for i, text := range recipients {
+		parsed, err := age.ParseRecipients(strings.NewReader(text))
+		if err != nil {
+			return nil, fmt.Errorf("recipient %d is no public key of age: copy it again from the output of age-keygen -y", i+1)
+		}
+		all = append(all, parsed...)
+	}
+	encrypt := func(w io.Writer) (io.WriteCloser, error) { return age.Encrypt(w, all...) }
+	if _, err := encrypt(io.Discard); err != nil { // some kinds cannot be mixed
+		return nil, fmt.Errorf("cannot encrypt for these recipients: %w", err)
+	}
+	return encrypt, nil
+}
+
+// Decrypter implements [archive.Driver].
+func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
+	if strings.Contains(strings.ToUpper(identityFile), "AGE-SECRET-KEY-") {
+		return nil, errors.New("the identity must be in a file: name that file, not the key")
+	}
+	f, err := os.Open(identityFile)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the identity file: %w", err)
+	}
+	defer f.Close() //nolint:errcheck // only read
+	identities, err := age.ParseIdentities(f)
+	if err != nil {
+		return nil, fmt.Errorf("%s is no identity file: name a file that age-keygen has written, without a passphrase", identityFile)
+	}
+	return func(r io.Reader) (io.Reader, error) {
+		plain, err := age.Decrypt(r, identities...)
+		if errors.As(err, new(*age.NoIdentityMatchError)) {
+			return nil, fmt.Errorf("%w for other recipients than those in %s", archive.ErrEncrypted, identityFile)
+		}
+		return plain, err
+	}, nil
+}

@@ -1,0 +1,162 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/server/internal/archiver"
+)
+
+const (
+	// archiveHold is the size of the entries that a leader holds while its archive fails, if the disk has room: more
+	// than ten minutes of 10 MB/s.
+	archiveHold = 8 << 30
+	// archiveFlush is the time for which a leader that stops waits for its archive.
+	archiveFlush = 3 * time.Second
+)
+
+// ArchiveConfig describes the continuous archive of a cluster. Package embed creates it.
+type ArchiveConfig struct {
+	Archive *archive.Archive // nil = none
+	archiver.Policy
+	// Restore makes members that found a cluster begin with the newest state in the archive.
+	Restore bool
+}
+
+// heldBytes returns the value for raftnode.Config.ReaderBytes.
+func (c ArchiveConfig) heldBytes() int64 {
+	if c.Archive == nil {
+		return 0
+	}
+	return archiveHold
+}
+
+// newArchiver returns the archiver, or nil if there is no archive.
+func (n *Node) newArchiver() *archiver.Archiver {
+	c := n.cfg.Archive
+	if c.Archive == nil {
+		return nil
+	}
+	return &archiver.Archiver{Archive: c.Archive, Member: archivedMember{n}, ID: n.id, Policy: c.Policy, Logger: n.lg}
+}
+
+// runArchiver archives the cluster, if that is configured, until ctx ends.
+func (n *Node) runArchiver(ctx context.Context) error {
+	if n.archiver == nil {
+		return nil
+	}
+	return n.archiver.Run(ctx)
+}
+
+// flushArchive lets a leader that stops archive its last writes.
+func (n *Node) flushArchive() {
+	if n.archiver != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), archiveFlush)
+		defer cancel()
+		n.archiver.Flush(ctx)
+	}
+}
+
+// archivedMember implements [archiver.Member].
+type archivedMember struct{ n *Node }
+
+func (m archivedMember) Leadership() (term uint64, vacant bool) {
+	st := m.n.raft.Status()
+	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < member.LeaseLevel || m.n.data.Members().Version() == "" {
+		return 0, st.Leader == 0
+	}
+	return st.Term, false
+}
+
+func (m archivedMember) Origins() (own, parent uint64) {
+	return m.n.Origin(), m.n.place.Keeper.Card().GetPredecessor().GetOrigin()
+}
+
+func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.wait(ctx) }
+
+func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
+
+func (m archivedMember) Hold(ctx context.Context, after uint64) error {
+	return m.n.raft.Hold(ctx, after)
+}
+
+func (m archivedMember) ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error) {
+	return m.n.raft.ReadApplied(ctx, from, maxBytes)
+}
+
+func (m archivedMember) Windows(after uint64) (list []archive.Window) {
+	for _, w := range m.n.checker.Windows.Answer(&peerpb.WindowsRequest{After: after}).Windows {
+		list = append(list, archive.Window{Since: w.Since, Until: w.Until, Sum: w.Sum})
+	}
+	return list
+}
+
+func (m archivedMember) Snapshot(ctx context.Context) (*backend.Snapshot, int64, error) {
+	image, err := m.n.GuardedSnapshot(ctx)
+	return image, m.n.Revision(), err
+}
+
+func (m archivedMember) DataBytes() int64 { return m.n.dataBytes() }
+
+func (m archivedMember) Now() time.Time { return m.n.cfg.WallClock() }
+
+// TrustsClock is true for the only voter, which has nobody to ask. Its archive would otherwise grow for ever.
+func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {
+	return len(m.n.data.Members().ConfState().GetVoters()) == 1 || retentionMember(m).TrustsClock(ctx, within)
+}
+
+// archiveReport describes the archive, or returns nil if this member has none.
+func (n *Node) archiveReport() *coorddpb.Archive {
+	if n.archiver == nil {
+		return nil
+	}
+	st := n.archiver.Status()
+	r := &coorddpb.Archive{
+		Location: n.cfg.Archive.Archive.Location, Writing: st.Leading, BehindMs: st.Behind.Milliseconds(),
+		IntervalMs: or(n.cfg.Archive.Interval, time.Second).Milliseconds(), Error: st.Error, TidyError: st.TidyError, Fork: st.Fork,
+	}
+	if !st.Newest.IsZero() {
+		r.NewestUnixMs = st.Newest.UnixMilli()
+	}
+	if !st.Gap.IsZero() {
+		r.GapUnixMs = st.Gap.UnixMilli()
+	}
+	if level := n.FormatLevel(); level < member.LeaseLevel && r.Error == "" && n.Leader() == n.id {
+		r.BehindMs = time.Since(n.started).Milliseconds()
+		r.Error = fmt.Sprintf("the archive waits for format level %d, and the cluster has level %d: upgrade all members, "+
+			"and remove --max-format-level", member.LeaseLevel, level)
+	}
+	return r
+}
+
+// registerArchive registers the metrics of the archive. They are 0 if there is none.
+func (n *Node) registerArchive(r *registry) {
+	gauge := func(name, help string, value func(*coorddpb.Archive) float64) {
+		r.gaugeFunc("coordd_archive_"+name, help, func() float64 { return value(n.archiveReport()) })
+	}
+	gauge("writing", "Whether this member writes the archive.", func(a *coorddpb.Archive) float64 { return bit(a.GetWriting()) })
+	gauge("behind_seconds", "Time since which the archive may lack writes. It is 0 if it has all, and on followers.",
+		func(a *coorddpb.Archive) float64 { return float64(a.GetBehindMs()) / 1000 })
+	gauge("newest_write_timestamp_seconds", "Time of the newest write that can be restored. It is 0 on followers.",
+		func(a *coorddpb.Archive) float64 { return float64(a.GetNewestUnixMs()) / 1000 })
+	gauge("last_gap_timestamp_seconds", "Time at which this member has last found a gap in the archive, or 0.",
+		func(a *coorddpb.Archive) float64 { return float64(a.GetGapUnixMs()) / 1000 })
+	gauge("fork", "Whether another side of the cluster has written to the archive.", func(a *coorddpb.Archive) float64 { return bit(a.GetFork()) })
+	r.add(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "coordd_archive_failures_total", Help: "Failed attempts to use the archive.",
+	}, func() float64 {
+		if n.archiver == nil {
+			return 0
+		}
+		return float64(n.archiver.Status().Failures)
+	}))
+}

@@ -1,0 +1,232 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+const (
+	// poll is the interval at which a member looks whether it leads.
+	poll = 50 * time.Millisecond
+	// The pause after a failure doubles from minRetry to maxRetry.
+	minRetry, maxRetry = 100 * time.Millisecond, 5 * time.Second
+	// repeatLog is the interval at which a lasting failure is logged.
+	repeatLog = time.Minute
+)
+
+// Member is the member whose cluster is archived.
+type Member interface {
+	// Leadership returns the term in which this member leads and may archive, or 0. vacant is set if it knows no leader.
+	Leadership() (term uint64, vacant bool)
+	// Origins returns the origin of the data, and that of the cluster with whose data they have begun, or 0.
+	Origins() (own, parent uint64)
+	// CatchUp returns when this member has applied all that was committed before the call.
+	CatchUp(ctx context.Context) error
+	AppliedIndex() uint64
+	// Hold and ReadApplied are those of raftnode.Node.
+	Hold(ctx context.Context, after uint64) error
+	ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error)
+	// Windows returns the checksums of the windows that end after an index, as far as they are known.
+	Windows(after uint64) []archive.Window
+	// Snapshot opens an image whose WriteTo fails if the data are damaged, and returns the revision after that.
+	Snapshot(ctx context.Context) (*backend.Snapshot, int64, error)
+	// DataBytes returns the size of the live data.
+	DataBytes() int64
+	// Now returns the time of the wall clock.
+	Now() time.Time
+	// TrustsClock reports whether the clocks of most voters are that close to this one.
+	TrustsClock(ctx context.Context, within time.Duration) bool
+}
+
+// Policy says how to archive. "0 = x" names a default.
+type Policy struct {
+	Interval  time.Duration // between two logs; 0 = 1 s
+	Retention time.Duration // how far back a restore must be possible; 0 = for ever
+	// BaseBytes is the least size of the logs that make a base due; 0 = 64 MiB.
+	BaseBytes int64
+	// MergeLogs is the number of small logs after which they are merged; 0 = 300.
+	MergeLogs int
+}
+
+// Status describes the archive as this member sees it.
+type Status struct {
+	Leading bool // the fields below are set only then, apart from Error and Failures
+	// Newest is the time of the newest write that can be restored, or zero.
+	Newest time.Time
+	// Behind is the time since which the archive may lack writes, or 0 if it has all.
+	Behind time.Duration
+	// Error is why writes are not archived, and TidyError why objects are not merged or deleted.
+	Error, TidyError string
+	Fork             bool
+	Gap              time.Time // at which this member has last found a gap, or zero
+	Failures         uint64    // since the start
+}
+
+// job is a kind of work that can fail by itself.
+type job int
+
+const (
+	probing job = iota
+	logging
+	basing
+	tidying
+	jobs
+)
+
+// failure is the last error of a job, if it has not succeeded since.
+type failure struct {
+	err    error
+	logged time.Time
+	pause  time.Duration
+}
+
+// Archiver archives a cluster. Any goroutine may call its methods.
+type Archiver struct {
+	Archive *archive.Archive
+	Member  Member
+	ID      uint64 // of the member
+	Policy  Policy
+	Logger  *zap.Logger
+
+	mu       sync.Mutex // guards the fields below, and some of the session
+	failures [jobs]failure
+	failed   uint64
+	gap      time.Time
+	session  *session // nil while this member does not lead
+}
+
+// Run tries the store, and then archives whenever this member leads, until ctx ends.
+func (a *Archiver) Run(ctx context.Context) error {
+	a.Policy.Interval, a.Policy.BaseBytes = cmp.Or(a.Policy.Interval, time.Second), cmp.Or(a.Policy.BaseBytes, 64<<20)
+	a.Policy.MergeLogs = cmp.Or(a.Policy.MergeLogs, 300)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		for !a.attempt(ctx, probing, a.probe) && ctx.Err() == nil {
+		}
+	})
+	for {
+		if term, _ := a.Member.Leadership(); term != 0 {
+			a.lead(ctx, term)
+		}
+		if !sleep(ctx, poll) {
+			return nil
+		}
+	}
+}
+
+// probe finds out whether this member could write and list. So a follower names a wrong key before it has to lead.
+func (a *Archiver) probe(ctx context.Context) error {
+	name := fmt.Sprintf("probe-%x", a.ID)
+	if err := a.Archive.Write(ctx, name, []byte("coordd checks whether it can write here\n")); err != nil {
+		return err
+	}
+	_ = a.Archive.Remove(ctx, name) // a store that never deletes can still archive
+	_, err := a.Archive.Origins(ctx)
+	return err
+}
+
+// attempt runs a job, records the result, and reports whether it has succeeded. After a failure it pauses.
+func (a *Archiver) attempt(ctx context.Context, j job, do func(context.Context) error) bool {
+	err := do(ctx)
+	if ctx.Err() != nil {
+		return false
+	}
+	a.mu.Lock()
+	last, next := a.failures[j], failure{}
+	if err != nil {
+		next = failure{err, last.logged, min(max(2*last.pause, minRetry), maxRetry)}
+		if a.failed++; last.err == nil || time.Since(last.logged) >= repeatLog {
+			next.logged = time.Now()
+		}
+		if j == basing || j == tidying { // they cost much more than a log
+			next.pause = min(max(2*last.pause, 10*minRetry), 60*maxRetry)
+		}
+	}
+	a.failures[j] = next
+	a.mu.Unlock()
+	what := [jobs]string{"use the archive", "archive the newest writes", "write a snapshot to the archive", "tidy the archive"}[j]
+	switch {
+	case err != nil && next.logged != last.logged:
+		a.Logger.Error("failed to "+what+"; will retry", zap.String("backup-url", a.Archive.Location), zap.Error(err))
+	case err == nil && last.err != nil:
+		a.Logger.Info("able to "+what+" again", zap.String("backup-url", a.Archive.Location))
+	}
+	if err != nil {
+		sleep(ctx, next.pause)
+	}
+	return err == nil
+}
+
+// Status returns the current status.
+func (a *Archiver) Status() Status {
+	applied := a.Member.AppliedIndex()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	st := Status{Failures: a.failed, Gap: a.gap}
+	if err := cmp.Or(a.failures[logging].err, a.failures[basing].err, a.failures[probing].err); err != nil {
+		st.Error = err.Error()
+	}
+	if err := a.failures[tidying].err; err != nil {
+		st.TidyError = err.Error()
+	}
+	s := a.session
+	if s == nil {
+		return st
+	}
+	st.Leading, st.Fork, st.Newest = true, s.fork, s.restorable
+	if s.based == nil || s.seen < applied {
+		st.Behind = time.Since(s.complete)
+	}
+	return st
+}
+
+// Flush waits until the archive has all that is applied now, or until ctx ends. It does not wait if this member does
+// not lead, or while the archive fails.
+func (a *Archiver) Flush(ctx context.Context) {
+	applied := a.Member.AppliedIndex()
+	for {
+		term, _ := a.Member.Leadership()
+		a.mu.Lock()
+		s := a.session
+		done := s != nil && s.based != nil && s.seen >= applied || a.failures[logging].err != nil || a.failures[basing].err != nil
+		a.mu.Unlock()
+		if s != nil {
+			signal(s.hurry)
+		}
+		if done || term == 0 && s == nil || !sleep(ctx, poll/5) {
+			return
+		}
+	}
+}
+
+// sleep waits for a time, and reports whether ctx lasts.
+func sleep(ctx context.Context, d time.Duration) bool { return await(ctx, d, nil) }
+
+// await is like sleep, but also ends at a signal.
+func await(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,99 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/raftnode"
+)
+
+const (
+	// logsPerBase is how many times the size of the data the logs may have before a base is due. So bases are at most a
+	// third of an archive.
+	logsPerBase = 2
+	// baseAge is the age of a base at which the next write makes a new one due, unless the retention is short.
+	baseAge = 24 * time.Hour
+	// basePatience is the number of intervals for which an open snapshot waits for the logs to reach its position.
+	basePatience = 30
+)
+
+// writeBases writes a base whenever one is due.
+func (s *session) writeBases(ctx context.Context) {
+	for ctx.Err() == nil {
+		if s.baseDue() {
+			s.attempt(ctx, basing, s.writeBase)
+		} else {
+			await(ctx, time.Hour, s.changed)
+		}
+	}
+}
+
+func (s *session) baseDue() bool {
+	var p progress
+	failing := false
+	s.locked(func() { p, failing = s.progress, s.failures[logging].err != nil })
+	if p.end.Print == 0 || failing {
+		return false
+	}
+	if p.based == nil || p.based.Recipients != s.Archive.Recipients {
+		return true
+	}
+	age := baseAge
+	if s.Policy.Retention > 0 {
+		age = min(age, s.Policy.Retention/2)
+	}
+	// A time that lies far before that of the base has a corrected clock, which is no reason to wait.
+	old := p.bytes > 0 && max(p.newest-p.based.UnixMs, p.based.UnixMs-p.newest-baseAge.Milliseconds()) > age.Milliseconds()
+	return old || p.bytes >= max(s.Policy.BaseBytes, logsPerBase*s.Member.DataBytes())
+}
+
+// writeBase writes a base. It returns nil without one if it must begin again.
+func (s *session) writeBase(ctx context.Context) error {
+	before := s.current()
+	image, revision, err := s.Member.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer image.Close() //nolint:errcheck // only read
+	b := archive.Base{Revision: revision, UnixMs: s.Member.Now().UnixMilli(), Recipients: s.Archive.Recipients}
+	entries, err := s.Member.ReadApplied(ctx, image.Position().Index, 0)
+	if err != nil && !errors.Is(err, raftnode.ErrGone) {
+		return err
+	}
+	if len(entries) == 0 || len(entries[0].GetData()) == 0 { // the next entry follows within a second
+		sleep(ctx, 4*poll)
+		return nil
+	}
+	b.At = archive.PositionOf(s.origin, entries[0])
+	for began := time.Now(); s.current().end.Index < b.At.Index; {
+		if before.based == nil {
+			signal(s.hurry)
+		}
+		if !await(ctx, s.Policy.Interval, s.changed) || time.Since(began) > basePatience*max(s.Policy.Interval, time.Second) {
+			return nil
+		}
+	}
+	if s.current().period != before.period {
+		return nil
+	}
+	s.locked(func() { b.Parent = s.parent })
+	began := time.Now()
+	if err := s.Archive.WriteBase(ctx, b, image.Size(), image); err != nil {
+		return err
+	}
+	s.Logger.Info("wrote a snapshot to the archive", zap.String("backup-url", s.Archive.Location),
+		zap.Int64("revision", revision), zap.Int64("bytes", image.Size()), zap.Duration("took", time.Since(began)))
+	s.locked(func() {
+		if s.period == before.period {
+			s.based, s.bytes = &b, s.bytes-before.bytes
+			s.noteRestorable()
+		}
+	})
+	signal(s.hurry)
+	signal(s.untidy)
+	return nil
+}

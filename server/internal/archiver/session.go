@@ -1,0 +1,328 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/raftnode"
+)
+
+const (
+	// logBytes and logEntries are the size at which a log takes no more entries.
+	logBytes   = 8 << 20
+	logEntries = 200_000
+	// lastWords is the time for which a member that knows no leader any more still archives what it has.
+	lastWords = 10 * time.Second
+)
+
+// session archives during one term.
+type session struct {
+	*Archiver
+	origin, parent uint64
+	hurry          chan struct{} // makes the next log due
+	changed        chan struct{} // a base may be due
+	untidy         chan struct{} // logs are to be merged, or a new base may permit deletions
+
+	// The fields below are guarded by Archiver.mu.
+
+	progress
+	fork       bool
+	complete   time.Time // at which the archive last had all that was applied, by the monotonic clock
+	restorable time.Time // of the newest write that can be restored
+}
+
+// progress describes the period that a session writes.
+type progress struct {
+	period int              // counts those of the session; 0 until it has one
+	end    archive.Position // of the last log
+	seen   uint64           // index up to which all entries with data are in the logs
+	newest int64            // time of the last write in the logs
+	based  *archive.Base    // the last base; nil if there is none
+	bytes  int64            // size of the logs since that base
+	small  int              // number of small logs since the last merge
+}
+
+// lead runs a session until the term ends.
+func (a *Archiver) lead(ctx context.Context, term uint64) {
+	s := &session{
+		Archiver: a, complete: time.Now(),
+		hurry: make(chan struct{}, 1), changed: make(chan struct{}, 1), untidy: make(chan struct{}, 1),
+	}
+	s.origin, s.parent = a.Member.Origins()
+	s.locked(func() { a.session = s })
+	defer s.locked(func() {
+		a.session, a.failures = nil, [jobs]failure{probing: a.failures[probing]}
+	})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wg.Go(func() { s.writeLogs(ctx) })
+	wg.Go(func() { s.writeBases(ctx) })
+	wg.Go(func() { s.tidy(ctx) })
+	for led := time.Now(); sleep(ctx, poll); {
+		now, vacant := a.Member.Leadership()
+		if now == term {
+			led = time.Now()
+		} else if !vacant || time.Since(led) > lastWords || a.Status().Behind == 0 {
+			return
+		}
+	}
+}
+
+func (s *session) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *session) current() (p progress) {
+	s.locked(func() { p = s.progress })
+	return p
+}
+
+// writeLogs writes a log in each interval with new entries, and more of them while it is behind.
+func (s *session) writeLogs(ctx context.Context) {
+	for !s.attempt(ctx, logging, s.resume) {
+		if ctx.Err() != nil {
+			return
+		}
+	}
+	for ctx.Err() == nil {
+		began, applied := time.Now(), s.Member.AppliedIndex()
+		for s.current().seen < applied && ctx.Err() == nil {
+			s.attempt(ctx, logging, s.writeLog)
+		}
+		s.locked(func() {
+			if s.based != nil {
+				s.complete = began
+			}
+		})
+		signal(s.changed)
+		await(ctx, s.Policy.Interval-time.Since(began), s.hurry)
+	}
+}
+
+// resume continues the period whose end is in this member's log, or begins a new one.
+func (s *session) resume(ctx context.Context) error {
+	periods, bases, err := s.recent(ctx)
+	if err != nil {
+		return err
+	}
+	// All that this side has archived is then applied here, even if this member is not the leader any more.
+	if err := s.Member.CatchUp(ctx); err != nil {
+		return err
+	}
+	fork := slices.ContainsFunc(periods, func(p *archive.Period) bool { return p.Fork })
+	for _, p := range slices.Backward(periods) {
+		entries, err := s.Member.ReadApplied(ctx, p.End().Index, 0)
+		if errors.Is(err, raftnode.ErrGone) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		if len(entries) > 0 && archive.PositionOf(s.origin, entries[0]) == p.End() {
+			s.noteFork(fork)
+			return s.take(ctx, p, bases)
+		}
+		fork = true
+	}
+	s.noteFork(fork)
+	if len(periods) > 0 && !fork {
+		s.noteGap(periods[len(periods)-1].End().Index)
+	}
+	return s.begin(ctx)
+}
+
+// recent lists the periods from the last base on that this member has reached. It also returns all bases.
+func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base, error) {
+	bases, err := s.Archive.Bases(ctx, s.origin)
+	if err != nil {
+		return nil, nil, err
+	}
+	r := archive.Range{Origin: s.origin}
+	for _, b := range bases {
+		if b.At.Index <= s.Member.AppliedIndex() {
+			r.First = b.At.Index
+		}
+	}
+	periods, err := s.Archive.Periods(ctx, r, bases)
+	return periods, bases, err
+}
+
+// take continues a period.
+func (s *session) take(ctx context.Context, p *archive.Period, bases []archive.Base) error {
+	next := progress{end: p.End(), seen: p.End().Index}
+	if last := p.LastChange(); !last.IsZero() {
+		next.newest = last.UnixMilli()
+	}
+	from := uint64(0)
+	if n := len(p.Bases); n > 0 {
+		next.based, from = &p.Bases[n-1], p.Bases[n-1].At.Index
+	}
+	for _, l := range p.LogsFrom(from + 1) {
+		next.add(l)
+	}
+	s.locked(func() {
+		for _, b := range bases {
+			if s.parent == 0 { // a member that has joined later may not know it
+				s.parent = b.Parent
+			}
+		}
+	})
+	s.Logger.Info("continuing the archive", zap.String("backup-url", s.Archive.Location), zap.Stringer("position", p.End()))
+	return s.enter(ctx, next)
+}
+
+// begin begins a period with the last applied entry that has data.
+func (s *session) begin(ctx context.Context) error {
+	for index := s.Member.AppliedIndex(); ; index-- {
+		entries, err := s.Member.ReadApplied(ctx, index, 0)
+		if err != nil {
+			return err
+		}
+		if len(entries) > 0 && len(entries[0].GetData()) > 0 {
+			s.Logger.Info("beginning a period of the archive", zap.String("backup-url", s.Archive.Location), zap.Uint64("index", index))
+			return s.enter(ctx, progress{end: archive.Position{Origin: s.origin, Index: index - 1}, seen: index - 1})
+		}
+	}
+}
+
+func (s *session) enter(ctx context.Context, next progress) error {
+	s.locked(func() {
+		next.period = s.period + 1
+		s.progress = next
+		s.noteRestorable()
+	})
+	signal(s.untidy)
+	return s.hold(ctx, next.end)
+}
+
+// hold makes Raft keep the entries from a position on. The entry before a new period is not needed.
+func (s *session) hold(ctx context.Context, at archive.Position) error {
+	if at.Print == 0 {
+		return s.Member.Hold(ctx, at.Index)
+	}
+	return s.Member.Hold(ctx, at.Index-1)
+}
+
+// noteRestorable updates the time of the newest write that can be restored. The caller has the lock.
+func (s *session) noteRestorable() {
+	if s.based != nil && s.newest != 0 {
+		s.restorable = time.UnixMilli(s.newest)
+	} else if s.based != nil {
+		s.restorable = time.UnixMilli(s.based.UnixMs)
+	}
+}
+
+func (s *session) noteGap(after uint64) {
+	s.Logger.Error("the archive has a gap, because this member no longer has the next entries; writing a new snapshot",
+		zap.String("backup-url", s.Archive.Location), zap.Uint64("last-archived-index", after))
+	now := s.Member.Now()
+	s.locked(func() { s.gap = now })
+}
+
+func (s *session) noteFork(fork bool) {
+	was := false
+	s.locked(func() { was, s.fork = s.fork, fork })
+	if fork && !was {
+		s.Logger.Error("the archive has a fork: another side of this cluster, or a copy of a member, has written to it; "+
+			"see `coordd backup list`", zap.String("backup-url", s.Archive.Location))
+	}
+}
+
+// add counts a log after the last base.
+func (p *progress) add(l archive.Log) {
+	if p.bytes += l.Size; l.Small() {
+		p.small++
+	}
+	if l.Latest != 0 {
+		p.newest = l.Latest
+	}
+}
+
+// writeLog writes the next log.
+func (s *session) writeLog(ctx context.Context) error {
+	p := s.current()
+	entries, seen, err := s.next(ctx, p.end.Index)
+	if errors.Is(err, raftnode.ErrGone) {
+		if err := s.probe(ctx); err != nil { // a new period would only hold entries again
+			return err
+		}
+		s.noteGap(p.end.Index)
+		return s.begin(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if len(entries) == 0 {
+		if seen <= p.seen { // the apply loop has not told Raft yet
+			sleep(ctx, time.Millisecond)
+		}
+		s.locked(func() { s.seen = seen })
+		return nil
+	}
+	l, object, err := s.Archive.EncodeLog(s.header(p.end, entries), entries)
+	if err != nil {
+		return err
+	}
+	if err := s.Archive.Write(ctx, l.Name(), object); err != nil {
+		return err
+	}
+	s.locked(func() {
+		s.end, s.seen = l.To, seen
+		s.add(l)
+		if s.noteRestorable(); s.small >= s.Policy.MergeLogs {
+			signal(s.untidy)
+		}
+	})
+	signal(s.changed)
+	return s.hold(ctx, l.To)
+}
+
+// next returns the entries for the log after an index. The last one has data. seen is the last index that it has read.
+func (s *session) next(ctx context.Context, after uint64) (entries []*raftpb.Entry, seen uint64, _ error) {
+	applied := s.Member.AppliedIndex()
+	for size := 0; size < logBytes && len(entries) < logEntries && after+uint64(len(entries)) < applied; {
+		more, err := s.Member.ReadApplied(ctx, after+uint64(len(entries))+1, uint64(logBytes-size))
+		if err != nil {
+			return nil, 0, err
+		}
+		if len(more) == 0 {
+			break
+		}
+		for _, e := range more[:min(len(more), logEntries-len(entries))] {
+			entries, size = append(entries, e), min(size+len(e.GetData()), math.MaxInt32)
+		}
+	}
+	seen = after + uint64(len(entries))
+	for len(entries) > 0 && len(entries[len(entries)-1].GetData()) == 0 {
+		entries = entries[:len(entries)-1]
+	}
+	return entries, seen, nil
+}
+
+// header returns the header of the log with the entries after a position.
+func (s *session) header(from archive.Position, entries []*raftpb.Entry) archive.Header {
+	h := archive.Header{From: from, WindowVersion: backend.WindowVersion}
+	for _, e := range entries {
+		if ms, ok := apply.StampOf(e); ok {
+			h.Marks = append(h.Marks, archive.Mark{Index: e.GetIndex(), UnixMs: max(ms, 1)})
+		}
+	}
+	h.Windows = slices.DeleteFunc(s.Member.Windows(from.Index), func(w archive.Window) bool {
+		return w.Until > from.Index+uint64(len(entries))
+	})
+	return h
+}

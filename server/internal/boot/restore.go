@@ -1,0 +1,124 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/replay"
+)
+
+const (
+	// restorePause is the time between two attempts to read the archive.
+	restorePause = 2 * time.Second
+	// progressPause is the time between two lines about a long restore.
+	progressPause = 10 * time.Second
+)
+
+// newest returns the position of the newest state in the archive, or "" if the archive is empty.
+func (c Config) newest(ctx context.Context) (string, error) {
+	catalog, err := c.Restore.Load(ctx)
+	if err != nil {
+		return "", err
+	}
+	plan, err := catalog.Choose(ctx, archive.Target{})
+	switch {
+	case errors.Is(err, archive.ErrEmpty):
+		c.Logger.Info("the archive is empty, so the new cluster begins without data", zap.String("backup-url", c.Restore.Location))
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("%w; restore each member with `coordd backup restore`", err)
+	case plan.Base.Recipients != 0 && c.Restore.Decrypt == nil:
+		return "", fmt.Errorf("%s is encrypted: set --backup-identity-file", c.Restore.Location)
+	}
+	return plan.Period.End().String(), nil
+}
+
+// insist calls try until it succeeds or ctx ends. A member must not begin empty because it cannot read the archive.
+func (c Config) insist(ctx context.Context, try func() error) error {
+	var logged string
+	for {
+		err := try()
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if c.OnWait != nil {
+			c.OnWait("it has no data, and cannot restore them from the archive: " + err.Error())
+		}
+		if err.Error() != logged {
+			logged = err.Error()
+			c.Logger.Error("this member has no data, and cannot restore them from the archive; will retry", zap.Error(err))
+		}
+		select {
+		case <-time.After(restorePause):
+		case <-ctx.Done():
+			return fmt.Errorf("stopped before this member was restored: %w", ctx.Err())
+		}
+	}
+}
+
+// restoreAlone lets the only founder of a cluster begin with the newest state in the archive.
+func (c Config) restoreAlone(ctx context.Context, n *datadir.New) error {
+	if len(n.Members) > 1 {
+		return errors.New("--backup-restore needs --join and --expect, which prove that no member has data: " +
+			"use them instead of --initial-cluster")
+	}
+	var seed string
+	if err := c.insist(ctx, func() (err error) { seed, err = c.newest(ctx); return err }); err != nil {
+		return err
+	}
+	return c.restore(ctx, n, seed)
+}
+
+// restore lets a founder begin with a position in the archive, unless seed is "".
+func (c Config) restore(ctx context.Context, n *datadir.New, seed string) error {
+	if seed == "" {
+		return nil
+	}
+	if c.Restore == nil {
+		return errors.New("the members have agreed to found their cluster from the archive: set --backup-restore again")
+	}
+	position, err := archive.ParsePosition(seed)
+	if err != nil {
+		return err
+	}
+	n.Successor = true
+	n.Fill = func(path string) error {
+		c.Logger.Warn("no founder has data, so this member restores them from the archive",
+			zap.String("backup-url", c.Restore.Location), zap.Stringer("position", position))
+		return c.insist(ctx, func() error { return c.replay(ctx, position, path) })
+	}
+	return nil
+}
+
+// replay writes the data file for a position to path.
+func (c Config) replay(ctx context.Context, position archive.Position, path string) error {
+	catalog, err := c.Restore.Load(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := catalog.Choose(ctx, archive.Target{Position: position})
+	if err != nil {
+		return err
+	}
+	logged := time.Now()
+	state, err := replay.Build(ctx, c.Restore, plan, path, replay.Options{Progress: func(s replay.Stage, done, size int64) {
+		text := fmt.Sprintf("%s, %d %%", s, 100*done/max(size, 1))
+		if c.OnWait != nil {
+			c.OnWait("it restores its data from the archive: " + text)
+		}
+		if time.Since(logged) >= progressPause {
+			logged = time.Now()
+			c.Logger.Info("restoring from the archive: " + text)
+		}
+	}})
+	if err == nil {
+		c.Logger.Info("restored the data from the archive", zap.Int64("revision", state.Revision), zap.Time("last-write", state.Time))
+	}
+	return err
+}
