@@ -76,7 +76,7 @@ test-long: build
 	$(call beside,cd tests && $(test_program) -short -parallel $(jobs) $(long:%=./%/...),$(GO) test -vet=off ./internal/sim)
 
 interop: build
-	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) && $(test_program) ./helm)
+	$(call beside,cd tests/clients && $(test_program) ./...,cd tests && $(test_program) $(interop:%=./%) ./archive && $(test_program) ./helm)
 
 conformance: build
 	cd tests && COORDD_TEST_ETCD=$(ETCD) $(test_program) $(at_once) ./conformance/...

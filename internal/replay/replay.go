@@ -222,6 +222,9 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 		if r.last, r.state.Entries = c.At(e.GetIndex()), r.state.Entries+1; len(e.GetData()) > 0 {
 			r.state.Position = r.last
 		}
+		if plan.Revision != 0 {
+			r.m.Publish() // for done
+		}
 	}
 	r.m.Publish()
 	return cmp.Or(context.Cause(ctx), r.m.CommitIfDue())

@@ -45,6 +45,9 @@ func Verify(ctx context.Context, a *archive.Archive, p *archive.Period, path str
 // compare compares the keys of the base that was just loaded with the result of the replay before it.
 func (r *replayer) compare(ctx context.Context, b archive.Base, want mvcc.Hash) error {
 	got, err := r.m.KV.HashKV(ctx, 0)
+	if err == nil && got.Rev == want.Rev && got.Compacted == got.Rev {
+		return nil // the replay has hashed the rows from before that compaction, see HashKV
+	}
 	if r.state.Sums++; err == nil && got != want {
 		return r.differs(fmt.Errorf("%w: the entries before %s/%s lead to other keys than it has", ErrDiffers, r.a.Location, b.Name()))
 	}

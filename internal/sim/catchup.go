@@ -101,7 +101,7 @@ func (u *catchUp) play(step func(late *member)) {
 	u.wantNothingHeld("all members have caught up")
 }
 
-func (u *catchUp) awaitLeader() (leader *member) {
+func (u *drill) awaitLeader() (leader *member) {
 	if !u.await(recovery, func() bool {
 		if n := u.leader(); n != nil {
 			leader = u.member(n.ID())

@@ -34,6 +34,9 @@ const (
 	holdTooCostly
 	holdWithoutRoom
 	holdUnreadable
+	archiveGap
+	archiveExpired
+	archiveAmbiguous
 	combinations // their number
 )
 
@@ -62,6 +65,10 @@ var combinationNames = [combinations]string{
 	holdTooCostly:          "hold ends at the cost of a snapshot",
 	holdWithoutRoom:        "hold ends on a full disk",
 	holdUnreadable:         "hold ends at a damaged or hanging segment",
+
+	archiveGap:       "archive goes on after a gap",
+	archiveExpired:   "retention deletes a base",
+	archiveAmbiguous: "time that fits two states of the archive",
 }
 
 // Rare counts how often each rare combination was reached.

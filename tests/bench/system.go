@@ -83,6 +83,9 @@ func (r *run) provideServer(ctx context.Context, server string) (s system, err e
 	case server == "floor":
 		s.only, s.pages, s.configure = floorWorkloads, false, configureFloor
 		s.program, err = os.Executable()
+	case server == archiving:
+		s.dial, s.configure, s.program = dialCoordd, configureArchive, filepath.Join(r.scratch, "coordd-"+server)
+		s.version, err = r.build(ctx, "coordd", s.program)
 	case server == "etcd":
 		dir := cmp.Or(os.Getenv("COORDD_TEST_PROGRAMS"), filepath.Join(os.Getenv("HOME"), ".cache", "coordd-test"))
 		if s.program, err = exec.LookPath(filepath.Join(dir, "etcd-3.7", "bin", "etcd")); err != nil {

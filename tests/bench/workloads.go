@@ -60,6 +60,7 @@ var workloads = []workload{
 	{"kube-max", "like kube, with more and more nodes until writes or watches take over 1 s", kube, kubeMax},
 	{"kube-busy", "250 workers make the writes of kube without a pause", kube, kubeBusy(busyMix)},
 	{"kube-light", "like kube-busy, with few and small pods", kube, kubeBusy(lightMix)},
+	{"kube-replay", "like kube-busy; then the archive of the system archiving is replayed", kube, kubeReplay},
 	{"kube-join", "a member with -mb of pods is replaced during -puts updates per second", kube | ofQuorum, kubeJoin},
 	{"kube-day", "like kube-join, after compaction, defragmentation, backup and an outage", kube, kubeDay},
 }

@@ -97,8 +97,13 @@ func TestWrongValues(t *testing.T) {
 		"tls.certManager.issuer=ca":   "set tls.clients.enabled",
 		"image.repository=r/coordd:1": "move it to image.tag",
 		"compaction.mode=revision":    "a number of revisions",
-		"offline.member=3":            "below replicas",
-		"monitoring.rules=file.yml":   "with --set-file",
+		"archive.url=s3://b/p":        "set archive.secret",
+		"archive.url=s3://k:s@b":      "must not contain credentials",
+		"archive.restore=true":        "set archive.url",
+		"archive.url=/a,archive.restore=true,archive.recipients={age1x}": "set archive.identitySecret",
+		"archive.url=/a,archive.recipients={AGE-SECRET-KEY-1}":           "public keys",
+		"offline.member=3":          "below replicas",
+		"monitoring.rules=file.yml": "with --set-file",
 	} {
 		if out, err := helm(t, "template", "store", chart, image, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
 			t.Errorf("%s: want an error with %q, got %v", values, want, err)
@@ -133,6 +138,28 @@ func TestTextStaysText(t *testing.T) {
 	for _, want := range []any{"--x=" + strings.ReplaceAll(odd, "$", "$$"), "--quota-backend-bytes=8589934592", "--auto-compaction-retention=10000000"} {
 		if !slices.Contains(args, want) {
 			t.Errorf("%q is not in %q", want, args)
+		}
+	}
+}
+
+func TestArchive(t *testing.T) {
+	values := "--set=archive.url=s3://b/p?region=r,archive.secret=keys,archive.restore=true,archive.recipients={age1a,age1b},archive.identitySecret=id"
+	members := at(render(t, "store", values)["StatefulSet/store"], "spec", "template", "spec")
+	args := at(members, "containers", 0, "args").([]any)
+	for _, want := range []any{"--backup-url=s3://b/p?region=r", "--backup-retention=7d", "--backup-recipients=age1a,age1b", "--backup-restore",
+		"--backup-identity-file=/etc/coordd/archive/identity"} {
+		if !slices.Contains(args, want) {
+			t.Errorf("%q is not in %q", want, args)
+		}
+	}
+	job := at(render(t, "store", values, "--set=offline.args={backup}")["Job/store-offline"], "spec", "template", "spec")
+	for _, pod := range []any{members, job} {
+		text, err := json.Marshal(pod)
+		check(t, err)
+		for _, want := range []string{`{"key":"AWS_SECRET_ACCESS_KEY","name":"keys"}`, `"secretName":"id"`, `"mountPath":"/etc/coordd/archive"`} {
+			if !bytes.Contains(text, []byte(want)) {
+				t.Errorf("%s is not in %s", want, text)
+			}
 		}
 	}
 }

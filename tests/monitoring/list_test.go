@@ -142,6 +142,12 @@ promhttp_metric_handler_requests_total counter code
 const ownMetrics = `
 coordd_append_batch_entries histogram
 coordd_apply_batch_entries histogram
+coordd_archive_behind_seconds gauge
+coordd_archive_failures_total counter
+coordd_archive_fork gauge
+coordd_archive_last_gap_timestamp_seconds gauge
+coordd_archive_newest_write_timestamp_seconds gauge
+coordd_archive_writing gauge
 coordd_backup_failures_total counter
 coordd_backup_last_size_bytes gauge
 coordd_backup_last_success_timestamp_seconds gauge

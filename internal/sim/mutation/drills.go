@@ -62,5 +62,5 @@ func drillMutations() []Mutation {
 		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
-	}, holdMutations()...)
+	}, append(holdMutations(), archiveMutations()...)...)
 }

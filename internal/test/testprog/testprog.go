@@ -1,4 +1,5 @@
-// Package testprog finds the releases of etcd, Kubernetes and Helm that tests run. The script .ci/programs installs them.
+// Package testprog finds the releases of etcd, Kubernetes, Helm and SeaweedFS that tests run. The script .ci/programs
+// installs them.
 //
 // A test whose program is missing is skipped, or fails if COORDD_TEST_CLIENTS is "required".
 package testprog
@@ -29,6 +30,12 @@ func Kubernetes(t testing.TB, program string) string {
 func Helm(t testing.TB) string {
 	t.Helper()
 	return find(t, "helm", "helm")
+}
+
+// SeaweedFS returns the path of the program weed, which has a server for S3.
+func SeaweedFS(t testing.TB) string {
+	t.Helper()
+	return find(t, "seaweedfs", "weed")
 }
 
 // Debian returns the path of a program of a Debian package.

@@ -11,8 +11,12 @@ import (
 	"github.com/coordd/coordd/internal/archive"
 )
 
-// expireEvery is the longest time between two looks for old objects.
-const expireEvery = time.Hour
+const (
+	// expireEvery is the longest time between two looks for old objects.
+	expireEvery = time.Hour
+	// forkPause is the time between two looks at a fork.
+	forkPause = 10 * time.Second
+)
 
 // tidy merges logs and deletes old objects, when the session asks for it and from time to time.
 func (s *session) tidy(ctx context.Context) {
@@ -22,10 +26,10 @@ func (s *session) tidy(ctx context.Context) {
 	}
 	wall, began := s.Member.Now().Round(0), time.Now()
 	var merged archive.Position
-	for await(ctx, every, s.untidy) {
+	for await(ctx, s.tidyPause(every), s.untidy) {
 		for p := s.current(); p.period > 0 && ctx.Err() == nil; p = s.current() {
 			if s.attempt(ctx, tidying, func(ctx context.Context) (err error) {
-				if p.end != merged && p.end.Print != 0 {
+				if (p.end != merged || s.Status().Fork) && p.end.Print != 0 {
 					if err = s.merge(ctx, p); err == nil {
 						merged = p.end
 					}
@@ -38,6 +42,14 @@ func (s *session) tidy(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// tidyPause returns the time until the next look. It is short during a fork, which an operator may end at any time.
+func (s *session) tidyPause(usual time.Duration) time.Duration {
+	if s.Status().Fork {
+		return min(usual, forkPause)
+	}
+	return usual
 }
 
 // merge merges the small logs since the last base. It also finds what others have done to the archive.

@@ -27,6 +27,9 @@ spec:
             {{- range .Values.offline.args }}
             - {{ include "coordd.literal" . }}
             {{- end }}
+          {{- with include "coordd.archiveEnv" . }}
+          env: {{- trim . | nindent 12 }}
+          {{- end }}
           resources: {{ .Values.resources | toJson }}
           volumeMounts:
             {{- include "coordd.dataMounts" . | nindent 12 }}
@@ -35,4 +38,5 @@ spec:
         {{- if .Values.backups.enabled }}
         - {name: backups, persistentVolumeClaim: {claimName: backups-{{ $pod }}}}
         {{- end }}
+        {{- include "coordd.archiveVolume" . | trim | nindent 8 }}
 {{- end }}

@@ -1,0 +1,186 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/coordd/coordd/internal/test/testprog"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+const (
+	patience             = 2 * time.Minute
+	accessKey, secretKey = "key-of-the-test", "secret-of-the-test"
+)
+
+func TestMain(m *testing.M) {
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
+			os.Unsetenv(name)
+		}
+	}
+	os.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1") // so that no mistake reaches AWS
+	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	os.Setenv("AWS_ACCESS_KEY_ID", accessKey)
+	os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
+	cluster.Main(m)
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func limited(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*patience+*outage)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// run runs a command that must succeed, and decodes its output into result unless that is nil.
+func run(t *testing.T, result any, args ...string) string {
+	t.Helper()
+	if result != nil {
+		args = append(args, "-w", "json")
+	}
+	r := cluster.Run(t, patience, args...)
+	if r.Code != 0 {
+		t.Fatalf("coordd %q: code %d\n%s%s", args, r.Code, r.Stdout, r.Stderr)
+	}
+	if result != nil {
+		must(t, json.Unmarshal([]byte(r.Stdout), result))
+	}
+	return r.Stdout + r.Stderr
+}
+
+// refused runs a command that must fail with a text, and without a secret.
+func refused(t *testing.T, want string, args ...string) {
+	t.Helper()
+	r := cluster.Run(t, patience, args...)
+	if all := r.Stdout + r.Stderr; r.Code == 0 || !strings.Contains(all, want) || strings.Contains(all, secretKey) {
+		t.Errorf("coordd %q: code %d, want an error with %q\n%s", args, r.Code, want, all)
+	}
+}
+
+// awaitOutput waits until a command prints a text.
+func awaitOutput(t *testing.T, want string, args ...string) {
+	t.Helper()
+	cluster.Eventually(t, patience, func() error {
+		if r := cluster.Run(t, patience, args...); !strings.Contains(r.Stdout, want) {
+			return fmt.Errorf("coordd %q lacks %q:\n%s%s", args, want, r.Stdout, r.Stderr)
+		}
+		return nil
+	})
+}
+
+func awaitLog(t *testing.T, want string, members ...*cluster.Member) {
+	t.Helper()
+	cluster.Eventually(t, patience, func() error {
+		for _, m := range members {
+			if strings.Contains(m.Log(), want) {
+				return nil
+			}
+		}
+		return fmt.Errorf("no log has %q", want)
+	})
+}
+
+// awaitArchived waits until the leader has archived all writes.
+func awaitArchived(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	cluster.Eventually(t, patience, func() error {
+		m := c.Leader(t).Metrics(t)
+		value := func(name string) float64 { return m["coordd_archive_"+name].GetMetric()[0].GetGauge().GetValue() }
+		if value("writing") != 1 || value("behind_seconds") != 0 || value("newest_write_timestamp_seconds") == 0 {
+			return fmt.Errorf("the archive is %v s behind", value("behind_seconds"))
+		}
+		return nil
+	})
+}
+
+// joined returns three members that find each other, and have not started.
+func joined(t *testing.T, args ...string) *cluster.Cluster {
+	c, urls := new(cluster.Cluster), []string(nil)
+	for i := range 3 {
+		m := cluster.NewMember(t, fmt.Sprint("m", i+1))
+		c.Members, urls = append(c.Members, m), append(urls, m.PeerURL)
+	}
+	for _, m := range c.Members {
+		m.Use(cluster.Program(t), append([]string{"--join", strings.Join(urls, ","), "--expect", "3"}, args...)...)
+	}
+	return c
+}
+
+func wipe(t *testing.T, members ...*cluster.Member) {
+	for _, m := range members {
+		m.Kill()
+	}
+	for _, m := range members {
+		must(t, os.RemoveAll(m.Dir))
+	}
+}
+
+// bucket is a bucket of SeaweedFS behind a proxy with TLS.
+type bucket struct {
+	url      string // of an archive
+	down     atomic.Bool
+	requests atomic.Int64
+}
+
+func newBucket(t *testing.T) *bucket {
+	if testing.Short() {
+		t.Skip("needs SeaweedFS; make interop runs it")
+	}
+	weed, dir, ports := testprog.SeaweedFS(t), t.TempDir(), cluster.FreePorts(t, 8)
+	must(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
+		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, accessKey, secretKey), 0o600))
+	cmd := exec.Command(weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3", "-s3.config=s3.json",
+		"-s3.port.iceberg=0", "-volume.max=50", "-master.volumeSizeLimitMB=1024", "-volume.minFreeSpace=100MiB",
+		"-filer.localSocket=filer.sock", "-s3.localSocket=s3.sock")
+	for i, part := range []string{"s3", "master", "volume", "filer"} {
+		cmd.Args = append(cmd.Args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
+	}
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(t, cmd.Start())
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+
+	target, transport := &url.URL{Scheme: "http", Host: fmt.Sprint("127.0.0.1:", ports[0])}, &http.Transport{}
+	t.Cleanup(transport.CloseIdleConnections)
+	admin, err := minio.New(target.Host, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Transport: transport, MaxRetries: 1})
+	must(t, err)
+	cluster.Eventually(t, patience, func() error {
+		_ = admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) // may exist from the last attempt
+		_, err := admin.PutObject(t.Context(), "backups", "ready", strings.NewReader("yes"), 3, minio.PutObjectOptions{})
+		return err
+	})
+
+	b, proxy := new(bucket), httputil.NewSingleHostReverseProxy(target)
+	proxy.Transport = transport
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if b.requests.Add(1); b.down.Load() {
+			panic(http.ErrAbortHandler)
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	b.url = "s3://backups/a b/c?endpoint=" + server.URL + "&ca=" + writeCertificate(t, server)
+	return b
+}
