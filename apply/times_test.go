@@ -20,7 +20,8 @@ func TestStamper(t *testing.T) {
 		req           *requestpb.InternalRaftRequest
 		want, dropped bool
 	}{
-		{"changes no key", 1, 5000, grantReq(1, 5), false, false},
+		{"changes nothing for clients", 1, 5000, &requestpb.InternalRaftRequest{WindowEnd: &requestpb.WindowEndRequest{}}, false, false},
+		{"a lease", 1, 5000, grantReq(1, 5), true, true},
 		{"the first write", 1, 5000, put("k", "v", 0), true, true},
 		{"its mark was dropped", 1, 5000, put("k", "v", 0), true, false},
 		{"within a second", 1, 5999, put("k", "v", 0), false, false},

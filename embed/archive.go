@@ -3,6 +3,7 @@ package embed
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -39,8 +40,13 @@ func (c *Config) checkArchive() error {
 		}
 		return nil
 	}
-	if _, err := archive.ParseLocation(o.URL); err != nil {
+	l, err := archive.ParseLocation(o.URL)
+	if err != nil {
 		return fmt.Errorf("--backup-url: %w", err)
+	}
+	data, _ := filepath.Abs(c.Dir) // then the start fails anyway
+	if rel, err := filepath.Rel(data, l.Dir); err == nil && c.Dir != "" && filepath.IsLocal(rel) {
+		return errors.New("--backup-url is within the data directory, and would be lost with it: name a place on another disk")
 	}
 	listed, _ := member.ParseInitialCluster(c.InitialCluster, c.ClusterToken) // others check it
 	switch {

@@ -3,7 +3,6 @@ package raftnode
 import (
 	"errors"
 	"testing"
-	"time"
 )
 
 // readAll returns the number of entries that the leader can read after an index.
@@ -24,7 +23,7 @@ func (h *holding) readAll(after uint64) (n int, _ error) {
 func TestReaderHold(t *testing.T) {
 	for name, end := range map[string]func(h *holding){
 		"its limit": func(h *holding) { h.write(60) },
-		"the disk":  func(h *holding) { h.spare.Store(0); time.Sleep(3 * testSecond) },
+		"the disk":  func(h *holding) { h.spare.Store(0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			holdTest(t, func(t *testing.T, h *holding) {

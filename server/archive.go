@@ -123,6 +123,7 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 	r := &coorddpb.Archive{
 		Location: n.cfg.Archive.Archive.Location, Writing: st.Leading, BehindMs: st.Behind.Milliseconds(),
 		IntervalMs: or(n.cfg.Archive.Interval, time.Second).Milliseconds(), Error: st.Error, TidyError: st.TidyError, Fork: st.Fork,
+		Shared: st.Shared, Recipients: n.cfg.Archive.Archive.Recipients,
 	}
 	if !st.Newest.IsZero() {
 		r.NewestUnixMs = st.Newest.UnixMilli()

@@ -1456,7 +1456,11 @@ type Archive struct {
 	// fork is true if another side of the cluster has written to the archive.
 	Fork bool `protobuf:"varint,8,opt,name=fork,proto3" json:"fork,omitempty"`
 	// gap_unix_ms is the time at which this member has last found a gap, or 0.
-	GapUnixMs     int64 `protobuf:"varint,9,opt,name=gap_unix_ms,json=gapUnixMs,proto3" json:"gap_unix_ms,omitempty"`
+	GapUnixMs int64 `protobuf:"varint,9,opt,name=gap_unix_ms,json=gapUnixMs,proto3" json:"gap_unix_ms,omitempty"`
+	// shared is true if the archive also has another cluster, and this one has begun without data.
+	Shared bool `protobuf:"varint,10,opt,name=shared,proto3" json:"shared,omitempty"`
+	// recipients is a checksum of those for whom this member encrypts, or 0.
+	Recipients    uint32 `protobuf:"varint,11,opt,name=recipients,proto3" json:"recipients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1550,6 +1554,20 @@ func (x *Archive) GetFork() bool {
 func (x *Archive) GetGapUnixMs() int64 {
 	if x != nil {
 		return x.GapUnixMs
+	}
+	return 0
+}
+
+func (x *Archive) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *Archive) GetRecipients() uint32 {
+	if x != nil {
+		return x.Recipients
 	}
 	return 0
 }
@@ -2269,7 +2287,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"onDataDisk\x12 \n" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
-	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\"\x8c\x02\n" +
+	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\"\xc4\x02\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -2281,7 +2299,12 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\n" +
 	"tidy_error\x18\a \x01(\tR\ttidyError\x12\x12\n" +
 	"\x04fork\x18\b \x01(\bR\x04fork\x12\x1e\n" +
-	"\vgap_unix_ms\x18\t \x01(\x03R\tgapUnixMs\"5\n" +
+	"\vgap_unix_ms\x18\t \x01(\x03R\tgapUnixMs\x12\x16\n" +
+	"\x06shared\x18\n" +
+	" \x01(\bR\x06shared\x12\x1e\n" +
+	"\n" +
+	"recipients\x18\v \x01(\rR\n" +
+	"recipients\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xe7\x02\n" +

@@ -130,7 +130,7 @@ func TestChoose(t *testing.T) {
 	s.want(Target{Position: s.at(7)}, 3, 7)
 	for _, early := range []Target{{At: s.time(3)}, {Revision: 2}} {
 		_, err = s.choose(early)
-		wantError(t, err, "does not reach back", s.at(20).String())
+		wantError(t, err, "does not cover", s.at(20).String())
 	}
 	_, err = s.choose(Target{Position: s.at(2)})
 	wantError(t, err, "too early")

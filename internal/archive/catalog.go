@@ -99,8 +99,7 @@ func (c *Catalog) Choose(ctx context.Context, t Target) (Plan, error) {
 	plan := Plan{Period: p, Until: p.End().Index, Revision: t.Revision}
 	switch {
 	case len(p.Bases) == 0:
-		return Plan{}, refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because their snapshot is missing or still being written",
-			p.First()+1, p.End().Index), c.restorable())
+		return Plan{}, c.baseless(p)
 	case !t.At.IsZero():
 		plan.Until, err = c.indexAt(ctx, p, t.At)
 	case t.Revision == 0 && t.Position != Position{}:
@@ -115,9 +114,19 @@ func (c *Catalog) Choose(ctx context.Context, t Target) (Plan, error) {
 		}
 	}
 	if plan.Base == (Base{}) {
-		return Plan{}, fmt.Errorf("that state is too early: the period begins with revision %d, at %s", p.Bases[0].Revision, text(p.Since()))
+		return Plan{}, fmt.Errorf("that state is too early: the period begins with revision %d, at %s", p.Bases[0].Revision, text(p.from()))
 	}
 	return plan, nil
+}
+
+// baseless returns the error for a period without a base.
+func (c *Catalog) baseless(p *Period) error {
+	why := "their snapshot is missing or still being written"
+	all := c.cluster(p.End().Origin).Periods
+	if i := slices.Index(all, p); i > 0 && !p.Fork {
+		why = fmt.Sprintf("those from %d to %d are missing, and no snapshot follows yet", all[i-1].End().Index+1, p.First())
+	}
+	return refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because %s", p.First()+1, p.End().Index, why), c.restorable())
 }
 
 // period returns the period for a target.
@@ -138,7 +147,10 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 		return c.periodAt(t.At)
 	case t.Revision != 0:
 		return c.only(fmt.Sprintf("revision %d", t.Revision), func(p, next *Period) bool {
-			return p.Bases[0].Revision <= t.Revision && (next == nil || len(next.Bases) == 0 || t.Revision < next.Bases[0].Revision)
+			if next != nil && next.End().Origin == p.End().Origin && len(next.Bases) > 0 && t.Revision >= next.Bases[0].Revision {
+				return false
+			}
+			return p.Bases[0].Revision <= t.Revision && (t.Revision <= p.mostRevision() || len(all) == 1)
 		})
 	}
 	var ends []*Period
@@ -148,13 +160,16 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 		}
 	}
 	if len(ends) != 1 {
-		return nil, refusal(several("a newest state", ends), ends)
+		return nil, fmt.Errorf("%w; `coordd backup delete` removes a period that nobody needs", refusal(several("a newest state", ends), ends))
 	}
 	return ends[0], nil
 }
 
 // next returns the period that follows p: the next one of its cluster, or the first one of a cluster that has taken
 // its place. It returns nil for a side of a fork, and if the cluster went on after a copy was made of it.
+//
+// A restored cluster takes the place of its parent, and of those that have run only between the two: a restore to a wrong
+// time, or an empty start by mistake.
 func (c *Catalog) next(p *Period) *Period {
 	for _, cluster := range c.Clusters {
 		if i := slices.Index(cluster.Periods, p); i >= 0 && i+1 < len(cluster.Periods) && !p.Fork {
@@ -162,9 +177,24 @@ func (c *Catalog) next(p *Period) *Period {
 		}
 	}
 	for _, cluster := range c.Clusters {
-		if first := cluster.Periods[0]; cluster.Parent == p.End().Origin && !p.Until().After(first.begun().Add(clockSlack)) {
-			return first
+		own, parent := c.cluster(p.End().Origin), c.cluster(cluster.Parent)
+		between := parent != nil && own != cluster && parent.last().endsBefore(own.Periods[0]) &&
+			!cluster.Periods[0].begun().Before(own.Periods[0].begun())
+		if (own == parent || between) && p.endsBefore(cluster.Periods[0]) {
+			return cluster.Periods[0]
 		}
+	}
+	return nil
+}
+
+func (p *Period) endsBefore(next *Period) bool {
+	return next.begun().IsZero() || !p.Until().After(next.begun().Add(clockSlack))
+}
+
+// cluster returns the cluster of an origin, or nil.
+func (c *Catalog) cluster(origin uint64) *Cluster {
+	if i := slices.IndexFunc(c.Clusters, func(c *Cluster) bool { return c.Origin == origin }); i >= 0 {
+		return c.Clusters[i]
 	}
 	return nil
 }
@@ -189,7 +219,7 @@ func (c *Catalog) only(what string, fits func(p, next *Period) bool) (*Period, e
 	found := slices.DeleteFunc(c.restorable(), func(p *Period) bool { return !fits(p, c.next(p)) })
 	switch len(found) {
 	case 0:
-		return nil, refusal(fmt.Sprintf("%s does not reach back to %s", c.Location, what), c.restorable())
+		return nil, refusal(fmt.Sprintf("%s does not cover %s", c.Location, what), c.restorable())
 	case 1:
 		return found[0], nil
 	}
@@ -217,14 +247,17 @@ func refusal(problem string, choices []*Period) error {
 	}
 	var lines []string
 	for _, p := range choices[max(len(choices)-namedChoices, 0):] {
-		what := "cannot be restored"
+		what := "has no snapshot"
 		if len(p.Bases) > 0 {
-			what = fmt.Sprintf("from %s to %s", text(p.Since()), text(Later(p.Since(), p.Until())))
+			what = fmt.Sprintf("from %s to %s", text(p.from()), text(Later(p.from(), p.Until())))
 		}
 		lines = append(lines, fmt.Sprintf("--position %v (%s)", p.End(), what))
 	}
 	return fmt.Errorf("%s; choose the end of a period: %s", problem, strings.Join(lines, ", or "))
 }
+
+// from returns Since for a text without fractions of seconds.
+func (p *Period) from() time.Time { return p.Since().Add(time.Second - 1) }
 
 // Later returns the later one of two times.
 func Later(a, b time.Time) time.Time {
@@ -270,7 +303,7 @@ func (c *Catalog) indexAt(ctx context.Context, p *Period, at time.Time) (uint64,
 	}
 	switch len(fits) {
 	case 0:
-		return 0, fmt.Errorf("%s is too early: the period begins at %s", text(at), text(p.Since()))
+		return 0, fmt.Errorf("%s is too early: the period begins at %s", text(at), text(p.from()))
 	case 1:
 		return index, nil
 	}

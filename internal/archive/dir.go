@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/coordd/coordd/internal/pace"
@@ -20,6 +19,9 @@ import (
 const (
 	// dirCalls is the number of operations on a directory that may run, or hang, at once.
 	dirCalls = 32
+	// listBatch is the number of files that one operation of a listing describes. listAgain is how often a listing may
+	// read the names again.
+	listBatch, listAgain = 256, 10
 	// partFolder has the files that are being written. One that has not changed for partAge is left from a crash.
 	partFolder = ".parts"
 	partAge    = time.Hour
@@ -163,27 +165,38 @@ func (f *dirFile) Close() error {
 	return err
 }
 
-// List implements [Store].
+// List implements [Store]. A file that is gone before its turn may have been merged, so then it reads the names again.
 func (d *dir) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		all, err := do(ctx, d, func() ([]Object, error) { return d.read(folder, after) })
+		names, err := do(ctx, d, func() ([]string, error) { return d.names(folder, after) })
+		for last, again := after, listAgain; err == nil && len(names) > 0; {
+			batch := names[:min(len(names), listBatch)]
+			var objects []Object
+			if objects, err = do(ctx, d, func() ([]Object, error) { return d.stat(batch) }); err == nil && len(objects) < len(batch) && again > 0 {
+				from := last
+				again--
+				names, err = do(ctx, d, func() ([]string, error) { return d.names(folder, from) })
+				continue
+			}
+			for _, o := range objects {
+				if !yield(o, nil) {
+					return
+				}
+			}
+			last, names = batch[len(batch)-1], names[len(batch):]
+		}
 		if err != nil {
 			yield(Object{}, err)
-			return
-		}
-		for _, o := range all {
-			if !yield(o, nil) {
-				return
-			}
 		}
 	}
 }
 
-func (d *dir) read(folder, after string) (all []Object, err error) {
+// names returns the sorted names in a folder that are above after.
+func (d *dir) names(folder, after string) (all []string, err error) {
 	f, err := os.Open(d.path(folder))
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err = os.Stat(d.root); errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("the directory %s does not exist: correct the path, or mount its disk", d.root)
+			return nil, fmt.Errorf("the directory %s does not exist: correct the path, mount its disk, or create it for a new archive", d.root)
 		}
 		return nil, err
 	}
@@ -192,33 +205,36 @@ func (d *dir) read(folder, after string) (all []Object, err error) {
 	}
 	defer f.Close() //nolint:errcheck // only read
 	for {
-		files, err := f.ReadDir(1000)
+		names, err := f.Readdirnames(listBatch)
 		if err == io.EOF {
-			slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+			slices.Sort(all)
 			return all, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		for _, file := range files {
-			o := Object{Name: folder + file.Name()}
-			if o.Name <= after {
-				continue
+		for _, name := range names {
+			if folder+name > after {
+				all = append(all, folder+name)
 			}
-			info, err := os.Stat(d.path(o.Name))
-			switch {
-			case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
-				continue
-			case err != nil:
-				return nil, err
-			case info.IsDir():
-				o.Name += "/"
-			default:
-				o.Size = info.Size()
-			}
-			all = append(all, o)
 		}
 	}
+}
+
+// stat describes those names that still exist.
+func (d *dir) stat(names []string) (all []Object, _ error) {
+	for _, name := range names {
+		switch info, err := os.Stat(d.path(name)); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, err
+		case info.IsDir():
+			all = append(all, Object{Name: name + "/"})
+		default:
+			all = append(all, Object{name, info.Size()})
+		}
+	}
+	return all, nil
 }
 
 // Delete implements [Store].

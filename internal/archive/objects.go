@@ -61,6 +61,9 @@ func (u upload) Read(p []byte) (int, error) {
 	return u.Reader.Read(p)
 }
 
+// Sent implements [Sending].
+func (u upload) Sent() { u.dog.feed() }
+
 // download is data from the store. The time that their user takes does not count.
 type download struct {
 	io.Reader
@@ -76,7 +79,7 @@ func (d download) Read(p []byte) (int, error) {
 // Write stores an object.
 func (a *Archive) Write(ctx context.Context, name string, data []byte) error {
 	dog := newWatchdog(ctx)
-	return a.named(name, dog.end(a.Put(dog.ctx, name, bytes.NewReader(data), int64(len(data)))))
+	return a.named(name, dog.end(a.Put(dog.ctx, name, upload{bytes.NewReader(data), dog}, int64(len(data)))))
 }
 
 // Remove deletes an object.

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -72,6 +73,12 @@ func (p *Period) Until() time.Time {
 	return until
 }
 
+// mostRevision returns a revision that is not below the last one. The period must have a base.
+func (p *Period) mostRevision() int64 {
+	last := p.Bases[len(p.Bases)-1]
+	return last.Revision + int64(p.End().Index-last.At.Index)
+}
+
 // begun returns a time at which the cluster was writing this period, as early as is known. It may be zero.
 func (p *Period) begun() time.Time {
 	if len(p.Bases) > 0 {
@@ -116,15 +123,31 @@ func (a *Archive) contains(ctx context.Context, l Log, at Position) (bool, error
 	}), err
 }
 
+// presumed takes a damaged log for one that has a position. So a listing goes on, and only a replay through that log
+// fails.
+func presumed(has bool, err error) (bool, error) {
+	if errors.Is(err, ErrDamaged) {
+		return true, nil
+	}
+	return has, err
+}
+
 // Origins returns the origins that have a folder in the archive.
 func (a *Archive) Origins(ctx context.Context) (origins []uint64, err error) {
+	inside := 0
 	err = a.list(ctx, "", "", func(o Object) bool {
+		if o.Name == "base/" || o.Name == "log/" {
+			inside++
+		}
 		origin, err := strconv.ParseUint(strings.TrimSuffix(o.Name, "/"), 16, 64)
 		if err == nil && o.Name == fmt.Sprintf("%016x/", origin) {
 			origins = append(origins, origin)
 		}
 		return true
 	})
+	if inside == 2 && len(origins) == 0 {
+		return nil, fmt.Errorf("%s is a folder within an archive: name the one above it", a.Location)
+	}
 	return origins, err
 }
 
@@ -210,7 +233,7 @@ func (a *Archive) owners(ctx context.Context, open []*Period, at Position) (owne
 		if owners != nil {
 			break
 		}
-		if has, err := a.contains(ctx, p.Logs[len(p.Logs)-1], at); err != nil {
+		if has, err := presumed(a.contains(ctx, p.Logs[len(p.Logs)-1], at)); err != nil {
 			return nil, err
 		} else if has {
 			owners = append(owners, p)
@@ -229,7 +252,7 @@ func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Per
 	for _, p := range around {
 		has, err := len(around) == 1 && b.At.Index > p.First(), error(nil)
 		if !has {
-			has, err = a.Has(ctx, p, b.At)
+			has, err = presumed(a.Has(ctx, p, b.At))
 		}
 		if err != nil {
 			return nil, err
@@ -248,9 +271,7 @@ func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Per
 func markForks(periods []*Period) {
 	for i, early := range periods {
 		for _, late := range periods[i+1:] {
-			begun := late.begun()
-			if late.First() < early.End().Index || late.End().Index == early.End().Index ||
-				!begun.IsZero() && early.Until().After(begun.Add(clockSlack)) {
+			if late.First() < early.End().Index || late.End().Index == early.End().Index || !early.endsBefore(late) {
 				early.Fork, late.Fork = true, true
 			}
 		}

@@ -28,6 +28,10 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
+// Sending is an optional method of the data for [Store.Put]. A store that reads ahead calls it while it sends, so that a
+// slow link does not count as a silent one.
+type Sending interface{ Sent() }
+
 // Object is an item of a listing.
 type Object struct {
 	Name string // with its folders
@@ -82,6 +86,7 @@ func (l Location) String() string {
 
 var (
 	hasScheme  = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+]+:`) // but no drive
+	plainWord  = regexp.MustCompile(`^[a-z_-]{1,12}$`)         // and so no key
 	bucketName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]+$`)
 )
 
@@ -92,7 +97,7 @@ func ParseLocation(text string) (Location, error) {
 	if stray := spelling.Stray(text); stray != "" {
 		return Location{}, fmt.Errorf("the value begins or ends with %+q: remove that", stray)
 	}
-	if text != "" && !hasScheme.MatchString(text) && !strings.Contains(text, "://") {
+	if text != "" && !hasScheme.MatchString(text) && !strings.Contains(text, "://") && !strings.HasPrefix(text, "s3//") {
 		dir, err := filepath.Abs(text)
 		return Location{Dir: dir}, err
 	}
@@ -117,19 +122,22 @@ func ParseLocation(text string) (Location, error) {
 }
 
 func (l *Location) setParameters(query string) error {
+	const parameters = "the URL may have the parameters endpoint, region, ca and credentials=iam, each once, with a value, " +
+		"and joined by &; set keys in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 	var credentials string
 	fields := map[string]*string{"endpoint": &l.Endpoint, "region": &l.Region, "ca": &l.CA, "credentials": &credentials}
 	values, err := url.ParseQuery(query)
 	for name, list := range values {
 		if fields[name] == nil || len(list) > 1 || list[0] == "" || strings.Contains(list[0], "?") {
-			err = errors.ErrUnsupported
+			if err = errors.ErrUnsupported; fields[name] == nil && plainWord.MatchString(name) {
+				return fmt.Errorf("the parameter %s is unknown: %s", name, parameters)
+			}
 			break
 		}
 		*fields[name] = list[0]
 	}
 	if l.IAM = credentials == "iam"; err != nil || credentials != "" && !l.IAM {
-		return errors.New("the URL may have the parameters endpoint, region, ca and credentials=iam, each once, with a value, " +
-			"and joined by &; keys belong into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return errors.New(parameters)
 	}
 	if l.Endpoint == "" {
 		return nil

@@ -18,12 +18,18 @@ const (
 	mergedLog = 4 << 20
 )
 
-// Small reports whether it is worth merging a log.
-func (l Log) Small() bool { return l.Size < smallLog }
+func (l Log) small() bool { return l.Size < smallLog }
+
+// DamagedLog is the error of [Archive.Merge] for a log that no replay can pass.
+type DamagedLog struct {
+	error
+	Log Log
+}
 
 // Merge replaces runs of small logs of a period by one log each. It also deletes the logs that a larger one contains.
-// It leaves a side of a fork alone, since the other side may need the same logs.
-func (a *Archive) Merge(ctx context.Context, p *Period) error {
+// It leaves a side of a fork alone, since the other side may need the same logs. It skips damaged logs, and returns a
+// [DamagedLog] for the last one.
+func (a *Archive) Merge(ctx context.Context, p *Period) (damage error) {
 	if p.Fork {
 		return nil
 	}
@@ -31,11 +37,15 @@ func (a *Archive) Merge(ctx context.Context, p *Period) error {
 	spare := slices.Clone(p.Spare)
 	for rest := p.Logs; len(rest) > 0; {
 		n, all := 1, rest[0]
-		for ; n < len(rest) && rest[0].Small() && rest[n].Small() && rest[n].From == all.To && all.Size < mergedLog; n++ {
+		for ; n < len(rest) && rest[0].small() && rest[n].small() && rest[n].From == all.To && all.Size < mergedLog; n++ {
 			all = all.Joined(rest[n])
 		}
 		if n > 1 {
-			if err := a.join(ctx, all, rest[:n]); err != nil {
+			err := a.join(ctx, all, rest[:n])
+			if d, ok := errors.AsType[DamagedLog](err); ok {
+				damage, rest = d, rest[slices.Index(rest, d.Log)+1:]
+				continue
+			} else if err != nil {
 				return err
 			}
 			spare = append(spare, rest[:n]...)
@@ -52,14 +62,16 @@ func (a *Archive) Merge(ctx context.Context, p *Period) error {
 			}
 		}
 	}
-	return nil
+	return damage
 }
 
 // join stores logs as one, and reads that again.
 func (a *Archive) join(ctx context.Context, all Log, parts []Log) error {
 	var object bytes.Buffer
 	for _, l := range parts {
-		if _, err := a.ReadLog(ctx, l, &object); err != nil {
+		if _, err := a.ReadLog(ctx, l, &object); errors.Is(err, ErrDamaged) {
+			return DamagedLog{err, l}
+		} else if err != nil {
 			return err
 		}
 	}
@@ -67,6 +79,9 @@ func (a *Archive) join(ctx context.Context, all Log, parts []Log) error {
 		return err
 	}
 	_, err := a.ReadLog(ctx, all, nil)
+	if errors.Is(err, ErrDamaged) { // it would hide its parts
+		return errors.Join(err, a.Remove(ctx, all.Name()))
+	}
 	return err
 }
 
@@ -126,14 +141,13 @@ const maxClockError = 30 * 24 * time.Hour
 
 // Discard deletes the objects that belong only to one period. It returns their number.
 func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
-	shared := map[string]bool{}
-	for _, cluster := range c.Clusters {
-		for _, other := range cluster.Periods {
-			if other != p && other.Fork && cluster.Origin == p.End().Origin {
-				for _, name := range other.names() {
-					shared[name] = true
-				}
-			}
+	shared, others := map[string]bool{}, slices.DeleteFunc(slices.Clone(c.cluster(p.End().Origin).Periods), func(o *Period) bool { return o == p })
+	if len(p.Bases) > 0 && len(others) > 0 && !slices.ContainsFunc(others, func(o *Period) bool { return len(o.Bases) > 0 }) {
+		return 0, errors.New("no other period of that cluster has a snapshot: wait until its leader has written one, or delete those periods first")
+	}
+	for _, other := range others {
+		for _, name := range other.names() {
+			shared[name] = true
 		}
 	}
 	names := slices.DeleteFunc(p.names(), func(name string) bool { return shared[name] })

@@ -29,6 +29,9 @@ func (a *Archive) String() string {
 	if a.Trouble != "" {
 		return a.Trouble + "; " + text
 	}
+	if a.Behind >= 10 {
+		return "catches up; " + text
+	}
 	return "works; " + text
 }
 
@@ -82,16 +85,7 @@ func (e *exam) archive() {
 	const risk = "After the loss of the cluster, the writes since then would be lost."
 	list := Step{Text: "See the periods that can be restored with `coordd backup list`, and the value of --backup-url."}
 	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
-	location := all[0].archive().Location
-	if e.serves() && e.leader.archive() != nil {
-		location = e.leader.archive().Location
-	}
-	if others := e.those(func(m *member) bool {
-		return m.votes() && m.Report.GetRelease() != "" && m.archive().GetLocation() != location
-	}); len(others) > 0 {
-		e.add("archive-differs", Urgent, fmt.Sprintf("The archive is %s, but not for %s.", location, names(others)),
-			"Only the leader writes the archive. While such a member leads, no writes arrive there.", e.restart(others, "with the same --backup-url"))
-	}
+	e.archiveDiffers(all[0])
 	for _, m := range all {
 		a := m.archive()
 		switch behind := Span(time.Duration(a.BehindMs) * time.Millisecond); {
@@ -110,6 +104,11 @@ func (e *exam) archive() {
 				"A restore must choose a side, an automatic one waits, and old objects are not deleted.",
 				list, Step{Text: "Stop the other side, and delete its period with `coordd backup delete` when you are sure that you do not need it."})
 		}
+		if a.Shared {
+			e.add("archive-shared", Urgent, "The archive also has another cluster, and this one has not begun with its data.",
+				"This cluster may have started empty by mistake. A restore must choose a cluster, and an automatic one waits.",
+				list, Step{Text: "Restore the other cluster, or give each its own --backup-url, or delete its periods with `coordd backup delete`."})
+		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
 				"The times in the gap cannot be restored. The leader writes a new snapshot for those after it.", list)
@@ -118,5 +117,20 @@ func (e *exam) archive() {
 			e.add("archive-grows", Advice, fmt.Sprintf("%s cannot merge or delete objects of the archive: %s.", m.name, a.TidyError),
 				"The archive keeps growing.", Step{Text: "Correct that error. If an object is damaged, check what can be restored with `coordd backup verify`."})
 		}
+	}
+}
+
+// archiveDiffers reports voters whose archive is not that of the leader, or of the given member if that has none.
+func (e *exam) archiveDiffers(model *member) {
+	if e.serves() && e.leader.archive() != nil {
+		model = e.leader
+	}
+	want := model.archive()
+	if others := e.those(func(m *member) bool {
+		return m.votes() && m.Report.GetRelease() != "" && (m.archive().GetLocation() != want.Location || m.archive().Recipients != want.Recipients)
+	}); len(others) > 0 {
+		e.add("archive-differs", Urgent, fmt.Sprintf("The archive of %s is %s. Its place or its recipients differ for %s.", model.name, want.Location, names(others)),
+			"Only the leader writes the archive. While such a member leads, writes are missing there, or need another identity.",
+			Step{Text: "Give all voters the same --backup-url and --backup-recipients, and restart them one at a time."})
 	}
 }

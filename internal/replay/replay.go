@@ -39,9 +39,9 @@ type Stage string
 
 // The stages. They count bytes.
 const (
-	Loading   Stage = "loading the snapshot"
-	Checking  Stage = "checking the snapshot"
-	Replaying Stage = "replaying"
+	loading   Stage = "loading the snapshot"
+	checking  Stage = "checking the snapshot"
+	replaying Stage = "replaying"
 )
 
 // Options are those of a replay. All fields may be nil.
@@ -49,6 +49,8 @@ type Options struct {
 	Progress func(s Stage, done, size int64)
 	// Differs is called with an error that wraps ErrDiffers, instead of ending the replay with it.
 	Differs func(error)
+	// Skipped is called with the error of a base that is damaged or gone. Build then tries the one before it.
+	Skipped func(error)
 }
 
 func (o Options) progress(s Stage) func(done, size int64) {
@@ -63,6 +65,7 @@ func (o Options) progress(s Stage) func(done, size int64) {
 type State struct {
 	Position archive.Position
 	Revision int64
+	Voters   int
 	// Time is that of the last write, or zero if it is unknown.
 	Time time.Time
 	// Entries is the number of entries that were applied, and Sums that of the leader's checksums that were compared.
@@ -82,6 +85,10 @@ type replayer struct {
 // deleted.
 func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path string, o Options) (State, error) {
 	r, err := load(ctx, a, plan.Base, path, o)
+	for i := slices.Index(plan.Period.Bases, plan.Base) - 1; i >= 0 && o.Skipped != nil && isLost(err); i-- {
+		o.Skipped(err)
+		r, err = load(ctx, a, plan.Period.Bases[i], path, o)
+	}
 	if err != nil {
 		return State{}, err
 	}
@@ -90,6 +97,11 @@ func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path stri
 		return State{}, err
 	}
 	return r.state, nil
+}
+
+// isLost reports whether an error is about an object that is damaged or gone.
+func isLost(err error) bool {
+	return errors.Is(err, archive.ErrDamaged) || errors.Is(err, snapshot.ErrDamaged) || archive.Vanished(err)
 }
 
 // load writes a base to path, checks it, and opens it.
@@ -104,12 +116,12 @@ func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, 
 		}
 	}()
 	err = a.ReadBase(ctx, b, func(size int64) (io.Writer, error) {
-		return &counter{to: f, size: size, report: o.progress(Loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
+		return &counter{to: f, size: size, report: o.progress(loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
 	})
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
 	}
-	if err := snapshot.CheckProgress(ctx, path, o.progress(Checking)); err != nil {
+	if err := snapshot.CheckProgress(ctx, path, o.progress(checking)); err != nil {
 		return nil, fmt.Errorf("%s/%s: %w", a.Location, b.Name(), err)
 	}
 	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true}})
@@ -147,6 +159,9 @@ func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
 				continue
 			}
 		}
+		if isLost(err) {
+			return fmt.Errorf("%w; the last state before it is --position %v", err, r.state.Position)
+		}
 		if err != nil {
 			return err
 		}
@@ -157,7 +172,7 @@ func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
 	if rev := r.m.KV.Revision(); plan.Revision != 0 && rev != plan.Revision {
 		return fmt.Errorf("the archive does not have revision %d: its period ends with revision %d", plan.Revision, rev)
 	}
-	r.state.Revision = r.m.KV.Revision()
+	r.state.Revision, r.state.Voters = r.m.KV.Revision(), len(r.m.Members.ConfState().GetVoters())
 	if ms, before := r.m.Times.View(0, r.state.Revision).Time(r.state.Revision); !before {
 		r.state.Time = time.UnixMilli(ms)
 	}
@@ -188,7 +203,7 @@ func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archiv
 	for _, l := range logs {
 		size += l.Size
 	}
-	report := r.progress(Replaying)
+	report := r.progress(replaying)
 	for part, err := range readAhead(ctx, r.a, logs) {
 		if err != nil {
 			return err

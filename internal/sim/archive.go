@@ -82,7 +82,7 @@ func (u *archiving) configure(m *member, cfg *server.Config) {
 	}
 	cfg.HoldWhileDown, cfg.CompactCheck, cfg.CorruptCheck, cfg.WallClock = true, 0, 0, u.wall
 	cfg.Archive.Archive = &archive.Archive{Store: bucketLink{u.bucket, alive}, Location: "bucket"}
-	cfg.Archive.Retention, cfg.Archive.MergeLogs = u.retention, 4
+	cfg.Archive.Retention, cfg.Archive.Review = u.retention, 3*time.Second
 }
 
 func (u *archiving) wall() time.Time { return time.Now().Add(time.Duration(u.ahead.Load())) }

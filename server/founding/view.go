@@ -114,7 +114,7 @@ func (f *founder) propose() error {
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for a record of the member at " + urlsOf(members[:1])
 		if f.Seeded {
-			f.problem += ", which reads the archive and logs its errors"
+			f.problem = "the member at " + urlsOf(members[:1]) + " reads the archive; if that takes long, its log has the reason"
 		}
 		return nil
 	}

@@ -67,8 +67,8 @@ type Options struct {
 	// RowsInterval is the time between two comparisons of all rows; 0 disables them.
 	RowsInterval time.Duration
 	// Alone makes the only member end windows, too. An archive keeps their checksums.
-	Alone bool
-	Logger       *zap.Logger
+	Alone  bool
+	Logger *zap.Logger
 }
 
 // Checker compares the data of the members while this member is the leader.

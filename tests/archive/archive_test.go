@@ -91,6 +91,43 @@ func TestReturnsByItself(t *testing.T) {
 	awaitLog(t, "differ in --backup-restore", c.Members[0])
 }
 
+// A founder that has lost its disk must not displace the members that were added later.
+func TestLoneFounderOfAGrownCluster(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 3, "--backup-url", dir)
+	awaitArchived(t, c)
+	c.Kill()
+	refused(t, "has 3 voters", append(cluster.NewMember(t, "m").Args(), "--backup-url", dir, "--backup-restore")...)
+}
+
+func TestEmptyStartByMistake(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir)
+	m, native := c.Members[0], c.Native(t)
+	put(t, native, "k", "precious")
+	awaitArchived(t, c)
+	wipe(t, m)
+	first := list(t, dir).Periods[0]
+	refused(t, "name the one above it", "backup", "list", filepath.Join(dir, first.Origin))
+
+	c.Start(t)
+	awaitOutput(t, "archive-shared", "doctor", "-w", "json", "--endpoints", m.ClientURL)
+	wipe(t, m)
+	refused(t, "several clusters", "backup", "verify", dir, "--latest")
+	run(t, nil, "backup", "restore", dir, "--position", first.Position, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	c.Start(t)
+	put(t, native, "k", "later")
+	awaitArchived(t, c)
+	wipe(t, m)
+	m.Use(cluster.Program(t), "--backup-restore")
+	c.Start(t)
+	if got, _ := value(t, native, "k"); got != "later" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestRestoreThreeMembers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -182,7 +219,7 @@ func TestCopyForksTheArchive(t *testing.T) {
 	run(t, nil, "backup", "delete", dir, "--position", original, "--yes")
 	run(t, nil, "backup", "verify", dir)
 	refused(t, "does not have the position", revert...)
-	awaitOutput(t, "Archive:      works", "status", "--endpoints", m.ClientURL)
+	refused(t, "add --force", "backup", "delete", dir, "--position", func() string { m.Stop(); return list(t, dir).Periods[0].Position }(), "--yes")
 }
 
 func TestDamagedObject(t *testing.T) {
@@ -247,6 +284,13 @@ func TestBucketDown(t *testing.T) {
 		}
 		return nil
 	})
+	awaitOutput(t, "partly encrypted", "backup", "list", b.url)
+	m := c.Members[0]
+	m.Kill()
+	m.Use(cluster.Program(t))
+	m.Restart(t)
+	awaitOutput(t, "would write plain data", "doctor", "-w", "json", endpoints)
+	awaitOutput(t, "archive-differs", "doctor", "-w", "json", endpoints)
 }
 
 func TestWrongSettings(t *testing.T) {

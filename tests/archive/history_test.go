@@ -131,7 +131,15 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 			states, last = append(states, s), s
 			time.Sleep(time.Duration(rng.Float64() * rng.Float64() * float64(600*time.Millisecond)))
 		}
-		leader := c.Leader(t)
+		var leader *cluster.Member
+		cluster.Eventually(t, patience, func() error {
+			for _, leader = range c.Members {
+				if leader.Metrics(t)["etcd_server_is_leader"].GetMetric()[0].GetGauge().GetValue() == 1 {
+					return nil
+				}
+			}
+			return fmt.Errorf("no leader")
+		})
 		must(t, root.Close())
 		fault(leader)
 		c.Start(t)

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -103,17 +104,23 @@ func awaitLog(t *testing.T, want string, members ...*cluster.Member) {
 	})
 }
 
-// awaitArchived waits until the leader has archived all writes.
-func awaitArchived(t *testing.T, c *cluster.Cluster) {
+// awaitArchived waits until the leader has archived all writes, and returns it.
+func awaitArchived(t *testing.T, c *cluster.Cluster) (leader *cluster.Member) {
 	t.Helper()
 	cluster.Eventually(t, patience, func() error {
-		m := c.Leader(t).Metrics(t)
-		value := func(name string) float64 { return m["coordd_archive_"+name].GetMetric()[0].GetGauge().GetValue() }
-		if value("writing") != 1 || value("behind_seconds") != 0 || value("newest_write_timestamp_seconds") == 0 {
-			return fmt.Errorf("the archive is %v s behind", value("behind_seconds"))
+		for _, leader = range c.Members {
+			if !leader.Running() {
+				continue
+			}
+			m := leader.Metrics(t)
+			value := func(name string) float64 { return m["coordd_archive_"+name].GetMetric()[0].GetGauge().GetValue() }
+			if value("writing") == 1 && value("behind_seconds") == 0 && value("newest_write_timestamp_seconds") != 0 {
+				return nil
+			}
 		}
-		return nil
+		return errors.New("the archive is behind")
 	})
+	return leader
 }
 
 // joined returns three members that find each other, and have not started.

@@ -42,11 +42,12 @@ type archiveFlags struct {
 	identity string
 	position positionFlag
 	force    bool
+	fallback bool // an earlier snapshot replaces a damaged one
 }
 
 func (o *archiveFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.identity, "identity-file", "", "file with the identities of age that decrypt the archive")
-	f.Var(&o.position, "position", "exact state in the archive, from `backup list`; with --at or --rev, it selects the period")
+	f.Var(&o.position, "position", "exact state in the archive, as backup list shows it; with --at or --rev, it selects the period")
 }
 
 // load lists the archive at a URL.
@@ -95,6 +96,12 @@ func (o *archiveFlags) replaying(cmd *cobra.Command) (_ replay.Options, end func
 		}
 		p.update(done, size)
 	}}
+	if o.fallback {
+		options.Skipped = func(err error) {
+			p.end()
+			note(cmd, "Warning: %v. Trying the snapshot before it.", err)
+		}
+	}
 	if o.force {
 		options.Differs = func(err error) {
 			p.end()

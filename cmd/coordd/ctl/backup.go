@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/internal/archive"
@@ -120,7 +121,7 @@ func verifiedView(states []replay.State) view {
 }
 
 func newBackupRestore(s *settings) *cobra.Command {
-	var from archiveFlags
+	from := archiveFlags{fallback: true}
 	var to restoreFlags
 	var at timeFlag
 	var etcd forEtcd
@@ -245,8 +246,9 @@ func newBackupDelete(s *settings) *cobra.Command {
 		Example: "  coordd backup delete s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
 		Args:    arguments(1, 1, archiveArgument),
 	}
-	c.Flags().Var(&from.position, "position", "end of the period, from `backup list`")
+	c.Flags().Var(&from.position, "position", "end of the period, as backup list shows it")
 	yes := c.Flags().Bool("yes", false, "delete the period")
+	force := c.Flags().Bool("force", false, "also delete the period with the newest state")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("position") {
 			return fail(exitArguments, "name the period with --position: `coordd backup list` shows them")
@@ -260,15 +262,19 @@ func newBackupDelete(s *settings) *cobra.Command {
 		if i < 0 {
 			return fail(exitError, "no period ends at %v, and nothing was deleted: if it has grown since `backup list`, members still write it", &from.position)
 		}
+		if newest, err := catalog.Choose(cmd.Context(), archive.Target{}); err == nil && newest.Period == all[i].period && !*force {
+			return fail(exitError, "that period has the newest state of the archive, so its cluster may still need it; nothing was deleted: "+
+				"add --force if that cluster is gone for good")
+		}
 		if !*yes {
 			note(cmd, "Nothing was deleted. Add --yes to delete this period for good.")
 			return s.printer(cmd).show(periodsView(all[i : i+1]))
 		}
 		n, err := catalog.Discard(cmd.Context(), all[i].period)
 		if err != nil {
-			return interrupted(cmd.Context(), fmt.Errorf("%w; run the command again", err))
+			return interrupted(cmd.Context(), err)
 		}
-		return s.printer(cmd).show(view{json: map[string]int{"deleted_objects": n}, simple: func(w *lines) { w.line("Deleted %d objects.", n) }})
+		return s.printer(cmd).show(view{json: map[string]int{"deleted_objects": n}, simple: func(w *lines) { w.line("Deleted %s.", english.Plural(n, "object", "")) }})
 	}
 	return c
 }

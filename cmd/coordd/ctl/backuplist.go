@@ -60,7 +60,7 @@ func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
 			l := listedPeriod{
 				Origin: fmt.Sprintf("%016x", c.Origin), From: p.Since().UTC(), To: archive.Later(p.Since(), p.Until()).UTC(),
 				Position: p.End().String(), Snapshots: len(p.Bases), Bytes: p.Size(), AfterGap: i > 0 && !p.Fork, Fork: p.Fork, period: p,
-				Encrypted: slices.ContainsFunc(p.Bases, func(b archive.Base) bool { return b.Recipients != 0 }),
+				Encrypted: len(p.Bases) > 0 && !slices.ContainsFunc(p.Bases, func(b archive.Base) bool { return b.Recipients == 0 }),
 			}
 			if c.Parent != 0 {
 				l.Predecessor = fmt.Sprintf("%016x", c.Parent)
@@ -89,6 +89,8 @@ func (p listedPeriod) notes() (notes []string) {
 	}
 	if p.Encrypted {
 		notes = append(notes, "encrypted")
+	} else if slices.ContainsFunc(p.period.Bases, func(b archive.Base) bool { return b.Recipients != 0 }) {
+		notes = append(notes, "partly encrypted")
 	}
 	return notes
 }

@@ -35,7 +35,7 @@ type reverting struct {
 }
 
 func newRevert(s *settings) *cobra.Command {
-	r := &reverting{s: s}
+	r := &reverting{s: s, archive: archiveFlags{fallback: true}}
 	r.cmd = &cobra.Command{
 		Use:   "revert [flags] <key>",
 		Short: "Make keys what they were at a revision, at a time or in a backup",
@@ -92,6 +92,8 @@ func (r *reverting) check() error {
 		return fail(exitArguments, "--position and --identity-file need --from-backup")
 	case r.at.set && given("rev"):
 		return fail(exitArguments, "--at and --rev exclude each other")
+	case r.backup != "" && !given("rev") && !r.at.set && !given("position"):
+		return fail(exitArguments, "the old state is missing: set --at to a time before the mistake, or set --rev or --position")
 	case r.snapshot == "" && !given("rev") && !r.at.set && !given("position"):
 		return fail(exitArguments, "the old state is missing: set --rev to the last revision before the mistake, which `history` shows, or set --at or --from-snapshot")
 	case given("rev") && r.request.Revision <= 0, given("unchanged-since") && r.request.Base <= 0:

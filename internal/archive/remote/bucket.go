@@ -24,9 +24,6 @@ import (
 	"github.com/coordd/coordd/internal/archive"
 )
 
-// partBytes is the size of the parts of a large object. One is in memory, and S3 accepts 10,000.
-const partBytes = 16 << 20
-
 // Driver implements [archive.Driver].
 type Driver struct{}
 
@@ -90,14 +87,6 @@ func keysFor(l archive.Location) (*credentials.Credentials, error) {
 type bucket struct {
 	client       *minio.Client
 	name, prefix string
-}
-
-// Put implements [archive.Store].
-func (b *bucket) Put(ctx context.Context, name string, data io.Reader, size int64) error {
-	// The server compares the MD5, and buckets with an object lock require it. A second checksum would gain nothing.
-	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, data, size,
-		minio.PutObjectOptions{PartSize: partBytes, SendContentMd5: true, DisableContentSha256: true})
-	return b.explain(err)
 }
 
 // Get implements [archive.Store].

@@ -53,8 +53,8 @@ type Policy struct {
 	Retention time.Duration // how far back a restore must be possible; 0 = for ever
 	// BaseBytes is the least size of the logs that make a base due; 0 = 64 MiB.
 	BaseBytes int64
-	// MergeLogs is the number of small logs after which they are merged; 0 = 300.
-	MergeLogs int
+	// Review is the time between two listings while there are new logs; 0 = 1 min.
+	Review time.Duration
 }
 
 // Status describes the archive as this member sees it.
@@ -67,6 +67,7 @@ type Status struct {
 	// Error is why writes are not archived, and TidyError why objects are not merged or deleted.
 	Error, TidyError string
 	Fork             bool
+	Shared           bool      // the archive has another cluster, and this one was not restored from any
 	Gap              time.Time // at which this member has last found a gap, or zero
 	Failures         uint64    // since the start
 }
@@ -107,7 +108,7 @@ type Archiver struct {
 // Run tries the store, and then archives whenever this member leads, until ctx ends.
 func (a *Archiver) Run(ctx context.Context) error {
 	a.Policy.Interval, a.Policy.BaseBytes = cmp.Or(a.Policy.Interval, time.Second), cmp.Or(a.Policy.BaseBytes, 64<<20)
-	a.Policy.MergeLogs = cmp.Or(a.Policy.MergeLogs, 300)
+	a.Policy.Review = cmp.Or(a.Policy.Review, time.Minute)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() {
@@ -131,8 +132,30 @@ func (a *Archiver) probe(ctx context.Context) error {
 		return err
 	}
 	_ = a.Archive.Remove(ctx, name) // a store that never deletes can still archive
-	_, err := a.Archive.Origins(ctx)
+	_, err := a.survey(ctx)
 	return err
+}
+
+// survey returns the origins that have a base. It fails if this member would add plain data to an encrypted archive.
+func (a *Archiver) survey(ctx context.Context) (used []uint64, _ error) {
+	origins, err := a.Archive.Origins(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, origin := range origins {
+		bases, err := a.Archive.Bases(ctx, origin)
+		if err != nil {
+			return nil, err
+		}
+		if len(bases) == 0 {
+			continue
+		}
+		if used = append(used, origin); bases[len(bases)-1].Recipients != 0 && a.Archive.Recipients == 0 {
+			return nil, fmt.Errorf("%s is encrypted, and this member would write plain data: set --backup-recipients, or another --backup-url",
+				a.Archive.Location)
+		}
+	}
+	return used, nil
 }
 
 // attempt runs a job, records the result, and reports whether it has succeeded. After a failure it pauses.
@@ -183,7 +206,7 @@ func (a *Archiver) Status() Status {
 	if s == nil {
 		return st
 	}
-	st.Leading, st.Fork, st.Newest = true, s.fork, s.restorable
+	st.Leading, st.Fork, st.Shared, st.Newest = true, s.fork, s.shared, s.restorable
 	if s.based == nil || s.seen < applied {
 		st.Behind = time.Since(s.complete)
 	}

@@ -47,7 +47,7 @@ func (s *session) baseDue() bool {
 		age = min(age, s.Policy.Retention/2)
 	}
 	// A time that lies far before that of the base has a corrected clock, which is no reason to wait.
-	old := p.bytes > 0 && max(p.newest-p.based.UnixMs, p.based.UnixMs-p.newest-baseAge.Milliseconds()) > age.Milliseconds()
+	old := p.dated != 0 && max(p.dated-p.based.UnixMs, p.based.UnixMs-p.dated-baseAge.Milliseconds()) > age.Milliseconds()
 	return old || p.bytes >= max(s.Policy.BaseBytes, logsPerBase*s.Member.DataBytes())
 }
 
@@ -89,7 +89,7 @@ func (s *session) writeBase(ctx context.Context) error {
 		zap.Int64("revision", revision), zap.Int64("bytes", image.Size()), zap.Duration("took", time.Since(began)))
 	s.locked(func() {
 		if s.period == before.period {
-			s.based, s.bytes = &b, s.bytes-before.bytes
+			s.based, s.bytes, s.dated = &b, s.bytes-before.bytes, 0
 			s.noteRestorable()
 		}
 	})

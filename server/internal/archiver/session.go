@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -31,14 +32,15 @@ type session struct {
 	origin, parent uint64
 	hurry          chan struct{} // makes the next log due
 	changed        chan struct{} // a base may be due
-	untidy         chan struct{} // logs are to be merged, or a new base may permit deletions
+	untidy         chan struct{} // a review is due
 
 	// The fields below are guarded by Archiver.mu.
 
 	progress
-	fork       bool
-	complete   time.Time // at which the archive last had all that was applied, by the monotonic clock
-	restorable time.Time // of the newest write that can be restored
+	unreviewed   uint64 // index from which the next review lists
+	fork, shared bool
+	complete     time.Time // at which the archive last had all that was applied, by the monotonic clock
+	restorable   time.Time // of the newest write that can be restored
 }
 
 // progress describes the period that a session writes.
@@ -49,7 +51,7 @@ type progress struct {
 	newest int64            // time of the last write in the logs
 	based  *archive.Base    // the last base; nil if there is none
 	bytes  int64            // size of the logs since that base
-	small  int              // number of small logs since the last merge
+	dated  int64            // time of the last write since that base, or 0
 }
 
 // lead runs a session until the term ends.
@@ -115,15 +117,26 @@ func (s *session) writeLogs(ctx context.Context) {
 
 // resume continues the period whose end is in this member's log, or begins a new one.
 func (s *session) resume(ctx context.Context) error {
+	if s.Archive.Recipients == 0 {
+		if _, err := s.survey(ctx); err != nil {
+			return err
+		}
+	}
 	periods, bases, err := s.recent(ctx)
 	if err != nil {
 		return err
 	}
+	s.locked(func() {
+		for _, b := range bases {
+			s.parent = cmp.Or(s.parent, b.Parent) // a member that has joined later may not know it
+		}
+	})
 	// All that this side has archived is then applied here, even if this member is not the leader any more.
 	if err := s.Member.CatchUp(ctx); err != nil {
 		return err
 	}
 	fork := slices.ContainsFunc(periods, func(p *archive.Period) bool { return p.Fork })
+	from := s.Member.AppliedIndex()
 	for _, p := range slices.Backward(periods) {
 		entries, err := s.Member.ReadApplied(ctx, p.End().Index, 0)
 		if errors.Is(err, raftnode.ErrGone) {
@@ -134,35 +147,42 @@ func (s *session) resume(ctx context.Context) error {
 		}
 		if len(entries) > 0 && archive.PositionOf(s.origin, entries[0]) == p.End() {
 			s.noteFork(fork)
-			return s.take(ctx, p, bases)
+			return s.take(ctx, p)
 		}
-		fork = true
+		fork, from = true, min(from, p.End().Index) // the periods then overlap, so that a listing shows the fork
 	}
 	s.noteFork(fork)
 	if len(periods) > 0 && !fork {
 		s.noteGap(periods[len(periods)-1].End().Index)
 	}
-	return s.begin(ctx)
+	if err := s.begin(ctx, from); !errors.Is(err, raftnode.ErrGone) {
+		return err
+	}
+	return s.begin(ctx, s.Member.AppliedIndex())
 }
 
-// recent lists the periods from the last base on that this member has reached. It also returns all bases.
+// recent lists the periods that no review has found without a fork: at first those from the last base on that this member
+// has reached. It also returns all bases.
 func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base, error) {
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
 		return nil, nil, err
 	}
-	r := archive.Range{Origin: s.origin}
-	for _, b := range bases {
-		if b.At.Index <= s.Member.AppliedIndex() {
-			r.First = b.At.Index
+	r, applied := archive.Range{Origin: s.origin}, s.Member.AppliedIndex()
+	s.locked(func() {
+		for _, b := range bases {
+			if s.period == 0 && b.At.Index <= applied {
+				s.unreviewed = b.At.Index
+			}
 		}
-	}
+		r.First = s.unreviewed
+	})
 	periods, err := s.Archive.Periods(ctx, r, bases)
 	return periods, bases, err
 }
 
 // take continues a period.
-func (s *session) take(ctx context.Context, p *archive.Period, bases []archive.Base) error {
+func (s *session) take(ctx context.Context, p *archive.Period) error {
 	next := progress{end: p.End(), seen: p.End().Index}
 	if last := p.LastChange(); !last.IsZero() {
 		next.newest = last.UnixMilli()
@@ -174,20 +194,13 @@ func (s *session) take(ctx context.Context, p *archive.Period, bases []archive.B
 	for _, l := range p.LogsFrom(from + 1) {
 		next.add(l)
 	}
-	s.locked(func() {
-		for _, b := range bases {
-			if s.parent == 0 { // a member that has joined later may not know it
-				s.parent = b.Parent
-			}
-		}
-	})
 	s.Logger.Info("continuing the archive", zap.String("backup-url", s.Archive.Location), zap.Stringer("position", p.End()))
 	return s.enter(ctx, next)
 }
 
-// begin begins a period with the last applied entry that has data.
-func (s *session) begin(ctx context.Context) error {
-	for index := s.Member.AppliedIndex(); ; index-- {
+// begin begins a period with the last entry up to an applied index that has data.
+func (s *session) begin(ctx context.Context, index uint64) error {
+	for ; ; index-- {
 		entries, err := s.Member.ReadApplied(ctx, index, 0)
 		if err != nil {
 			return err
@@ -205,7 +218,7 @@ func (s *session) enter(ctx context.Context, next progress) error {
 		s.progress = next
 		s.noteRestorable()
 	})
-	signal(s.untidy)
+	signal(s.untidy) // also in a program that runs only for a moment
 	return s.hold(ctx, next.end)
 }
 
@@ -244,11 +257,8 @@ func (s *session) noteFork(fork bool) {
 
 // add counts a log after the last base.
 func (p *progress) add(l archive.Log) {
-	if p.bytes += l.Size; l.Small() {
-		p.small++
-	}
-	if l.Latest != 0 {
-		p.newest = l.Latest
+	if p.bytes += l.Size; l.Latest != 0 {
+		p.newest, p.dated = l.Latest, l.Latest
 	}
 }
 
@@ -261,7 +271,7 @@ func (s *session) writeLog(ctx context.Context) error {
 			return err
 		}
 		s.noteGap(p.end.Index)
-		return s.begin(ctx)
+		return s.begin(ctx, s.Member.AppliedIndex())
 	}
 	if err != nil {
 		return err
@@ -283,9 +293,7 @@ func (s *session) writeLog(ctx context.Context) error {
 	s.locked(func() {
 		s.end, s.seen = l.To, seen
 		s.add(l)
-		if s.noteRestorable(); s.small >= s.Policy.MergeLogs {
-			signal(s.untidy)
-		}
+		s.noteRestorable()
 	})
 	signal(s.changed)
 	return s.hold(ctx, l.To)
