@@ -113,12 +113,11 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	default:
 		creds = credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
-	dial := o.dialer
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithAuthority(a.authority),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return dial(ctx, a.network, a.dial)
+			return o.dial(ctx, a.network, a.dial)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: o.retry.Base * 2, Multiplier: 1.6, Jitter: 0.2, MaxDelay: o.retry.Max},

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/http"
+	"net/url"
 	"time"
 
 	"go.uber.org/zap"
@@ -45,6 +47,7 @@ type options struct {
 	watchBuffer      int64
 	retry            RetryPolicy
 	autoSync         time.Duration
+	httpProxy        func(*http.Request) (*url.URL, error) // nil = none
 	dialer           func(ctx context.Context, network, address string) (net.Conn, error)
 	dialOptions      []grpc.DialOption
 	noBatches        bool

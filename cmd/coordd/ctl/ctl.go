@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -258,7 +259,7 @@ func (s *settings) connect(endpoints ...string) (*client.Client, error) {
 		endpoints = s.endpoints
 	}
 	opts := []client.Option{
-		client.WithDialTimeout(s.dialTimeout),
+		client.WithDialTimeout(s.dialTimeout), client.WithHTTPProxy(http.ProxyFromEnvironment),
 		client.WithKeepAlive(s.keepAlive, s.keepAliveWait),
 		client.WithPermanentErrors(s.permanent),
 	}
