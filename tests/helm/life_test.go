@@ -76,8 +76,11 @@ func (s *site) checkSecurity() {
 			return nil
 		})
 	}
-	client := s.ca.Issue(s.t.TempDir(), "alice")
-	pair, err := tls.LoadX509KeyPair(client.CertFile, client.KeyFile)
+	cert, err := s.secretValue("store-clients-tls", "tls.crt") // which users copy to their applications
+	check(s.t, err)
+	key, err := s.secretValue("store-clients-tls", "tls.key")
+	check(s.t, err)
+	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
 	check(s.t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AppendCertsFromPEM(read(s.t, s.ca.File))

@@ -58,7 +58,11 @@ func render(t *testing.T, release string, args ...string) map[string]any {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		objects[fmt.Sprint(at(o, "kind"), "/", at(o, "metadata", "name"))] = o
+		name := fmt.Sprint(at(o, "kind"), "/", at(o, "metadata", "name"))
+		if at(o, "kind") == "Job" {
+			name = name[:strings.LastIndex(name, "-")] // without its hash
+		}
+		objects[name] = o
 	}
 }
 
@@ -154,25 +158,53 @@ func TestArchive(t *testing.T) {
 	}
 	job := at(render(t, "store", values, "--set=offline.args={backup}")["Job/store-offline"], "spec", "template", "spec")
 	for _, pod := range []any{members, job} {
-		text, err := json.Marshal(pod)
-		check(t, err)
-		for _, want := range []string{`{"key":"AWS_SECRET_ACCESS_KEY","name":"keys"}`, `"secretName":"id"`, `"mountPath":"/etc/coordd/archive"`} {
-			if !bytes.Contains(text, []byte(want)) {
+		text := fmt.Sprint(pod)
+		for _, want := range []string{"key:AWS_SECRET_ACCESS_KEY name:keys", "secretName:id", "mountPath:/etc/coordd/archive"} {
+			if !strings.Contains(text, want) {
 				t.Errorf("%s is not in %s", want, text)
 			}
 		}
 	}
 }
 
+// kubectl apply cannot change a Job.
+func TestJobsOfOtherValuesHaveOtherNames(t *testing.T) {
+	name := func(values string) any { return at(render(t, "store", values)["Job/store-setup"], "metadata", "name") }
+	if a, b := name("--set=replicas=3"), name("--set=replicas=5"); a == b || a != name("--set=replicas=3") {
+		t.Errorf("the names are %v and %v", a, b)
+	}
+}
+
+func TestFurtherValues(t *testing.T) {
+	objects := render(t, "store", everything, "--namespace=ns", "--set=service.type=NodePort,service.annotations.a=b,data.annotations.c=d,data.whenDeleted=Delete",
+		`--set-json=offline={"args":["version"],"extraVolumes":[{"name":"x"}],"extraVolumeMounts":[{"name":"x"}]}`,
+		`--set-json=networkPolicy.clients=[{"ipBlock":{"cidr":"10.0.0.0/8"}}]`)
+	set, job, rules := at(objects["StatefulSet/store"], "spec"), at(objects["Job/store-offline"], "spec", "template", "spec"), at(objects["NetworkPolicy/store"], "spec", "ingress")
+	got := fmt.Sprintln(at(objects["Service/store"], "spec", "type"), at(objects["Service/store"], "metadata", "annotations"),
+		at(set, "volumeClaimTemplates", 1, "metadata", "annotations"), at(set, "persistentVolumeClaimRetentionPolicy"),
+		at(job, "volumes", 0), at(job, "containers", 0, "volumeMounts", 3), at(rules, 1, "from", 1), at(rules, 2))
+	if want := "NodePort map[a:b] map[c:d] map[whenDeleted:Delete whenScaled:Retain] map[name:x] map[name:x] map[ipBlock:map[cidr:10.0.0.0/8]] " +
+		"map[ports:[map[port:metrics]]]\n"; got != want {
+		t.Errorf("got  %swant %s", got, want)
+	}
+	names := at(objects["Certificate/store-clients"], "spec", "dnsNames").([]any)
+	if !slices.Contains(names, "localhost") || !slices.Contains(names, "store.ns.svc.cluster.local") {
+		t.Errorf("the certificate has %v", names)
+	}
+}
+
 // Whatever selects pods must select the members, and no pod of a Job.
 func TestSelectors(t *testing.T) {
-	objects := render(t, "store", everything)
+	objects := render(t, "store", everything, `--set-json=topologySpreadConstraints=[{"maxSkew":1,"topologyKey":"zone"}]`)
 	member, job := at(objects["StatefulSet/store"], "spec", "template"), at(objects["Job/store-setup"], "spec", "template")
 	for name, selector := range map[string]any{
 		"clients":       at(objects["Service/store"], "spec", "selector"),
 		"members":       at(objects["Service/store-members"], "spec", "selector"),
 		"budget":        at(objects["PodDisruptionBudget/store"], "spec", "selector", "matchLabels"),
 		"monitor":       at(objects["PodMonitor/store"], "spec", "selector", "matchLabels"),
+		"policy":        at(objects["NetworkPolicy/store"], "spec", "podSelector", "matchLabels"),
+		"peers":         at(objects["NetworkPolicy/store"], "spec", "ingress", 0, "from", 0, "podSelector", "matchLabels"),
+		"spread":        at(member, "spec", "topologySpreadConstraints", 0, "labelSelector", "matchLabels"),
 		"anti-affinity": at(member, "spec", "affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution", 0, "labelSelector", "matchLabels"),
 	} {
 		if !reflect.DeepEqual(selector, at(member, "metadata", "labels")) || at(selector, "app.kubernetes.io/component") == at(job, "metadata", "labels", "app.kubernetes.io/component") {

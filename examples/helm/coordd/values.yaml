@@ -1,7 +1,7 @@
 # docs/helm.md in the repository of coordd describes how to use these values.
 
 image:
-  # Both are required. The tag may end with @sha256:DIGEST.
+  # The repository is required. An empty tag stands for the release of the chart. It may end with @sha256:DIGEST.
   repository: ""
   tag: ""
   pullPolicy: IfNotPresent
@@ -22,6 +22,23 @@ data:
   directory: data
   # Maximum size of the live data.
   quotaBytes: 2147483648
+  # Annotations of the claims for data and backups.
+  annotations: {}
+  # Retain or Delete: what helm uninstall does to these claims. Stopping or removing members never deletes them.
+  whenDeleted: Retain
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+networkPolicy:
+  # Only members may reach the port for members.
+  enabled: true
+  # Who may reach the port for clients, as items of "from". Empty stands for everybody.
+  clients: []
+  # Open no port to everybody. Set it if policies of your own select the members, since policies add up.
+  onlyListed: false
 
 backups:
   # Each member saves snapshots on a second volume.
@@ -60,10 +77,14 @@ tls:
   peers:
     enabled: false
     secret: ""
+    # With a Secret: a DNS name that only this certificate has. It admits a member.
+    name: ""
   certManager:
     issuer: ""
     issuerKind: Issuer
     issuerGroup: cert-manager.io
+    # The DNS domain of Kubernetes, for the full names of the Services.
+    clusterDomain: cluster.local
     # Further names at which clients reach the members.
     dnsNames: []
 
@@ -91,6 +112,8 @@ antiAffinity: required
 nodeAffinity: {}
 nodeSelector: {}
 tolerations: []
+# A constraint without a labelSelector gets that of the members.
+topologySpreadConstraints: []
 priorityClassName: ""
 
 resources:
@@ -122,3 +145,6 @@ hook:
 offline:
   member: 0
   args: []
+  # Further volumes of the Job, such as one with a snapshot.
+  extraVolumes: []
+  extraVolumeMounts: []

@@ -33,6 +33,9 @@ The annotation has the number while the members are stopped.
 {{- if and .Values.tls.certManager.issuer (not .Values.tls.clients.enabled) (not .Values.tls.peers.enabled) }}
 {{- fail "tls.certManager.issuer has no effect: set tls.clients.enabled or tls.peers.enabled to true" }}
 {{- end }}
+{{- if and .Values.tls.peers.name (not .Values.tls.peers.secret) }}
+{{- fail "tls.peers.name has no effect: set tls.peers.secret, or let cert-manager issue the certificate without it" }}
+{{- end }}
 {{- if and .Values.auth.secret (not .Values.auth.enabled) }}
 {{- fail "auth.secret has no effect: set auth.enabled to true" }}
 {{- end }}

@@ -28,6 +28,29 @@
 {{- (index $root.Values.tls (index . 1)).secret | default (printf "%s-%s-tls" (include "coordd.name" $root) (index . 1)) }}
 {{- end }}
 
+{{/* The name that admits a member. The wildcard in the certificate for clients does not match that of cert-manager. */}}
+{{- define "coordd.peerName" -}}
+{{- if .Values.tls.peers.secret }}
+{{- .Values.tls.peers.name | default (printf "%s-0.%s" (include "coordd.name" .) (include "coordd.domain" .)) }}
+{{- else -}}
+peer.only.{{ include "coordd.domain" . }}
+{{- end }}
+{{- end }}
+
+{{/*
+The metadata of a Job. The arguments are those of coordd.metadata. A Job cannot change, and only Helm replaces it. So
+without a connection to Kubernetes, as in helm template, each set of values has a Job with another name.
+*/}}
+{{- define "coordd.jobMetadata" -}}
+{{- $root := index . 0 }}
+{{- $metadata := include "coordd.metadata" . | fromYaml }}
+{{- if not (lookup "apps/v1" "StatefulSet" $root.Release.Namespace "") }}
+{{- $hash := print $metadata.name (toJson $root.Values) $root.Chart.Version | sha256sum | trunc 8 }}
+{{- $_ := set $metadata "name" (printf "%s-%s" (trunc 54 $metadata.name | trimSuffix "-") $hash) }}
+{{- end }}
+{{- toYaml $metadata }}
+{{- end }}
+
 {{/* The labels of all objects and pods of a release. They never change. */}}
 {{- define "coordd.labels" -}}
 app.kubernetes.io/name: coordd

@@ -20,7 +20,7 @@ imagePullSecrets:
 {{/* The settings of all containers. */}}
 {{- define "coordd.container" -}}
 {{- $repository := required "set image.repository to the repository to which you have pushed the image of coordd" .Values.image.repository }}
-{{- $tag := required "set image.tag to the tag of your image of coordd" .Values.image.tag -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 image: {{ printf "%s:%s" $repository $tag | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError

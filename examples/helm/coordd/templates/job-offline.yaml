@@ -4,7 +4,7 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "coordd.metadata" (list . "-offline") | nindent 2 }}
+  {{- include "coordd.jobMetadata" (list . "-offline") | nindent 2 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation
@@ -32,8 +32,16 @@ spec:
           {{- end }}
           resources: {{ .Values.resources | toJson }}
           volumeMounts:
+            - {name: tmp, mountPath: /tmp}
             {{- include "coordd.dataMounts" . | nindent 12 }}
+            {{- range .Values.offline.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        {{- range .Values.offline.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+        - {name: tmp, emptyDir: {}}
         - {name: data, persistentVolumeClaim: {claimName: data-{{ $pod }}}}
         {{- if .Values.backups.enabled }}
         - {name: backups, persistentVolumeClaim: {claimName: backups-{{ $pod }}}}

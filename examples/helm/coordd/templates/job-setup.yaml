@@ -27,12 +27,14 @@ volumeMounts:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "coordd.metadata" (list . "-setup") | nindent 2 }}
+  {{- include "coordd.jobMetadata" (list . "-setup") | nindent 2 }}
   annotations:
     helm.sh/hook: post-install,{{ if $shrinks }}pre-upgrade,{{ end }}post-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   activeDeadlineSeconds: {{ int64 .Values.hook.timeoutSeconds }}
+  # For those who apply the output of helm template.
+  ttlSecondsAfterFinished: 86400
   template:
     metadata:
       labels: {{ merge (dict "app.kubernetes.io/component" "setup") (include "coordd.labels" . | fromYaml) .Values.podLabels | toJson }}

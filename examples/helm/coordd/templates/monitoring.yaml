@@ -1,4 +1,4 @@
-{{- /* The rules expect a job for each cluster, whose name begins with coordd. */}}
+{{- /* The rules expect a job for each cluster. */}}
 {{- $job := printf "coordd/%s/%s" .Release.Namespace (include "coordd.name" .) }}
 {{- $metadata := include "coordd.metadata" (list . "") | fromYaml }}
 {{- $_ := merge $metadata.labels .Values.monitoring.labels }}

@@ -3,7 +3,11 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "coordd.metadata" (list . "") | nindent 2 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
     {{- include "coordd.selector" . | nindent 4 }}
   ports:

@@ -50,6 +50,12 @@ spec:
             - weight: 100
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {{ $members }}}
             {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ deepCopy . | mergeOverwrite (hasKey . "labelSelector" | ternary dict (dict "labelSelector" (fromJson $members))) | toJson }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: coordd
           {{- include "coordd.container" . | nindent 10 }}
@@ -89,7 +95,7 @@ spec:
             - --peer-trusted-ca-file=/etc/coordd/peers/ca.crt
             # The addresses of pods change. A member is known by the name in its certificate instead.
             - --peer-skip-client-san-verification
-            - --peer-cert-allowed-hostname={{ $name }}-0.{{ $domain }}
+            - --peer-cert-allowed-hostname={{ include "coordd.peerName" . }}
             {{- end }}
             {{- range .Values.extraArgs }}
             - {{ include "coordd.literal" . }}
@@ -140,12 +146,13 @@ spec:
         - {{ toJson . }}
         {{- end }}
   # Kubernetes keeps these volumes when their pods are gone. Otherwise, stopping all members would delete the data.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: {{ .Values.data.whenDeleted | default "Retain" }}}
   volumeClaimTemplates:
     {{- range $use := .Values.backups.enabled | ternary (list "data" "backups") (list "data") }}
     {{- $volume := index $.Values $use }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
-      metadata: {name: {{ $use }}}
+      metadata: {name: {{ $use }}{{ with $.Values.data.annotations }}, annotations: {{ toJson . }}{{ end }}}
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: {{ quote $volume.size }}}}
