@@ -1,10 +1,13 @@
 # Recording rules and alerts for coordd. docs/monitoring.md says what to do for each alert.
 #
-# Each cluster has a job of its own, whose name begins with "coordd". Test changes with
+# Each cluster has a job of its own. Test changes with
 #   promtool check rules rules.yml && promtool test rules rules_test.yml
 groups:
   - name: coordd-records
     rules:
+      # A job counts if its name begins with coordd, or if a member has answered in it within a day.
+      - record: instance:coordd_up
+        expr: up{job=~"coordd.*"} or up and on (job) last_over_time(coordd_format_level[1d])
       - record: instance:coordd_fsync_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])))
       - record: instance:coordd_commit_seconds:p99_5m
@@ -17,6 +20,7 @@ groups:
         expr: |
           sum by (job) (rate(grpc_server_handled_total{grpc_code=~"Unknown|Internal|Unavailable|DataLoss"}[5m]))
             / (sum by (job) (rate(grpc_server_handled_total[5m])) > 0)
+            and on (job) instance:coordd_up
       - record: instance:coordd_space_used:ratio
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / (etcd_server_quota_backend_bytes > 0)
       - record: instance:coordd_apply_lag:entries
@@ -25,7 +29,7 @@ groups:
   - name: coordd-alerts
     rules:
       - alert: CoorddQuorumLost
-        expr: sum by (job) (up{job=~"coordd.*"}) < (count by (job) (up{job=~"coordd.*"}) + 1) / 2
+        expr: sum by (job) (instance:coordd_up) < (count by (job) (instance:coordd_up) + 1) / 2
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -64,7 +68,7 @@ groups:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the calls fail."
 
       - alert: CoorddMemberDown
-        expr: up{job=~"coordd.*"} == 0
+        expr: instance:coordd_up == 0
         for: 3m
         labels: {severity: warning}
         annotations:
@@ -81,7 +85,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not reach the leader, but other members do."
       - alert: CoorddPeerUnreachable
-        expr: etcd_network_active_peers == 0 and on (job) min by (job) (up{job=~"coordd.*"}) == 1
+        expr: etcd_network_active_peers == 0 and on (job) min by (job) (instance:coordd_up) == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -161,6 +161,9 @@ tests:
     input_series:
       - {series: 'grpc_server_handled_total{job="coordd", instance="a", grpc_code="OK"}', values: '0+90x20'}
       - {series: 'grpc_server_handled_total{job="coordd", instance="a", grpc_code="Unavailable"}', values: '0+10x20'}
+      - {series: 'up{job="coordd", instance="a"}', values: '1x20'}
+      - {series: 'grpc_server_handled_total{job="shop", instance="s", grpc_code="Unavailable"}', values: '0+10x20'}
+      - {series: 'up{job="shop", instance="s"}', values: '1x20'}
     alert_rule_test:
       - {alertname: CoorddCallsFail, eval_time: 3m}
       - alertname: CoorddCallsFail
@@ -168,6 +171,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd}
             exp_annotations: {summary: "coordd: 10% of the calls fail."}
+
+  - name: a job that has kept the name of etcd
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kube-etcd", instance="a"}', values: '1 0x20'}
+      - {series: 'coordd_format_level{job="kube-etcd", instance="a"}', values: '4 stale'}
+      - {series: 'up{job="real-etcd", instance="b"}', values: '0x21'}
+    alert_rule_test:
+      - alertname: CoorddMemberDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kube-etcd, instance: a}
+            exp_annotations: {summary: "a does not answer. One more failure may stop the cluster."}
 
   - name: CoorddMemberDown
     interval: 1m
