@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/embed"
 )
 
 func TestArchive(t *testing.T) {
@@ -15,8 +17,16 @@ func TestArchive(t *testing.T) {
 	check.Dir = filepath.Dir(archive)
 	files, err := os.ReadDir(check.Dir)
 	must(t, err)
-	if checked := output(t, check); strings.Count(checked, ": OK\n") != 5 || len(files) != 6 {
-		t.Errorf("want an archive, two packages and two images, and their checksums; got %v and\n%s", files, checked)
+	if checked := output(t, check); strings.Count(checked, ": OK\n") != 6 || len(files) != 7 {
+		t.Errorf("want an archive, two packages, two images, a list of dependencies, and their checksums; got %v and\n%s", files, checked)
+	}
+	for _, part := range []string{`"bomFormat": "CycloneDX"`, "coordd@v" + embed.Version, "pkg:golang/go.etcd.io/raft/v3@v", "pkg:golang/stdlib@1.", "pkg:npm/preact@"} {
+		if !strings.Contains(read(t, result(t, ".cdx.json")), part) {
+			t.Errorf("the list of dependencies lacks %q", part)
+		}
+	}
+	if chart := read(t, root, "examples/helm/coordd/Chart.yaml"); strings.Count(chart, "ersion: "+embed.Version+"\n") != 2 {
+		t.Errorf("version and appVersion of the chart must be %s", embed.Version)
 	}
 	output(t, command("tar", "-xf", archive, "-C", dir, "--strip-components=1"))
 	checkVersion(t, command(filepath.Join(dir, "coordd"), "--version"))

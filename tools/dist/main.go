@@ -1,5 +1,5 @@
-// Command dist builds what users install: archives, packages, images and their checksums. It needs
-// only Go, and git in a clone. docs/install.md lists the results.
+// Command dist builds what users install: archives, packages, images, lists of dependencies and checksums. It
+// needs only Go, and git in a clone. docs/install.md lists the results.
 //
 //	dist [-root DIR] [-out DIR] [-platforms linux/amd64,…]
 //
@@ -107,6 +107,9 @@ func (d *distribution) add(platform string) error {
 	}
 	name := fmt.Sprintf("coordd_%s_%s_%s", d.version, p.system, p.arch)
 	if err := d.write(name+".tar.gz", func(w io.Writer) error { return d.writeArchive(w, name, p) }); err != nil {
+		return err
+	}
+	if err := d.write(name+".cdx.json", func(w io.Writer) error { return d.writeDependencies(w, p) }); err != nil {
 		return err
 	}
 	if p.system != "linux" {

@@ -11,6 +11,10 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	if systemctl --quiet is-active coordd.service; then
 		echo "coordd: the member still runs the previous program; restart one member at a time: systemctl restart coordd"
+	elif grep -qs '^ExecStart=.*/usr/bin/coordd' /etc/systemd/system/etcd.service /etc/systemd/system/etcd.service.d/*.conf; then
+		echo "coordd: the member runs in the unit of etcd; restart one member at a time: systemctl restart etcd"
+	elif systemctl --quiet is-active etcd.service; then
+		echo "coordd: to take over from etcd, keep its unit and leave coordd.service disabled; see docs/migration.md"
 	elif ! systemctl --quiet is-enabled coordd.service; then
 		echo "coordd: to run a member, edit /etc/coordd/coordd.env, then run: systemctl enable --now --no-block coordd"
 	fi
