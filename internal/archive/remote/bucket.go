@@ -20,6 +20,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 
 	"github.com/coordd/coordd/internal/archive"
 )
@@ -35,16 +36,13 @@ func (Driver) Bucket(l archive.Location) (archive.Store, error) {
 		return nil, err
 	}
 	secure := endpoint.Scheme == "https"
-	transport, err := minio.DefaultTransport(secure)
-	if err != nil {
-		return nil, err
-	}
+	transport := publicTransport()
 	if ca := cmp.Or(l.CA, os.Getenv("AWS_CA_BUNDLE")); ca != "" && secure {
 		if transport.TLSClientConfig.RootCAs, err = authorities(ca); err != nil {
 			return nil, err
 		}
 	}
-	keys, err := keysFor(l)
+	keys, err := keysFor(l, publicTransport())
 	if err != nil {
 		return nil, err
 	}
@@ -56,6 +54,26 @@ func (Driver) Bucket(l archive.Location) (archive.Store, error) {
 		return nil, err
 	}
 	return &bucket{client, l.Bucket, l.Prefix}, nil
+}
+
+// publicTransport returns a transport that trusts the public authorities.
+func publicTransport() *http.Transport {
+	transport, _ := minio.DefaultTransport(true) // never fails
+	if system, _ := x509.SystemCertPool(); system == nil || system.Equal(x509.NewCertPool()) {
+		transport.TLSClientConfig.RootCAs = publicAuthorities()
+	}
+	return transport
+}
+
+// publicAuthorities returns Mozilla's list, for a system that has none, such as the image.
+func publicAuthorities() *x509.CertPool {
+	pool := x509.NewCertPool()
+	for root := range bundle.Roots() {
+		if cert, err := x509.ParseCertificate(root.Certificate); err == nil {
+			pool.AddCertWithConstraint(cert, root.Constraint)
+		}
+	}
+	return pool
 }
 
 func authorities(file string) (*x509.CertPool, error) {
@@ -71,9 +89,9 @@ func authorities(file string) (*x509.CertPool, error) {
 }
 
 // keysFor returns the source of the credentials.
-func keysFor(l archive.Location) (*credentials.Credentials, error) {
+func keysFor(l archive.Location, transport http.RoundTripper) (*credentials.Credentials, error) {
 	if l.IAM {
-		return credentials.New(&credentials.IAM{Client: &http.Client{Timeout: archive.Patience / 3}}), nil
+		return credentials.New(&credentials.IAM{Client: &http.Client{Transport: transport, Timeout: archive.Patience / 3}}), nil
 	}
 	keys := credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
 	if v, err := keys.GetWithContext(nil); err != nil || v.AccessKeyID == "" || v.SecretAccessKey == "" {
