@@ -41,7 +41,7 @@ modules := tests tests/clients tools tools/dist
 core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode peer apply) ./client
 
 # The packages of the module tests/ that have a target of their own. make test runs all others.
-interop := commands inputs interchange monitoring recovery takeover
+interop := commands front inputs interchange monitoring recovery takeover
 long    := integration scenarios load
 apart   := $(interop) $(long) helm install conformance releases robustness
 
@@ -57,7 +57,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install cross interop conformance faults releases check race race-build fuzz sim mutations bench gen
+.PHONY: build dist test test-long test-install test-guest cross interop conformance faults releases check race race-build fuzz sim mutations bench gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -89,6 +89,10 @@ releases: build
 
 test-install:
 	cd tests && $(GO) test -vet=off -count 1 -timeout 30m ./install
+
+# The commands of the manual under real systemd, Docker and a kubelet, in a virtual machine. Too slow for CI.
+test-guest:
+	cd tests && $(GO) test -vet=off -count 1 -timeout 0 -v ./guest -guest
 
 # Without inlining, the compiler needs less time, and finds the same errors. With -N, it would need more again.
 cross:

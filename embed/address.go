@@ -25,15 +25,25 @@ const (
 // findAddress is the type of machineAddress.
 type findAddress func() (host string, final bool)
 
-// machineAddress returns the address of the default route, which is final. Without one, it returns the only address of
-// the running interfaces, or noAddress. It connects a UDP socket, which sends nothing but selects the local address for
-// the route. The remote address is reserved for documentation.
+// routed returns the local address for the route to a remote one, or "". It connects a UDP socket, which sends nothing.
+func routed(remote string) string {
+	c, err := net.Dial("udp", remote)
+	if err != nil {
+		return ""
+	}
+	defer c.Close()
+	if a, ok := c.LocalAddr().(*net.UDPAddr); ok && !a.IP.IsUnspecified() && (a.IP.To4() != nil || a.IP.IsGlobalUnicast()) {
+		return a.IP.String()
+	}
+	return ""
+}
+
+// machineAddress returns the address of the default route of IPv4, which is final. Without one, it returns the only
+// address of IPv4 of the running interfaces, or that of the default route of IPv6, or their only one, or noAddress. The
+// remote addresses are reserved for documentation.
 func machineAddress() (host string, final bool) {
-	if c, err := net.Dial("udp", "192.0.2.1:9"); err == nil {
-		defer c.Close()
-		if a, ok := c.LocalAddr().(*net.UDPAddr); ok && !a.IP.IsUnspecified() {
-			return a.IP.String(), true
-		}
+	if host := routed("192.0.2.1:9"); host != "" {
+		return host, true
 	}
 	var found, v6 []string
 	interfaces, _ := net.Interfaces() // none after an error
@@ -51,6 +61,9 @@ func machineAddress() (host string, final bool) {
 				v6 = append(v6, n.IP.String())
 			}
 		}
+	}
+	if host := routed("[2001:db8::1]:9"); host != "" && len(found) != 1 {
+		return host, false
 	}
 	if len(found) == 0 {
 		found = v6

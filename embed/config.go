@@ -54,10 +54,11 @@ type Config struct {
 	MaxWALs        uint          // no effect
 	FreelistType   string        // no effect
 
-	MaxTxnOps           uint // maximum number of operations in a transaction
-	MaxRequestBytes     uint // maximum size of a request
-	MaxResponseBytes    uint // maximum memory for a response; 0 = 128 MiB, but 2 GiB for a single range
-	MaxAllResponseBytes uint // maximum memory for all responses together
+	MaxTxnOps           uint  // maximum number of operations in a transaction
+	MaxRequestBytes     uint  // maximum size of a request
+	MaxResponseBytes    uint  // maximum memory for a response; 0 = 128 MiB, but 2 GiB for a single range
+	MaxAllResponseBytes uint  // maximum memory for all responses together
+	MemoryBytes         int64 // memory that the member may use, from which it derives its limits; 0 = no limit
 
 	MaxSnapshotRate      uint // maximum number of snapshot bytes sent to other members per second; 0 = no limit
 	MaxClientCalls       uint // maximum number of open calls of a client
@@ -280,7 +281,7 @@ func NewConfig() *Config {
 		Console: consoleReadWrite,
 
 		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
-		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: 256 << 20,
+		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: defaultResponseBytes,
 		MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
 
 		ClusterState: "new", ClusterToken: "etcd-cluster", StrictReconfigCheck: true, MaxLearners: 1,

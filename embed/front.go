@@ -181,7 +181,7 @@ func (f *front) attach(n *Node) error {
 // newGateway returns the JSON gateway.
 func (n *Node) newGateway() (*gateway.Gateway, error) {
 	return gateway.New(gateway.Config{
-		Conn: n.web, MaxRequestBytes: int(n.cfg.MaxRequestBytes) + requestOverhead,
+		Conn: n.web, MemoryBytes: n.cfg.MemoryBytes, MaxRequestBytes: int(n.cfg.MaxRequestBytes) + requestOverhead,
 		NamedCertificates: func() bool { return n.cfg.ClientTLS.ClientCertAuth && n.member.Users().Enabled },
 	})
 }

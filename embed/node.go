@@ -253,10 +253,10 @@ func (n *Node) serverConfig() server.Config {
 		NoCompactCheck: !c.enabled(compactHashCheck), InitialCheck: c.enabled(initialCorruptCheck),
 		NoLeaseCheckpoints: !c.enabled(leaseCheckpoint), PriorityRevoke: c.enabled(priorityRequest), NoWriteRetry: !c.enabled(writeRetry),
 		AuthToken: c.AuthToken, AuthTokenTTL: time.Duration(c.AuthTokenTTL) * time.Second, BcryptCost: int(c.BcryptCost),
-		CertUsers: c.ClientTLS.ClientCertAuth,
-		Backup:    backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
-		OnWait:    func(reason string) { n.front.waitFor(func() string { return reason }) },
-		OnLeader:  n.leaders.set, Logger: n.lg, Registerer: c.Registerer,
+		CertUsers: c.ClientTLS.ClientCertAuth, MemoryBytes: c.MemoryBytes,
+		Backup:   backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
+		OnWait:   func(reason string) { n.front.waitFor(func() string { return reason }) },
+		OnLeader: n.leaders.set, Logger: n.lg, Registerer: c.Registerer,
 	}
 }
 
@@ -266,7 +266,7 @@ func (n *Node) assemble() (err error) {
 	n.services, err = rpc.New(rpc.Config{
 		Node: n.member, Leases: n.member.Leases(), Credentials: n.member.Access(), Hub: n.member.Hub(), ElectionTimeout: c.ElectionTimeout,
 		MaxRequestBytes: c.MaxRequestBytes, MaxTxnOps: c.MaxTxnOps,
-		MaxResponseBytes: c.MaxResponseBytes, MaxAllResponseBytes: c.MaxAllResponseBytes,
+		MaxResponseBytes: c.MaxResponseBytes, MaxAllResponseBytes: c.responseBytes(), MemoryBytes: c.MemoryBytes,
 		MaxClientCalls: c.MaxClientCalls, MaxClientRequestRate: c.MaxClientRequestRate,
 		MaxConcurrentStreams: c.MaxConcurrentStreams,
 		KeepaliveMinTime:     c.KeepAliveMinTime, KeepaliveInterval: forever(c.KeepAliveInterval), KeepaliveTimeout: c.KeepAliveTimeout,

@@ -40,6 +40,7 @@ func storageSettings(t *table, c *Config) {
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
 	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes, at most 128 MiB")
+	t.add("max-memory-bytes", signed(&c.MemoryBytes), "memory that the member may use, in bytes; queues and responses are sized for it; 0 stands for the limit of the cgroup, if there is one")
 	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream; 0 stands for 128 MiB, but 2 GiB for one single range at a time")
 	t.add("max-all-response-bytes", unsigned(&c.MaxAllResponseBytes), "maximum memory for all responses that are being made or sent, in bytes; large reads wait for it, and one client gets at most half of it")
 	t.add("max-client-calls", unsigned(&c.MaxClientCalls), "maximum number of open calls of one client, which is a user, or an address for calls without a user; further calls are refused, but renewals and revokes of leases are counted separately")

@@ -88,6 +88,8 @@ func (c *Config) checkLimits() error {
 		return fmt.Errorf("--name is %q: choose a name without commas and equals signs, which have a meaning in --initial-cluster", c.Name)
 	case c.MaxTxnOps == 0:
 		return errors.New("--max-txn-ops is 0: set it to at least 1")
+	case c.MemoryBytes < 0:
+		return fmt.Errorf("--max-memory-bytes is %d: set it to a size such as 512MiB, or omit it", c.MemoryBytes)
 	case c.MaxAllResponseBytes < c.MaxResponseBytes:
 		return fmt.Errorf("--max-all-response-bytes is %d: set it to at least --max-response-bytes, which is %d", c.MaxAllResponseBytes, c.MaxResponseBytes)
 	case c.MaxClientCalls == 0:

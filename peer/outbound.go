@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/pkg/transport"
+	"go.uber.org/zap"
 )
 
 // errSilent is the reason for closing a stream whose other end sends nothing.
@@ -154,6 +155,9 @@ func (r *remote) stream() (opened bool, lost int, err error) {
 	r.callAtStream()
 	r.setActive(time.Now())
 	defer r.setActive(time.Time{})
+	r.greet.Do(func() { // start scripts for etcd wait for this line
+		r.t.cfg.Logger.Info("established TCP streaming connection with remote peer", zap.String("member", hex(r.id)))
+	})
 	r.t.logOnce(r.id, outward, "", nil)
 	lost, err = r.sendLoop(s)
 	if h := r.t.cfg.Hooks.Disconnected; h != nil && r.ctx.Err() == nil {

@@ -21,6 +21,7 @@ const restartTime = 30 * time.Second
 
 // remote is another member, seen from here.
 type remote struct {
+	greet  sync.Once // logs the first connection
 	t      *Transport
 	id     uint64
 	queue  *queue

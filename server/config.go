@@ -56,6 +56,7 @@ type Config struct {
 
 	QuotaBytes      int64 // maximum size of live data in the data file; 0 = 2 GiB, negative = none
 	MaxRequestBytes uint  // maximum size of an encoded request; 0 = 1.5 MiB
+	MemoryBytes     int64 // memory that the member may use, which makes its queues smaller; 0 = no limit
 	// OutcomeBytes is the room for the outcomes of writes with ids, 0 = 8 MiB, and that for the idempotency keys of
 	// one user, 0 = 32 MiB. It applies to the writes that this member proposes. Tests use it to fill the table.
 	OutcomeBytes uint64

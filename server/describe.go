@@ -109,6 +109,7 @@ func (n *Node) detectClientsAhead(ctx context.Context) error {
 func (n *Node) peerHooks() peer.Hooks {
 	t := &n.reporting.catchUps
 	t.ID, t.RateLimit, t.Logger = n.id, max(n.cfg.SnapshotRate, 0), n.lg
+	n.metrics.network.removed.Store(new(func() []member.ID { return n.data.Members().RemovedIDs() }))
 	hooks := n.metrics.network.hooks(n.id)
 	hooks.Transfer = t.Transferred
 	return hooks

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,6 +20,7 @@ type network struct {
 	disconnected               *prometheus.CounterVec
 	roundTrip                  *prometheus.HistogramVec
 	snapSent, snapReceived     transfers
+	removed                    *atomic.Pointer[func() []member.ID] // nil until the data are open
 }
 
 // transfers are the metrics of snapshots in one direction.
@@ -27,7 +30,10 @@ type transfers struct {
 	seconds      *prometheus.HistogramVec
 }
 
-func newNetwork(r *registry) network {
+func newNetwork(all *registry) network {
+	removed := new(atomic.Pointer[func() []member.ID])
+	r := &registry{to: pruning{all.to, removed}}
+	defer func() { all.err = errors.Join(all.err, r.err) }()
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
 		c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 		r.add(c)
@@ -45,6 +51,7 @@ func newNetwork(r *registry) network {
 		}
 	}
 	return network{
+		removed:      removed,
 		sent:         counter("etcd_network_peer_sent_bytes_total", "Number of bytes sent to another member.", "To"),
 		received:     counter("etcd_network_peer_received_bytes_total", "Number of bytes received from another member.", "From"),
 		sendFailures: counter("etcd_network_peer_sent_failures_total", "Number of messages to another member that were dropped.", "To"),
@@ -54,6 +61,40 @@ func newNetwork(r *registry) network {
 		snapSent:     transfer("send", "To"),
 		snapReceived: transfer("receive", "From"),
 	}
+}
+
+// pruning registers metrics that lose the series of removed members. That happens at each collection, because a
+// connection may still count after the removal.
+type pruning struct {
+	prometheus.Registerer
+	removed *atomic.Pointer[func() []member.ID]
+}
+
+// Register implements prometheus.Registerer for a vector.
+func (p pruning) Register(c prometheus.Collector) error {
+	return p.Registerer.Register(pruned{c.(vector), p.removed})
+}
+
+type vector interface {
+	prometheus.Collector
+	DeletePartialMatch(prometheus.Labels) int
+}
+
+type pruned struct {
+	vector
+	removed *atomic.Pointer[func() []member.ID]
+}
+
+// Collect implements prometheus.Collector.
+func (p pruned) Collect(out chan<- prometheus.Metric) {
+	if list := p.removed.Load(); list != nil {
+		for _, id := range (*list)() {
+			for _, label := range []string{"To", "From", "Remote"} {
+				p.DeletePartialMatch(prometheus.Labels{label: id.String()})
+			}
+		}
+	}
+	p.vector.Collect(out)
 }
 
 // hooks returns the functions by which the peer layer records its metrics. local is the id of this

@@ -184,7 +184,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	}); err != nil {
 		return err
 	}
-	n.raft, err = raftnode.New(raftnode.Config{
+	n.raft, err = raftnode.New(n.cfg.fitRaft(raftnode.Config{
 		ID: n.id, ElectionTicks: n.cfg.ElectionTicks, HeartbeatTicks: 1,
 		PreVote: n.cfg.PreVote, CheckQuorum: true, CatchUpEntries: n.cfg.CatchUpEntries,
 		Log: n.store.Log, Start: n.store.Start,
@@ -193,7 +193,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.cfg.WallClock),
-	})
+	}))
 	if err != nil {
 		return err
 	}

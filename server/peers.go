@@ -57,9 +57,9 @@ func (n *Node) peerConfig() peer.Config {
 		Called:  n.place.Keeper.Called,
 		Level:   n.FormatLevel,
 		Gone:    n.failover.ReportGone,
-		Dialing: n.dialing(),
-		Hooks:   n.peerHooks(),
-		Logger:  n.lg.Named("peer"),
+		Dialing: n.dialing(), QueueBytes: n.cfg.fit(64 << 20),
+		Hooks:  n.peerHooks(),
+		Logger: n.lg.Named("peer"),
 	}
 }
 

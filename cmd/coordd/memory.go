@@ -12,19 +12,26 @@ import (
 // heapPercent is the part of the cgroup's memory limit for Go. The rest is for the page cache and the kernel.
 const heapPercent = 85
 
-// limitMemory makes the garbage collector keep the process within the memory limit that ofCgroup returns, unless
-// GOMEMLIMIT has set one. Otherwise the heap would grow to twice its live part, and the kernel would end the process.
-func limitMemory(ofCgroup memlimit.Provider, lg *zap.Logger) {
-	if debug.SetMemoryLimit(-1) != math.MaxInt64 {
-		return
+// memoryLimit returns the memory that the member may use: configured, or else what ofCgroup returns, or 0.
+func memoryLimit(configured int64, ofCgroup memlimit.Provider, lg *zap.Logger) int64 {
+	if configured != 0 {
+		return configured
 	}
 	switch limit, err := ofCgroup(); {
 	case errors.Is(err, memlimit.ErrNoLimit), errors.Is(err, memlimit.ErrNoCgroup), errors.Is(err, memlimit.ErrCgroupsNotSupported):
 	case err != nil:
-		lg.Info("cannot read the memory limit of the cgroup; if there is one, set GOMEMLIMIT", zap.Error(err))
-	default:
-		bytes := int64(min(limit/100*heapPercent, math.MaxInt64))
-		debug.SetMemoryLimit(bytes)
-		lg.Info("following the memory limit of the cgroup", zap.Uint64("cgroup-bytes", limit), zap.Int64("go-memory-limit-bytes", bytes))
+		lg.Info("cannot read the memory limit of the cgroup; if there is one, set --max-memory-bytes", zap.Error(err))
+	case limit < 1<<60:
+		lg.Info("following the memory limit of the cgroup", zap.Uint64("cgroup-bytes", limit))
+		return int64(limit)
+	}
+	return 0
+}
+
+// limitHeap makes the garbage collector keep the process within a limit, unless that is 0, or GOMEMLIMIT has set one.
+// Otherwise the heap would grow to twice its live part, and the kernel would end the process.
+func limitHeap(limit int64) {
+	if limit > 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 {
+		debug.SetMemoryLimit(limit / 100 * heapPercent)
 	}
 }

@@ -25,7 +25,7 @@ func TestLimitMemory(t *testing.T) {
 		{math.MaxInt64, 0, errors.New("unreadable"), math.MaxInt64},
 	} {
 		debug.SetMemoryLimit(c.before)
-		limitMemory(func() (uint64, error) { return c.cgroup, c.err }, zap.NewNop())
+		limitHeap(memoryLimit(0, func() (uint64, error) { return c.cgroup, c.err }, zap.NewNop()))
 		if got := debug.SetMemoryLimit(-1); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}

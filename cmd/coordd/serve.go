@@ -45,8 +45,9 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
+	loaded.Config.MemoryBytes = memoryLimit(loaded.Config.MemoryBytes, memlimit.FromCgroup, lg)
 	if !slices.Contains(environ, "GOMEMLIMIT=off") {
-		limitMemory(memlimit.FromCgroup, lg)
+		limitHeap(loaded.Config.MemoryBytes)
 	}
 	tune := tuneGC(environ)
 	tune.expectIndex(cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))

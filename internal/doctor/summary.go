@@ -32,6 +32,7 @@ type Summary struct {
 	Tolerates   int       `json:"tolerated_failures"` // of any voters, in addition to the current ones
 	Alarms      []string  `json:"alarms"`
 	BackupAge   *int64    `json:"last_backup_age_seconds"` // nil if no member knows of a backup
+	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
 	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member  `json:"members"`
 }
@@ -65,6 +66,9 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	for _, m := range c.members {
 		row := c.summarize(m)
 		row.MayRestart = c.serves() && m.Member.GetName() != "" && hasQuorum(without(working, m), c.quorum())
+		if m.Report.GetBackups().GetError() != "" {
+			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
+		}
 		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
 		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
 	}

@@ -431,7 +431,11 @@ func (k *Keeper) report(old, d decision) {
 	}
 	switch {
 	case d.verdict == Aside:
-		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason)) })
+		var mismatch error // start scripts for etcd look for this text
+		if d.rival != nil && d.rival.Card.GetClusterId() != k.o.Self().ClusterId {
+			mismatch = errors.New("cluster ID mismatch")
+		}
+		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })
 	case d.split != "":
 		k.reminders.Do(func() { lg.Error("alarm SPLIT", zap.String("reason", d.split)) })
 	case d.verdict != Serve && time.Since(k.began) > patience && k.o.Self().Leader == 0:

@@ -213,9 +213,9 @@ func openAPI(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
 }
 
-// onlyGet reports whether the method of a request is GET. If it is not, onlyGet writes an error.
+// onlyGet reports whether the method of a request is GET or HEAD. If it is not, onlyGet writes an error.
 func onlyGet(w http.ResponseWriter, r *http.Request) bool {
-	if r.Method == http.MethodGet {
+	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return true
 	}
 	w.Header().Set("Allow", http.MethodGet)

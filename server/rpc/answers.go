@@ -18,6 +18,10 @@ func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
 	limits := budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes), Client: cfg.reader, Steps: steps}
 	if limits.Call == 0 {
 		limits.Call, limits.Oversized = min(128<<20, limits.All), math.MaxInt32 // the largest message of gRPC
+		if memory := cfg.MemoryBytes; memory > 0 {
+			limits.Call = min(limits.Call, limits.All/2)
+			limits.Oversized = max(min(limits.Oversized, memory-min(memory/10*7, 768<<20)), limits.Call)
+		}
 	}
 	b := budget.New(limits)
 	return b, registerBudget(cfg.Registerer, b)

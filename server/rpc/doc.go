@@ -83,6 +83,8 @@
 // response before it is proposed, and may be refused then. If the response has grown since and no
 // longer fits, the error says that the transaction was applied.
 //
+// With Config.MemoryBytes, puts and transactions also wait for memory before they are read (intake.go).
+//
 // # Goroutines
 //
 // gRPC runs each call in a goroutine. docs/architecture.md lists the others. Stop of a server from

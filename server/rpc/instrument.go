@@ -44,6 +44,7 @@ type handlers struct {
 	callers
 	gate     *gate
 	limits   *clients
+	intake   *intake // nil without a limit of memory
 	slow     *slowLog
 	audit    *audit.Log
 	trace    trace.Start // nil if disabled
@@ -69,6 +70,9 @@ func (h *handlers) wrap(desc *grpc.ServiceDesc) *grpc.ServiceDesc {
 	d.Methods = slices.Clone(d.Methods)
 	for i := range d.Methods {
 		md := &d.Methods[i]
+		if h.intake != nil && (md.MethodName == "Put" || md.MethodName == "Txn") {
+			md.Handler = h.intake.limit(md.Handler)
+		}
 		md.Handler = h.unary(h.method(d.ServiceName, md.MethodName, false, false, false), md.Handler)
 	}
 	d.Streams = slices.Clone(d.Streams)

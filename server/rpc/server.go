@@ -57,6 +57,9 @@ type Config struct {
 	// at a time. MaxAllResponseBytes bounds that of all other responses that are built or sent at the
 	// same time; 0 = 256 MiB.
 	MaxResponseBytes, MaxAllResponseBytes uint
+	// MemoryBytes is the memory that the member may use; 0 = no limit. It bounds the writes that are in progress, and
+	// the one single range.
+	MemoryBytes int64
 
 	MaxClientCalls       uint // maximum number of open calls of a client; 0 = 30,000
 	MaxClientRequestRate uint // maximum number of request bytes of a client per second; 0 = no limit
@@ -159,6 +162,7 @@ func New(cfg Config) (*Services, error) {
 		callers:  callers{rights: n, credentials: cfg.Credentials},
 		gate:     &gate{state: n, health: health.Of(n), metrics: m},
 		limits:   limits,
+		intake:   newIntake(&cfg),
 		slow:     &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
 		audit:    cfg.Audit,
 		trace:    cfg.Trace,
@@ -302,9 +306,9 @@ func (s *Services) transport() []grpc.ServerOption {
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxConcurrentStreams(s.cfg.MaxConcurrentStreams),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.cfg.KeepaliveMinTime}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.cfg.KeepaliveMinTime, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.cfg.KeepaliveInterval, Timeout: s.cfg.KeepaliveTimeout}),
-		grpc.StaticStreamWindowSize(streamWindow),
+		grpc.StaticStreamWindowSize(s.cfg.window()),
 		grpc.StaticConnWindowSize(connectionWindow),
 		grpc.NumStreamWorkers(callWorkers),
 		grpc.WaitForHandlers(true),

@@ -148,7 +148,7 @@ func (p *controlPlane) restore(etcdutl string) {
 }
 
 // start starts the apiserver with further flags, waits until it is ready, and starts the controller-manager. stop kills
-// both.
+// both. As with kubeadm, the apiserver knows only one member.
 func (p *controlPlane) start(flags ...string) (stop func()) {
 	p.t.Helper()
 	dir := p.t.TempDir()
@@ -160,7 +160,7 @@ func (p *controlPlane) start(flags ...string) (stop func()) {
 "users":[{"name":"c","user":{"token":%q}}]}`, p.url, p.ca, p.token), 0o600))
 	stopServer := p.launch(p.apiserver, append(flags,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", fmt.Sprint("--secure-port=", p.port), "--endpoint-reconciler-type=none",
-		"--etcd-servers="+strings.Join(p.store.Endpoints(), ","), "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
+		"--etcd-servers="+p.store.Endpoints()[0], "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
 		"--tls-cert-file="+p.server.CertFile, "--tls-private-key-file="+p.server.KeyFile, "--token-auth-file="+tokens, "--authorization-mode=Node,RBAC",
 		"--service-account-issuer="+p.url, "--service-account-key-file="+p.server.KeyFile, "--service-account-signing-key-file="+p.server.KeyFile,
 		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")...)

@@ -53,8 +53,11 @@ func TestKubernetes(t *testing.T) {
 	step("killed leader")
 	leader := p.leader()
 	leader.Kill()
-	w.continues()
+	if leader != p.store.Members[0] { // the only one that the apiserver knows
+		w.continues()
+	}
 	leader.Restart(t)
+	w.continues()
 
 	step("rolling restart")
 	for _, m := range p.store.Members {

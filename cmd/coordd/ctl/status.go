@@ -80,12 +80,15 @@ func writeStatus(w *lines, s doctor.Summary) {
 	if s.BackupAge != nil {
 		backup = doctor.Span(time.Duration(max(*s.BackupAge, 2))*time.Second) + " ago"
 	}
+	if len(s.BackupFails) > 0 {
+		backup += "; the last attempt has failed on " + strings.Join(s.BackupFails, ", ")
+	}
 	w.line("")
 	w.line("Voters:       %d of %d work", s.Working, s.Voters)
 	w.line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.line("May restart:  %s", restart)
 	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
-	if s.Archive == nil || s.BackupAge != nil {
+	if s.Archive == nil || s.BackupAge != nil || len(s.BackupFails) > 0 {
 		w.line("Last backup:  %s", backup)
 	}
 	if s.Archive != nil {

@@ -14,7 +14,7 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  *   release: string, used_bytes: number, quota_bytes: number, disk_free_bytes: number, client_urls: string[]}} Member
  * @typedef {{cluster_id: string, condition: "healthy" | "degraded" | "unavailable", seen_by: string, leader: string, voters: number,
  *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[],
- *   archive?: Archive}} Summary
+ *   archive?: Archive, backup_fails?: string[]}} Summary
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
  * @typedef {{summary: Summary, revision: string, findings?: Finding[], restricted: boolean, points: Record<string, Point[]>}} State
@@ -119,7 +119,9 @@ function Condition({ summary, revision }) {
         <div><dt>Leader</dt><dd>${summary.leader || "None known"}</dd></div>
         <div><dt>Working voters</dt><dd>${summary.working_voters} of ${summary.voters}</dd></div>
         <div><dt>${condition === "unavailable" ? "Last known revision" : "Revision"}</dt><dd>${revision}</dd></div>
-        ${(!summary.archive || backup !== null) && html`<div><dt>Last backup</dt><dd>${backup === null ? "None known" : `${duration(backup)} ago`}</dd></div>`}
+        ${(!summary.archive || backup !== null || summary.backup_fails) && html`<div><dt>Last backup</dt><dd>
+          ${backup === null ? "None known" : `${duration(backup)} ago`}${summary.backup_fails && html` <span class="badge chip bad">fails</span>`}
+        </dd></div>`}
         ${summary.archive && html`<${NewestArchived} archive=${summary.archive} />`}
         <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
       </dl>

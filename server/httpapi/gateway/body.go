@@ -20,9 +20,14 @@ import (
 // gets at most half of it.
 const maxBodies = 256 << 20
 
-// newBodies returns the memory for bodies of at most limit bytes.
-func newBodies(limit int64) *budget.Budget {
-	return budget.New(budget.Config{Call: limit, All: maxBodies, Builds: math.MaxInt, Client: func(ctx context.Context) budget.Client {
+// newBodies returns the memory for bodies of at most limit bytes, in a member that may use memory bytes, or any amount if
+// that is 0.
+func newBodies(limit, memory int64) *budget.Budget {
+	all := int64(maxBodies)
+	if memory > 0 {
+		all = min(all, max(memory/8, 2*limit))
+	}
+	return budget.New(budget.Config{Call: limit, All: all, Builds: math.MaxInt, Client: func(ctx context.Context) budget.Client {
 		if p, ok := peer.FromContext(ctx); ok {
 			return budget.Client{Key: transport.Origin(p.Addr)}
 		}

@@ -27,6 +27,8 @@ import (
 
 // Config is the configuration of a Gateway. Conn and MaxRequestBytes are required.
 type Config struct {
+	// MemoryBytes is the memory that the member may use, which bounds that for bodies; 0 = no limit.
+	MemoryBytes int64
 	// Conn calls the services. The peer in the context of a call is that of the HTTP client. Conn
 	// should pass the memory of responses to [Hold].
 	Conn grpc.ClientConnInterface
@@ -60,7 +62,7 @@ func Serves(path string) bool {
 // New returns a Gateway. The caller must close it.
 func New(cfg Config) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, goneCheck: 2 * time.Second, socketWait: time.Minute}
-	g.bodies = newBodies(g.maxBytes() + 1) // the other limits have a clearer error
+	g.bodies = newBodies(g.maxBytes()+1, cfg.MemoryBytes) // the other limits have a clearer error
 	g.sockets.ctx, g.sockets.end = context.WithCancel(context.Background())
 	g.mux = runtime.NewServeMux(
 		runtime.WithDisableHTTPMethodOverride(),

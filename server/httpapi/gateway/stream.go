@@ -181,6 +181,7 @@ func (c *httpClient) write(response []byte) error {
 	if !c.started {
 		c.started = true
 		c.w.Header().Set("Content-Type", contentType)
+		c.w.Header().Set("X-Accel-Buffering", "no") // nginx would wait for more responses
 	}
 	if _, err := c.w.Write(response); err != nil {
 		return err

@@ -1,0 +1,12 @@
+package embed
+
+// defaultResponseBytes is the default of Config.MaxAllResponseBytes.
+const defaultResponseBytes = 256 << 20
+
+// responseBytes returns the memory for all responses. The default shrinks to a fifth of the member's memory.
+func (c *Config) responseBytes() uint {
+	if c.MemoryBytes == 0 || c.MaxAllResponseBytes != defaultResponseBytes {
+		return c.MaxAllResponseBytes
+	}
+	return max(uint(min(c.MemoryBytes/5, defaultResponseBytes)), c.MaxResponseBytes, 4*c.MaxRequestBytes)
+}

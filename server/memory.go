@@ -1,0 +1,23 @@
+package server
+
+import "github.com/coordd/coordd/raftnode"
+
+// ampleMemory is the limit of memory from which all queues and buffers have their usual sizes.
+const ampleMemory = 1280 << 20
+
+// fit returns the size of a queue or buffer for Config.MemoryBytes, or 0 if it keeps its usual size.
+func (c Config) fit(usual int) int {
+	if c.MemoryBytes == 0 || c.MemoryBytes >= ampleMemory {
+		return 0
+	}
+	return max(int(int64(usual)*c.MemoryBytes/ampleMemory), min(usual, 2*int(c.MaxRequestBytes)))
+}
+
+// fitRaft lowers the limits of Raft for Config.MemoryBytes.
+func (c Config) fitRaft(r raftnode.Config) raftnode.Config {
+	r.MaxQueueBytes, r.MaxInboxBytes = c.fit(128<<20), c.fit(64<<20)
+	r.MaxQueueBytes = min(r.MaxQueueBytes, 64<<20) // what the services let in must fit, and they take a sixteenth
+	r.MaxInflightBytes, r.MaxUncommitted, r.MaxLagBytes = uint64(c.fit(32<<20)), uint64(c.fit(64<<20)), uint64(c.fit(128<<20))
+	r.MaxApplyingBytes, r.CatchUpBytes = uint64(c.fit(16<<20)), uint64(c.fit(16<<20))
+	return r
+}

@@ -1,0 +1,137 @@
+package guest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/embed"
+)
+
+// TestGuest has steps that use one machine. Those up to "restore" build on each other.
+func TestGuest(t *testing.T) {
+	m := boot(t)
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T, *machine)
+	}{
+		{"install", install}, {"upgrade", upgrade}, {"reboot", reboot}, {"restore", restore}, {"waiting", waiting},
+		{"takeover", takeover}, {"memory", memory}, {"compose", compose}, {"kubelet", kubelet},
+	} {
+		t.Run(step.name, func(t *testing.T) { step.run(t, m) })
+	}
+}
+
+const (
+	// current installs the package of this checkout, for steps that run alone, and stops its member.
+	current = "command -v coordd || dpkg -i /files/new/*.deb\nsystemctl disable --now coordd\n"
+	serves  = "retry coordd endpoint health\n"
+)
+
+func install(t *testing.T, m *machine) {
+	m.run(t, "cd /files/old; DEBIAN_FRONTEND=noninteractive "+manual(t, "install.md", "apt install ./coordd_*_linux_amd64.deb"), "to run a member")
+	m.run(t, "sed -i 's/^COORDD_JOIN=/&10.0.0.1:2380/; s/^COORDD_EXPECT=3/COORDD_EXPECT=1/' /etc/coordd/coordd.env\n"+
+		manual(t, "install.md", "systemctl enable --now --no-block coordd")+serves+"coordd put k old; coordd status", "is healthy")
+}
+
+func upgrade(t *testing.T, m *machine) {
+	m.run(t, "before=$(systemctl show -P MainPID coordd); cd /files/new\nDEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=a "+
+		manual(t, "install.md", "apt install ./coordd_*_linux_amd64.deb")+`[ "$before" = "$(systemctl show -P MainPID coordd)" ]`, "still runs the previous program")
+	m.run(t, manual(t, "install.md", "systemctl restart coordd")+"coordd status; coordd get k; dpkg-query -W coordd", "k\nold", embed.Version+"\n", "coordd\t"+embed.Version)
+}
+
+func reboot(t *testing.T, m *machine) {
+	m.reboot(t)
+	m.run(t, serves+"coordd get k", "k\nold")
+}
+
+func restore(t *testing.T, m *machine) {
+	m.run(t, "coordd snapshot save backup.db; coordd put k mistake\n"+block(t, "install.md", "snapshot restore")+"coordd get k", "k\nold")
+	m.run(t, "echo COORDD_BACKUP_DIR=/srv/backups >>/etc/coordd/coordd.env; systemctl restart coordd\n"+
+		"retry sh -c 'coordd status | grep degraded'; coordd status || coordd doctor || true", "the last attempt has failed", "read-only file system")
+}
+
+// waiting boots with a member whose cluster is missing.
+func waiting(t *testing.T, m *machine) {
+	m.run(t, "systemctl stop coordd; rm -r /var/lib/coordd/*; sed -i 's/^COORDD_EXPECT=1/COORDD_EXPECT=3/' /etc/coordd/coordd.env")
+	m.reboot(t)
+	m.run(t, "retry systemctl is-active multi-user.target; retry sh -c 'systemctl status coordd | grep \"1 of 3\"'\n"+
+		"systemctl show -p ActiveState -p NRestarts coordd", "ActiveState=activating", "NRestarts=0")
+}
+
+func takeover(t *testing.T, m *machine) {
+	m.run(t, current+"systemctl start etcd; coordd put k etcd\n"+
+		writeFile("/etc/systemd/system/etcd.service.d/override.conf", block(t, "migration.md", "ExecStart="))+
+		"systemctl daemon-reload\n"+strings.TrimSpace(manual(t, "migration.md", "systemctl restart --no-block"))+" etcd\n"+
+		"retry sh -c 'coordd status | grep "+embed.Version+"'; coordd get k; dpkg -i /files/new/*.deb", "k\netcd", "systemctl restart etcd")
+	m.run(t, "systemctl restart etcd; coordd get k; systemctl stop etcd; rm -r /var/lib/etcd/*", "k\netcd")
+}
+
+func memory(t *testing.T, m *machine) {
+	const state = "systemctl show -p Result -p ActiveState -p MemoryPeak limited"
+	m.run(t, current+"systemd-run --unit limited -p Type=notify -p MemoryMax=200M -p MemorySwapMax=0 coordd --data-dir /var/tmp/limited")
+	t.Log(m.run(t, "coordd bench put --clients 64 --keys 64 --operations 256 --value-size 1048576 --rate 0 --duration 0 --command-timeout 5m || true\n"+state,
+		"Result=success", "ActiveState=active"))
+	t.Log(m.run(t, `for i in $(seq 40); do head -c 1048576 /dev/zero | coordd put large/$i --command-timeout 1m >/dev/null; done
+		for i in $(seq 8); do (coordd get large/ --prefix --command-timeout 10m | wc -c >/run/read$i) & done; wait
+		[ "$(cat /run/read? | awk '$1 > 40 * 1048576' | wc -l)" = 8 ]
+		`+state+"; systemctl stop limited; rm -r /var/tmp/limited", "Result=success", "ActiveState=active"))
+}
+
+func compose(t *testing.T, m *machine) {
+	m.run(t, current+"systemctl start docker; cd /files/new\n"+manual(t, "install.md", "docker load --input coordd_*_linux_amd64.image.tar")+
+		"for m in m1 m2 m3; do docker tag localhost/coordd:"+embed.Version+" coordd-$m; done") // the guest cannot build
+	m.run(t, "cd /files\n"+strings.TrimSpace(manual(t, "install.md", "docker compose up --detach --wait"))+" --no-build --quiet-pull\n"+
+		"retry "+manual(t, "install.md", "docker compose exec m1 coordd status")+"cat /run/retry; coordd put k v; docker compose down --volumes", "3 of 3 work")
+}
+
+const (
+	kubeadmConfig = `apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: 10.0.0.1}
+patches: {directory: /etc/kubernetes/patches}
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: ClusterConfiguration
+kubernetesVersion: v1.34.0`
+	kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
+kind: KubeletConfiguration
+staticPodPath: /etc/kubernetes/manifests
+cgroupDriver: cgroupfs
+authentication: {webhook: {enabled: false}}
+authorization: {mode: AlwaysAllow}
+enableServer: false`
+	containerdConfig = `version = 2
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "localhost/pause:1"`
+)
+
+// kubelet replaces etcd in kubeadm's static pod: by the mount of the manual, and then by the image.
+func kubelet(t *testing.T, m *machine) {
+	const manifest = "/files/kubeadm init phase etcd local --config /root/kubeadm.yaml\n"
+	m.run(t, current+writeFile("/root/kubeadm.yaml", kubeadmConfig)+writeFile("/root/kubelet.yaml", kubeletConfig)+
+		writeFile("/etc/containerd/config.toml", containerdConfig)+`systemctl restart containerd docker; mkdir -p /etc/kubernetes/patches
+		for c in ca server peer healthcheck-client; do /files/kubeadm init phase certs etcd-$c --config /root/kubeadm.yaml; done
+		`+manifest+`image=$(awk '$1 == "image:" { print $2 }' /etc/kubernetes/manifests/etcd.yaml)
+		mkdir -p pause/bin etcd/usr/local/bin; cp /usr/bin/busybox pause/bin; cp /files/etcd etcd/usr/local/bin
+		tar -c -C pause . | docker import -c 'ENTRYPOINT ["/bin/busybox", "sleep", "100000"]' - localhost/pause:1
+		tar -c -C etcd . | docker import -c 'ENV PATH=/usr/local/bin' - "$image"
+		docker save localhost/pause:1 "$image" | ctr --namespace k8s.io images import -
+		systemctl stop docker.socket docker
+		`+strings.TrimSpace(manual(t, "install.md", "ctr --namespace k8s.io images import"))+` /files/new/coordd_*_linux_amd64.image.tar
+		systemd-run --unit kubelet /files/kubelet --config /root/kubelet.yaml`)
+	client := "export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/kubernetes/pki/etcd/ca.crt \\\n" +
+		"           ETCDCTL_CERT=/etc/kubernetes/pki/etcd/healthcheck-client.crt ETCDCTL_KEY=/etc/kubernetes/pki/etcd/healthcheck-client.key"
+	client = manual(t, "migration.md", client)
+	m.run(t, client+serves+"coordd put k etcd; mkdir -m 700 /etc/kubernetes/saved\n"+manual(t, "migration.md", "coordd endpoint health --cluster")+
+		manual(t, "migration.md", "coordd snapshot save /etc/kubernetes/saved/before-coordd.db"))
+
+	const patch = "/etc/kubernetes/patches/etcd+strategic.yaml"
+	runs := func(image string) string {
+		return fmt.Sprintf(`retry sh -c 'coordd status | grep %s && for t in $(ctr -n k8s.io tasks ls -q); do ctr -n k8s.io containers info $t; done | grep "Image.*%s"'
+			coordd get k; curl -fs http://127.0.0.1:2381/readyz; curl -fs http://127.0.0.1:2381/livez`, embed.Version, image)
+	}
+	m.run(t, client+"cp /usr/bin/coordd /usr/local/bin/coordd\n"+writeFile(patch, block(t, "migration.md", "volumeMounts:"))+manifest+runs("etcd"), "k\netcd")
+	image := "localhost/coordd:" + embed.Version
+	m.run(t, client+writeFile(patch, "spec: {containers: [{name: etcd, image: '"+image+"'}]}")+manifest+runs(image), "k\netcd")
+}
