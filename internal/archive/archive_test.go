@@ -408,3 +408,39 @@ func FuzzLog(f *testing.F) {
 		}
 	})
 }
+
+// A damaged log stops neither a listing, nor the merging of the others.
+func TestDamagedLogAmongOthers(t *testing.T) {
+	s := newSide(t)
+	bad := s.logs(1, 2, 6, 7, 8)[1]
+	s.logs(2, 4) // only the contents of the damaged log could show that this one is no fork
+	s.base(2)
+	s.base(7)
+	must(t, os.Truncate(s.path(bad.Name()), 50))
+	s.want(Target{}, 7, 8)
+	if d, ok := errors.AsType[DamagedLog](s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0])); !ok || d.Log.To != bad.To {
+		t.Errorf("got %v", d)
+	}
+	if p := s.catalog().Clusters[0].Periods[0]; len(p.Logs) != 3 || len(p.Spare) != 1 {
+		t.Errorf("after the merge: %+v", p)
+	}
+}
+
+func TestListingDuringAMerge(t *testing.T) {
+	s := newSide(t)
+	var bounds []uint64
+	for i := range uint64(listBatch + 10) {
+		bounds = append(bounds, i+1)
+	}
+	parts := s.logs(bounds...)[listBatch+2:]
+	var last Log
+	for o, err := range s.a.List(t.Context(), fmt.Sprintf("%016x/log/", s.origin), "") {
+		if must(t, err); last == (Log{}) {
+			must(t, s.a.Merge(t.Context(), &Period{Logs: parts}))
+		}
+		last, _ = parseLog(o)
+	}
+	if last.From != parts[0].From || last.To != parts[len(parts)-1].To {
+		t.Errorf("the listing ends with %+v", last)
+	}
+}

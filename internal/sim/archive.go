@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -52,10 +54,14 @@ func Archiving(seed uint64, dir string) *Result {
 	}
 	steps := []func(){
 		[]func(){u.badWeather, u.twoLeaders, u.outage}[seed%3],
-		[]func(){u.loseLeaderInOutage, u.restartAll, u.setClocksBack, u.setClocksAhead, u.loseHeldEntries}[seed%5],
+		[]func(){u.loseLeaderInOutage, u.restartAll, u.setClocksBack, u.setClocksAhead, u.loseHeldEntries, u.loseObjects("/log/"), u.loseObjects("/base/")}[seed%7],
 	}
 	rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	if c.found() && u.awaitArchived() {
+		time.Sleep(2 * time.Second)
+		if bases := u.names("/base/"); len(bases) != 1 {
+			u.violate("a cluster without writes has the bases %v", bases)
+		}
 		for _, step := range steps {
 			u.changeFor(2 * time.Second)
 			step()
@@ -232,6 +238,24 @@ func (u *archiving) loseHeldEntries() {
 		m.set(func() { m.plan.Add(vfs.Fault{Op: vfs.OpRead, Path: "*.held", Err: syscall.EIO}) })
 	}
 	u.outage()
+}
+
+// names returns the sorted names of the objects in a folder.
+func (u *archiving) names(folder string) (names []string) {
+	u.bucket.set(func() { names = slices.Sorted(maps.Keys(u.bucket.objects)) })
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, folder) })
+}
+
+// loseObjects returns a step that empties a folder. The leader must notice that, and write a new base.
+func (u *archiving) loseObjects(folder string) func() {
+	return func() {
+		u.mayGap = true
+		u.timeline.add("fault", "the bucket loses %s", folder)
+		for _, name := range u.names(folder) {
+			u.bucket.set(func() { delete(u.bucket.objects, name) })
+		}
+		u.changeFor(6 * time.Second)
+	}
 }
 
 // finish checks that an idle cluster leaves the bucket alone, and restores after the loss of all members.

@@ -242,6 +242,28 @@ func TestDamagedObject(t *testing.T) {
 	run(t, nil, "backup", "restore", dir, "--data-dir", to, "--rev", fmt.Sprint(good))
 }
 
+func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	identity, recipient := newIdentity(t)
+	c := cluster.New(t, 1, "--backup-url", dir)
+	awaitArchived(t, c)
+	last, m := put(t, c.Native(t), "k", "v"), c.Members[0]
+	m.Stop()
+	m.Use(cluster.Program(t), "--backup-recipients", recipient) // makes a snapshot due
+	c.Start(t)
+	awaitLog(t, "wrote a snapshot", m)
+	m.Kill()
+	bases, err := filepath.Glob(dir + "/*/base/*")
+	must(t, err)
+	must(t, os.Truncate(bases[1], 100))
+	refused(t, bases[1]+" is damaged", "backup", "verify", dir, "--latest", "--identity-file", identity)
+	out := run(t, nil, "backup", "restore", dir, "--identity-file", identity, "--data-dir", t.TempDir())
+	if !strings.Contains(out, bases[1]+" is damaged") || !strings.Contains(out, fmt.Sprint("up to revision ", last)) {
+		t.Errorf("got %s", out)
+	}
+}
+
 func TestBucketDown(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+func TestArchive(t *testing.T) {
+	for _, c := range []struct {
+		check, line string
+		change      func(leader, follower *coorddpb.Backups, now int64)
+	}{
+		{"", "works; newest write 30 s old", func(_, _ *coorddpb.Backups, _ int64) {}},
+		{"", "catches up", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.BehindMs = 20_000 }},
+		{"archive-behind", "behind", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.BehindMs = 100_000 }},
+		{"archive-fails", "fails", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Error = "x" }},
+		{"archive-fails", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Error = "x" }},
+		{"archive-differs", "the leader has no --backup-url", func(l, _ *coorddpb.Backups, _ int64) { l.Archive = nil }},
+		{"archive-differs", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Recipients = 1 }},
+		{"archive-fork", "has a fork", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Fork, l.Archive.TidyError = true, "x" }},
+		{"archive-shared", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Shared = true }},
+		{"archive-gap", "works", func(_, f *coorddpb.Backups, now int64) { f.Archive.GapUnixMs = now - 1000 }},
+		{"archive-grows", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.TidyError = "x" }},
+	} {
+		d := newLagging()
+		now := d.Members[0].Report.UnixMs
+		for _, m := range d.Members {
+			m.Report.Backups = &coorddpb.Backups{Archive: &coorddpb.Archive{Location: "s3://b", IntervalMs: 1000, NewestUnixMs: now - 30_000}}
+		}
+		c.change(d.Members[0].Report.Backups, d.Members[1].Report.Backups, now)
+		var checks []string
+		for _, f := range Examine([]Answer{{Description: d.DescribeResponse}}, nil) {
+			if strings.HasPrefix(f.Check, "archive") || f.Check == "no-backup" {
+				checks = append(checks, f.Check)
+			}
+		}
+		s := Summarize(d.DescribeResponse)
+		if !slices.Equal(checks, strings.Fields(c.check)) || !strings.Contains(s.Archive.String(), c.line) || s.Archive.Trouble != "" && s.Condition != Degraded {
+			t.Errorf("want %q and %q, got %q and %q in a cluster that is %s", c.check, c.line, checks, s.Archive, s.Condition)
+		}
+	}
+}
