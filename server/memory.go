@@ -15,8 +15,8 @@ func (c Config) fit(usual int) int {
 
 // fitRaft lowers the limits of Raft for Config.MemoryBytes.
 func (c Config) fitRaft(r raftnode.Config) raftnode.Config {
-	r.MaxQueueBytes, r.MaxInboxBytes = c.fit(128<<20), c.fit(64<<20)
-	r.MaxQueueBytes = min(r.MaxQueueBytes, 64<<20) // what the services let in must fit, and they take a sixteenth
+	r.MaxQueueBytes = min(c.fit(128<<20), 64<<20) // a tenth, since the services let in a sixteenth
+	r.MaxInboxBytes = c.fit(64 << 20)
 	r.MaxInflightBytes, r.MaxUncommitted, r.MaxLagBytes = uint64(c.fit(32<<20)), uint64(c.fit(64<<20)), uint64(c.fit(128<<20))
 	r.MaxApplyingBytes, r.CatchUpBytes = uint64(c.fit(16<<20)), uint64(c.fit(16<<20))
 	return r

@@ -19,7 +19,7 @@ func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
 	if limits.Call == 0 {
 		limits.Call, limits.Oversized = min(128<<20, limits.All), math.MaxInt32 // the largest message of gRPC
 		if memory := cfg.MemoryBytes; memory > 0 {
-			limits.Call = min(limits.Call, limits.All/2)
+			limits.Call = min(limits.Call, memory/10)
 			limits.Oversized = max(min(limits.Oversized, memory-min(memory/10*7, 768<<20)), limits.Call)
 		}
 	}

@@ -57,13 +57,15 @@ func (s *Services) registerCalls(r registrar) {
 	}
 	own := services.Calls_ServiceDesc
 	own.Methods = own.Methods[:1] // Begin
-	desc, kv := r.h.wrap(&own), r.h.wrap(kvDesc())
-	for _, m := range kv.Methods {
+	small := *r.h
+	small.intake, small.calls = nil, new(sync.Pool)
+	desc, kv, batched := r.h.wrap(&own), r.h.wrap(kvDesc()), small.wrap(kvDesc())
+	for i, m := range kv.Methods {
 		method, ok := batch.MethodOf("/" + kv.ServiceName + "/" + m.MethodName)
 		if !ok {
 			continue
 		}
-		if c.methods[method] = m.Handler; method != coorddpb.BatchCall_RANGE {
+		if c.methods[method] = batched.Methods[i].Handler; method != coorddpb.BatchCall_RANGE {
 			desc.Methods = append(desc.Methods, grpc.MethodDesc{MethodName: m.MethodName, Handler: withID(s.KV, m.Handler)})
 		}
 	}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,16 +17,19 @@ const (
 	smallWindow = 64 << 10
 	// arrivalTime is the time for which a request that does not arrive keeps its memory from others.
 	arrivalTime = time.Second
+	// maxWait is the time for which a call waits for memory.
+	maxWait = 10 * time.Second
 )
 
 // intake bounds the memory of the writes that a member has read and not answered yet. The size of a request is unknown
 // until it is read. So a call first waits for the largest size, and then returns what it does not need. While it waits,
-// gRPC keeps only one window of it.
+// gRPC keeps only one window of it. Calls in batches are small, and never wait.
 type intake struct {
-	room       *semaphore.Weighted
-	largest    int64
-	waiting    atomic.Int64
-	maxWaiting int64
+	room            *semaphore.Weighted
+	largest, window int64
+	waiting         atomic.Int64 // bytes that gRPC may have for the calls that wait, or whose requests are late
+	maxWaiting      int64
+	refused         func() // counts
 }
 
 // window returns the flow-control window of a stream.
@@ -37,12 +41,15 @@ func (c *Config) window() int32 {
 }
 
 // newIntake returns the intake for a limit of memory, or nil if there is none.
-func newIntake(c *Config) *intake {
+func newIntake(c *Config, refused func()) *intake {
 	if c.MemoryBytes == 0 {
 		return nil
 	}
 	largest := int64(c.MaxRequestBytes) + receiveOverhead
-	return &intake{room: semaphore.NewWeighted(max(c.MemoryBytes/16, 2*largest)), largest: largest, maxWaiting: c.MemoryBytes / 4 / int64(c.window())}
+	return &intake{
+		room:    semaphore.NewWeighted(max(c.MemoryBytes/16, 2*largest)),
+		largest: largest, window: int64(c.window()), maxWaiting: c.MemoryBytes / 4, refused: refused,
+	}
 }
 
 // limit wraps the handler of a method whose requests may be large.
@@ -51,23 +58,16 @@ func (in *intake) limit(next grpc.MethodHandler) grpc.MethodHandler {
 		if err := in.wait(ctx); err != nil {
 			return nil, err
 		}
-		var held atomic.Int64
-		held.Store(in.largest)
-		shrink := func(to int64) {
-			if was := held.Load(); was > to && held.CompareAndSwap(was, to) {
-				in.room.Release(was - to)
-			}
-		}
-		late := time.AfterFunc(arrivalTime, func() { shrink(0) })
-		defer func() {
-			late.Stop()
-			in.room.Release(held.Swap(0))
-		}()
+		a := &arrival{intake: in, held: in.largest}
+		late := time.AfterFunc(arrivalTime, a.yield)
+		defer a.settle(0)
+		defer late.Stop()
 		return next(srv, ctx, func(request any) error {
-			err := dec(request)
-			if sized, ok := request.(interface{ SizeVT() int }); late.Stop() && ok {
-				shrink(int64(sized.SizeVT()))
+			err, size := dec(request), 0
+			if sized, ok := request.(interface{ SizeVT() int }); ok {
+				size = sized.SizeVT()
 			}
+			a.settle(int64(size))
 			return err
 		}, interceptor)
 	}
@@ -78,9 +78,57 @@ func (in *intake) wait(ctx context.Context) error {
 	if in.room.TryAcquire(in.largest) {
 		return nil
 	}
-	defer in.waiting.Add(-1)
-	if in.waiting.Add(1) > in.maxWaiting {
-		return errs.ErrTooManyRequests
+	defer in.waiting.Add(-in.window)
+	if in.waiting.Add(in.window) > in.maxWaiting {
+		return in.refuse()
 	}
-	return in.room.Acquire(ctx, in.largest)
+	limited, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	if err := in.room.Acquire(limited, in.largest); err == nil || ctx.Err() != nil {
+		return err
+	}
+	return in.refuse()
+}
+
+func (in *intake) refuse() error {
+	in.refused()
+	return errs.ErrTooManyRequests
+}
+
+// arrival is the memory of one call.
+type arrival struct {
+	*intake
+	mu      sync.Mutex // guards the fields below
+	held    int64      // of room
+	late    bool       // it counts as waiting instead
+	arrived bool
+}
+
+// yield lets a request that is still on its way count as waiting, if there is room for that.
+func (a *arrival) yield() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.arrived {
+		return
+	}
+	if a.waiting.Add(a.largest) > a.maxWaiting {
+		a.waiting.Add(-a.largest)
+		return
+	}
+	a.room.Release(a.held)
+	a.held, a.late = 0, true
+}
+
+// settle sets the size of a request that has arrived, or 0 at the end of its call. A late one keeps counting as waiting
+// if the room is full.
+func (a *arrival) settle(size int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.arrived = true; !a.late {
+		a.room.Release(max(a.held-size, 0))
+		a.held = min(a.held, size)
+	} else if size == 0 || a.room.TryAcquire(size) {
+		a.waiting.Add(-a.largest)
+		a.held, a.late = size, false
+	}
 }

@@ -23,12 +23,12 @@ func TestIntake(t *testing.T) {
 	}{
 		"small":    {100, false, 300, 0},
 		"large":    {1<<20 - 10, false, 3, 41},
-		"stalling": {0, true, 4, 42}, // two, and two more after arrivalTime
+		"stalling": {0, true, 2, 42}, // those that wait leave no room for late ones
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				in, end := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}), make(chan struct{})
-				var running, refused atomic.Int32
+				var running, refused, counted atomic.Int32
+				in, end := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() { counted.Add(1) }), make(chan struct{})
 				handler := in.limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 					running.Add(1)
 					err := dec(new(rpcpb.PutRequest))
@@ -54,11 +54,38 @@ func TestIntake(t *testing.T) {
 				if running.Load() != c.running || refused.Load() != c.refused {
 					t.Errorf("%d calls run, and %d were refused", running.Load(), refused.Load())
 				}
+				if time.Sleep(maxWait); refused.Load() != 300-c.running || counted.Load() != refused.Load() {
+					t.Errorf("after the longest wait, %d calls were refused, and %d counted", refused.Load(), counted.Load())
+				}
 				close(end)
-				if wg.Wait(); running.Load()+refused.Load() != 300 || !in.room.TryAcquire(4<<20) {
+				if wg.Wait(); in.waiting.Load() != 0 || !in.room.TryAcquire(4<<20) {
 					t.Errorf("after %d calls, memory is still held", running.Load())
 				}
 			})
 		})
 	}
+}
+
+// Requests that do not arrive let others pass, as long as they fit into the memory for waiting.
+func TestIntakeOfLateRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, arrive := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() {}), make(chan struct{})
+		var reading atomic.Int32
+		handler := in.limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+			reading.Add(1)
+			return nil, dec(&rpcpb.PutRequest{Value: make([]byte, 1<<20)})
+		})
+		var wg sync.WaitGroup
+		for range 12 {
+			wg.Go(func() { _, _ = handler(nil, t.Context(), func(any) error { <-arrive; return nil }, nil) })
+			time.Sleep(arrivalTime + time.Millisecond)
+		}
+		if reading.Load() != 8+2 {
+			t.Errorf("%d requests are being read", reading.Load())
+		}
+		close(arrive)
+		if wg.Wait(); in.waiting.Load() != 0 || !in.room.TryAcquire(4<<20) {
+			t.Error("memory is still held")
+		}
+	})
 }

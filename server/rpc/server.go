@@ -162,7 +162,7 @@ func New(cfg Config) (*Services, error) {
 		callers:  callers{rights: n, credentials: cfg.Credentials},
 		gate:     &gate{state: n, health: health.Of(n), metrics: m},
 		limits:   limits,
-		intake:   newIntake(&cfg),
+		intake:   newIntake(&cfg, func() { limits.refused.WithLabelValues("--max-memory-bytes").Inc() }),
 		slow:     &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
 		audit:    cfg.Audit,
 		trace:    cfg.Trace,

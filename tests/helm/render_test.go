@@ -187,6 +187,10 @@ func TestFurtherValues(t *testing.T) {
 		"map[ports:[map[port:metrics]]]\n"; got != want {
 		t.Errorf("got  %swant %s", got, want)
 	}
+	// Values of an earlier release, with --reuse-values.
+	if render(t, "store", "--set=networkPolicy.enabled=null,networkPolicy.onlyListed=true,archive=null,service=null")["NetworkPolicy/store"] == nil {
+		t.Error("there is no NetworkPolicy")
+	}
 	names := at(objects["Certificate/store-clients"], "spec", "dnsNames").([]any)
 	if !slices.Contains(names, "localhost") || !slices.Contains(names, "store.ns.svc.cluster.local") {
 		t.Errorf("the certificate has %v", names)

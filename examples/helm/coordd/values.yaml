@@ -22,7 +22,7 @@ data:
   directory: data
   # Maximum size of the live data.
   quotaBytes: 2147483648
-  # Annotations of the claims for data and backups.
+  # Annotations of the claims for data and backups. Kubernetes refuses to change them later.
   annotations: {}
   # Retain or Delete: what helm uninstall does to these claims. Stopping or removing members never deletes them.
   whenDeleted: Retain
@@ -99,6 +99,8 @@ monitoring:
   # A PodMonitor, and alerts for pods that do not exist.
   enabled: false
   interval: 30s
+  # Name of the job. Empty stands for coordd/NAMESPACE/NAME. The mixin of etcd needs a name that contains etcd.
+  job: ""
   # Labels by which Prometheus selects PodMonitors and PrometheusRules.
   labels: {}
   # Text of a rule file: --set-file monitoring.rules=docs/monitoring/rules.yml

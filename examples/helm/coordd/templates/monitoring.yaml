@@ -1,5 +1,5 @@
 {{- /* The rules expect a job for each cluster. */}}
-{{- $job := printf "coordd/%s/%s" .Release.Namespace (include "coordd.name" .) }}
+{{- $job := .Values.monitoring.job | default (printf "coordd/%s/%s" .Release.Namespace (include "coordd.name" .)) }}
 {{- $metadata := include "coordd.metadata" (list . "") | fromYaml }}
 {{- $_ := merge $metadata.labels .Values.monitoring.labels }}
 {{- if .Values.monitoring.enabled }}

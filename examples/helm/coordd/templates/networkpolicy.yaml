@@ -1,5 +1,5 @@
-{{- $policy := .Values.networkPolicy | default (dict "enabled" true) }}
-{{- if $policy.enabled }}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if dig "enabled" true $policy }}
 # Only members reach the port for members, which has all data.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
