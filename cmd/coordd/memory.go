@@ -9,8 +9,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// heapPercent is the part of the cgroup's memory limit for Go. The rest is for the page cache and the kernel.
-const heapPercent = 85
+const (
+	// heapPercent is the part of the memory limit for Go. The rest is for the page cache and the kernel.
+	heapPercent = 85
+	// A small limit leaves leastCache to those, down to leastHeapPercent. The pages of the program alone take half of
+	// it, and a member that must read them again and again stands still.
+	leastCache       = 96 << 20
+	leastHeapPercent = 60
+)
 
 // memoryLimit returns the memory that the member may use: configured, or else what ofCgroup returns, or 0.
 func memoryLimit(configured int64, ofCgroup memlimit.Provider, lg *zap.Logger) int64 {
@@ -32,6 +38,6 @@ func memoryLimit(configured int64, ofCgroup memlimit.Provider, lg *zap.Logger) i
 // Otherwise the heap would grow to twice its live part, and the kernel would end the process.
 func limitHeap(limit int64) {
 	if limit > 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 {
-		debug.SetMemoryLimit(limit / 100 * heapPercent)
+		debug.SetMemoryLimit(max(min(limit/100*heapPercent, limit-leastCache), limit/100*leastHeapPercent))
 	}
 }

@@ -19,6 +19,7 @@ func TestLimitMemory(t *testing.T) {
 		want   int64
 	}{
 		{math.MaxInt64, 100e9, nil, 85e9},
+		{math.MaxInt64, 200e6, nil, 120e6},
 		{200e9, 100e9, nil, 200e9}, // GOMEMLIMIT
 		{math.MaxInt64, math.MaxUint64, nil, math.MaxInt64},
 		{math.MaxInt64, 0, memlimit.ErrNoLimit, math.MaxInt64},

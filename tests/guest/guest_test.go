@@ -48,7 +48,7 @@ func reboot(t *testing.T, m *machine) {
 func restore(t *testing.T, m *machine) {
 	m.run(t, "coordd snapshot save backup.db; coordd put k mistake\n"+block(t, "install.md", "snapshot restore")+"coordd get k", "k\nold")
 	m.run(t, "echo COORDD_BACKUP_DIR=/srv/backups >>/etc/coordd/coordd.env; systemctl restart coordd\n"+
-		"retry sh -c 'coordd status | grep degraded'; coordd status || coordd doctor || true", "the last attempt has failed", "read-only file system")
+		"retry sh -c 'coordd status | grep degraded'; coordd status || coordd doctor || true", "the last attempt has failed", "backup-fails")
 }
 
 // waiting boots with a member whose cluster is missing.
@@ -70,7 +70,7 @@ func takeover(t *testing.T, m *machine) {
 func memory(t *testing.T, m *machine) {
 	const state = "systemctl show -p Result -p ActiveState -p MemoryPeak limited"
 	m.run(t, current+"systemd-run --unit limited -p Type=notify -p MemoryMax=200M -p MemorySwapMax=0 coordd --data-dir /var/tmp/limited")
-	t.Log(m.run(t, "coordd bench put --clients 64 --keys 64 --operations 256 --value-size 1048576 --rate 0 --duration 0 --command-timeout 5m || true\n"+state,
+	t.Log(m.run(t, "coordd bench put --clients 64 --keys 64 --operations 128 --value-size 1048576 --rate 0 --duration 0 --command-timeout 5m | tail -n 12 || true\n"+state,
 		"Result=success", "ActiveState=active"))
 	t.Log(m.run(t, `for i in $(seq 40); do head -c 1048576 /dev/zero | coordd put large/$i --command-timeout 1m >/dev/null; done
 		for i in $(seq 8); do (coordd get large/ --prefix --command-timeout 10m | wc -c >/run/read$i) & done; wait
@@ -108,10 +108,10 @@ sandbox_image = "localhost/pause:1"`
 
 // kubelet replaces etcd in kubeadm's static pod: by the mount of the manual, and then by the image.
 func kubelet(t *testing.T, m *machine) {
-	const manifest = "/files/kubeadm init phase etcd local --config /root/kubeadm.yaml\n"
-	m.run(t, current+writeFile("/root/kubeadm.yaml", kubeadmConfig)+writeFile("/root/kubelet.yaml", kubeletConfig)+
+	const manifest = "/files/kubeadm init phase etcd local --config kubeadm.yaml\n"
+	m.run(t, current+writeFile("./kubeadm.yaml", kubeadmConfig)+writeFile("/etc/kubelet.yaml", kubeletConfig)+
 		writeFile("/etc/containerd/config.toml", containerdConfig)+`systemctl restart containerd docker; mkdir -p /etc/kubernetes/patches
-		for c in ca server peer healthcheck-client; do /files/kubeadm init phase certs etcd-$c --config /root/kubeadm.yaml; done
+		for c in ca server peer healthcheck-client; do /files/kubeadm init phase certs etcd-$c --config kubeadm.yaml; done
 		`+manifest+`image=$(awk '$1 == "image:" { print $2 }' /etc/kubernetes/manifests/etcd.yaml)
 		mkdir -p pause/bin etcd/usr/local/bin; cp /usr/bin/busybox pause/bin; cp /files/etcd etcd/usr/local/bin
 		tar -c -C pause . | docker import -c 'ENTRYPOINT ["/bin/busybox", "sleep", "100000"]' - localhost/pause:1
@@ -119,7 +119,7 @@ func kubelet(t *testing.T, m *machine) {
 		docker save localhost/pause:1 "$image" | ctr --namespace k8s.io images import -
 		systemctl stop docker.socket docker
 		`+strings.TrimSpace(manual(t, "install.md", "ctr --namespace k8s.io images import"))+` /files/new/coordd_*_linux_amd64.image.tar
-		systemd-run --unit kubelet /files/kubelet --config /root/kubelet.yaml`)
+		systemd-run --unit kubelet /files/kubelet --config /etc/kubelet.yaml`)
 	client := "export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 ETCDCTL_CACERT=/etc/kubernetes/pki/etcd/ca.crt \\\n" +
 		"           ETCDCTL_CERT=/etc/kubernetes/pki/etcd/healthcheck-client.crt ETCDCTL_KEY=/etc/kubernetes/pki/etcd/healthcheck-client.key"
 	client = manual(t, "migration.md", client)

@@ -10,6 +10,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/pkg/usertext"
 )
 
 // Encrypter implements [archive.Driver]. A recipient may be a secret by mistake, so no error repeats one.
@@ -34,12 +35,15 @@ func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
 	if strings.Contains(strings.ToUpper(identityFile), "AGE-SECRET-KEY-") {
 		return nil, errors.New("the identity must be in a file: name that file, not the key")
 	}
-	f, err := os.Open(identityFile)
+	text, err := os.ReadFile(identityFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the identity file: %w", err)
 	}
-	defer f.Close() //nolint:errcheck // only read
-	identities, err := age.ParseIdentities(f)
+	var lines []string // as they come out of an editor or a password manager
+	for line := range strings.FieldsFuncSeq(string(usertext.Decode(text)), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		lines = append(lines, strings.TrimSpace(line))
+	}
+	identities, err := age.ParseIdentities(strings.NewReader(strings.Join(lines, "\n")))
 	if err != nil {
 		return nil, fmt.Errorf("%s is no identity file: name a file that age-keygen has written, without a passphrase", identityFile)
 	}
