@@ -113,7 +113,7 @@ func ParseLocation(text string) (Location, error) {
 	l := Location{Bucket: u.Host}
 	for part := range strings.SplitSeq(u.Path, "/") {
 		if part == "." || part == ".." {
-			return Location{}, errors.New("the prefix must not contain . or ..")
+			return Location{}, errors.New("the prefix must not have . or .. as a part")
 		} else if part != "" {
 			l.Prefix += part + "/"
 		}
