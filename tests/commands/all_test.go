@@ -39,6 +39,10 @@ var ownCommands = map[string]struct{ line, want string }{
 // testedElsewhere are the other commands of coordd that etcd's programs do not have, with the place of their tests.
 var testedElsewhere = map[string]string{
 	"abort-takeover":   "tests/takeover",
+	"backup delete":    "tests/archive",
+	"backup list":      "tests/archive",
+	"backup restore":   "tests/archive",
+	"backup verify":    "tests/archive",
 	"cluster":          "TestCluster in cmd/coordd",
 	"console":          "TestConsole in tests/clients",
 	"doctor":           "TestDoctor... in cmd/coordd/ctl; here its exit code would depend on the disk",
