@@ -114,6 +114,7 @@ func kubelet(t *testing.T, m *machine) {
 		for c in ca server peer healthcheck-client; do /files/kubeadm init phase certs etcd-$c --config kubeadm.yaml; done
 		`+manifest+`image=$(awk '$1 == "image:" { print $2 }' /etc/kubernetes/manifests/etcd.yaml)
 		mkdir -p pause/bin etcd/usr/local/bin; cp /usr/bin/busybox pause/bin; cp /files/etcd etcd/usr/local/bin
+		for library in $(ldd /files/etcd | grep -o '/[^ ]*'); do cp --parents "$library" etcd; done
 		tar -c -C pause . | docker import -c 'ENTRYPOINT ["/bin/busybox", "sleep", "100000"]' - localhost/pause:1
 		tar -c -C etcd . | docker import -c 'ENV PATH=/usr/local/bin' - "$image"
 		docker save localhost/pause:1 "$image" | ctr --namespace k8s.io images import -

@@ -28,8 +28,8 @@ const (
 	lastRelease = "1d9e69f"
 	// patience is the time for one script. The processor is emulated.
 	patience = 15 * time.Minute
-	// prelude begins each script. retry repeats a command for up to ten minutes.
-	prelude = `retry() { local end=$((SECONDS + 600)); until "$@" >/run/retry 2>&1; do [ $SECONDS -lt $end ] || { cat /run/retry; return 1; }; sleep 2; done; }
+	// prelude begins each script. retry repeats a command for up to five minutes.
+	prelude = `retry() { local end=$((SECONDS + 300)); until "$@" >/run/retry 2>&1; do [ $SECONDS -lt $end ] || { cat /run/retry; return 1; }; sleep 2; done; }
 trap 'echo "failed: $BASH_COMMAND"' ERR
 `
 )
@@ -137,7 +137,7 @@ func (m *machine) run(t *testing.T, script string, want ...string) string {
 		}
 	}
 	if code != 0 {
-		m.send(t, "journalctl --no-pager -n 40 -o cat | cut -c1-400")
+		m.send(t, "{ journalctl --no-pager -n 15 -o cat; tail -n 5 /var/log/pods/*/*/*.log; } 2>/dev/null | cut -c1-400")
 		journal, _ := m.result(t)
 		t.Fatalf("%s\ncode %d:\n%s\nend of the journal:\n%s", script, code, cluster.Tail(out, 40), journal)
 	}
