@@ -20,14 +20,14 @@ import (
 )
 
 // onlyGo are the fields that are not in the table.
-var onlyGo = []string{"Logger", "Registerer", "Gatherer", "Trace", "OnState", "PeerListeners", "PeerDialer", "Handlers", "ConsoleHandler", "filled", "derivedPeerURLs", "derivedClientURLs"}
+var onlyGo = []string{"Logger", "Registerer", "Gatherer", "Trace", "OnState", "PeerListeners", "PeerDialer", "Handlers", "ConsoleHandler", "Archive.Driver", "filled", "derivedPeerURLs", "derivedClientURLs"}
 
 // leaves adds the paths of all fields that are not structs, by their addresses.
 func leaves(v reflect.Value, path string, into map[uintptr]string) {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
 		_, grouped := reflect.TypeFor[optionGroups]().FieldByName(name)
-		if path == "" && (grouped || slices.Contains(onlyGo, name)) {
+		if path == "" && grouped || slices.Contains(onlyGo, path+name) {
 			continue
 		}
 		if f := v.Field(i); f.Kind() == reflect.Struct {
