@@ -7,14 +7,20 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
 	"time"
 )
 
-// directTime is the time for which a direct connection is tried alone, if there is a proxy.
-const directTime = 500 * time.Millisecond
+const (
+	// directTime is the time for which a direct connection is tried alone, if there is a proxy.
+	directTime = 500 * time.Millisecond
+	// maxProxyAnswer limits the header with which a proxy answers.
+	maxProxyAnswer = http.DefaultMaxHeaderBytes
+)
 
 // WithHTTPProxy lets the client reach an endpoint through a proxy with the method CONNECT, if the direct connection
 // fails or takes more than half a second. proxy is as in [http.Transport]: [http.ProxyFromEnvironment] follows
@@ -105,18 +111,22 @@ func (o *options) tunnel(ctx context.Context, proxy *url.URL, address string) (_
 		password, _ := proxy.User.Password()
 		request.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(proxy.User.Username()+":"+password)))
 	}
-	in := bufio.NewReader(conn)
+	limited := &io.LimitedReader{R: conn, N: maxProxyAnswer}
+	in := bufio.NewReader(limited)
 	var response *http.Response
 	if err = request.Write(conn); err == nil {
 		response, err = http.ReadResponse(in, request)
 	}
-	if err == nil && response.StatusCode/100 != 2 {
+	if err != nil && limited.N == 0 {
+		err = errors.New("its answer has too large a header")
+	} else if err == nil && response.StatusCode/100 != 2 {
 		err = fmt.Errorf("it answers %d %s", response.StatusCode, http.StatusText(response.StatusCode))
 	}
 	if !keep() || err != nil {
 		_ = conn.Close() // the first error matters
 		return nil, errors.Join(err, ctx.Err())
 	}
+	limited.N = math.MaxInt64
 	return tunnelConn{conn, in}, nil
 }
 

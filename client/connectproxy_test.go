@@ -19,6 +19,8 @@ func TestHTTPProxy(t *testing.T) {
 		{"fails", "200 OK", "member:2379 Basic dTpzZWNyZXQ="},
 		{"hangs", "200 OK", "member:2379 Basic dTpzZWNyZXQ="},
 		{"fails", "407 No", "no route; through the proxy proxy:3128: it answers 407 Proxy Authentication Required"},
+		{"fails", "200 OK\r\nA: " + strings.Repeat("a", maxProxyAnswer-40), "member:2379 Basic dTpzZWNyZXQ="},
+		{"fails", "200 OK\r\nA: " + strings.Repeat("a", maxProxyAnswer), "no route; through the proxy proxy:3128: its answer has too large a header"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o := &options{httpProxy: http.ProxyURL(&url.URL{Scheme: "http", Host: "proxy:3128", User: url.UserPassword("u", "secret")})}
@@ -48,7 +50,7 @@ func TestHTTPProxy(t *testing.T) {
 				_, _ = io.Copy(&got, conn)
 			}
 			if got.String() != c.want {
-				t.Errorf("%+v: got %q", c, &got)
+				t.Errorf("%s, %.20q: got %q, want %q", c.direct, c.answer, &got, c.want)
 			}
 		})
 	}
