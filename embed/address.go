@@ -38,9 +38,8 @@ func routed(remote string) string {
 	return ""
 }
 
-// machineAddress returns the address of the default route of IPv4, which is final. Without one, it returns the only
-// address of IPv4 of the running interfaces, or that of the default route of IPv6, or their only one, or noAddress. The
-// remote addresses are reserved for documentation.
+// machineAddress returns the address of the default route of IPv4, which is final. Without one, it guesses from
+// the running interfaces. The remote addresses are reserved for documentation.
 func machineAddress() (host string, final bool) {
 	if host := routed("192.0.2.1:9"); host != "" {
 		return host, true
@@ -62,16 +61,21 @@ func machineAddress() (host string, final bool) {
 			}
 		}
 	}
-	if host := routed("[2001:db8::1]:9"); host != "" && len(found) != 1 {
-		return host, false
+	return guessAddress(found, v6, routed("[2001:db8::1]:9")), false
+}
+
+// guessAddress selects among the addresses of a machine without a default route of IPv4. routed6 is the address of the
+// default route of IPv6, or "".
+func guessAddress(v4, v6 []string, routed6 string) string {
+	switch {
+	case len(v4) == 1:
+		return v4[0]
+	case routed6 != "":
+		return routed6
+	case len(v4) == 0 && len(v6) == 1:
+		return v6[0]
 	}
-	if len(found) == 0 {
-		found = v6
-	}
-	if len(found) != 1 {
-		return noAddress, false
-	}
-	return found[0], false
+	return noAddress
 }
 
 // listensAtAll reports whether the host of a URL stands for all addresses.
