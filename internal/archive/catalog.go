@@ -70,7 +70,7 @@ func (a *Archive) load(ctx context.Context) (*Catalog, error) {
 	return catalog, nil
 }
 
-// Target says which state to restore. The zero value stands for the newest one.
+// Target selects the state to restore. The zero value stands for the newest one.
 type Target struct {
 	// Position selects the period. Without the fields below, it is also the state.
 	Position Position
@@ -78,7 +78,7 @@ type Target struct {
 	Revision int64
 }
 
-// Plan says how to compute a state.
+// Plan describes how to compute a state.
 type Plan struct {
 	Period *Period
 	Base   Base
@@ -168,8 +168,8 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 // next returns the period that follows p: the next one of its cluster, or the first one of a cluster that has taken
 // its place. It returns nil for a side of a fork, and if the cluster went on after a copy was made of it.
 //
-// A restored cluster takes the place of its parent, and of those that have run only between the two: a restore to a wrong
-// time, or an empty start by mistake.
+// A restored cluster takes the place of its parent, and of those that have run only between the two: a restore to a
+// wrong time, or an empty start by mistake.
 func (c *Catalog) next(p *Period) *Period {
 	for _, cluster := range c.Clusters {
 		if i := slices.Index(cluster.Periods, p); i >= 0 && i+1 < len(cluster.Periods) && !p.Fork {

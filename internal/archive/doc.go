@@ -6,8 +6,8 @@
 // # Terms
 //
 //   - Position: an entry of a cluster, identified by the origin of the cluster, its index and its print.
-//   - Print: 32 bits of the SHA-256 of an entry. A request has an id of its own, so two logs with the same position have
-//     the same entries before it. That is not true of an entry without data, so no name has its position.
+//   - Print: 32 bits of the SHA-256 of an entry. A request has an id of its own, so two logs with the same position
+//     have the same entries before it. That is not true of an entry without data, so no name has its position.
 //   - Base: an object with a snapshot at a position.
 //   - Log: an object with the entries between two positions.
 //   - Period: logs that continue each other, and the bases among them. It can be restored from its first base on.
@@ -41,9 +41,9 @@
 //	frames with the body, and an empty frame
 //	the SHA-256 of all that
 //
-// A frame is a length of 4 bytes, big endian, and that many bytes. The body is a stream of s2, encrypted with age if the
-// header says so. In a base, it contains a data file. In a log, each entry is its term, its type and the length of its
-// data as varints, and then the data.
+// A frame is a length of 4 bytes, big endian, and that many bytes. The body is a stream of s2, encrypted with age if
+// [Header.Encrypted] is set. In a base, it contains a data file. In a log, each entry is its term, its type and the
+// length of its data as varints, and then the data.
 //
 // # Goroutines and locks
 //

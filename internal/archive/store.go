@@ -28,8 +28,8 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
-// Sending is an optional method of the data for [Store.Put]. A store that reads ahead calls it while it sends, so that a
-// slow link does not count as a silent one.
+// Sending is an optional method of the data for [Store.Put]. A store that reads ahead calls it while it sends, so that
+// a slow link does not count as a silent one.
 type Sending interface{ Sent() }
 
 // Object is an item of a listing.

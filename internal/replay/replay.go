@@ -1,9 +1,9 @@
-// Package replay computes the data file for a state in an archive: it loads a base, and applies the entries after it as a
-// member does.
+// Package replay computes the data file for a state in an archive: it loads a base, and applies the entries after it as
+// a member does.
 //
 // Equal positions give equal data, whichever base they begin with. So the founders of a cluster can each replay for
-// themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change with
-// the leader's checksums.
+// themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change
+// with the leader's checksums.
 //
 // Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
 package replay

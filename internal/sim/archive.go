@@ -23,7 +23,8 @@ import (
 // retained is the retention of the archive in the runs that have one.
 const retained = 8 * time.Second
 
-// archiving is a cluster with an archive. One client changes it, and reads all after each change. So each state is known.
+// archiving is a cluster with an archive. One client changes it, and reads all after each change. So each state is
+// known.
 type archiving struct {
 	*drill
 	bucket    *bucket
@@ -79,7 +80,7 @@ func Archiving(seed uint64, dir string) *Result {
 	return r
 }
 
-// configure gives a life of a member its archive. The caller has member.mu.
+// configure sets the archive for a life of a member. The caller has member.mu.
 func (u *archiving) configure(m *member, cfg *server.Config) {
 	life := m.lives
 	alive := func() (ok bool) {
@@ -93,7 +94,7 @@ func (u *archiving) configure(m *member, cfg *server.Config) {
 
 func (u *archiving) wall() time.Time { return time.Now().Add(time.Duration(u.ahead.Load())) }
 
-// awaitArchived waits until the leader says that the archive has all writes.
+// awaitArchived waits until the leader reports that the archive has all writes.
 func (u *archiving) awaitArchived() bool {
 	if !u.await(4*recovery, func() bool {
 		n := u.leader()

@@ -121,9 +121,9 @@
 // after a restart of all others or a change of the leader. If the entries outgrow the data, if the disks fill up, or if
 // a held segment is damaged or hangs, one snapshot must be enough. No segment stays held without need.
 //
-// A fourth drill, [Archiving], has a bucket that fails, stalls and loses answers and objects, a leader that is cut off, and
-// clocks that jump. After the loss of all members, each restore must have a state that the cluster had in the second before its
-// time. The newest one lacks nothing that is two seconds old. Gaps and refusals need a reason.
+// A fourth drill, [Archiving], has a bucket that fails, stalls and loses answers and objects, a leader that is cut off,
+// and clocks that jump. After the loss of all members, each restore must have a state that the cluster had in the
+// second before its time. The newest one lacks nothing that is two seconds old. Gaps and refusals need a reason.
 //
 // [Rare] counts the combinations that these checks depend on.
 //

@@ -38,7 +38,8 @@ func limited(t *testing.T) context.Context {
 	return ctx
 }
 
-// example writes a file of examples/proxies with the addresses of a cluster and further replacements, and returns its path.
+// example writes a file of examples/proxies with the addresses of a cluster and further replacements, and returns its
+// path.
 func example(t *testing.T, name string, c *cluster.Cluster, edits ...string) string {
 	text, err := os.ReadFile("../../examples/proxies/" + name)
 	must(t, err)

@@ -19,7 +19,8 @@ import (
 // consoleLibrary matches a package and its version in the table of the console's libraries.
 var consoleLibrary = regexp.MustCompile(`\| ([a-z][\w-]*) (\d+\.\d+\.\d+) \|`)
 
-// writeDependencies writes what a program contains, in CycloneDX: Go's library, modules, and the libraries of the console.
+// writeDependencies writes what a program contains, in CycloneDX: Go's library, modules, and the libraries of the
+// console.
 func (s *source) writeDependencies(w io.Writer, p *program) error {
 	info, err := buildinfo.Read(bytes.NewReader(p.code))
 	if err != nil {

@@ -59,7 +59,8 @@ func newBackupVerify(s *settings) *cobra.Command {
 	return c
 }
 
-// verifyArchive verifies all periods. It fails if one is damaged, or if the newest writes of a cluster cannot be restored.
+// verifyArchive verifies all periods. It fails if one is damaged, or if the newest writes of a cluster cannot be
+// restored.
 func (s *settings) verifyArchive(cmd *cobra.Command, from *archiveFlags, url string) error {
 	catalog, err := from.load(cmd, url)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package remote keeps an archive in a bucket of S3, and encrypts it with age. It is apart from package archive, so that
-// programs link these libraries only if they need them.
+// Package remote keeps an archive in a bucket of S3, and encrypts it with age. It is apart from package archive, so
+// that programs link these libraries only if they need them.
 //
 // Credentials come from the environment or from the shared file of AWS. The cloud's metadata service is asked only if
 // the URL has credentials=iam. The package starts no goroutines, apart from those of HTTP connections.

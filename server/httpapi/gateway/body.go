@@ -20,8 +20,8 @@ import (
 // gets at most half of it.
 const maxBodies = 256 << 20
 
-// newBodies returns the memory for bodies of at most limit bytes, in a member that may use memory bytes, or any amount if
-// that is 0.
+// newBodies returns the memory for bodies of at most limit bytes, in a member that may use memory bytes, or any amount
+// if that is 0.
 func newBodies(limit, memory int64) *budget.Budget {
 	all := int64(maxBodies)
 	if memory > 0 {

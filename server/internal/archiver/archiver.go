@@ -47,7 +47,7 @@ type Member interface {
 	TrustsClock(ctx context.Context, within time.Duration) bool
 }
 
-// Policy says how to archive. "0 = x" names a default.
+// Policy configures an [Archiver]. "0 = x" names a default.
 type Policy struct {
 	Interval  time.Duration // between two logs; 0 = 1 s
 	Retention time.Duration // how far back a restore must be possible; 0 = for ever

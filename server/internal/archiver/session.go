@@ -161,8 +161,8 @@ func (s *session) resume(ctx context.Context) error {
 	return s.begin(ctx, s.Member.AppliedIndex())
 }
 
-// recent lists the periods that no review has found without a fork: at first those from the last base on that this member
-// has reached. It also returns all bases.
+// recent lists the periods that no review has found without a fork: at first those from the last base on that this
+// member has reached. It also returns all bases.
 func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base, error) {
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
