@@ -22,6 +22,9 @@ var ownMethods = []string{
 	"/coordd.Elections/Observe coordd.native.ObserveRequest stream:coordd.native.ObserveResponse",
 	"/coordd.History/Times coordd.native.TimesRequest coordd.native.TimesResponse",
 	"/coordd.History/RevisionAt coordd.native.RevisionAtRequest coordd.native.RevisionAtResponse",
+	"/coordd.Quotas/Set coordd.native.SetQuotaRequest coordd.native.SetQuotaResponse",
+	"/coordd.Quotas/Delete coordd.native.DeleteQuotaRequest coordd.native.DeleteQuotaResponse",
+	"/coordd.Quotas/List coordd.native.ListQuotasRequest coordd.native.ListQuotasResponse",
 	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
 	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
 	"/coordd.Calls/Begin coordd.native.BeginRequest coordd.native.BeginResponse",
@@ -55,6 +58,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterLocksServer(s, services.UnimplementedLocksServer{})
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
 	services.RegisterHistoryServer(s, services.UnimplementedHistoryServer{})
+	services.RegisterQuotasServer(s, services.UnimplementedQuotasServer{})
 	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
 	services.RegisterCallsServer(s, services.UnimplementedCallsServer{})
 	services.RegisterPeerServer(s, services.UnimplementedPeerServer{})
@@ -106,6 +110,7 @@ func TestClientMethods(t *testing.T) {
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
 		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewHistoryClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
+		services.NewQuotasClient(r),
 	}
 	var got []string
 	for _, client := range clients {

@@ -83,4 +83,5 @@ func (m *Machine) LowerLevel(level member.Level) {
 	m.Members.SetLevel(level)
 	m.Leases.DropDetails()
 	m.Times.DropAll()
+	m.Quotas.DropAll()
 }

@@ -38,7 +38,7 @@ func (m *Machine) Damage() error { return m.damage }
 func needsKeys(r *requestpb.InternalRaftRequest) bool {
 	return r.GetPut() != nil || r.GetTxn() != nil || r.GetDeleteRange() != nil || r.GetRange() != nil || r.GetCompaction() != nil ||
 		r.GetLeaseGrant() != nil || r.GetLeaseRevoke() != nil || r.GetLeaseCheckpoint() != nil ||
-		r.GetClusterVersionSet() != nil || r.GetWindowEnd() != nil
+		r.GetClusterVersionSet() != nil || r.GetWindowEnd() != nil || isQuota(r)
 }
 
 // Err returns the error that stopped the machine, or nil: the data file is damaged, or cannot be

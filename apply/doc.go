@@ -47,7 +47,7 @@
 //
 //  1. Evaluate all compares, and choose the branch at each level.
 //  2. Check everything that may fail in the chosen branches: revisions of reads, leases and keys of
-//     puts.
+//     puts, and the quotas of their prefixes (package internal/quota).
 //  3. Run the operations in order. Each sees the effects of those before it.
 //
 // The first two steps use the state before the transaction. The third step cannot fail, so a

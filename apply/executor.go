@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/quota"
 	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
@@ -21,6 +22,7 @@ type executor struct {
 	alarms  *Alarms
 	auth    *auth.Store
 	times   *timeline.Table
+	quotas  *quota.Table
 	index   uint64 // of the current entry
 
 	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
@@ -94,6 +96,8 @@ func (x *executor) applyCluster(r *requestpb.InternalRaftRequest) Result {
 		return Result{} // see Machine.Apply
 	case r.GetDowngradeVersionTest() != nil:
 		return Result{} // changes nothing; its presence shows which version the log needs
+	case isQuota(r):
+		return x.changeQuotas(r)
 	case isAuth(r):
 		return x.changeUsers(r)
 	default:
@@ -141,5 +145,6 @@ func (x *executor) finish(t *mvcc.Txn) []mvcc.Event {
 		x.leases.Attach(lease.ID(e.Lease), e.Key) // 0 for a tombstone: attaches nothing
 	}
 	x.endSpent(events)
+	x.quotas.Written(events)
 	return events
 }

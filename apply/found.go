@@ -28,7 +28,7 @@ const maxInherited = 1 << 61
 // a gap. Then no client of the other cluster may use it, if the other cluster has written anything
 // after this data.
 //
-// Keys, leases, users, roles and idempotency keys remain. Alarms about a lack of space or different data end, since their
+// Keys, leases, users, roles, quotas and idempotency keys remain. Alarms about a lack of space or different data end, since their
 // members are not part of the new cluster.
 func (m *Machine) Found(index, term uint64, members []member.Member, successor bool) error {
 	if rev := m.KV.Revision(); rev > maxInherited {
@@ -40,6 +40,9 @@ func (m *Machine) Found(index, term uint64, members []member.Member, successor b
 		m.Members.SetLevel(level) // it selects the Clock, and idempotency keys need it
 	}
 	m.Outcomes.Restart(m.Members.Level() >= member.FailoverLevel)
+	if m.Quotas.Distrust(); m.Members.Level() < member.LeaseLevel {
+		m.Quotas.DropAll()
+	}
 	m.Auth.MergePermissions()
 	for _, a := range m.Alarms.List() {
 		if a.Type == rpcpb.AlarmType_NOSPACE || a.Until != 0 {
@@ -72,6 +75,7 @@ func (x *executor) setVersion(r *memberpb.ClusterVersionSetRequest) Result {
 			return failed(err)
 		}
 		x.rev, x.compacted = rev, rev
+		x.quotas.Compacted(rev)
 		x.times.DropAll() // the last mark would date the raised revision
 	}
 	if beginsOrigin(r, x.members.Version()) {

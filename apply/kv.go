@@ -20,7 +20,11 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 		return failed(err)
 	}
 	t := x.kv.Begin()
-	if err := x.mayPut(t, r); err != nil {
+	err := x.mayPut(t, r)
+	if err == nil {
+		err = x.putFits(t, r)
+	}
+	if err != nil {
 		t.End()
 		return failed(err)
 	}
@@ -192,6 +196,7 @@ func (x *executor) compact(r *rpcpb.CompactionRequest) Result {
 		}
 		x.compacted = rev
 		x.times.Compact(rev)
+		x.quotas.Compacted(rev)
 	}
 	return Result{Response: &rpcpb.CompactionResponse{Header: x.header()}}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/quota"
 	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
@@ -44,6 +45,8 @@ type Machine struct {
 	Outcomes *outcome.Table
 	// Times has the times of the revisions.
 	Times *timeline.Table
+	// Quotas has the quotas of prefixes.
+	Quotas *quota.Table
 
 	verify verify.Level
 	exec   *executor
@@ -80,7 +83,7 @@ func Open(path string, o Options) (*Machine, error) {
 
 func load(b *backend.Backend, o Options) (*Machine, error) {
 	m := &Machine{Backend: b, pos: b.Position(), verify: o.Verify}
-	var failed [7]error // all are reported, so that the user learns of all damaged parts
+	var failed [8]error // all are reported, so that the user learns of all damaged parts
 	m.Alarms, failed[0] = openAlarms(b)
 	m.Members, failed[1] = member.Open(b)
 	m.Auth, failed[2] = auth.Open(b)
@@ -95,12 +98,19 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 	m.KV, failed[4] = mvcc.Open(b, o.Store)
 	m.Outcomes, failed[5] = outcome.Open(b)
 	m.Times, failed[6] = timeline.Open(b)
+	if m.KV != nil {
+		m.Quotas, failed[7] = quota.Open(b, m.KV)
+	}
 	if err := errors.Join(failed[:]...); err != nil {
 		return nil, err
 	}
+	b.OnSeal(func() {
+		m.Outcomes.Flush()
+		m.Quotas.Flush()
+	})
 	m.exec = &executor{
 		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes, times: m.Times,
-		rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
+		quotas: m.Quotas, rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
 	}
 	if !o.Backend.ReadOnly {
 		m.Members.FinishRaise()

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -58,6 +59,9 @@ func (a recording) Apply(c *Call) Result {
 	}
 	before := x.rev
 	res := x.Apply(c)
+	if h.GetWrite() == nil && errors.Is(res.Err, errs.ErrPrefixQuota) {
+		return res // as without space, the same key can be used again when there is room
+	}
 	if res.made == nil { // otherwise an error only concerns the response, and differs among members
 		x.outcome = append(append(x.outcome[:0], rejected), rejectionName(res.Err)...)
 	} else {

@@ -23,6 +23,7 @@ var rejections = []struct {
 	{errs.ErrCompacted, "etcdserver: mvcc: required revision has been compacted"},
 	{errs.ErrFutureRev, "etcdserver: mvcc: required revision is a future revision"},
 	{errs.ErrLeaseNotFound, "etcdserver: requested lease not found"},
+	{errs.ErrPrefixQuota, "prefix quota"}, // level 4
 }
 
 // rejectionName returns the name of an error in an outcome. It is empty for other errors, which only requests other

@@ -34,13 +34,14 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 	return func() { s.term, s.unixMs = term, ms }
 }
 
-// isDated reports whether an entry may change keys, their history, leases or users, which a restore to a time must
+// isDated reports whether an entry may change keys, their history, leases, users or quotas, which a restore to a time must
 // exclude. A mark for the others would be a change that members compare with another entry, so a cluster would never
 // become idle.
 func isDated(e *raftpb.Entry) bool {
 	return BeginsRun(e) && !has(e, fieldnum.InternalRaftRequestClusterVersionSet) || has(e,
 		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn, fieldnum.InternalRaftRequestDeleteRange,
-		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke)
+		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke,
+		fieldnum.InternalRaftRequestQuotaSet, fieldnum.InternalRaftRequestQuotaDelete)
 }
 
 func has(e *raftpb.Entry, fields ...protowire.Number) bool {

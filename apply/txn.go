@@ -74,6 +74,9 @@ func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
 		mustRead(err)
 		err = p.each(func(op *rpcpb.RequestOp) error { return x.mayRun(t, op) })
 	}
+	if err == nil {
+		err = x.planFits(t, p)
+	}
 	if err != nil {
 		t.End()
 		return failed(err)

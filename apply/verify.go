@@ -11,7 +11,7 @@ import (
 )
 
 // Check reads all data, and returns an error if the index and the rows disagree, or the leases and the
-// keys attached to them. Only the apply loop may call it, after Publish.
+// keys attached to them, or the quotas and their keys. Only the apply loop may call it, after Publish.
 func (m *Machine) Check() error {
 	attached := map[lease.ID]int{}
 	var bad error
@@ -29,7 +29,7 @@ func (m *Machine) Check() error {
 			return fmt.Errorf("lease %x lists %d keys, but %d keys have it", uint64(l.ID), n, attached[l.ID])
 		}
 	}
-	return nil
+	return m.Quotas.Verify()
 }
 
 // checkAttached returns an error unless key is attached to its lease.

@@ -138,6 +138,12 @@ func (t *Txn) Get(key []byte) (row []byte, ok bool) {
 	return row, ok
 }
 
+// Has reports whether key exists as the transaction sees it. It reads only the index.
+func (t *Txn) Has(key []byte) bool {
+	e := t.s.tree.Current().Get(key)
+	return e != nil && e.Live()
+}
+
 // Range is [Store.Range] for what the transaction sees: its own changes and those of earlier
 // transactions, published or not. Rev in the result is [Txn.Rev].
 func (t *Txn) Range(key, end []byte, o RangeOptions, visit func(row []byte) error) (RangeResult, error) {

@@ -196,6 +196,9 @@ func (k *Keys) Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.
 			return nil, err
 		}
 	}
+	if err == nil {
+		k.awaitCount(ctx) // so that a full prefix can be written at once
+	}
 	return response[*rpcpb.CompactionResponse](resp, err)
 }
 

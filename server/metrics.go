@@ -126,6 +126,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.add(peersCollector{n})
 	r.add(alarmsCollector{n})
 	r.add(versionCollector{n})
+	r.add(quotaCollector{n})
 	n.registerQueues(r)
 	n.registerHolds(r)
 	n.registerArchive(r)

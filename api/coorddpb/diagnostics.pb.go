@@ -139,7 +139,9 @@ type DescribeResponse struct {
 	Alarms []*StoredAlarm `protobuf:"bytes,6,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// restricted is true if the caller lacks the role root. Then the reports have no setup, and no
 	// names of clients.
-	Restricted    bool `protobuf:"varint,7,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	Restricted bool `protobuf:"varint,7,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	// quotas contains the 200 fullest quotas whose keys the caller may read, the fullest first.
+	Quotas        []*Quota `protobuf:"bytes,8,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,6 +223,13 @@ func (x *DescribeResponse) GetRestricted() bool {
 		return x.Restricted
 	}
 	return false
+}
+
+func (x *DescribeResponse) GetQuotas() []*Quota {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
 }
 
 // MemberDescription is what the answering member knows about one member.
@@ -2157,8 +2166,8 @@ var File_coordd_native_diagnostics_proto protoreflect.FileDescriptor
 
 const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\n" +
-	"\x1fcoordd/native/diagnostics.proto\x12\rcoordd.native\x1a\x18coordd/rpc/cluster.proto\x1a\x17coordd/rpc/header.proto\"\x11\n" +
-	"\x0fDescribeRequest\"\xb4\x02\n" +
+	"\x1fcoordd/native/diagnostics.proto\x12\rcoordd.native\x1a\x1acoordd/native/quotas.proto\x1a\x18coordd/rpc/cluster.proto\x1a\x17coordd/rpc/header.proto\"\x11\n" +
+	"\x0fDescribeRequest\"\xe2\x02\n" +
 	"\x10DescribeResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12!\n" +
@@ -2168,7 +2177,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06alarms\x18\x06 \x03(\v2\x1a.coordd.native.StoredAlarmR\x06alarms\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\a \x01(\bR\n" +
-	"restricted\"\xd4\x01\n" +
+	"restricted\x12,\n" +
+	"\x06quotas\x18\b \x03(\v2\x14.coordd.native.QuotaR\x06quotas\"\xd4\x01\n" +
 	"\x11MemberDescription\x12*\n" +
 	"\x06member\x18\x01 \x01(\v2\x12.coordd.rpc.MemberR\x06member\x12\x1c\n" +
 	"\tpromoting\x18\x02 \x01(\bR\tpromoting\x123\n" +
@@ -2390,41 +2400,43 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*MethodActivity)(nil),       // 20: coordd.native.MethodActivity
 	(*Tally)(nil),                // 21: coordd.native.Tally
 	(*rpcpb.ResponseHeader)(nil), // 22: coordd.rpc.ResponseHeader
-	(*rpcpb.Member)(nil),         // 23: coordd.rpc.Member
+	(*Quota)(nil),                // 23: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 24: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	22, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	23, // 3: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	5,  // 4: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	10, // 5: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	9,  // 6: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	11, // 7: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	12, // 8: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	13, // 9: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	15, // 10: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	16, // 11: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	21, // 12: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	8,  // 13: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	7,  // 14: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	6,  // 15: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	0,  // 16: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	14, // 17: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	17, // 18: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	22, // 19: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	20, // 20: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	21, // 21: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	21, // 22: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	21, // 23: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	21, // 24: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	21, // 25: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	21, // 26: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	23, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	24, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	5,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	10, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	9,  // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	11, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	12, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	13, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	15, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	16, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	21, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	8,  // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	7,  // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	6,  // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	0,  // 17: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	14, // 18: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	17, // 19: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	22, // 20: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	20, // 21: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	21, // 22: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	21, // 23: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	21, // 24: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	21, // 25: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	21, // 26: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	21, // 27: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -2432,6 +2444,7 @@ func file_coordd_native_diagnostics_proto_init() {
 	if File_coordd_native_diagnostics_proto != nil {
 		return
 	}
+	file_coordd_native_quotas_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

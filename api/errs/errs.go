@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 )
 
 // Error is an error of the wire API. Its values are the variables of this package, which can be
-// compared with errors.Is, and the results of [Refusal].
+// compared with errors.Is, and the results of [Refusal] and [PrefixQuota].
 type Error struct {
 	kind Kind
 	wire Kind
@@ -65,8 +66,11 @@ func KindOf(err error) Kind {
 }
 
 // FromText returns the error with exactly this text, or false if there is none. The text may lack
-// [ResponseLimit].
+// [ResponseLimit], or be that of a [PrefixQuota].
 func FromText(text string) (*Error, bool) {
+	if details, ok := strings.CutPrefix(text, ErrPrefixQuota.text+": "); ok {
+		return PrefixQuota(details), true
+	}
 	e, ok := byText[text]
 	return e, ok
 }

@@ -101,6 +101,10 @@ var table = []*Error{
 	ErrLeaseNameInvalid,
 	ErrPutTTLInvalid,
 	ErrPutTTLUnsupported,
+	ErrPrefixQuota,
+	ErrQuotaInvalid,
+	ErrTooManyQuotas,
+	ErrQuotasUnsupported,
 }
 
 // byText contains all errors by their texts.

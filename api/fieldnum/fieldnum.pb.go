@@ -126,4 +126,7 @@ const (
 	InternalRaftRequestDivergence               protowire.Number = 20001
 	InternalRaftRequestEpochEnd                 protowire.Number = 20002
 	InternalRaftRequestUnixMs                   protowire.Number = 20003
+	InternalRaftRequestQuotaSet                 protowire.Number = 20004
+	InternalRaftRequestQuotaDelete              protowire.Number = 20005
+	InternalRaftRequestQuotaCount               protowire.Number = 20006
 )

@@ -245,7 +245,11 @@ type InternalRaftRequest struct {
 	EpochEnd                 *EpochEndRequest                       `protobuf:"bytes,20002,opt,name=epoch_end,json=epochEnd,proto3" json:"epoch_end,omitempty"`
 	// unix_ms is the time of the leader, in milliseconds since 1970. It has an effect only as the first
 	// field of an entry, and needs format level 4.
-	UnixMs        int64 `protobuf:"varint,20003,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	UnixMs int64 `protobuf:"varint,20003,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
+	// The requests about quotas need format level 4.
+	QuotaSet      *coorddpb.SetQuotaRequest    `protobuf:"bytes,20004,opt,name=quota_set,json=quotaSet,proto3" json:"quota_set,omitempty"`
+	QuotaDelete   *coorddpb.DeleteQuotaRequest `protobuf:"bytes,20005,opt,name=quota_delete,json=quotaDelete,proto3" json:"quota_delete,omitempty"`
+	QuotaCount    *QuotaCountRequest           `protobuf:"bytes,20006,opt,name=quota_count,json=quotaCount,proto3" json:"quota_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -532,6 +536,144 @@ func (x *InternalRaftRequest) GetUnixMs() int64 {
 	return 0
 }
 
+func (x *InternalRaftRequest) GetQuotaSet() *coorddpb.SetQuotaRequest {
+	if x != nil {
+		return x.QuotaSet
+	}
+	return nil
+}
+
+func (x *InternalRaftRequest) GetQuotaDelete() *coorddpb.DeleteQuotaRequest {
+	if x != nil {
+		return x.QuotaDelete
+	}
+	return nil
+}
+
+func (x *InternalRaftRequest) GetQuotaCount() *QuotaCountRequest {
+	if x != nil {
+		return x.QuotaCount
+	}
+	return nil
+}
+
+// QuotaCountRequest has the bytes of some quotas, as the leader has counted them.
+type QuotaCountRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// compacted is the revision of the last compaction before the count, or -1.
+	Compacted     int64         `protobuf:"varint,1,opt,name=compacted,proto3" json:"compacted,omitempty"`
+	Counts        []*QuotaCount `protobuf:"bytes,2,rep,name=counts,proto3" json:"counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaCountRequest) Reset() {
+	*x = QuotaCountRequest{}
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaCountRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaCountRequest) ProtoMessage() {}
+
+func (x *QuotaCountRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaCountRequest.ProtoReflect.Descriptor instead.
+func (*QuotaCountRequest) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *QuotaCountRequest) GetCompacted() int64 {
+	if x != nil {
+		return x.Compacted
+	}
+	return 0
+}
+
+func (x *QuotaCountRequest) GetCounts() []*QuotaCount {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+// QuotaCount is the result of a count for one quota.
+type QuotaCount struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Prefix []byte                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// since is the revision at which the quota was created.
+	Since int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	// base is its bytes, less all that were written since then.
+	Base          int64 `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaCount) Reset() {
+	*x = QuotaCount{}
+	mi := &file_coordd_request_request_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaCount) ProtoMessage() {}
+
+func (x *QuotaCount) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaCount.ProtoReflect.Descriptor instead.
+func (*QuotaCount) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *QuotaCount) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *QuotaCount) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *QuotaCount) GetBase() int64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
 // EpochEndRequest ends an epoch, so that idempotency keys expire. It needs format level 3.
 type EpochEndRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -543,7 +685,7 @@ type EpochEndRequest struct {
 
 func (x *EpochEndRequest) Reset() {
 	*x = EpochEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +697,7 @@ func (x *EpochEndRequest) String() string {
 func (*EpochEndRequest) ProtoMessage() {}
 
 func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +710,7 @@ func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochEndRequest.ProtoReflect.Descriptor instead.
 func (*EpochEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *EpochEndRequest) GetEpoch() uint64 {
@@ -588,7 +730,7 @@ type WindowEndRequest struct {
 
 func (x *WindowEndRequest) Reset() {
 	*x = WindowEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +742,7 @@ func (x *WindowEndRequest) String() string {
 func (*WindowEndRequest) ProtoMessage() {}
 
 func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +755,7 @@ func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowEndRequest.ProtoReflect.Descriptor instead.
 func (*WindowEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
 }
 
 // DivergenceRequest raises the alarm CORRUPT for a member whose data differ from those of the
@@ -636,7 +778,7 @@ type DivergenceRequest struct {
 
 func (x *DivergenceRequest) Reset() {
 	*x = DivergenceRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +790,7 @@ func (x *DivergenceRequest) String() string {
 func (*DivergenceRequest) ProtoMessage() {}
 
 func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +803,7 @@ func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceRequest.ProtoReflect.Descriptor instead.
 func (*DivergenceRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DivergenceRequest) GetMember() uint64 {
@@ -710,7 +852,7 @@ type DivergenceAnswer struct {
 
 func (x *DivergenceAnswer) Reset() {
 	*x = DivergenceAnswer{}
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +864,7 @@ func (x *DivergenceAnswer) String() string {
 func (*DivergenceAnswer) ProtoMessage() {}
 
 func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +877,7 @@ func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceAnswer.ProtoReflect.Descriptor instead.
 func (*DivergenceAnswer) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DivergenceAnswer) GetMember() uint64 {
@@ -761,7 +903,7 @@ type EmptyResponse struct {
 
 func (x *EmptyResponse) Reset() {
 	*x = EmptyResponse{}
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -773,7 +915,7 @@ func (x *EmptyResponse) String() string {
 func (*EmptyResponse) ProtoMessage() {}
 
 func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -786,7 +928,7 @@ func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyResponse.ProtoReflect.Descriptor instead.
 func (*EmptyResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{9}
 }
 
 // InternalAuthenticateRequest stores the token of a user.
@@ -804,7 +946,7 @@ type InternalAuthenticateRequest struct {
 
 func (x *InternalAuthenticateRequest) Reset() {
 	*x = InternalAuthenticateRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -816,7 +958,7 @@ func (x *InternalAuthenticateRequest) String() string {
 func (*InternalAuthenticateRequest) ProtoMessage() {}
 
 func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -829,7 +971,7 @@ func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalAuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*InternalAuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *InternalAuthenticateRequest) GetName() string {
@@ -857,7 +999,7 @@ var File_coordd_request_request_proto protoreflect.FileDescriptor
 
 const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
-	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
+	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x1acoordd/native/quotas.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
 	"\rRequestHeader\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12#\n" +
@@ -871,7 +1013,7 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
 	"\x0eIdempotencyKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
-	"\arequest\x18\x02 \x01(\fR\arequest\"\x8f\x14\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\xdc\x15\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -920,7 +1062,19 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"divergence\x18\xa1\x9c\x01 \x01(\v2!.coordd.request.DivergenceRequestR\n" +
 	"divergence\x12>\n" +
 	"\tepoch_end\x18\xa2\x9c\x01 \x01(\v2\x1f.coordd.request.EpochEndRequestR\bepochEnd\x12\x19\n" +
-	"\aunix_ms\x18\xa3\x9c\x01 \x01(\x03R\x06unixMsJ\x04\b\x02\x10\x03R\x02v2\"'\n" +
+	"\aunix_ms\x18\xa3\x9c\x01 \x01(\x03R\x06unixMs\x12=\n" +
+	"\tquota_set\x18\xa4\x9c\x01 \x01(\v2\x1e.coordd.native.SetQuotaRequestR\bquotaSet\x12F\n" +
+	"\fquota_delete\x18\xa5\x9c\x01 \x01(\v2!.coordd.native.DeleteQuotaRequestR\vquotaDelete\x12D\n" +
+	"\vquota_count\x18\xa6\x9c\x01 \x01(\v2!.coordd.request.QuotaCountRequestR\n" +
+	"quotaCountJ\x04\b\x02\x10\x03R\x02v2\"e\n" +
+	"\x11QuotaCountRequest\x12\x1c\n" +
+	"\tcompacted\x18\x01 \x01(\x03R\tcompacted\x122\n" +
+	"\x06counts\x18\x02 \x03(\v2\x1a.coordd.request.QuotaCountR\x06counts\"N\n" +
+	"\n" +
+	"QuotaCount\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\fR\x06prefix\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x12\n" +
+	"\x04base\x18\x03 \x01(\x03R\x04base\"'\n" +
 	"\x0fEpochEndRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\x12\n" +
 	"\x10WindowEndRequest\"\xaf\x01\n" +
@@ -951,91 +1105,99 @@ func file_coordd_request_request_proto_rawDescGZIP() []byte {
 	return file_coordd_request_request_proto_rawDescData
 }
 
-var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_coordd_request_request_proto_goTypes = []any{
 	(*RequestHeader)(nil),                         // 0: coordd.request.RequestHeader
 	(*IdempotencyKey)(nil),                        // 1: coordd.request.IdempotencyKey
 	(*InternalRaftRequest)(nil),                   // 2: coordd.request.InternalRaftRequest
-	(*EpochEndRequest)(nil),                       // 3: coordd.request.EpochEndRequest
-	(*WindowEndRequest)(nil),                      // 4: coordd.request.WindowEndRequest
-	(*DivergenceRequest)(nil),                     // 5: coordd.request.DivergenceRequest
-	(*DivergenceAnswer)(nil),                      // 6: coordd.request.DivergenceAnswer
-	(*EmptyResponse)(nil),                         // 7: coordd.request.EmptyResponse
-	(*InternalAuthenticateRequest)(nil),           // 8: coordd.request.InternalAuthenticateRequest
-	(*coorddpb.WriteID)(nil),                      // 9: coordd.native.WriteID
-	(*rpcpb.RangeRequest)(nil),                    // 10: coordd.rpc.RangeRequest
-	(*rpcpb.PutRequest)(nil),                      // 11: coordd.rpc.PutRequest
-	(*rpcpb.DeleteRangeRequest)(nil),              // 12: coordd.rpc.DeleteRangeRequest
-	(*rpcpb.TxnRequest)(nil),                      // 13: coordd.rpc.TxnRequest
-	(*rpcpb.CompactionRequest)(nil),               // 14: coordd.rpc.CompactionRequest
-	(*rpcpb.LeaseGrantRequest)(nil),               // 15: coordd.rpc.LeaseGrantRequest
-	(*rpcpb.LeaseRevokeRequest)(nil),              // 16: coordd.rpc.LeaseRevokeRequest
-	(*rpcpb.AlarmRequest)(nil),                    // 17: coordd.rpc.AlarmRequest
-	(*rpcpb.LeaseCheckpointRequest)(nil),          // 18: coordd.rpc.LeaseCheckpointRequest
-	(*rpcpb.AuthEnableRequest)(nil),               // 19: coordd.rpc.AuthEnableRequest
-	(*rpcpb.AuthDisableRequest)(nil),              // 20: coordd.rpc.AuthDisableRequest
-	(*rpcpb.AuthStatusRequest)(nil),               // 21: coordd.rpc.AuthStatusRequest
-	(*rpcpb.AuthUserAddRequest)(nil),              // 22: coordd.rpc.AuthUserAddRequest
-	(*rpcpb.AuthUserDeleteRequest)(nil),           // 23: coordd.rpc.AuthUserDeleteRequest
-	(*rpcpb.AuthUserGetRequest)(nil),              // 24: coordd.rpc.AuthUserGetRequest
-	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 25: coordd.rpc.AuthUserChangePasswordRequest
-	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 26: coordd.rpc.AuthUserGrantRoleRequest
-	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 27: coordd.rpc.AuthUserRevokeRoleRequest
-	(*rpcpb.AuthUserListRequest)(nil),             // 28: coordd.rpc.AuthUserListRequest
-	(*rpcpb.AuthRoleListRequest)(nil),             // 29: coordd.rpc.AuthRoleListRequest
-	(*rpcpb.AuthRoleAddRequest)(nil),              // 30: coordd.rpc.AuthRoleAddRequest
-	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 31: coordd.rpc.AuthRoleDeleteRequest
-	(*rpcpb.AuthRoleGetRequest)(nil),              // 32: coordd.rpc.AuthRoleGetRequest
-	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 33: coordd.rpc.AuthRoleGrantPermissionRequest
-	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 34: coordd.rpc.AuthRoleRevokePermissionRequest
-	(*memberpb.ClusterVersionSetRequest)(nil),     // 35: coordd.member.ClusterVersionSetRequest
-	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 36: coordd.member.ClusterMemberAttrSetRequest
-	(*memberpb.DowngradeInfoSetRequest)(nil),      // 37: coordd.member.DowngradeInfoSetRequest
-	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 38: coordd.rpc.DowngradeVersionTestRequest
+	(*QuotaCountRequest)(nil),                     // 3: coordd.request.QuotaCountRequest
+	(*QuotaCount)(nil),                            // 4: coordd.request.QuotaCount
+	(*EpochEndRequest)(nil),                       // 5: coordd.request.EpochEndRequest
+	(*WindowEndRequest)(nil),                      // 6: coordd.request.WindowEndRequest
+	(*DivergenceRequest)(nil),                     // 7: coordd.request.DivergenceRequest
+	(*DivergenceAnswer)(nil),                      // 8: coordd.request.DivergenceAnswer
+	(*EmptyResponse)(nil),                         // 9: coordd.request.EmptyResponse
+	(*InternalAuthenticateRequest)(nil),           // 10: coordd.request.InternalAuthenticateRequest
+	(*coorddpb.WriteID)(nil),                      // 11: coordd.native.WriteID
+	(*rpcpb.RangeRequest)(nil),                    // 12: coordd.rpc.RangeRequest
+	(*rpcpb.PutRequest)(nil),                      // 13: coordd.rpc.PutRequest
+	(*rpcpb.DeleteRangeRequest)(nil),              // 14: coordd.rpc.DeleteRangeRequest
+	(*rpcpb.TxnRequest)(nil),                      // 15: coordd.rpc.TxnRequest
+	(*rpcpb.CompactionRequest)(nil),               // 16: coordd.rpc.CompactionRequest
+	(*rpcpb.LeaseGrantRequest)(nil),               // 17: coordd.rpc.LeaseGrantRequest
+	(*rpcpb.LeaseRevokeRequest)(nil),              // 18: coordd.rpc.LeaseRevokeRequest
+	(*rpcpb.AlarmRequest)(nil),                    // 19: coordd.rpc.AlarmRequest
+	(*rpcpb.LeaseCheckpointRequest)(nil),          // 20: coordd.rpc.LeaseCheckpointRequest
+	(*rpcpb.AuthEnableRequest)(nil),               // 21: coordd.rpc.AuthEnableRequest
+	(*rpcpb.AuthDisableRequest)(nil),              // 22: coordd.rpc.AuthDisableRequest
+	(*rpcpb.AuthStatusRequest)(nil),               // 23: coordd.rpc.AuthStatusRequest
+	(*rpcpb.AuthUserAddRequest)(nil),              // 24: coordd.rpc.AuthUserAddRequest
+	(*rpcpb.AuthUserDeleteRequest)(nil),           // 25: coordd.rpc.AuthUserDeleteRequest
+	(*rpcpb.AuthUserGetRequest)(nil),              // 26: coordd.rpc.AuthUserGetRequest
+	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 27: coordd.rpc.AuthUserChangePasswordRequest
+	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 28: coordd.rpc.AuthUserGrantRoleRequest
+	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 29: coordd.rpc.AuthUserRevokeRoleRequest
+	(*rpcpb.AuthUserListRequest)(nil),             // 30: coordd.rpc.AuthUserListRequest
+	(*rpcpb.AuthRoleListRequest)(nil),             // 31: coordd.rpc.AuthRoleListRequest
+	(*rpcpb.AuthRoleAddRequest)(nil),              // 32: coordd.rpc.AuthRoleAddRequest
+	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 33: coordd.rpc.AuthRoleDeleteRequest
+	(*rpcpb.AuthRoleGetRequest)(nil),              // 34: coordd.rpc.AuthRoleGetRequest
+	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 35: coordd.rpc.AuthRoleGrantPermissionRequest
+	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 36: coordd.rpc.AuthRoleRevokePermissionRequest
+	(*memberpb.ClusterVersionSetRequest)(nil),     // 37: coordd.member.ClusterVersionSetRequest
+	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 38: coordd.member.ClusterMemberAttrSetRequest
+	(*memberpb.DowngradeInfoSetRequest)(nil),      // 39: coordd.member.DowngradeInfoSetRequest
+	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 40: coordd.rpc.DowngradeVersionTestRequest
+	(*coorddpb.SetQuotaRequest)(nil),              // 41: coordd.native.SetQuotaRequest
+	(*coorddpb.DeleteQuotaRequest)(nil),           // 42: coordd.native.DeleteQuotaRequest
 }
 var file_coordd_request_request_proto_depIdxs = []int32{
-	9,  // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
+	11, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
 	1,  // 1: coordd.request.RequestHeader.key:type_name -> coordd.request.IdempotencyKey
 	0,  // 2: coordd.request.InternalRaftRequest.header:type_name -> coordd.request.RequestHeader
-	10, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
-	11, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
-	12, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
-	13, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
-	14, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
-	15, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
-	16, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
-	17, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
-	18, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
-	19, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
-	20, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
-	8,  // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
-	21, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
-	22, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
-	23, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
-	24, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
-	25, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
-	26, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
-	27, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
-	28, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
-	29, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
-	30, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
-	31, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
-	32, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
-	33, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
-	34, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
-	35, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
-	36, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
-	37, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
-	38, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
-	4,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
-	5,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
-	3,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
-	6,  // 36: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	12, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
+	13, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
+	14, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
+	15, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
+	16, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
+	17, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
+	18, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
+	19, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
+	20, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
+	21, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
+	22, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
+	10, // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
+	23, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
+	24, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
+	25, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
+	26, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
+	27, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
+	28, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
+	29, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
+	30, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
+	31, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
+	32, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
+	33, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
+	34, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
+	35, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
+	36, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
+	37, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
+	38, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
+	39, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
+	40, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
+	6,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
+	7,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
+	5,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
+	41, // 36: coordd.request.InternalRaftRequest.quota_set:type_name -> coordd.native.SetQuotaRequest
+	42, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
+	3,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
+	4,  // 39: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
+	8,  // 40: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_coordd_request_request_proto_init() }
@@ -1049,7 +1211,7 @@ func file_coordd_request_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_request_request_proto_rawDesc), len(file_coordd_request_request_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

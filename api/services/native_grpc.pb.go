@@ -434,6 +434,194 @@ var History_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Quotas_Set_FullMethodName    = "/coordd.Quotas/Set"
+	Quotas_Delete_FullMethodName = "/coordd.Quotas/Delete"
+	Quotas_List_FullMethodName   = "/coordd.Quotas/List"
+)
+
+// QuotasClient is the client API for Quotas service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Quotas limits the keys and the bytes below prefixes.
+type QuotasClient interface {
+	// Set creates a quota, or changes its limits. It needs the role root.
+	Set(ctx context.Context, in *coorddpb.SetQuotaRequest, opts ...grpc.CallOption) (*coorddpb.SetQuotaResponse, error)
+	// Delete removes a quota. It needs the role root.
+	Delete(ctx context.Context, in *coorddpb.DeleteQuotaRequest, opts ...grpc.CallOption) (*coorddpb.DeleteQuotaResponse, error)
+	// List returns the quotas with their usage.
+	List(ctx context.Context, in *coorddpb.ListQuotasRequest, opts ...grpc.CallOption) (*coorddpb.ListQuotasResponse, error)
+}
+
+type quotasClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewQuotasClient(cc grpc.ClientConnInterface) QuotasClient {
+	return &quotasClient{cc}
+}
+
+func (c *quotasClient) Set(ctx context.Context, in *coorddpb.SetQuotaRequest, opts ...grpc.CallOption) (*coorddpb.SetQuotaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.SetQuotaResponse)
+	err := c.cc.Invoke(ctx, Quotas_Set_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *quotasClient) Delete(ctx context.Context, in *coorddpb.DeleteQuotaRequest, opts ...grpc.CallOption) (*coorddpb.DeleteQuotaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.DeleteQuotaResponse)
+	err := c.cc.Invoke(ctx, Quotas_Delete_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *quotasClient) List(ctx context.Context, in *coorddpb.ListQuotasRequest, opts ...grpc.CallOption) (*coorddpb.ListQuotasResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.ListQuotasResponse)
+	err := c.cc.Invoke(ctx, Quotas_List_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// QuotasServer is the server API for Quotas service.
+// All implementations must embed UnimplementedQuotasServer
+// for forward compatibility.
+//
+// Quotas limits the keys and the bytes below prefixes.
+type QuotasServer interface {
+	// Set creates a quota, or changes its limits. It needs the role root.
+	Set(context.Context, *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error)
+	// Delete removes a quota. It needs the role root.
+	Delete(context.Context, *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error)
+	// List returns the quotas with their usage.
+	List(context.Context, *coorddpb.ListQuotasRequest) (*coorddpb.ListQuotasResponse, error)
+	mustEmbedUnimplementedQuotasServer()
+}
+
+// UnimplementedQuotasServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedQuotasServer struct{}
+
+func (UnimplementedQuotasServer) Set(context.Context, *coorddpb.SetQuotaRequest) (*coorddpb.SetQuotaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
+}
+func (UnimplementedQuotasServer) Delete(context.Context, *coorddpb.DeleteQuotaRequest) (*coorddpb.DeleteQuotaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Delete not implemented")
+}
+func (UnimplementedQuotasServer) List(context.Context, *coorddpb.ListQuotasRequest) (*coorddpb.ListQuotasResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedQuotasServer) mustEmbedUnimplementedQuotasServer() {}
+func (UnimplementedQuotasServer) testEmbeddedByValue()                {}
+
+// UnsafeQuotasServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to QuotasServer will
+// result in compilation errors.
+type UnsafeQuotasServer interface {
+	mustEmbedUnimplementedQuotasServer()
+}
+
+func RegisterQuotasServer(s grpc.ServiceRegistrar, srv QuotasServer) {
+	// If the following call panics, it indicates UnimplementedQuotasServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Quotas_ServiceDesc, srv)
+}
+
+func _Quotas_Set_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.SetQuotaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QuotasServer).Set(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quotas_Set_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QuotasServer).Set(ctx, req.(*coorddpb.SetQuotaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Quotas_Delete_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.DeleteQuotaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QuotasServer).Delete(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quotas_Delete_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QuotasServer).Delete(ctx, req.(*coorddpb.DeleteQuotaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Quotas_List_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.ListQuotasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QuotasServer).List(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Quotas_List_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QuotasServer).List(ctx, req.(*coorddpb.ListQuotasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Quotas_ServiceDesc is the grpc.ServiceDesc for Quotas service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Quotas_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.Quotas",
+	HandlerType: (*QuotasServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Set",
+			Handler:    _Quotas_Set_Handler,
+		},
+		{
+			MethodName: "Delete",
+			Handler:    _Quotas_Delete_Handler,
+		},
+		{
+			MethodName: "List",
+			Handler:    _Quotas_List_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "coordd/services/native.proto",
+}
+
+const (
 	Diagnostics_Describe_FullMethodName = "/coordd.Diagnostics/Describe"
 	Diagnostics_Activity_FullMethodName = "/coordd.Diagnostics/Activity"
 )

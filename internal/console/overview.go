@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/keytext"
 )
 
 // overview is the state of the cluster.
@@ -19,8 +20,19 @@ type overview struct {
 	Summary    doctor.Summary     `json:"summary"`
 	Revision   int64              `json:"revision,string"`
 	Findings   []doctor.Finding   `json:"findings,omitempty"`
-	Restricted bool               `json:"restricted"` // whether the user lacks the role root
-	Points     map[string][]point `json:"points"`     // by the id of the member in hex
+	Quotas     []quota            `json:"quotas,omitempty"` // the fullest first
+	Restricted bool               `json:"restricted"`       // whether the user lacks the role root
+	Points     map[string][]point `json:"points"`           // by the id of the member in hex
+}
+
+// quota is the quota of a prefix. A limit of 0 is none.
+type quota struct {
+	Prefix   string `json:"prefix"`
+	Keys     int64  `json:"keys"`
+	MaxKeys  int64  `json:"maxKeys"`
+	Bytes    int64  `json:"bytes"`
+	MaxBytes int64  `json:"maxBytes"`
+	Counting bool   `json:"counting"`
 }
 
 // point describes the time between two samples of a member.
@@ -41,6 +53,9 @@ func (v *visit) overview(ctx context.Context, q *query) (any, error) {
 		return nil, err
 	}
 	o := overview{Summary: doctor.Summarize(d), Restricted: d.Restricted, Points: map[string][]point{}}
+	for _, q := range d.Quotas {
+		o.Quotas = append(o.Quotas, quota{keytext.Key(q.Prefix), q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes, q.Counting})
+	}
 	answer := doctor.Answer{Description: d}
 	for _, m := range d.Members {
 		id, urls := m.GetMember().GetID(), m.GetMember().GetClientURLs()

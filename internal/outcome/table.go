@@ -89,14 +89,14 @@ func Open(b *backend.Backend) (*Table, error) {
 	for _, s := range slots {
 		t.addSlot(s)
 	}
-	b.OnSeal(t.flush)
+	b.OnSeal(t.Flush)
 	return t, nil
 }
 
 var errDamaged = errors.New("cannot be decoded, so the data file is damaged")
 
-// flush writes the rows that are out of date.
-func (t *Table) flush() {
+// Flush writes the rows that are out of date. Whoever calls OnSeal of the backend again must call it there.
+func (t *Table) Flush() {
 	for _, first := range slices.SortedFunc(maps.Keys(t.changed), slotID.compare) {
 		var value []byte
 		for i := range uint64(rowSlots) {

@@ -29,6 +29,7 @@
 //     several watches on a stream. The compactor compacts the history and compares the checksums of
 //     members. Their data files are defragmented meanwhile.
 //   - One client puts keys with a TTL, and replaces or deletes some of them in time (ttlUser).
+//   - One client fills a prefix that has a quota, and creates and deletes quotas for the keys of others (tenant).
 //   - Some writes have an id or an idempotency key. They are sent to several members, and copies of them arrive late
 //     (client.repeat). In every third run, the table of outcomes has room for only a few.
 //   - Users log in with new and old passwords, and read, write and watch a few secrets, whether they
@@ -70,6 +71,7 @@
 //     event says whether the lease has expired. The lease of a put with a TTL ends with its key.
 //   - Times. Each member dates a put between a second before its call and its answer, and finds its
 //     revision by these times (checkTime).
+//   - Quotas. No put exceeds a limit. The usage that members report equals a recount of the ledger, also after a restore.
 //   - Locks and elections against the ledger (lockChecker). A client that was told that it holds a
 //     lock held it at the revision of the answer. An owner key exists only if a client asked for
 //     it. It is deleted only by its owner, or when its lease may have ended. A client that gives up

@@ -37,6 +37,7 @@ const (
 	archiveGap
 	archiveExpired
 	archiveAmbiguous
+	quotaReached
 	combinations // their number
 )
 
@@ -58,6 +59,7 @@ var combinationNames = [combinations]string{
 	writeRepeated:        "write that is answered twice",
 	outcomeDropped:       "write whose outcome was dropped",
 	indexLoaded:          "start from a saved index",
+	quotaReached:         "put that a quota refuses",
 
 	entriesFromDisk:        "member gets entries from disk",
 	heldAcrossRestart:      "held segments outlast a restart",

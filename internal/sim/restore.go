@@ -66,6 +66,7 @@ func (c *cluster) restore(dir string, last int64, want map[string]cell) {
 				next.violate("%s has %s as %+v instead of %+v", m.name, key, got[key], x)
 			}
 		}
+		next.checkRestoredQuotas(life, n, want)
 		if !isCompacted(life, n, last+1) {
 			next.violate("%s accepts a watcher that has received all events of the old cluster, up to revision %d", m.name, last)
 		}

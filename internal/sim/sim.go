@@ -187,6 +187,7 @@ type workload struct {
 	watchers   []*watcher
 	leaseUsers []*leaseUser
 	ttlUser    *ttlUser
+	tenant     *tenant
 	locks      *lockWorkload
 	users      *userAdmin
 	compactor  *compactor
@@ -205,6 +206,7 @@ const (
 
 func newWorkload(c *cluster) *workload {
 	w := &workload{c: c, compactor: newCompactor(c), locks: newLockWorkload(c), users: newUserAdmin(c), ttlUser: newTTLUser(c)}
+	w.tenant = newTenant(c)
 	w.watching, w.endWatch = context.WithCancel(context.Background())
 	for i := range c.shape.clients {
 		w.clients = append(w.clients, newClient(c, i+1))
@@ -229,6 +231,7 @@ func (w *workload) start() {
 		w.c.wg.Go(h.run)
 	}
 	w.c.wg.Go(w.ttlUser.run)
+	w.c.wg.Go(w.tenant.run)
 	w.locks.start(w.c)
 	w.users.start()
 	w.c.wg.Go(w.compactor.run)
@@ -320,6 +323,7 @@ func (w *workload) compareMembers(rev int64) {
 		}
 	}
 	w.compactor.compare(true)
+	w.tenant.finish()
 	switch {
 	case w.c.failed():
 	case w.c.seed%4 < 2:
@@ -364,6 +368,7 @@ func (w *workload) verify() {
 		h.check(r, w.ended)
 	}
 	w.ttlUser.check(r, w.ended)
+	w.tenant.check(r, w.compactor.asked)
 	w.locks.check(r, w.compactor.taken)
 	v := &opChecker{c: w.c, r: r, compacted: w.compactor.taken}
 	v.check()

@@ -234,7 +234,7 @@ func TestLayout(t *testing.T) {
 	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	err = db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, x *bbolt.Bucket) error {
-			if string(name) != "coorddOutcomes" && string(name) != "coorddTimes" {
+			if string(name) != "coorddOutcomes" && string(name) != "coorddQuotas" && string(name) != "coorddTimes" {
 				sum.Write(name)
 			}
 			got = append(got, string(name))
@@ -251,7 +251,7 @@ func TestLayout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, got, "alarm", "auth", "authRoles", "authUsers", "cluster", "coorddOutcomes", "coorddTimes",
+	expect(t, got, "alarm", "auth", "authRoles", "authUsers", "cluster", "coorddOutcomes", "coorddQuotas", "coorddTimes",
 		"key", `"\x00\x00\x00\x00\x00\x00\x01\x02_\x00\x00\x00\x00\x00\x00\x00\x03t":"row"`,
 		"lease", "members", "members_removed",
 		"meta", `"confState":"{\"voters\":[1]}"`, `"consistent_index":"\x00\x00\x00\x00\x00\x00\x00\x05"`,

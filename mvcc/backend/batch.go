@@ -71,7 +71,7 @@ func (b *Backend) change(c change) {
 }
 
 // OnSeal sets a function that the writer calls before each batch is given to the committer. It may change
-// [BucketOutcomes]. So a row that changes with almost every entry is written once for each commit.
+// [BucketOutcomes] and [BucketQuotas]. So a row that changes with almost every entry is written once for each commit.
 func (b *Backend) OnSeal(f func()) { b.onSeal = f }
 
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep

@@ -18,6 +18,7 @@ const (
 	BucketAuthRoles
 	BucketOutcomes
 	BucketTimes
+	BucketQuotas
 	bucketCount
 )
 
@@ -35,6 +36,7 @@ var bucketNames = [bucketCount]string{
 	BucketAuthRoles:      "authRoles",
 	BucketOutcomes:       "coorddOutcomes",
 	BucketTimes:          "coorddTimes",
+	BucketQuotas:         "coorddQuotas",
 }
 
 // String returns the name of the bucket in the file.

@@ -151,6 +151,7 @@
 //	authRoles        name                                             marshalled authpb.Role
 //	coorddOutcomes   see package internal/outcome; empty below format level 3
 //	coorddTimes      see package internal/timeline; empty below format level 4
+//	coorddQuotas     see package internal/quota; empty below format level 4
 //
 // # Errors
 //

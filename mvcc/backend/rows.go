@@ -29,6 +29,27 @@ func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error
 	return nil
 }
 
+// EachRow is like SweepRows, but ends with the first error of visit. pauses may be nil.
+func (v *View) EachRow(ctx context.Context, pauses *schedule.Pauses, visit func(id RowID, row []byte) error) error {
+	err := v.sweep(ctx, pauses, func(s *sweep) error {
+		s.each = func(_ Bucket, key, row []byte) error {
+			id, err := ParseRowKey(key)
+			if err != nil {
+				return err
+			}
+			return visit(id, row)
+		}
+		return s.run()
+	})
+	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(id RowID, row []byte) bool {
+		if err == nil {
+			err = visit(id, row)
+		}
+		return err == nil
+	})
+	return err
+}
+
 // Checksum continues the CRC-32 (Castagnoli) crc with the key and the bytes of each row up to the
 // revision last, in the order of revisions. It leaves out the rows for which counts returns false.
 // counts is called in no order, and its error is the result. pauses may be nil.

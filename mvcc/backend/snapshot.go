@@ -182,7 +182,7 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 	}
 	var sum uint32
 	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
-		if len(without) > 0 && (string(name) == BucketOutcomes.String() || string(name) == BucketTimes.String()) {
+		if len(without) > 0 && slices.Contains(bucketNames[BucketOutcomes:], string(name)) {
 			return nil // members of earlier releases lack them
 		}
 		if sum = crc32.Update(sum, castagnoli, name); string(name) == BucketKey.String() {

@@ -48,7 +48,7 @@ func (w *window) change(c *change) {
 	if c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev {
 		return // part of the removal of rows
 	}
-	if c.bucket == BucketOutcomes {
+	if c.bucket == BucketOutcomes || c.bucket == BucketQuotas {
 		return // written when a member commits, see Backend.OnSeal
 	}
 	w.begin(c.bucket, c.deletion, len(c.key))

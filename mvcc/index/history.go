@@ -20,6 +20,13 @@ func (s Snapshot) Has(key []byte, id backend.RowID) bool {
 	return e.last == want || found && e.older[i] == want
 }
 
+// Touched reports whether a key in [from, to) has an entry, live or dead. A to of one zero byte is no upper end.
+func (s Snapshot) Touched(from, to []byte) bool {
+	it := s.seek(from, walkAll, 0)
+	e := it.next()
+	return e != nil && (string(to) == "\x00" || e.key < string(to))
+}
+
 // ChangesAfter returns the number of changes after main revision main. It visits all entries.
 func (s Snapshot) ChangesAfter(main int64) (n int) {
 	it := s.seek(nil, walkAll, 0)

@@ -53,6 +53,9 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	if err := ctx.Err(); err != nil { // the other members have not had their time
 		return nil, err
 	}
+	if keeper, ok := s.node.(quotaKeeper); ok {
+		d.Quotas = fullest(keeper.ReadableQuotas(ctx))
+	}
 	switch users := s.node.Users(); {
 	case !users.Enabled && d.AuthEnabled:
 		return nil, status.Error(codes.Unavailable, "coordd: this member has not received the users of its cluster yet: ask another member")

@@ -115,6 +115,10 @@ var permissions = map[string]permission{
 	services.History_Times_FullMethodName:      {need: needUser, read: true},
 	services.History_RevisionAt_FullMethodName: {need: needUser, read: true},
 
+	services.Quotas_Set_FullMethodName:    {need: needRoot},
+	services.Quotas_Delete_FullMethodName: {need: needRoot},
+	services.Quotas_List_FullMethodName:   {need: needUser, read: true},
+
 	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
 	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
 

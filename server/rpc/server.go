@@ -235,6 +235,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterHistoryServer(r, historyService{node: s.cfg.Node})
+	services.RegisterQuotasServer(r, newQuotasService(s.cfg.Node))
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	s.registerCalls(r)
 	healthpb.RegisterHealthServer(r, s.health)

@@ -283,7 +283,9 @@ func (r *reverting) stopped(ctx context.Context, plan *revert.Plan, err error) e
 	}
 	text, steps := explain(r.s.advise(err))
 	steps = slices.DeleteFunc(steps, func(s string) bool { return s == unknownOutcomeStep }) // continuing finds that out
-	if errors.Is(err, errs.ErrNoSpace) {
+	if errors.Is(err, errs.ErrPrefixQuota) {
+		steps = []string{"raise the limit with `quota set`: a compaction would remove the old state"}
+	} else if errors.Is(err, errs.ErrNoSpace) {
 		steps = []string{"the data quota is reached, or a disk is full: see `alarm list`. A compaction removes the old state, so run `snapshot save` first, for --from-snapshot"}
 	}
 	return &advised{errors.New(text), strings.Join(append(steps, done+"; "+next), "\n  ")}

@@ -3,10 +3,12 @@
 import { useRef } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { Plot, keep } from "./plot.js";
+import { Quotas } from "./quotas.js";
 import { count, duration, number, size } from "./text.js";
 import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./ui.js";
 
 /** @import { Series } from "./plot.js" */
+/** @import { Quota } from "./quotas.js" */
 
 /**
  * These types are those of overview.go and of package doctor.
@@ -17,7 +19,7 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  *   archive?: Archive, backup_fails?: string[]}} Summary
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
- * @typedef {{summary: Summary, revision: string, findings?: Finding[], restricted: boolean, points: Record<string, Point[]>}} State
+ * @typedef {{summary: Summary, revision: string, findings?: Finding[], quotas?: Quota[], restricted: boolean, points: Record<string, Point[]>}} State
  * @typedef {{rate: number, p99Ms: number | null}} Calls
  */
 
@@ -69,7 +71,7 @@ export function Overview() {
     }
     return next;
   }, { every: 2000 });
-  const { summary, revision = "", findings = [], restricted = true } = state.data ?? {};
+  const { summary, revision = "", findings = [], quotas = [], restricted = true } = state.data ?? {};
   return html`
     <${Outdated} of=${state} />
     <header>
@@ -86,6 +88,7 @@ export function Overview() {
         <${Plot} title="Mean time of an fsync" unit=" ms" series=${lines.syncs.all()} />
         ${!restricted && html`<${Activity} members=${summary.members} />`}
       </div>
+      <${Quotas} quotas=${quotas} />
       <${Findings} findings=${findings.filter((f) => f.severity === "advice")} title="Advice" />
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
 }

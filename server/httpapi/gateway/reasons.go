@@ -25,12 +25,16 @@ var reasons = map[*errs.Error]string{
 	errs.ErrCompacted:         "compacted",
 	errs.ErrFutureRev:         "future_revision",
 	errs.ErrNoSpace:           "no_space",
+	errs.ErrPrefixQuota:       "prefix_quota",
 }
 
 // reasonOf returns the reason for an error, or "" if it has none.
 func reasonOf(s *status.Status) string {
 	if strings.HasPrefix(s.Message(), errs.ErrTimeTooEarly.Error()) { // its text continues
 		return reasons[errs.ErrCompacted]
+	}
+	if strings.HasPrefix(s.Message(), errs.ErrPrefixQuota.Error()) { // likewise
+		return reasons[errs.ErrPrefixQuota]
 	}
 	e, _ := errs.FromText(s.Message())
 	return reasons[e]

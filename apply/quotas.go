@@ -1,0 +1,57 @@
+package apply
+
+import (
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc"
+)
+
+// isQuota reports whether a request is about the quotas of prefixes.
+func isQuota(r *requestpb.InternalRaftRequest) bool {
+	return r.GetQuotaSet() != nil || r.GetQuotaDelete() != nil || r.GetQuotaCount() != nil
+}
+
+// changeQuotas carries out such a request.
+func (x *executor) changeQuotas(r *requestpb.InternalRaftRequest) Result {
+	switch {
+	case x.members.Level() < member.LeaseLevel:
+		return failed(errs.ErrQuotasUnsupported)
+	case r.GetQuotaSet() != nil:
+		q, err := x.quotas.Set(r.GetQuotaSet(), x.rev)
+		if err != nil {
+			return failed(err)
+		}
+		return Result{Response: &coorddpb.SetQuotaResponse{Header: x.header(), Quota: q}}
+	case r.GetQuotaDelete() != nil:
+		deleted := x.quotas.Delete(r.GetQuotaDelete().GetPrefix())
+		return Result{Response: &coorddpb.DeleteQuotaResponse{Header: x.header(), Deleted: deleted}}
+	}
+	x.quotas.Counted(r.GetQuotaCount())
+	return Result{}
+}
+
+// putFits returns an error unless a put fits into the quotas of its prefixes.
+func (x *executor) putFits(t *mvcc.Txn, r *rpcpb.PutRequest) error {
+	if x.quotas.Empty() {
+		return nil
+	}
+	x.quotas.Ask(t, r)
+	return x.quotas.Decide()
+}
+
+// planFits is putFits for all puts of the chosen branches together. Their deletions make no room for them.
+func (x *executor) planFits(t *mvcc.Txn, p *plan) error {
+	if x.quotas.Empty() {
+		return nil
+	}
+	_ = p.each(func(op *rpcpb.RequestOp) error { // returns no error
+		if put := op.GetRequestPut(); put != nil {
+			x.quotas.Ask(t, put)
+		}
+		return nil
+	})
+	return x.quotas.Decide()
+}

@@ -1,0 +1,161 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+func newQuota(s *settings) *cobra.Command {
+	return group("quota", "Limit the keys and the bytes below prefixes", newQuotaSet(s), newQuotaList(s), newQuotaDelete(s))
+}
+
+// quotaLimit is the value of a flag with a limit, as in [client.QuotaLimits].
+type quotaLimit struct {
+	value *int64
+	flag  string
+}
+
+func (l quotaLimit) Type() string {
+	return map[string]string{"keys": "number", "bytes": "size"}[l.flag]
+}
+func (l quotaLimit) String() string { return "" }
+
+func (l quotaLimit) Set(text string) error {
+	if strings.EqualFold(text, "none") {
+		*l.value = client.NoLimit
+		return nil
+	}
+	n, err := spelling.Number(l.flag)(text)
+	if err == nil && n <= 0 {
+		err = fmt.Errorf("it must be above 0; --%s none removes the limit", l.flag)
+	}
+	*l.value = n
+	return err
+}
+
+func newQuotaSet(s *settings) *cobra.Command {
+	var limits client.QuotaLimits
+	cmd := &cobra.Command{
+		Use:   "set <prefix>",
+		Short: "Create the quota of a prefix, or change its limits",
+		Long: "Create the quota of a prefix, or change its limits. A limit that you omit stays as it is.\n" +
+			"Puts that do not fit are refused. Reads, deletions and compactions always work.",
+		Example: "  coordd quota set /tenants/a/ --keys 100000 --bytes 1GiB\n  coordd quota set /tenants/a/ --keys none",
+		Args:    arguments(1, 1, "a prefix"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if limits == (client.QuotaLimits{}) {
+				return fail(exitArguments, "a quota needs --keys, --bytes or both, such as --keys 100000 --bytes 1GiB")
+			}
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				q, err := c.SetQuota(ctx, args[0], limits)
+				if err != nil {
+					return err
+				}
+				if strings.HasSuffix(args[0], "*") && q.Keys == 0 {
+					fmt.Fprintf(p.errOut, "The * is a part of this prefix, not a wildcard. To remove the quota: %s\n", keytext.Command("coordd", "quota", "delete", args[0]))
+				}
+				if q.Fullness() >= 1 {
+					fmt.Fprintln(p.errOut, "The prefix is at its limit already, so puts that need more are refused.")
+				}
+				return p.show(quotaView([]*client.Quota{q}))
+			})
+		},
+	}
+	cmd.Flags().Var(quotaLimit{&limits.Keys, "keys"}, "keys", "largest number of keys, or none")
+	cmd.Flags().Var(quotaLimit{&limits.Bytes, "bytes"}, "bytes", "largest size of the keys with their history, such as 1GiB, or none")
+	return cmd
+}
+
+func newQuotaList(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Short:   "Print the quotas and how much of them is used",
+		Example: "  coordd quota list",
+		Args:    arguments(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				quotas, err := c.Quotas(ctx)
+				if err != nil {
+					return err
+				}
+				return p.show(quotaView(quotas))
+			})
+		},
+	}
+}
+
+func newQuotaDelete(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:     "delete <prefix>",
+		Short:   "Remove the quota of a prefix; its keys remain",
+		Example: "  coordd quota delete /tenants/a/",
+		Args:    arguments(1, 1, "a prefix"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				prefix := keytext.Key([]byte(args[0]))
+				deleted, err := c.DeleteQuota(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				if !deleted {
+					return &advised{fmt.Errorf("the prefix %s has no quota", prefix), "`quota list` prints the prefixes that have one"}
+				}
+				return p.show(view{
+					simple: func(w *lines) { w.line("Removed the quota of %s", prefix) },
+					json:   map[string]bool{"deleted": true},
+				})
+			})
+		},
+	}
+}
+
+// quotaJSON is a quota in the output of the commands. A limit of 0 is none.
+type quotaJSON struct {
+	Prefix   []byte `json:"prefix"`
+	Keys     int64  `json:"keys"`
+	MaxKeys  int64  `json:"max_keys"`
+	Bytes    int64  `json:"bytes"`
+	MaxBytes int64  `json:"max_bytes"`
+	Counting bool   `json:"counting"`
+}
+
+func quotaView(quotas []*client.Quota) view {
+	size := func(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+	number := func(n int64) string { return strconv.FormatInt(n, 10) }
+	of := func(used, limit int64, text func(int64) string) string {
+		if limit == 0 {
+			return text(used)
+		}
+		return text(used) + " of " + text(limit)
+	}
+	rows, list := [][]string{{"PREFIX", "KEYS", "BYTES", "USED"}}, []quotaJSON{}
+	for _, q := range quotas {
+		used := fmt.Sprintf("%d %%", int64(100*q.Fullness()))
+		if q.Counting {
+			used += " (counting the bytes)"
+		}
+		rows = append(rows, []string{keytext.Key(q.Prefix), of(q.Keys, q.MaxKeys, number), of(q.Bytes, q.MaxBytes, size), used})
+		list = append(list, quotaJSON{q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes, q.Counting})
+	}
+	return view{
+		simple: func(w *lines) {
+			columns := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+			for _, row := range rows {
+				fmt.Fprintln(columns, strings.Join(row, "\t"))
+			}
+			_ = columns.Flush() // writes to memory
+		},
+		table: func() [][]string { return rows },
+		json:  map[string][]quotaJSON{"quotas": list},
+	}
+}

@@ -1,0 +1,123 @@
+package quota
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/pkg/schedule"
+)
+
+// entryBytes is the size above which the results of a count continue in another entry.
+const entryBytes = 16 << 10
+
+// Compacted makes all counts due, after a compaction at a revision.
+func (t *Table) Compacted(revision int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.compacted, t.due = revision, len(t.quotas)
+}
+
+// Distrust makes all counts due, because another program may have changed the rows.
+func (t *Table) Distrust() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, q := range t.quotas {
+		q.counted = uncounted
+		t.store(q)
+	}
+	t.due = len(t.quotas)
+}
+
+// Due reports whether a count is due.
+func (t *Table) Due() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.due > 0
+}
+
+// Count returns the requests that end all counts that are due. It reads the rows once, unless the prefixes have no
+// versions at all. pauses may be nil. The errors are those of [mvcc.Store.Versions]. After errs.ErrFutureRev and
+// errs.ErrCompacted, the apply loop was between two states, and another call succeeds.
+func (t *Table) Count(ctx context.Context, pauses *schedule.Pauses) ([]*requestpb.QuotaCountRequest, error) {
+	quotas, at := t.copy(func(q *quota) bool { return q.counted < t.compacted })
+	sums, err := t.measure(ctx, quotas, at, pauses)
+	if err != nil {
+		return nil, err
+	}
+	var requests []*requestpb.QuotaCountRequest
+	room := 0
+	for i, q := range quotas {
+		if room <= 0 {
+			requests, room = append(requests, &requestpb.QuotaCountRequest{Compacted: at.Compacted}), entryBytes
+		}
+		last, count := requests[len(requests)-1], &requestpb.QuotaCount{Prefix: q.prefix, Since: q.since, Base: sums[i] - q.written}
+		last.Counts, room = append(last.Counts, count), room-count.SizeVT()
+	}
+	return requests, nil
+}
+
+// copy returns copies of some quotas, and the state of the keys that they are for.
+func (t *Table) copy(wanted func(*quota) bool) (quotas []*quota, at mvcc.Extent) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, q := range t.quotas {
+		if wanted(q) {
+			quotas = append(quotas, &quota{prefix: q.prefix, since: q.since, base: q.base, written: q.written, keys: q.keys})
+		}
+	}
+	return quotas, mvcc.Extent{Compacted: t.compacted, Revision: t.revision}
+}
+
+// measure returns the bytes of each quota, by the rows.
+func (t *Table) measure(ctx context.Context, quotas []*quota, at mvcc.Extent, pauses *schedule.Pauses) ([]int64, error) {
+	for _, q := range quotas {
+		at.Ranges = append(at.Ranges, [2][]byte{q.prefix, kvpb.PrefixEnd(q.prefix)})
+	}
+	list, sums := prefixesOf(quotas), make([]int64, len(quotas))
+	return sums, t.kv.Versions(ctx, at, pauses, func(key []byte, valueBytes int) {
+		for i := range list.of(key) {
+			sums[i] += size(key, valueBytes)
+		}
+	})
+}
+
+// Counted takes over the results of a count. It ignores those for quotas that were deleted, or counted since.
+func (t *Table) Counted(r *requestpb.QuotaCountRequest) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, count := range r.GetCounts() {
+		i, found := t.search(count.GetPrefix())
+		if !found {
+			continue
+		}
+		// A quota that was deleted and created at the same revision has the same numbers as before.
+		if q := t.quotas[i]; q.since == count.GetSince() && q.counted < r.Compacted && r.Compacted <= t.compacted {
+			q.counted, q.base = r.Compacted, count.GetBase()
+			t.store(q)
+			if q.counted == t.compacted {
+				t.due--
+			}
+		}
+	}
+}
+
+// Verify returns an error unless the numbers of keys, and the bytes for which no count is due, equal a recount. Only the
+// apply loop may call it, after it has published the keys.
+func (t *Table) Verify() error {
+	for _, q := range t.quotas {
+		if keys := t.countKeys(q.prefix); keys != q.keys {
+			return fmt.Errorf("the quota of %q has counted %d keys, but there are %d", q.prefix, q.keys, keys)
+		}
+	}
+	quotas, at := t.copy(func(q *quota) bool { return q.counted == t.compacted })
+	sums, err := t.measure(context.Background(), quotas, at, nil)
+	for i, q := range quotas {
+		if err == nil && sums[i] != q.base+q.written {
+			err = fmt.Errorf("the quota of %q has counted %d bytes, but there are %d", q.prefix, q.base+q.written, sums[i])
+		}
+	}
+	return err
+}

@@ -1,0 +1,241 @@
+package quota
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// These numbers are a part of the replicated state machine, so other values need a new format level.
+const (
+	// maxQuotas is the largest number of quotas.
+	maxQuotas = 10_000
+	// maxPrefix is the largest length of a prefix.
+	maxPrefix = 1024
+	// overhead stands for what a version takes in the data file besides its key and its value.
+	overhead = 64
+)
+
+// uncounted is below each compacted revision, which is -1 before the first compaction.
+const uncounted = -2
+
+// size returns the size of a version of a key. The value of a deletion has no bytes.
+func size(key []byte, valueBytes int) int64 { return int64(len(key) + valueBytes + overhead) }
+
+// quota is one row of the table.
+type quota struct {
+	prefix            []byte // never changes
+	maxKeys, maxBytes int64  // 0 for no limit
+	since             int64  // the revision at which it was created
+	counted           int64  // the compacted revision that base is for
+	base, written     int64
+
+	keys    int64
+	refused int64 // writes since the table was opened; not replicated
+	changed bool  // it is in Table.changed
+	asked   demand
+}
+
+// stored returns the fields of the row, in their order.
+func (q *quota) stored() [6]*int64 {
+	return [...]*int64{&q.maxKeys, &q.maxBytes, &q.since, &q.counted, &q.base, &q.written}
+}
+
+func (q *quota) row() (value []byte) {
+	for _, field := range q.stored() {
+		value = binary.AppendVarint(value, *field)
+	}
+	return value
+}
+
+// decodeRow returns the quota of a row, or nil if the row is malformed.
+func decodeRow(key, value []byte) *quota {
+	q := &quota{prefix: bytes.Clone(key)}
+	for _, field := range q.stored() {
+		var n int
+		if *field, n = binary.Varint(value); n <= 0 {
+			return nil
+		}
+		value = value[n:]
+	}
+	if len(value) > 0 || len(key) == 0 || q.maxKeys < 0 || q.maxBytes < 0 {
+		return nil
+	}
+	return q
+}
+
+// Table has the quotas of a data file.
+type Table struct {
+	b  *backend.Backend
+	kv *mvcc.Store
+
+	changed []*quota // since the last Flush
+	asked   []*quota // by the current write
+
+	mu        sync.Mutex
+	quotas    []*quota // in the order of prefixes
+	prefixes  prefixes // of quotas
+	revision  int64    // no version below a prefix is newer
+	compacted int64
+	due       int // the number of quotas whose count is due
+}
+
+// Open reads the table from b, which has the rows of kv. The caller must call Flush before each commit.
+func Open(b *backend.Backend, kv *mvcc.Store) (*Table, error) {
+	t := &Table{b: b, kv: kv}
+	err := b.ForEach(backend.BucketQuotas, func(k, v []byte) error {
+		q := decodeRow(k, v)
+		if q == nil {
+			return fmt.Errorf("quotas: row %.64x cannot be decoded, so the data file is damaged", k)
+		}
+		t.quotas = append(t.quotas, q)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	t.revision, t.compacted = kv.Revision(), kv.CompactedRevision()
+	for _, q := range t.quotas {
+		q.keys = t.countKeys(q.prefix)
+	}
+	t.arrange()
+	return t, nil
+}
+
+// countKeys returns the number of keys with a prefix, including those that are not published.
+func (t *Table) countKeys(prefix []byte) int64 {
+	txn := t.kv.Begin()
+	defer txn.End()
+	res, _ := txn.Range(prefix, kvpb.PrefixEnd(prefix), mvcc.RangeOptions{CountOnly: true}, nil) // it reads no row
+	return res.Count
+}
+
+// arrange updates what follows from the list of quotas. The caller holds mu.
+func (t *Table) arrange() {
+	t.prefixes, t.due = prefixesOf(t.quotas), 0
+	for _, q := range t.quotas {
+		if q.counted < t.compacted {
+			t.due++
+		}
+	}
+}
+
+// search returns the place of a prefix in the list, and whether it has a quota.
+func (t *Table) search(prefix []byte) (int, bool) {
+	return slices.BinarySearchFunc(t.quotas, prefix, func(q *quota, p []byte) int { return bytes.Compare(q.prefix, p) })
+}
+
+// Check returns an error unless a request is valid in any state.
+func Check(r *coorddpb.SetQuotaRequest) error {
+	if n := len(r.GetPrefix()); n == 0 || n > maxPrefix || r.GetMaxKeys() < -1 || r.GetMaxBytes() < -1 {
+		return errs.ErrQuotaInvalid
+	}
+	return nil
+}
+
+// Set creates a quota or changes its limits. revision is the current one.
+func (t *Table) Set(r *coorddpb.SetQuotaRequest, revision int64) (*coorddpb.Quota, error) {
+	i, found := t.search(r.GetPrefix())
+	if err := Check(r); err != nil {
+		return nil, err
+	}
+	if !found && len(t.quotas) >= maxQuotas {
+		return nil, errs.ErrTooManyQuotas
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !found {
+		q := &quota{prefix: bytes.Clone(r.Prefix), since: revision, counted: uncounted, keys: t.countKeys(r.Prefix)}
+		t.quotas, t.revision = slices.Insert(t.quotas, i, q), revision
+		t.arrange()
+	}
+	q := t.quotas[i]
+	if r.MaxKeys != 0 {
+		q.maxKeys = max(r.MaxKeys, 0)
+	}
+	if r.MaxBytes != 0 {
+		q.maxBytes = max(r.MaxBytes, 0)
+	}
+	t.store(q)
+	return t.describe(q), nil
+}
+
+// Delete removes the quota of a prefix, and reports whether there was one.
+func (t *Table) Delete(prefix []byte) bool {
+	i, found := t.search(prefix)
+	if found {
+		t.drop(i, i+1)
+	}
+	return found
+}
+
+// DropAll removes all quotas.
+func (t *Table) DropAll() { t.drop(0, len(t.quotas)) }
+
+// drop removes a part of the list.
+func (t *Table) drop(from, to int) {
+	t.Flush() // a later one would write their rows again
+	for _, q := range t.quotas[from:to] {
+		t.b.Delete(backend.BucketQuotas, q.prefix)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.quotas = slices.Delete(t.quotas, from, to)
+	t.arrange()
+}
+
+// store writes a row with the next commit, which that makes due.
+func (t *Table) store(q *quota) { t.b.Put(backend.BucketQuotas, q.prefix, q.row()) }
+
+// Flush writes the rows that writes of keys have changed.
+func (t *Table) Flush() {
+	for _, q := range t.changed {
+		t.store(q)
+		q.changed = false
+	}
+	clear(t.changed)
+	t.changed = t.changed[:0]
+}
+
+// describe returns a quota in the form of the API. The caller holds mu.
+func (t *Table) describe(q *quota) *coorddpb.Quota {
+	return &coorddpb.Quota{
+		Prefix: q.prefix, MaxKeys: q.maxKeys, MaxBytes: q.maxBytes,
+		Keys: q.keys, Bytes: q.base + q.written, Counting: q.counted < t.compacted,
+	}
+}
+
+// Get returns the quota of a prefix, or nil. The caller must not change its prefix.
+func (t *Table) Get(prefix []byte) *coorddpb.Quota {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if i, found := t.search(prefix); found {
+		return t.describe(t.quotas[i])
+	}
+	return nil
+}
+
+// Usage is a quota with the number of writes that it has refused since the table was opened.
+type Usage struct {
+	*coorddpb.Quota
+	Refused int64
+}
+
+// List returns all quotas in the order of their prefixes, which the caller must not change.
+func (t *Table) List() []Usage {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := make([]Usage, len(t.quotas))
+	for i, q := range t.quotas {
+		list[i] = Usage{t.describe(q), q.refused}
+	}
+	return list
+}

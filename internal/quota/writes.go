@@ -1,0 +1,90 @@
+package quota
+
+import (
+	"fmt"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/mvcc"
+)
+
+// demand is what the puts of one write add below a prefix.
+type demand struct{ keys, bytes int64 }
+
+// Empty reports whether there are no quotas, so that a write need not be looked at.
+func (t *Table) Empty() bool { return len(t.quotas) == 0 }
+
+// Ask notes a put of the write that txn is about to run. Call [Table.Decide] after the last one.
+func (t *Table) Ask(txn *mvcc.Txn, put *rpcpb.PutRequest) {
+	for i := range t.prefixes.of(put.Key) {
+		q, value := t.quotas[i], len(put.Value)
+		if q.asked == (demand{}) {
+			t.asked = append(t.asked, q)
+		}
+		if put.IgnoreValue {
+			row, _ := txn.Get(put.Key)
+			value = mvcc.ValueBytes(row)
+		}
+		q.asked.bytes += size(put.Key, value)
+		if q.maxKeys > 0 && !txn.Has(put.Key) {
+			q.asked.keys++
+		}
+	}
+}
+
+// Decide returns an error unless the puts that were noted since its last call fit. The error wraps errs.ErrPrefixQuota.
+func (t *Table) Decide() (err error) {
+	for _, q := range t.asked {
+		if err == nil {
+			err = t.admit(q)
+		}
+		q.asked = demand{}
+	}
+	clear(t.asked)
+	t.asked = t.asked[:0]
+	return err
+}
+
+// admit returns an error unless the demand on a quota fits. Keys above a lowered limit can still be changed.
+func (t *Table) admit(q *quota) error {
+	var state, cure string
+	switch used := q.base + q.written; {
+	case q.asked.keys > 0 && q.keys+q.asked.keys > q.maxKeys:
+		state = fmt.Sprintf("%d of %d keys, and the write adds %d", q.keys, q.maxKeys, q.asked.keys)
+		cure = "delete keys"
+	case q.maxBytes > 0 && used+q.asked.bytes > q.maxBytes:
+		state = fmt.Sprintf("%d of %d bytes with its history, and the write adds %d", used, q.maxBytes, q.asked.bytes)
+		cure = "delete keys and compact the history"
+	default:
+		return nil
+	}
+	t.mu.Lock()
+	q.refused++
+	t.mu.Unlock()
+	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or raise the limit with coordd quota set", q.prefix, state, cure))
+}
+
+// Written counts the changes of a write.
+func (t *Table) Written(events []mvcc.Event) {
+	if t.Empty() {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for k := range events {
+		e := &events[k]
+		for i := range t.prefixes.of(e.Key) {
+			q := t.quotas[i]
+			q.written += size(e.Key, mvcc.ValueBytes(e.Row))
+			if e.Tombstone {
+				q.keys--
+			} else if e.PrevRev == (mvcc.Revision{}) {
+				q.keys++
+			}
+			if !q.changed {
+				q.changed, t.changed = true, append(t.changed, q)
+			}
+		}
+		t.revision = e.Rev.Main
+	}
+}

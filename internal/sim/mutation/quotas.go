@@ -1,0 +1,25 @@
+package mutation
+
+// quotaMutations returns bugs of the quotas of prefixes.
+func quotaMutations() []Mutation {
+	return []Mutation{
+		{"quota-forget-writes-at-a-restart", "apply/machine.go",
+			"		m.Quotas.Flush()\n",
+			""},
+		{"quota-keep-compacted-bytes", "apply/kv.go",
+			"		x.quotas.Compacted(rev)\n",
+			""},
+		{"quota-drop-writes-during-a-count", "internal/quota/count.go",
+			"q.counted, q.base = r.Compacted, count.GetBase()",
+			"q.counted, q.base = r.Compacted, min(count.GetBase(), -q.written/2)"},
+		{"quota-count-rows-that-wait-for-removal", "mvcc/versions.go",
+			"counts = live && rev == id.Revision",
+			"counts = live && rev.Main >= id.Main"},
+		{"quota-let-transactions-pass", "apply/txn.go",
+			"		err = x.planFits(t, p)\n",
+			"		_ = x.planFits(t, p)\n"},
+		{"quota-keep-the-bytes-of-a-restored-history", "apply/found.go",
+			"		x.quotas.Compacted(rev)\n",
+			""},
+	}
+}
