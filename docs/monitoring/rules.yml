@@ -126,6 +126,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the quota are used."
+      - alert: CoorddPrefixQuotaLow
+        expr: |
+          max by (job, prefix) (coordd_quota_keys / coordd_quota_max_keys) >= 0.8
+          or max by (job, prefix) (coordd_quota_bytes / coordd_quota_max_bytes) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the prefix {{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota."
       - alert: CoorddBackupFails
         expr: increase(coordd_backup_failures_total[1h]) > 0
         for: 1h

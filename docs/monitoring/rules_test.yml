@@ -62,6 +62,7 @@ tests:
       - {alertname: CoorddProposalsFail, eval_time: 59m}
       - {alertname: CoorddApplyLag, eval_time: 59m}
       - {alertname: CoorddSpaceLow, eval_time: 59m}
+      - {alertname: CoorddPrefixQuotaLow, eval_time: 59m}
       - {alertname: CoorddBackupFails, eval_time: 59m}
       - {alertname: CoorddArchiveBehind, eval_time: 59m}
       - {alertname: CoorddArchiveFails, eval_time: 59m}
@@ -303,6 +304,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
             exp_annotations: {summary: "a: 90% of the quota are used."}
+
+  - name: CoorddPrefixQuotaLow
+    interval: 1m
+    input_series:
+      - {series: 'coordd_quota_keys{job="coordd", instance="a", prefix="/shop/"}', values: '1x20'}
+      - {series: 'coordd_quota_max_keys{job="coordd", instance="a", prefix="/shop/"}', values: '10x20'}
+      - {series: 'coordd_quota_bytes{job="coordd", instance="a", prefix="/shop/"}', values: '900x20'}
+      - {series: 'coordd_quota_max_bytes{job="coordd", instance="a", prefix="/shop/"}', values: '1000x20'}
+      - {series: 'coordd_quota_bytes{job="coordd", instance="a", prefix="/no-limit/"}', values: '900x20'}
+    alert_rule_test:
+      - {alertname: CoorddPrefixQuotaLow, eval_time: 9m}
+      - alertname: CoorddPrefixQuotaLow
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, prefix: /shop/}
+            exp_annotations: {summary: "coordd: the prefix /shop/ has used 90% of its quota."}
 
   - name: CoorddBackupFails
     interval: 1m

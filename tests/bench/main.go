@@ -56,6 +56,7 @@ A system is SERVER or SERVER:CLIENT. Ratios divide the first system by each othe
   a commit   coordd, built from the git history              coordd
   etcd       etcd 3.7, as installed by .ci/programs          etcd
   archiving  this checkout, with --backup-url                coordd's
+  quotas     this checkout, with 1,000 quotas                coordd's
   zookeeper  ZooKeeper from Debian's libzookeeper-java       go-zookeeper, and no other
   floor      a gRPC server that answers with constants       etcd
   a path     a program with etcd's flags, such as ./server   etcd

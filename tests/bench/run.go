@@ -101,6 +101,11 @@ func (r *run) measure(ctx context.Context, w workload, s *system, round int) (f 
 			return nil, fmt.Errorf("warm-up: %w", err)
 		}
 	}
+	if s.prepare != nil {
+		if err := s.prepare(ctx, t); err != nil {
+			return nil, err
+		}
+	}
 	started := time.Since(begin)
 	runtime.GC()
 	if f, err = w.run(ctx, t); err != nil {

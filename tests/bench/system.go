@@ -27,6 +27,8 @@ type system struct {
 
 	// configure sets the arguments of the members.
 	configure func(r *run, c *cluster) error
+	// prepare, if it is set, is called before a workload.
+	prepare func(ctx context.Context, t *trial) error
 	// ask returns an error if the member does not serve.
 	ask func(ctx context.Context, m *member) error
 	// leads reports whether the member is the leader.
@@ -85,6 +87,9 @@ func (r *run) provideServer(ctx context.Context, server string) (s system, err e
 		s.program, err = os.Executable()
 	case server == archiving:
 		s.dial, s.configure, s.program = dialCoordd, configureArchive, filepath.Join(r.scratch, "coordd-"+server)
+		s.version, err = r.build(ctx, "coordd", s.program)
+	case server == withQuotas:
+		s.dial, s.prepare, s.program = dialCoordd, setQuotas, filepath.Join(r.scratch, "coordd-"+server)
 		s.version, err = r.build(ctx, "coordd", s.program)
 	case server == "etcd":
 		dir := cmp.Or(os.Getenv("COORDD_TEST_PROGRAMS"), filepath.Join(os.Getenv("HOME"), ".cache", "coordd-test"))

@@ -24,7 +24,7 @@ func TestConsole(t *testing.T) {
 		{"locks", consoleLocks}, {"leases", consoleLeases}, {"keyboard", consoleKeyboard},
 		{"refused session", consoleRefusedSession}, {"back", consoleBack}, {"long history", consoleLongHistory},
 		{"undo", consoleUndo}, {"undo many", consoleUndoMany}, {"undo locks", consoleUndoLocks}, {"activity", consoleActivity},
-		{"kubernetes", consoleKubernetes}, {"phone", consolePhone},
+		{"kubernetes", consoleKubernetes}, {"phone", consolePhone}, {"quotas", consoleQuotas},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}

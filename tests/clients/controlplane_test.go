@@ -44,16 +44,22 @@ type controlPlane struct {
 
 // newControlPlane returns a control plane of which nothing runs yet. The members have the flags of kubeadm 1.34.
 func newControlPlane(t *testing.T) *controlPlane {
-	ca, ports := testcert.New(t), cluster.FreePorts(t, 4)
+	p := newControlPlaneOf(t, testcert.New(t), "kube-apiserver-etcd-client")
+	p.store = p.prepareStore(3)
+	return p
+}
+
+// newControlPlaneOf returns a control plane without a store. Its client certificate has the name of a user.
+func newControlPlaneOf(t *testing.T, ca *testcert.Authority, user string) *controlPlane {
+	ports := cluster.FreePorts(t, 4)
 	p := &controlPlane{
 		t: t, apiserver: testprog.Kubernetes(t, "kube-apiserver"), controllers: testprog.Kubernetes(t, "kube-controller-manager"),
-		ca: ca.File, server: ca.Issue(t.TempDir(), "server", "127.0.0.1"), client: ca.Issue(t.TempDir(), "kube-apiserver-etcd-client"),
+		ca: ca.File, server: ca.Issue(t.TempDir(), "server", "127.0.0.1"), client: ca.Issue(t.TempDir(), user),
 		port: ports[0], url: fmt.Sprintf("https://127.0.0.1:%d", ports[0]), token: rand.Text(),
 	}
 	for _, port := range ports[1:] {
 		p.probes = append(p.probes, fmt.Sprintf("http://127.0.0.1:%d", port))
 	}
-	p.store = p.prepareStore(3)
 	pem, err := os.ReadFile(p.ca)
 	p.must(err)
 	roots := x509.NewCertPool()
@@ -151,26 +157,32 @@ func (p *controlPlane) restore(etcdutl string) {
 // both. As with kubeadm, the apiserver knows only one member.
 func (p *controlPlane) start(flags ...string) (stop func()) {
 	p.t.Helper()
-	dir := p.t.TempDir()
-	tokens, kubeconfig := filepath.Join(dir, "tokens"), filepath.Join(dir, "kubeconfig")
-	p.must(os.WriteFile(tokens, []byte(p.token+",admin,1,system:masters\n"), 0o600))
+	stopServer, kubeconfig := p.startServer(flags...), filepath.Join(p.t.TempDir(), "kubeconfig")
 	p.must(os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"apiVersion":"v1","kind":"Config","current-context":"c",
 "contexts":[{"name":"c","context":{"cluster":"c","user":"c"}}],
 "clusters":[{"name":"c","cluster":{"server":%q,"certificate-authority":%q}}],
 "users":[{"name":"c","user":{"token":%q}}]}`, p.url, p.ca, p.token), 0o600))
-	stopServer := p.launch(p.apiserver, append(flags,
-		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", fmt.Sprint("--secure-port=", p.port), "--endpoint-reconciler-type=none",
-		"--etcd-servers="+p.store.Endpoints()[0], "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
-		"--tls-cert-file="+p.server.CertFile, "--tls-private-key-file="+p.server.KeyFile, "--token-auth-file="+tokens, "--authorization-mode=Node,RBAC",
-		"--service-account-issuer="+p.url, "--service-account-key-file="+p.server.KeyFile, "--service-account-signing-key-file="+p.server.KeyFile,
-		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")...)
-	p.call(http.MethodGet, "/readyz", "", "")
 	// A manager that loses its election ends, and there is no kubelet to start it again.
 	stopControllers := p.launch(p.controllers, "--kubeconfig="+kubeconfig, "--secure-port=0", "--leader-elect=false", "--controllers=deployment,replicaset,serviceaccount")
 	return func() {
 		stopControllers()
 		stopServer()
 	}
+}
+
+// startServer is like start, without the controller-manager.
+func (p *controlPlane) startServer(flags ...string) (stop func()) {
+	p.t.Helper()
+	tokens := filepath.Join(p.t.TempDir(), "tokens")
+	p.must(os.WriteFile(tokens, []byte(p.token+",admin,1,system:masters\n"), 0o600))
+	stop = p.launch(p.apiserver, append(flags,
+		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", fmt.Sprint("--secure-port=", p.port), "--endpoint-reconciler-type=none",
+		"--etcd-servers="+p.store.Endpoints()[0], "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
+		"--tls-cert-file="+p.server.CertFile, "--tls-private-key-file="+p.server.KeyFile, "--token-auth-file="+tokens, "--authorization-mode=Node,RBAC",
+		"--service-account-issuer="+p.url, "--service-account-key-file="+p.server.KeyFile, "--service-account-signing-key-file="+p.server.KeyFile,
+		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")...)
+	p.call(http.MethodGet, "/readyz", "", "")
+	return stop
 }
 
 // launch runs a program until the test ends or stop is called.

@@ -29,6 +29,7 @@ func TestLeaseFeaturesDuringUpgrade(t *testing.T) {
 		if !errors.Is(plain, errs.ErrPutTTLUnsupported) || !errors.Is(inTxn, errs.ErrPutTTLUnsupported) {
 			t.Errorf("%s: %v and %v", m.Name, plain, inTxn)
 		}
+		wantQuotasToWait(t, m, own)
 		if i > 0 {
 			must(own.Grant(ctx, 3600, client.WithLeaseName("ann")))(t)
 			continue
