@@ -83,12 +83,12 @@ export function Overview() {
       ${state.outdated ? html`<${Unknown} />` : html`<${Condition} summary=${summary} revision=${revision} />`}
       <${Findings} findings=${findings.filter((f) => f.severity !== "advice")} title="Problems" />
       <${Members} members=${summary.members} outdated=${state.outdated} serves=${summary.condition !== "unavailable"} />
+      <${Quotas} quotas=${quotas} />
       <div class="plots">
         <${Plot} title="Writes per second" unit="" series=${lines.writes.all()} />
         <${Plot} title="Mean time of an fsync" unit=" ms" series=${lines.syncs.all()} />
         ${!restricted && html`<${Activity} members=${summary.members} />`}
       </div>
-      <${Quotas} quotas=${quotas} />
       <${Findings} findings=${findings.filter((f) => f.severity === "advice")} title="Advice" />
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
 }
