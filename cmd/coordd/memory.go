@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"runtime/debug"
 
@@ -32,6 +33,25 @@ func memoryLimit(configured int64, ofCgroup memlimit.Provider, lg *zap.Logger) i
 		return int64(limit)
 	}
 	return 0
+}
+
+// leastMemory is the smallest limit within which a member is known to stay under any load. Below absurdMemory, not even
+// the program fits.
+const leastMemory, absurdMemory = 200e6, 16 << 20
+
+// checkMemory returns an error for a configured limit whose unit must have been forgotten.
+func checkMemory(configured int64) error {
+	if 0 < configured && configured < absurdMemory {
+		return fmt.Errorf("--max-memory-bytes is %d bytes, but a member needs 200 MB: add a unit, as in 512MiB", configured)
+	}
+	return nil
+}
+
+// warnOfMemory logs a limit that may be too small.
+func warnOfMemory(limit int64, lg *zap.Logger) {
+	if 0 < limit && limit < leastMemory {
+		lg.Warn("the limit of memory is below 200 MB, so large requests may fail or end the member", zap.Int64("limit-bytes", limit))
+	}
 }
 
 // limitHeap makes the garbage collector keep the process within a limit, unless that is 0, or GOMEMLIMIT has set one.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 func TestLimitMemory(t *testing.T) {
@@ -29,6 +30,16 @@ func TestLimitMemory(t *testing.T) {
 		limitHeap(memoryLimit(0, func() (uint64, error) { return c.cgroup, c.err }, zap.NewNop()))
 		if got := debug.SetMemoryLimit(-1); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
+func TestSmallLimitsOfMemory(t *testing.T) {
+	for limit, want := range map[int64][2]bool{0: {}, 512: {true, true}, 50e6: {false, true}, 200e6: {}} {
+		core, logs := observer.New(zap.WarnLevel)
+		warnOfMemory(limit, zap.New(core))
+		if got := [2]bool{checkMemory(limit) != nil, logs.Len() > 0}; got != want {
+			t.Errorf("%d bytes: refused and warned: %v", limit, got)
 		}
 	}
 }

@@ -35,6 +35,9 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	case loaded.Version:
 		return printVersion(stdout, stderr, false)
 	}
+	if err := checkMemory(loaded.Config.MemoryBytes); err != nil {
+		return fail(stderr, err)
+	}
 	lg, closeLog, err := embed.NewLogger(loaded.Config.Log, stdout, stderr)
 	if err != nil {
 		return fail(stderr, err)
@@ -46,6 +49,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
 	loaded.Config.MemoryBytes = memoryLimit(loaded.Config.MemoryBytes, memlimit.FromCgroup, lg)
+	warnOfMemory(loaded.Config.MemoryBytes, lg)
 	if !slices.Contains(environ, "GOMEMLIMIT=off") {
 		limitHeap(loaded.Config.MemoryBytes)
 	}
