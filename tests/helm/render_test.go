@@ -104,8 +104,12 @@ func TestWrongValues(t *testing.T) {
 		"archive.url=s3://b/p":        "set archive.secret",
 		"archive.url=s3://k:s@b":      "must not contain credentials",
 		"archive.restore=true":        "set archive.url",
-		"archive.url=/a,archive.restore=true,archive.recipients={age1x}": "set archive.identitySecret",
-		"archive.url=/a,archive.recipients={AGE-SECRET-KEY-1}":           "public keys",
+		"archive.url=/a,archive.restore=true,archive.recipients={age1x}":                                           "set archive.identitySecret",
+		"archive.url=/a,archive.recipients={AGE-SECRET-KEY-1}":                                                     "public keys",
+		"archive.url=backups/store,archive.secret=s":                                                               "must be s3://",
+		"archive.url=/ab,extraVolumeMounts[0].mountPath=/a":                                                        "must be s3://",
+		"networkPolicy.enabled=false,networkPolicy.clients[0].a=b":                                                 "set networkPolicy.enabled",
+		"tls.peers.enabled=true,tls.peers.secret=s,tls.peers.name=n,tls.clients.enabled=true,tls.clients.secret=s": "a Secret of its own",
 		"offline.member=3":          "below replicas",
 		"monitoring.rules=file.yml": "with --set-file",
 	} {
@@ -156,7 +160,11 @@ func TestArchive(t *testing.T) {
 			t.Errorf("%q is not in %q", want, args)
 		}
 	}
-	job := at(render(t, "store", values, "--set=offline.args={backup}")["Job/store-offline"], "spec", "template", "spec")
+	job := at(render(t, "store", values, "--set=offline.args={backup},offline.extraEnv[0].name=X,serviceAccountName=s3")["Job/store-offline"], "spec", "template", "spec")
+	if got := fmt.Sprintln(at(job, "serviceAccountName"), at(job, "containers", 0, "env", 2)); got != "s3 map[name:X]\n" {
+		t.Errorf("the Job has %s", got)
+	}
+	render(t, "store", "--set=archive.url=/nfs/store,extraVolumeMounts[0].mountPath=/nfs")
 	for _, pod := range []any{members, job} {
 		text := fmt.Sprint(pod)
 		for _, want := range []string{"key:AWS_SECRET_ACCESS_KEY name:keys", "secretName:id", "mountPath:/etc/coordd/archive"} {

@@ -20,7 +20,7 @@ data:
   storageClass: ""
   # Data directory within the volume. A restore needs a new one.
   directory: data
-  # Maximum size of the live data.
+  # Maximum size of the live data, as a number of bytes. Keep it below a third of the volume.
   quotaBytes: 2147483648
   # Annotations of the claims for data and backups. Kubernetes refuses to change them later.
   annotations: {}
@@ -117,6 +117,8 @@ tolerations: []
 # A constraint without a labelSelector gets that of the members.
 topologySpreadConstraints: []
 priorityClassName: ""
+# An existing ServiceAccount for all pods, such as one that may use the bucket.
+serviceAccountName: ""
 
 resources:
   requests: {cpu: 250m, memory: 512Mi}
@@ -147,6 +149,7 @@ hook:
 offline:
   member: 0
   args: []
-  # Further volumes of the Job, such as one with a snapshot.
+  # Further variables and volumes of the Job, such as one with a snapshot. It lacks those of the members.
+  extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []

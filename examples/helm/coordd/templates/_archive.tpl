@@ -8,6 +8,10 @@
 {{- if and (hasPrefix "s3:" $archive.url) (not $archive.secret) (not (contains "credentials=iam" $archive.url)) }}
 {{- fail "set archive.secret to a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY" }}
 {{- end }}
+{{- $usable := hasPrefix "s3://" $archive.url }}
+{{- range .Values.extraVolumeMounts }}
+{{- $usable = or $usable (hasPrefix (print (trimSuffix "/" (toString .mountPath)) "/") (print (trimPrefix "file://" $archive.url) "/")) }}
+{{- end }}
 {{- if and $archive.restore $archive.recipients (not $archive.identitySecret) }}
 {{- fail "set archive.identitySecret, with which archive.restore decrypts the archive" }}
 {{- end }}
@@ -19,6 +23,7 @@
 {{- range . }}{{ if not (hasPrefix "age1" .) }}{{ fail "archive.recipients must be public keys of age, which begin with age1" }}{{ end }}{{ end }}
 - {{ include "coordd.literal" (print "--backup-recipients=" (join "," .)) }}
 {{- end }}
+{{- if not $usable }}{{ fail "archive.url must be s3://BUCKET/PREFIX, or a directory that all members have in extraVolumeMounts" }}{{ end }}
 {{- if $archive.restore }}
 - --backup-restore
 {{- if $archive.identitySecret }}

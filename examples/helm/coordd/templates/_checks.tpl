@@ -36,6 +36,12 @@ The annotation has the number while the members are stopped.
 {{- if and .Values.tls.peers.name (not .Values.tls.peers.secret) }}
 {{- fail "tls.peers.name has no effect: set tls.peers.secret, or let cert-manager issue the certificate without it" }}
 {{- end }}
+{{- if and (.Values.networkPolicy).clients (not (dig "enabled" true .Values.networkPolicy)) }}
+{{- fail "networkPolicy.clients has no effect: set networkPolicy.enabled to true" }}
+{{- end }}
+{{- if and .Values.tls.peers.name (eq .Values.tls.peers.secret .Values.tls.clients.secret) }}
+{{- fail "the certificate for clients would admit a member: set tls.peers.secret to a Secret of its own" }}
+{{- end }}
 {{- if and .Values.auth.secret (not .Values.auth.enabled) }}
 {{- fail "auth.secret has no effect: set auth.enabled to true" }}
 {{- end }}

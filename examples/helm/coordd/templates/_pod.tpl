@@ -6,6 +6,9 @@ enableServiceLinks: false
 securityContext: {{ .Values.podSecurityContext | toJson }}
 nodeSelector: {{ .Values.nodeSelector | toJson }}
 tolerations: {{ .Values.tolerations | toJson }}
+{{- with .Values.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ quote . }}
 {{- end }}

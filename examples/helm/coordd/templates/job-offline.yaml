@@ -27,8 +27,11 @@ spec:
             {{- range .Values.offline.args }}
             - {{ include "coordd.literal" . }}
             {{- end }}
-          {{- with include "coordd.archiveEnv" . }}
-          env: {{- trim . | nindent 12 }}
+          {{- if or (include "coordd.archiveEnv" .) .Values.offline.extraEnv }}
+          env: {{- include "coordd.archiveEnv" . | trim | nindent 12 }}
+            {{- range .Values.offline.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           {{- end }}
           resources: {{ .Values.resources | toJson }}
           volumeMounts:
