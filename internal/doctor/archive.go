@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -82,18 +83,19 @@ func (e *exam) archive() {
 	if len(all) == 0 {
 		return
 	}
-	const risk = "After the loss of the cluster, the writes since then would be lost."
+	const risk = "After the loss of the cluster, the writes that the archive lacks would be lost."
 	list := Step{Text: "See the periods that can be restored with `coordd backup list`, and the value of --backup-url."}
 	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
 	e.archiveDiffers(all[0])
 	for _, m := range all {
 		a := m.archive()
+		cause := strings.ReplaceAll(a.Error, "\n", "; ") // of several errors
 		switch behind := Span(time.Duration(a.BehindMs) * time.Millisecond); {
 		case a.Error != "" && m == e.leader:
-			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot write the archive: %s.", m.name, a.Error), risk,
+			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot write the archive: %s.", m.name, cause), risk,
 				Step{Text: "Correct that error. The member keeps trying, and holds the missing writes while its disk has room."}, save)
 		case a.Error != "":
-			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot use the archive: %s.", m.name, a.Error),
+			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot use the archive: %s.", m.name, cause),
 				"No writes would be archived while it leads.", Step{Text: "Correct that error. The member keeps trying."})
 		case late(a):
 			e.add("archive-behind", Urgent, fmt.Sprintf("The archive lacks the writes of the last %s.", behind), risk,
