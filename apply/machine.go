@@ -176,7 +176,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 	switch {
 	case req.GetWindowEnd() != nil:
 		ended := m.Backend.EndWindow(e.GetIndex())
-		ended.Outcomes = m.Outcomes.Sum()
+		ended.Outcomes = max(1, m.Outcomes.Sum()^m.Quotas.Sum())
 		res.Window = &ended
 	case req.GetAlarm() != nil, req.GetDivergence() != nil:
 		m.chain = assemble(m.exec, m.Alarms)

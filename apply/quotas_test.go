@@ -286,3 +286,15 @@ func FuzzQuotaRow(f *testing.F) {
 		}
 	})
 }
+
+func TestMembersCompareTheirQuotas(t *testing.T) {
+	sums := map[uint32]bool{}
+	for _, limit := range []int64{1, 2, 2} {
+		r := withQuotas(t)
+		r.do(setQuota("t/", limit, 0))
+		sums[r.append(1, &requestpb.InternalRaftRequest{WindowEnd: new(requestpb.WindowEndRequest)}).Window.Outcomes] = true
+	}
+	if len(sums) != 2 {
+		t.Errorf("two tables have the checksums %v", sums)
+	}
+}

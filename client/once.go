@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -70,8 +71,9 @@ func (c *Client) invokeOnce(ctx context.Context, k call, req, resp any) error {
 	if err == nil || k.write.doubt == nil {
 		return err
 	}
-	switch err {
-	case errs.ErrLeaseNotFound, errs.ErrKeyNotFound, errs.ErrCompacted, errs.ErrFutureRev:
+	switch {
+	case err == errs.ErrLeaseNotFound, err == errs.ErrKeyNotFound, err == errs.ErrCompacted, err == errs.ErrFutureRev,
+		errors.Is(err, errs.ErrPrefixQuota) && !errors.As(err, new(*CallError)):
 		return err // the outcome of the write. All other errors only concern its last attempt
 	}
 	unknown, ok := err.(*CallError)

@@ -33,7 +33,7 @@ func TestQuotaRefusesOnlyItsPrefix(t *testing.T) {
 
 	_, err = c.Put(ctx, "a/old", value)
 	const want = `etcdserver: mvcc: database space exceeded: a prefix has reached its quota: "a/" has 938 of 1000 bytes with its history, ` +
-		"and the write adds 469; delete keys and compact the history, or raise the limit with coordd quota set"
+		"and the write adds 469; delete keys and wait for a compaction, or let root raise the limit with coordd quota set"
 	if !errors.Is(err, errs.ErrPrefixQuota) || !errors.Is(err, errs.ErrNoSpace) || err.Error() != want {
 		t.Fatalf("a put into a full prefix: %v", err)
 	}

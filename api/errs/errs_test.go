@@ -120,7 +120,7 @@ var reference = []struct {
 	{errs.ErrTimesUnsupported, "ErrTimesUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster records no times, which needs release 0.4 and format level 4: name a revision instead"},
 	{errs.ErrPutTTLUnsupported, "ErrPutTTLUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: a put with a TTL needs coordd with format level 4, which a cluster gets when all its members run and accept it: until then, grant a lease and attach the key to it"},
 	{errs.ErrPrefixQuota, "ErrPrefixQuota", errs.ResourceExhausted, errs.ResourceExhausted, "etcdserver: mvcc: database space exceeded: a prefix has reached its quota"},
-	{errs.ErrQuotaInvalid, "ErrQuotaInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: a quota needs a prefix of 1 to 1024 bytes, and limits that are not negative"},
+	{errs.ErrQuotaInvalid, "ErrQuotaInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the quota is not valid: give a prefix of 1 to 1024 bytes, and limits that are not negative"},
 	{errs.ErrTooManyQuotas, "ErrTooManyQuotas", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster has 10000 quotas, which is the maximum: delete one first"},
 	{errs.ErrQuotasUnsupported, "ErrQuotasUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: quotas wait for format level 4: upgrade all members to release 0.4, and remove --max-format-level"},
 }

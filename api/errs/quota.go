@@ -8,7 +8,7 @@ var (
 	// usually continues with the prefix and the cure, so use errors.Is. That also reports true for [ErrNoSpace].
 	ErrPrefixQuota = newError(ResourceExhausted, ErrNoSpace.text+": a prefix has reached its quota")
 	// ErrQuotaInvalid means that the prefix or a limit of a quota is not valid.
-	ErrQuotaInvalid = newError(InvalidArgument, "coordd: a quota needs a prefix of 1 to 1024 bytes, and limits that are not negative")
+	ErrQuotaInvalid = newError(InvalidArgument, "coordd: the quota is not valid: give a prefix of 1 to 1024 bytes, and limits that are not negative")
 	// ErrTooManyQuotas means that the cluster has the largest number of quotas.
 	ErrTooManyQuotas = newError(FailedPrecondition, "coordd: the cluster has 10000 quotas, which is the maximum: delete one first")
 	// ErrQuotasUnsupported means that the format level of the cluster has no quotas yet.

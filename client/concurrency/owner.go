@@ -82,6 +82,9 @@ func (k *ownerKey) remove(ctx context.Context) error {
 		if errors.Is(err, errs.ErrLeaseNotFound) {
 			return nil // the key was deleted with its lease
 		}
+		if errors.Is(err, errs.ErrNoSpace) { // others must not wait for room; the caller tries again
+			_, _ = k.s.c.Txn(ctx).If(client.LeaseOf(k.key).Equal(int64(k.s.id))).Then(client.OpDelete(k.key)).Commit()
+		}
 		if err != nil || kv == nil || kv.Lease != int64(k.s.id) {
 			return err
 		}

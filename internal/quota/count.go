@@ -2,16 +2,24 @@ package quota
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/schedule"
 )
 
-// entryBytes is the size above which the results of a count continue in another entry.
-const entryBytes = 16 << 10
+const (
+	// entryBytes is the size above which the results of a count continue in another entry.
+	entryBytes = 16 << 10
+	// publishChecks is the number of milliseconds for which a count waits until the apply loop has ended its batch.
+	publishChecks = 1000
+)
 
 // Compacted makes all counts due, after a compaction at a revision.
 func (t *Table) Compacted(revision int64) {
@@ -40,10 +48,13 @@ func (t *Table) Due() bool {
 
 // Count returns the requests that end all counts that are due. It reads the rows once, unless the prefixes have no
 // versions at all. pauses may be nil. The errors are those of [mvcc.Store.Versions]. After errs.ErrFutureRev and
-// errs.ErrCompacted, the apply loop was between two states, and another call succeeds.
+// errs.ErrCompacted, the apply loop was between two states, and the caller should try again.
 func (t *Table) Count(ctx context.Context, pauses *schedule.Pauses) ([]*requestpb.QuotaCountRequest, error) {
 	quotas, at := t.copy(func(q *quota) bool { return q.counted < t.compacted })
 	sums, err := t.measure(ctx, quotas, at, pauses)
+	for n := 0; errors.Is(err, errs.ErrFutureRev) && n < publishChecks && backoff.Sleep(ctx, time.Millisecond) == nil; n++ {
+		sums, err = t.measure(ctx, quotas, at, pauses) // under load, a newer copy would not be published either
+	}
 	if err != nil {
 		return nil, err
 	}

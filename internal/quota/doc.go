@@ -29,7 +29,8 @@
 //
 // A row of backend.BucketQuotas has the prefix as its key. Its value has six varints: the limits of keys and of bytes,
 // the revision at which the quota was created, the compacted revision of its count (-2 before the first), the base and
-// written. Rows are written once for each commit, by [Table.Flush]. They need member.LeaseLevel.
+// written. Rows are written once for each commit, by [Table.Flush]. So members compare them by [Table.Sum], as
+// they do the outcomes of writes. They need member.LeaseLevel.
 //
 // # Goroutines and locks
 //

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync"
 
@@ -49,7 +50,8 @@ func (q *quota) stored() [6]*int64 {
 	return [...]*int64{&q.maxKeys, &q.maxBytes, &q.since, &q.counted, &q.base, &q.written}
 }
 
-func (q *quota) row() (value []byte) {
+// appendRow appends the value of the row.
+func (q *quota) appendRow(value []byte) []byte {
 	for _, field := range q.stored() {
 		value = binary.AppendVarint(value, *field)
 	}
@@ -193,7 +195,7 @@ func (t *Table) drop(from, to int) {
 }
 
 // store writes a row with the next commit, which that makes due.
-func (t *Table) store(q *quota) { t.b.Put(backend.BucketQuotas, q.prefix, q.row()) }
+func (t *Table) store(q *quota) { t.b.Put(backend.BucketQuotas, q.prefix, q.appendRow(nil)) }
 
 // Flush writes the rows that writes of keys have changed.
 func (t *Table) Flush() {
@@ -203,6 +205,16 @@ func (t *Table) Flush() {
 	}
 	clear(t.changed)
 	t.changed = t.changed[:0]
+}
+
+// Sum returns a checksum of all rows as Flush would leave them, which is 0 for none.
+func (t *Table) Sum() (sum uint32) {
+	var row []byte
+	for _, q := range t.quotas {
+		row = q.appendRow(append(row[:0], q.prefix...))
+		sum = crc32.Update(sum, crc32.IEEETable, row)
+	}
+	return sum
 }
 
 // describe returns a quota in the form of the API. The caller holds mu.

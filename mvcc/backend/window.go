@@ -17,7 +17,7 @@ const WindowVersion = 1
 type Window struct {
 	Since, Until uint64
 	Sum          uint32
-	Outcomes     uint32 // checksum of the table of outcomes at Until, which package apply sets; 0 if unknown
+	Outcomes     uint32 // checksum of the tables of outcomes and quotas at Until, which package apply sets; 0 if unknown
 }
 
 // window computes the checksum of the current window. It covers new rows and changes of small buckets, but not

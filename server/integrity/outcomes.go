@@ -28,7 +28,7 @@ func (c *Checker) judgeOutcomes(e electorate, w *comparison, v *verdict, complet
 		slices.Sort(v.diverged)
 	case tables.split && complete && !c.splitTables:
 		c.splitTables = true
-		c.Logger.Warn("members remember different outcomes of writes, and no majority agrees; a repeated write may run on only some of them",
+		c.Logger.Warn("members remember different outcomes of writes or quotas, and no majority agrees; a repeated write may run on only some of them",
 			zap.Uint64("entries-up-to", w.until),
 			zap.String("next-step", "start all members with this release, so that a majority can decide; in a cluster of two, add a third member"))
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -13,12 +14,18 @@ import (
 
 // ForCaller returns a status error in the form that the caller of an incoming call recognizes.
 // Package client, which names its codec in the content type, gets no [errs.ResponseLimit]. Its first
-// release compares whole texts, and later ones add that part themselves.
+// release compares whole texts, and later ones add that part themselves. It gets [errs.ErrPrefixQuota]
+// with the code FailedPrecondition. After an unknown text with another code, release 0.3 assumes that
+// the write may have been applied, and repeats its locks for ever.
 func ForCaller(ctx context.Context, err error) error {
 	s := status.Convert(err)
-	text, found := strings.CutSuffix(s.Message(), errs.ResponseLimit)
-	if found && slices.Contains(metadata.ValueFromIncomingContext(ctx, "content-type"), "application/grpc+proto") {
-		return status.Error(s.Code(), text)
+	text, limited := strings.CutSuffix(s.Message(), errs.ResponseLimit)
+	full := strings.HasPrefix(text, errs.ErrPrefixQuota.Error())
+	switch {
+	case !limited && !full, !slices.Contains(metadata.ValueFromIncomingContext(ctx, "content-type"), "application/grpc+proto"):
+		return err
+	case full:
+		return status.Error(codes.FailedPrecondition, text)
 	}
-	return err
+	return status.Error(s.Code(), text)
 }

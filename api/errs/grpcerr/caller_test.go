@@ -1,8 +1,10 @@
 package grpcerr_test
 
 import (
+	"errors"
 	"testing"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -17,6 +19,16 @@ func TestForCaller(t *testing.T) {
 		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("content-type", contentType))
 		err := grpcerr.ForCaller(ctx, grpcerr.ToStatus(errs.ErrResponseTooLarge))
 		if status.Convert(err).Message() != want || grpcerr.FromStatus(err) != errs.ErrResponseTooLarge {
+			t.Errorf("%s: %v", contentType, err)
+		}
+	}
+}
+
+func TestCodeOfAFullPrefix(t *testing.T) {
+	for contentType, want := range map[string]codes.Code{"application/grpc+proto": codes.FailedPrecondition, "application/grpc": codes.ResourceExhausted} {
+		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("content-type", contentType))
+		err := grpcerr.ForCaller(ctx, grpcerr.ToStatus(errs.PrefixQuota("details")))
+		if status.Code(err) != want || !errors.Is(grpcerr.FromStatus(err), errs.ErrPrefixQuota) {
 			t.Errorf("%s: %v", contentType, err)
 		}
 	}

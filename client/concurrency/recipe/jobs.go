@@ -28,6 +28,8 @@ const (
 // JobQueue passes jobs to workers. A single worker gets the oldest job, and several workers get some
 // of the oldest. A job stays in the queue until a worker has finished it. If the worker dies, another
 // one gets the job.
+//
+// A worker writes two keys to claim a job. So under a quota, producers must leave room for them.
 type JobQueue struct {
 	c                          *client.Client
 	prefix, jobs, claims, runs string

@@ -43,11 +43,17 @@ var clockNotes = map[apply.Clock]string{
 		"or of an older release, create the members with --revision-clock long instead, or the revisions will fall.\n",
 }
 
-// note tells the user of the flag if it was not set, and would make a difference for the new member in d.
+// lossNote names what the lower format level of either clock lacks, and an operator has to set again.
+const lossNote = "Note: --revision-clock has removed any quotas of prefixes. Set them again with coordd quota set.\n"
+
+// note tells the user of the flag if it was not set, and would make a difference for the new member in d. Otherwise it
+// names the effect of the flag.
 func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
+	note := lossNote
 	if c.Clock == "" {
-		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
+		note = clockNotes[clockOf(d)]
 	}
+	_, _ = fmt.Fprint(cmd.ErrOrStderr(), note) // the command has succeeded
 }
 
 // clockOf returns the clock by which the member in d will raise its revision, or "" if there was no choice.

@@ -2,7 +2,9 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -10,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/internal/spelling"
@@ -53,19 +56,22 @@ func newQuotaSet(s *settings) *cobra.Command {
 		Example: "  coordd quota set /tenants/a/ --keys 100000 --bytes 1GiB\n  coordd quota set /tenants/a/ --keys none",
 		Args:    arguments(1, 1, "a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if limits == (client.QuotaLimits{}) {
+			switch {
+			case s.key != "" && s.cert == "":
+				return fail(exitArguments, "--key is the key file for TLS; did you mean --keys?")
+			case limits == client.QuotaLimits{}:
 				return fail(exitArguments, "a quota needs --keys, --bytes or both, such as --keys 100000 --bytes 1GiB")
+			case args[0] == "":
+				return fail(exitArguments, "the prefix is empty: check the quotes and variables on the command line")
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				q, err := c.SetQuota(ctx, args[0], limits)
 				if err != nil {
-					return err
+					return asRoot(err)
 				}
-				if strings.HasSuffix(args[0], "*") && q.Keys == 0 {
-					fmt.Fprintf(p.errOut, "The * is a part of this prefix, not a wildcard. To remove the quota: %s\n", keytext.Command("coordd", "quota", "delete", args[0]))
-				}
-				if q.Fullness() >= 1 {
-					fmt.Fprintln(p.errOut, "The prefix is at its limit already, so puts that need more are refused.")
+				all, _ := c.Quotas(ctx) // only for the notes
+				for _, note := range quotaNotes(q, all) {
+					fmt.Fprintln(p.errOut, "Note:", note)
 				}
 				return p.show(quotaView([]*client.Quota{q}))
 			})
@@ -76,19 +82,56 @@ func newQuotaSet(s *settings) *cobra.Command {
 	return cmd
 }
 
+// quotaNotes returns the signs of a mistake in a quota that was just set.
+func quotaNotes(q *client.Quota, all []*client.Quota) (notes []string) {
+	prefix := string(q.Prefix)
+	undo := "To remove the quota: " + keytext.Command("coordd", "quota", "delete", "--", prefix)
+	for _, other := range all {
+		if name := string(other.Prefix); name != prefix && strings.Trim(name, "/") == strings.Trim(prefix, "/") {
+			notes = append(notes, fmt.Sprintf("%s has a quota of its own, which has not changed. %s", keytext.Key(other.Prefix), undo))
+		}
+	}
+	switch {
+	case q.Keys == 0 && strings.HasSuffix(prefix, "*"):
+		notes = append(notes, "the * is a part of this prefix, not a wildcard. "+undo)
+	case q.Keys == 0:
+		notes = append(notes, "no key has this prefix yet. If some should, check its spelling.")
+	}
+	switch {
+	case 0 < q.MaxBytes && q.MaxBytes <= 4096:
+		notes = append(notes, fmt.Sprintf("the limit is only %d bytes. For more, add a unit, as in 256MiB.", q.MaxBytes))
+	case q.Fullness() >= 1:
+		notes = append(notes, "the prefix is at its limit already, so puts that need more are refused.")
+	}
+	return notes
+}
+
+// asRoot replaces the advice for a missing permission, which no role but root has.
+func asRoot(err error) error {
+	if errors.Is(err, errs.ErrPermissionDenied) {
+		return &advised{errors.New(err.Error()), "changes of quotas need the role root"}
+	}
+	return err
+}
+
 func newQuotaList(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use:     "list",
+		Use:     "list [prefix]",
+		Aliases: []string{"get"},
 		Short:   "Print the quotas and how much of them is used",
-		Example: "  coordd quota list",
-		Args:    arguments(0, 0, "no arguments"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Long:    "Print the quotas and how much of them is used. With a prefix, print those that apply to keys below it.",
+		Example: "  coordd quota list\n  coordd quota list /tenants/a/",
+		Args:    arguments(0, 1, "at most one prefix"),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				quotas, err := c.Quotas(ctx)
 				if err != nil {
 					return err
 				}
-				return p.show(quotaView(quotas))
+				prefix := strings.Join(args, "")
+				return p.show(quotaView(slices.DeleteFunc(quotas, func(q *client.Quota) bool {
+					return !strings.HasPrefix(string(q.Prefix), prefix) && !strings.HasPrefix(prefix, string(q.Prefix))
+				})))
 			})
 		},
 	}
@@ -105,7 +148,7 @@ func newQuotaDelete(s *settings) *cobra.Command {
 				prefix := keytext.Key([]byte(args[0]))
 				deleted, err := c.DeleteQuota(ctx, args[0])
 				if err != nil {
-					return err
+					return asRoot(err)
 				}
 				if !deleted {
 					return &advised{fmt.Errorf("the prefix %s has no quota", prefix), "`quota list` prints the prefixes that have one"}

@@ -19,10 +19,13 @@ func TestQuotaCommands(t *testing.T) {
 	tl.match(0, `"keys":2,"max_keys":0,"bytes":219,"max_bytes":1048576`, "quota", "list", "-w", "json")
 	for flags, want := range map[string]string{
 		"": "needs --keys, --bytes or both", "--keys 0": "none removes", "--bytes -1": "none removes", "--bytes 1G": "ambiguous", "--keys 1k": "whole number",
+		"--key 5 --bytes 1MB": "did you mean --keys",
 	} {
 		tl.match(exitArguments, want, strings.Fields("quota set /x/ "+flags)...)
 	}
-	tl.match(exitError, "needs a prefix", "quota", "set", "", "--keys", "1")
+	tl.match(exitArguments, "prefix is empty", "quota", "set", "", "--keys", "1")
+	tl.match(0, `"/a b/" has a quota of its own(.|\n)*no key has this prefix(.|\n)*only 256 bytes`, "quota", "set", "a b", "--bytes", "256")
+	tl.match(0, `^PREFIX.*\n"/a b/".*\n$`, "quota", "list", "/a b/1")
 	tl.match(exitError, "has no quota(.|\n)*quota list", "quota", "delete", "/a b")
 	tl.match(0, "Removed", "quota", "delete", "/a b/")
 	tl.match(0, "OK", "put", "/a b/3", "v")
