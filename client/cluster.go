@@ -40,6 +40,12 @@ func (c *Client) MemberAddAsLearner(ctx context.Context, peerURLs ...string) (*r
 	return c.memberAdd(ctx, &rpcpb.MemberAddRequest{PeerURLs: peerURLs, IsLearner: true})
 }
 
+// MemberAddAsReplica adds a replica: a learner that serves clients. A member that has no replicas, such as one of
+// etcd, adds a plain learner, so check IsReplica of the new member.
+func (c *Client) MemberAddAsReplica(ctx context.Context, peerURLs ...string) (*rpcpb.MemberAddResponse, error) {
+	return c.memberAdd(ctx, &rpcpb.MemberAddRequest{PeerURLs: peerURLs, IsLearner: true, IsReplica: true})
+}
+
 func (c *Client) memberAdd(ctx context.Context, req *rpcpb.MemberAddRequest) (*rpcpb.MemberAddResponse, error) {
 	resp := new(rpcpb.MemberAddResponse)
 	if err := c.invoke(ctx, call{method: services.Cluster_MemberAdd_FullMethodName}, req, resp); err != nil {

@@ -113,7 +113,7 @@ func (c *Client) checkHealth(ctx context.Context, e *endpoint) health {
 	err = e.conn.Invoke(ctx, services.Maintenance_Status_FullMethodName, new(rpcpb.StatusRequest), resp, grpc.WaitForReady(true))
 	var known *errs.Error
 	switch {
-	case err == nil && (resp.Leader == 0 || resp.IsLearner):
+	case err == nil && (resp.Leader == 0 || resp.IsLearner && !resp.IsReplica):
 		return notServing
 	case err == nil:
 		return healthy

@@ -51,7 +51,7 @@ func (n *Node) warnOfLocks(err error) {
 //
 // Leave first releases the locks of [Node.Client] as Close does, so do not call it from a function of Lead
 // or WithLock. It then waits until the remaining members have a quorum without this one. Give ctx a deadline.
-// The only voter of a cluster cannot leave, and a learner must be removed through a voter.
+// The only voter of a cluster cannot leave, and a learner that is no replica must be removed through a voter.
 //
 // After an error, the member keeps running, because the others may need its vote. Its calls of Lead and
 // WithLock may have ended, and then all later ones fail with client.ErrClosed until the member is restarted.

@@ -239,7 +239,7 @@ func (n *Node) serverConfig() server.Config {
 	return server.Config{
 		Name: c.Name, DataDir: c.Dir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.ClusterState == "new",
-		Join: c.Join, Expect: c.Expect, TakeoverWithout: c.TakeoverWithout,
+		Join: c.Join, Expect: c.Expect, Replica: c.Replica, LeaderPriority: c.LeaderPriority, TakeoverWithout: c.TakeoverWithout,
 		PeerURLs: c.AdvertisePeerURLs, ClientURLs: c.AdvertiseClientURLs, ForceNewCluster: c.ForceNewCluster,
 		Tick: c.Heartbeat, ElectionTicks: int(c.ElectionTimeout / c.Heartbeat),
 		InitialTickAdvance: c.InitialTickAdvance, PreVote: c.PreVote,

@@ -56,9 +56,11 @@ func clusterSettings(t *table, c *Config) {
 	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs").emptyCounts = true
 	t.add("join", list(&c.Join), "peer addresses of all members, instead of initial-cluster: host:port, or dns://host:port for all addresses of a DNS name; a member without data joins the cluster that it finds there")
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
+	t.add("replica", boolean(&c.Replica), "whether a member without data joins as a replica, which serves clients and has no vote; needs join")
+	t.add("leader-priority", signed(&c.LeaderPriority), "rank of this member; the leader hands over to a healthy voter with a higher one; it may be negative")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
-	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without new voters that are still catching up")
+	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without replicas and new voters that are still catching up")
 	t.add("keep-peer-urls", boolean(&c.KeepPeerURLs), "whether a member that starts at a new address waits for coordd member update instead of moving there, so that a cloned machine never takes its place; set it on all members")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
 }

@@ -222,7 +222,13 @@ func (c *Config) warnings() []Note {
 // checkCluster checks that the initial cluster contains this member. A member with data ignores
 // these settings, so checkCluster does not check them then.
 func (c *Config) checkCluster() error {
-	if len(c.Join) > 0 || c.Expect != 0 {
+	switch {
+	case c.Replica && c.Expect != 0:
+		return errors.New("a replica cannot found a cluster: remove --expect, and keep the addresses of the voters in --join")
+	case c.Replica && len(c.Join) == 0 && !c.hasWAL():
+		return errors.New("--replica needs --join: set it to the peer addresses of the voters; " +
+			"a member that was added by \"coordd member add --replica\" needs neither flag")
+	case len(c.Join) > 0 || c.Expect != 0:
 		return c.checkJoin()
 	}
 	if c.discovers() {

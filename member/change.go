@@ -19,6 +19,9 @@ var ErrMalformedChange = errors.New("member: malformed configuration change")
 // ErrOutdated is the error for a change that was proposed for another number, see [Request].
 var ErrOutdated = errors.New("member: the members have changed since the change was proposed")
 
+// maxReplicas bounds the replicas of a cluster, since each member connects to all others.
+const maxReplicas = 64
+
 // Request identifies a proposed change, so that the caller that waits for it receives the outcome.
 // The ID is unique among the requests of the member Proposer.
 type Request struct {
@@ -48,13 +51,13 @@ type Change struct {
 }
 
 // NewAdd returns the change that adds m, as a learner if m.IsLearner is set. maxLearners only
-// matters for learners that are not to be promoted automatically, see [Change].
+// matters for learners that are neither replicas nor to be promoted automatically, see [Change].
 func NewAdd(request Request, m Member, maxLearners int) *raftpb.ConfChange {
 	c := Change{Member: m}
 	typ := raftpb.ConfChangeAddNode
 	if m.IsLearner {
 		typ = raftpb.ConfChangeAddLearnerNode
-		if !m.AutoPromote {
+		if !m.AutoPromote && !m.IsReplica {
 			c.MaxLearners = maxLearners
 		}
 	}
@@ -219,7 +222,11 @@ func (s *state) added(c *Change, learner bool) (*Member, error) {
 		return nil, errs.ErrTooManyLearners
 	}
 	m := c.Member.clone()
-	m.IsLearner, m.AutoPromote = learner, learner && m.AutoPromote
+	m.IsLearner, m.IsReplica = learner, learner && m.IsReplica
+	m.AutoPromote = learner && m.AutoPromote && !m.IsReplica
+	if m.IsReplica && count(s.members, func(m *Member) bool { return m.IsReplica }) >= maxReplicas {
+		return nil, errs.ErrTooManyReplicas
+	}
 	return m, nil
 }
 
@@ -234,7 +241,7 @@ func (s *state) promoted(c *Change, typ raftpb.ConfChangeType) (*Member, error) 
 		return nil, fmt.Errorf("%w: promotion of %s with type %s", ErrMalformedChange, c.ID, typ)
 	}
 	m := old.clone()
-	m.IsLearner, m.AutoPromote = false, false
+	m.IsLearner, m.AutoPromote, m.IsReplica = false, false, false
 	return m, nil
 }
 
@@ -251,10 +258,14 @@ func (s *state) updated(c *Change) (*Member, error) {
 	return m, nil
 }
 
-// countLearners returns the number of learners that remain learners until an operator promotes them.
-func countLearners(members []*Member) (n int) {
+// countLearners returns the number of learners that wait until an operator promotes them.
+func countLearners(members []*Member) int {
+	return count(members, func(m *Member) bool { return m.IsLearner && !m.AutoPromote && !m.IsReplica })
+}
+
+func count(members []*Member, which func(*Member) bool) (n int) {
 	for _, m := range members {
-		if m.IsLearner && !m.AutoPromote {
+		if which(m) {
 			n++
 		}
 	}

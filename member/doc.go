@@ -32,8 +32,8 @@
 //
 //	members          hex id          → {"id":10501334649042878790,"peerURLs":["http://…"],
 //	                                    "isLearner":true,"autoPromote":true,"name":"…",
-//	                                    "clientURLs":["http://…"]}
-//	                                   (the last four only when set)
+//	                                    "clientURLs":["http://…"],"isReplica":true}
+//	                                   (the last five only when set)
 //	members_removed  hex id          → removed
 //	cluster          clusterVersion  → 3.8.0
 //	cluster          downgrade       → {"target-version":"3.7.0","enabled":true}
@@ -44,7 +44,7 @@
 //	                                   or, above level 1:
 //	                                   format level 2 needs a newer release of coordd; origin 9f3c
 //
-// The field autoPromote and the keys changes, successor and origin are not in the format of etcd.
+// The fields autoPromote and isReplica, and the keys changes, successor and origin are not in the format of etcd.
 //
 // # Format levels
 //

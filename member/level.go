@@ -22,7 +22,7 @@ const (
 	// old one is gone, and remember the results of writes that clients may repeat.
 	FailoverLevel Level = 3
 	// LeaseLevel is the level from which leases have names, puts have a TTL, deletions record
-	// that a lease has expired, and revisions have times.
+	// that a lease has expired, revisions have times, prefixes have quotas, and learners can be replicas.
 	LeaseLevel Level = 4
 	// MaxLevel is the highest level that this release supports. It grows with new releases.
 	MaxLevel = LeaseLevel

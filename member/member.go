@@ -21,6 +21,8 @@ type Member struct {
 	Name string `json:"name,omitempty"`
 	// ClientURLs are the URLs for clients. The list is empty until the member has started once.
 	ClientURLs []string `json:"clientURLs,omitempty"`
+	// IsReplica is set for a learner that serves clients. It needs [LeaseLevel].
+	IsReplica bool `json:"isReplica,omitempty"`
 }
 
 // Started reports whether the member has ever started and published its name.

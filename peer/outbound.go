@@ -246,9 +246,7 @@ func (r *remote) readAnswers(s *outbound) error {
 		}
 		select {
 		case sent := <-s.pings:
-			if h := r.t.cfg.Hooks.RoundTrip; h != nil {
-				h(r.id, time.Since(sent))
-			}
+			r.answered(time.Since(sent))
 		default:
 		}
 	}

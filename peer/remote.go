@@ -45,6 +45,7 @@ type remote struct {
 	snapshot  bool                    // a snapshot is being sent
 	stopped   bool
 	presence  presence
+	trips     roundTrips // of the present stream
 }
 
 // newRemote returns a remote that queues messages but sends none before start.
@@ -150,7 +151,7 @@ func (r *remote) callAtStream() {
 func (r *remote) setActive(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.active = since
+	r.active, r.trips = since, roundTrips{}
 }
 
 func (r *remote) activeSince() time.Time {

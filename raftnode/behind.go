@@ -23,10 +23,11 @@ func (n *Node) held() bool {
 }
 
 // tick advances raft's time. The only voter would elect itself without a message, so its time stands while it is
-// held. It must still forget a silent leader, or it would refuse all votes.
+// held. It must still forget a silent leader, or it would refuse all votes. So must a learner, which raft lets follow
+// a lost leader for ever: its clients would not look for another member.
 func (n *Node) tick() {
 	n.loop.behind.rejected = nil
-	if !n.loop.sole || !n.held() {
+	if !n.loop.learner && (!n.loop.sole || !n.held()) {
 		n.rn.Tick()
 		return
 	}

@@ -21,6 +21,7 @@ type loopState struct {
 	// being transferred, or too many entries are uncommitted. It is cleared when that may be over.
 	blocked bool
 	sole    bool     // this member is the only voter
+	learner bool     // this member has no vote
 	joint   bool     // the configuration is joint
 	pairs   []uint64 // the voters if any two of them are a majority, else nil
 
@@ -47,6 +48,7 @@ type loopState struct {
 func (n *Node) setConf(cs *raftpb.ConfState, restored uint64) {
 	n.conf.Store(&conf{state: proto.CloneOf(cs), restored: restored})
 	n.loop.sole = len(cs.GetVoters()) == 1 && cs.GetVoters()[0] == n.cfg.ID && len(cs.GetVotersOutgoing()) == 0
+	n.loop.learner = slices.Contains(cs.GetLearners(), n.cfg.ID)
 	n.loop.joint = len(cs.GetVotersOutgoing()) > 0
 	n.loop.pairs = nil
 	if len(cs.GetVoters()) <= 3 && len(cs.GetVotersOutgoing()) == 0 {

@@ -37,6 +37,11 @@ type Config struct {
 	PeerURLs       []string // advertised to the other members
 	ClientURLs     []string // advertised to clients
 
+	// Replica makes a member without data join as a learner that serves clients. It needs Join, without Expect.
+	Replica bool
+	// LeaderPriority ranks this member. A leader hands over to a healthy voter with a higher one.
+	LeaderPriority int
+
 	// ForceNewCluster turns a member with data into a cluster of its own, without the other members. It
 	// has an effect once, and again after a start without it.
 	ForceNewCluster bool
@@ -210,6 +215,8 @@ func (c Config) Validate() error {
 		return errors.New("server: the member has no name")
 	case c.DataDir == "":
 		return errors.New("server: no data directory is set")
+	case c.Replica && c.Expect != 0:
+		return errors.New("server: a replica cannot found a cluster, so Expect must be 0")
 	case c.Tick <= 0 || c.ElectionTicks < 5:
 		return fmt.Errorf("server: the election timeout (%d heartbeats of %v) must be at least 5 heartbeats", c.ElectionTicks, c.Tick)
 	case c.electionTimeout() > 50*time.Second:

@@ -44,10 +44,11 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 		if uint64(m.ID) == n.id {
 			described.Report = n.report()
 		}
+		described.Member.IsReplica = m.IsReplica
 		d.Members = append(d.Members, described)
 	}
 	if n.members.Get(n.id) == nil { // a new member before its first snapshot
-		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.cfg.PeerURLs, IsLearner: true}
+		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.cfg.PeerURLs, IsLearner: true, IsReplica: n.cfg.Replica}
 		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report()})
 	}
 	for _, a := range n.data.Alarms().List() {
@@ -77,13 +78,14 @@ func (n *Node) report() *coorddpb.MemberReport {
 		FullDisk: n.space.Reserve.Shortage(), Links: n.links(), Samples: n.reporting.samples.List(),
 		Space:   &coorddpb.Space{QuotaBytes: max(n.cfg.QuotaBytes, 0), AutoCompaction: n.cfg.AutoCompaction != retention.Policy{}},
 		Backups: n.backups(), ClientsAhead: n.Keys.ahead.Report(), CatchUps: n.reporting.catchUps.Report(), Holds: n.holds(),
+		LeaderPriority: int64(n.cfg.LeaderPriority), ElectionTimeoutMs: n.cfg.electionTimeout().Milliseconds(), Lagging: h.Lagging,
 		Setup: &coorddpb.Setup{
 			DataDir: absolute(n.cfg.DataDir), WalDir: absolute(n.cfg.WALDir), BackupDir: absolute(n.cfg.Backup.Dir),
 			PeerUrls: n.place.Advertised(), Joins: len(n.cfg.Join) > 0, Founders: uint32(n.cfg.founders()),
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
-	if leader := n.Leader(); n.place.Connected(leader) { // a learner never forgets its leader
+	if leader := n.Leader(); n.place.Connected(leader) { // Raft forgets it only after an election timeout
 		r.Leader = leader
 	}
 	r.Space.FileBytes, _ = n.data.File().Size()
@@ -130,6 +132,7 @@ func (n *Node) followCatchUps(ctx context.Context) error {
 func (n *Node) links() (links []*coorddpb.Link) {
 	failures, _ := n.transport.(interface{ Failure(id uint64) error })
 	open, _ := n.transport.(interface{ Connections(id uint64) []string })
+	timed, _ := n.transport.(interface{ RoundTrip(id uint64) time.Duration })
 	for _, m := range n.data.Members().Members() {
 		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.place.Connected(uint64(m.ID))}
 		if !l.Connected && failures != nil {
@@ -139,6 +142,9 @@ func (n *Node) links() (links []*coorddpb.Link) {
 		}
 		if open != nil {
 			l.Urls = open.Connections(l.To)
+		}
+		if timed != nil {
+			l.RoundTripUs = timed.RoundTrip(l.To).Microseconds()
 		}
 		if l.To != n.id {
 			links = append(links, l)

@@ -34,6 +34,7 @@ func (s peerService) Found(context.Context, *peerpb.FoundRequest) (*peerpb.Found
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}
 	r := &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: s.n.id, PeerUrls: s.n.cfg.PeerURLs}, ClusterId: s.n.clusterID}
+	r.ClusterLevel = uint32(s.n.FormatLevel())
 	if leader := s.n.members.Get(s.n.Leader()); leader != nil {
 		r.LeaderUrls = leader.PeerURLs
 	}
@@ -44,12 +45,21 @@ func (s peerService) Found(context.Context, *peerpb.FoundRequest) (*peerpb.Found
 // with Config.Join, too.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
 	if len(s.n.cfg.Join) == 0 {
-		return nil, status.Error(codes.FailedPrecondition, "the members of this cluster were started without --join; add the new member with \"coordd member add\", or restart them with --join")
+		add := "coordd member add"
+		if r.Replica {
+			add += " --replica"
+		}
+		return nil, status.Errorf(codes.FailedPrecondition,
+			"the members of this cluster were started without --join; add the new member with %q, or restart them with --join", add)
 	}
 	if err := s.n.admitLevel(r.Level); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
-	members, err := s.n.Members.changes.Admit(ctx, r.Id, r.PeerUrls)
+	admit := s.n.Members.changes.Admit
+	if r.Replica {
+		admit = s.n.Members.changes.AdmitReplica
+	}
+	members, err := admit(ctx, r.Id, r.PeerUrls)
 	if errors.Is(err, membership.ErrTaken) {
 		return nil, status.Error(codes.AlreadyExists, err.Error())
 	}

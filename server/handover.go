@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -34,6 +35,7 @@ type handover struct {
 	members         *membership.Membership
 	leases          *lessor.Lessor
 	connectedTo     func(id uint64) bool
+	priority        func(id uint64) int64
 	electionTimeout time.Duration
 	ending          <-chan struct{} // closed when the member begins to end
 	lg              *zap.Logger
@@ -80,7 +82,7 @@ func (h *handover) MoveLeader(ctx context.Context, target uint64) error {
 	}
 }
 
-// retire transfers the leadership to the most advanced other voter, if there is one and this member
+// retire transfers the leadership to the best other voter, if there is one and this member
 // is the leader. It waits for at most one election timeout.
 func (h *handover) retire() {
 	if st := h.raft.Status(); st.Leader != st.ID {
@@ -127,7 +129,8 @@ func (h *handover) depose(ctx context.Context, id uint64) {
 	}
 }
 
-// successor returns the voter whose log is closest to that of this leader, or 0 if none is active.
+// successor returns the voter whose log is closest to that of this leader, or 0 if none is active. Among those that
+// have almost all entries, the priority comes first.
 // A new leader may not have heard from the others yet. Then successor waits for a round of
 // heartbeats.
 func (h *handover) successor(ctx context.Context) uint64 {
@@ -145,10 +148,17 @@ func (h *handover) closestVoter(ctx context.Context) (id uint64) {
 	if err != nil {
 		return 0
 	}
-	best := uint64(0)
+	best, highest := uint64(0), int64(math.MinInt64)
 	for other, p := range st.Progress {
-		if other != st.ID && !p.IsLearner && p.RecentActive && h.connectedTo(other) && p.State != tracker.StateSnapshot && p.Match >= best {
-			id, best = other, p.Match
+		if other == st.ID || p.IsLearner || !p.RecentActive || !h.connectedTo(other) || p.State == tracker.StateSnapshot {
+			continue
+		}
+		priority := int64(math.MinInt64)
+		if p.Match+readyLag >= st.GetCommit() {
+			priority = h.priority(other)
+		}
+		if priority > highest || priority == highest && p.Match >= best {
+			id, best, highest = other, p.Match, priority
 		}
 	}
 	return id

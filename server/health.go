@@ -24,6 +24,7 @@ func (n *Node) Health() health.State {
 	}
 	if me := n.members.Get(n.id); me != nil && me.IsLearner {
 		s.Learner, s.Promoting = true, me.AutoPromote
+		s.Replica, s.Lagging = me.IsReplica, me.IsReplica && n.lag.Lagging()
 	}
 	return s
 }

@@ -64,6 +64,11 @@ func (m *Members) MemberAdd(ctx context.Context, peerURLs []string, learner bool
 	return m.changes.Add(ctx, peerURLs, learner)
 }
 
+// MemberAddReplica adds a learner that serves clients.
+func (m *Members) MemberAddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error) {
+	return m.changes.AddReplica(ctx, peerURLs)
+}
+
 // MemberRemove removes a member, see [membership.Changes.Remove].
 func (m *Members) MemberRemove(ctx context.Context, id uint64) ([]*rpcpb.Member, error) {
 	members, err := m.changes.Remove(ctx, id)

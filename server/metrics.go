@@ -142,6 +142,8 @@ func (n *Node) registerNode(r *registry) error {
 	r.gaugeFunc("coordd_idempotency_keys", "Number of idempotency keys that have not expired.", func() float64 { return float64(n.data.Outcomes().Keys) })
 	r.gaugeFunc("etcd_server_has_leader", "1 if a leader is known.", func() float64 { return bit(n.Leader() != 0) })
 	r.gaugeFunc("etcd_server_is_leader", "1 if this member is the leader.", func() float64 { return bit(n.Leader() == n.id) })
+	r.gaugeFunc("coordd_is_replica", "1 if this member is a replica.", func() float64 { return bit(n.IsReplica()) })
+	r.gaugeFunc("coordd_replica_lags", "1 while this replica does not keep up with the leader.", func() float64 { return bit(n.Health().Lagging) })
 	r.gaugeFunc("etcd_server_is_learner", "1 if this member is a learner.", func() float64 { return bit(n.IsLearner()) })
 	r.gaugeFunc("etcd_server_proposals_committed_total", "Index of the last committed entry.", func() float64 { return float64(n.raft.Status().Commit) })
 	r.gaugeFunc("etcd_server_proposals_applied_total", "Index of the last applied entry.", func() float64 { return float64(n.data.AppliedIndex()) })

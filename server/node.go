@@ -28,6 +28,7 @@ import (
 	"github.com/coordd/coordd/server/internal/archiver"
 	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/preference"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
@@ -75,6 +76,7 @@ type Node struct {
 	disks      *stall.Guard
 	withdrawal *health.Withdrawal
 	monitor    *health.Monitor
+	lag        health.LagProbe
 	reporting  reporting
 
 	ids        *idutil.Generator
@@ -82,6 +84,7 @@ type Node struct {
 	reads      *readIndexer
 	leadership *leadership
 	failover   *admission.Failover
+	preference *preference.Preference
 
 	group  *errgroup.Group
 	ending chan struct{} // closed when the node begins to stop
@@ -224,9 +227,10 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
 		Accepted: n.cfg.acceptedLevel(),
 	}
+	n.preference = n.newPreference()
 	n.handover = &handover{
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
-		electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
+		priority: n.preference.Of, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()
@@ -250,7 +254,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.countQuotas, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver,
+		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.preference.Run, n.probeLag,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
@@ -400,6 +404,7 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
+	n.preference.NoteLeader(leader)
 	n.monitor.AnnounceLeader(leader)
 	n.metrics.leaderChanges.Inc()
 	n.leases.NoteLeader()

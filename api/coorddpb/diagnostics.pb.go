@@ -445,7 +445,13 @@ type MemberReport struct {
 	// catch_ups contains its own catch-up, or those of the others if it is the leader.
 	CatchUps []*CatchUp `protobuf:"bytes,50,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
 	// holds describes the members that lack more than the recent entries. Only the leader sets it.
-	Holds         []*Hold `protobuf:"bytes,51,rep,name=holds,proto3" json:"holds,omitempty"`
+	Holds []*Hold `protobuf:"bytes,51,rep,name=holds,proto3" json:"holds,omitempty"`
+	// leader_priority is its --leader-priority.
+	LeaderPriority int64 `protobuf:"zigzag64,60,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
+	// election_timeout_ms is its --election-timeout. It is 0 for a release that does not report it.
+	ElectionTimeoutMs int64 `protobuf:"varint,61,opt,name=election_timeout_ms,json=electionTimeoutMs,proto3" json:"election_timeout_ms,omitempty"`
+	// lagging is true for a replica that does not keep up with the leader.
+	Lagging       bool `protobuf:"varint,62,opt,name=lagging,proto3" json:"lagging,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +680,27 @@ func (x *MemberReport) GetHolds() []*Hold {
 		return x.Holds
 	}
 	return nil
+}
+
+func (x *MemberReport) GetLeaderPriority() int64 {
+	if x != nil {
+		return x.LeaderPriority
+	}
+	return 0
+}
+
+func (x *MemberReport) GetElectionTimeoutMs() int64 {
+	if x != nil {
+		return x.ElectionTimeoutMs
+	}
+	return 0
+}
+
+func (x *MemberReport) GetLagging() bool {
+	if x != nil {
+		return x.Lagging
+	}
+	return false
 }
 
 // Hold describes what the leader keeps for a member that is behind or down.
@@ -981,7 +1008,9 @@ type Link struct {
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// urls contains the peer URLs to which the member has open connections. It is empty for a release
 	// that does not report them.
-	Urls          []string `protobuf:"bytes,4,rep,name=urls,proto3" json:"urls,omitempty"`
+	Urls []string `protobuf:"bytes,4,rep,name=urls,proto3" json:"urls,omitempty"`
+	// round_trip_us is the shortest of the last round trips, or 0 if none is known.
+	RoundTripUs   int64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1042,6 +1071,13 @@ func (x *Link) GetUrls() []string {
 		return x.Urls
 	}
 	return nil
+}
+
+func (x *Link) GetRoundTripUs() int64 {
+	if x != nil {
+		return x.RoundTripUs
+	}
+	return 0
 }
 
 // MemberCopy is a process that runs on a copy of a member's data directory.
@@ -2188,7 +2224,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xb0\b\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa3\t\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -2218,7 +2254,10 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\rclients_ahead\x18\x16 \x01(\v2\x1b.coordd.native.ClientsAheadR\fclientsAhead\x124\n" +
 	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\x123\n" +
 	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\x12)\n" +
-	"\x05holds\x183 \x03(\v2\x13.coordd.native.HoldR\x05holds\"|\n" +
+	"\x05holds\x183 \x03(\v2\x13.coordd.native.HoldR\x05holds\x12'\n" +
+	"\x0fleader_priority\x18< \x01(\x12R\x0eleaderPriority\x12.\n" +
+	"\x13election_timeout_ms\x18= \x01(\x03R\x11electionTimeoutMs\x12\x18\n" +
+	"\alagging\x18> \x01(\bR\alagging\"|\n" +
 	"\x04Hold\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x1d\n" +
 	"\n" +
@@ -2250,12 +2289,13 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
 	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x1a\n" +
-	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"^\n" +
+	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\x82\x01\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
-	"\x04urls\x18\x04 \x03(\tR\x04urls\"u\n" +
+	"\x04urls\x18\x04 \x03(\tR\x04urls\x12\"\n" +
+	"\rround_trip_us\x18\x05 \x01(\x03R\vroundTripUs\"u\n" +
 	"\n" +
 	"MemberCopy\x12\x1b\n" +
 	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +

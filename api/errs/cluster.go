@@ -19,6 +19,11 @@ var (
 	ErrMemberLearnerNotReady = newError(FailedPrecondition, "etcdserver: can only promote a learner member which is in sync with leader")
 	// ErrTooManyLearners means that the cluster has as many learners as --max-learners allows.
 	ErrTooManyLearners = newError(FailedPrecondition, "etcdserver: too many learner members in cluster")
+	// ErrTooManyReplicas means that the cluster has the largest number of replicas.
+	ErrTooManyReplicas = newError(FailedPrecondition, "coordd: the cluster has 64 replicas, which is the maximum: remove one first")
+	// ErrReplicasUnsupported means that the format level of the cluster is too low for replicas.
+	ErrReplicasUnsupported = newError(FailedPrecondition,
+		"coordd: replicas wait for format level 4: upgrade all members to release 0.4, and remove --max-format-level")
 	// ErrClusterIDMismatch means that the request is for another cluster.
 	ErrClusterIDMismatch = newError(FailedPrecondition, "etcdserver: cluster ID mismatch")
 	// ErrNotSupportedForLearner means that a learner cannot process the request.

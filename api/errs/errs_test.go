@@ -122,6 +122,8 @@ var reference = []struct {
 	{errs.ErrPrefixQuota, "ErrPrefixQuota", errs.ResourceExhausted, errs.ResourceExhausted, "etcdserver: mvcc: database space exceeded: a prefix has reached its quota"},
 	{errs.ErrQuotaInvalid, "ErrQuotaInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the quota is not valid: give a prefix of 1 to 1024 bytes, and limits that are not negative"},
 	{errs.ErrTooManyQuotas, "ErrTooManyQuotas", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster has 10000 quotas, which is the maximum: delete one first"},
+	{errs.ErrTooManyReplicas, "ErrTooManyReplicas", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the cluster has 64 replicas, which is the maximum: remove one first"},
+	{errs.ErrReplicasUnsupported, "ErrReplicasUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: replicas wait for format level 4: upgrade all members to release 0.4, and remove --max-format-level"},
 	{errs.ErrQuotasUnsupported, "ErrQuotasUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: quotas wait for format level 4: upgrade all members to release 0.4, and remove --max-format-level"},
 }
 

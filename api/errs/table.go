@@ -105,6 +105,8 @@ var table = []*Error{
 	ErrQuotaInvalid,
 	ErrTooManyQuotas,
 	ErrQuotasUnsupported,
+	ErrTooManyReplicas,
+	ErrReplicasUnsupported,
 }
 
 // byText contains all errors by their texts.

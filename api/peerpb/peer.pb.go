@@ -713,8 +713,13 @@ type InfoResponse struct {
 	Report *coorddpb.MemberReport `protobuf:"bytes,28,opt,name=report,proto3" json:"report,omitempty"`
 	// copy is true if the member stands aside because its data directory is a copy of that of another
 	// process. copy_dir is that directory then.
-	Copy          bool   `protobuf:"varint,29,opt,name=copy,proto3" json:"copy,omitempty"`
-	CopyDir       string `protobuf:"bytes,30,opt,name=copy_dir,json=copyDir,proto3" json:"copy_dir,omitempty"`
+	Copy    bool   `protobuf:"varint,29,opt,name=copy,proto3" json:"copy,omitempty"`
+	CopyDir string `protobuf:"bytes,30,opt,name=copy_dir,json=copyDir,proto3" json:"copy_dir,omitempty"`
+	// priority is its --leader-priority.
+	Priority int64 `protobuf:"zigzag64,31,opt,name=priority,proto3" json:"priority,omitempty"`
+	// fit is true if the member serves, has no trouble with its disk or its data, and is connected to a
+	// majority of the voters.
+	Fit           bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +962,20 @@ func (x *InfoResponse) GetCopyDir() string {
 		return x.CopyDir
 	}
 	return ""
+}
+
+func (x *InfoResponse) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *InfoResponse) GetFit() bool {
+	if x != nil {
+		return x.Fit
+	}
+	return false
 }
 
 // Predecessor is a cluster whose data another one has begun with.
@@ -1638,7 +1657,9 @@ type FoundResponse struct {
 	// vote is the last vote of the member about the record.
 	Vote FoundRequest_Verdict `protobuf:"varint,11,opt,name=vote,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"vote,omitempty"`
 	// seeded is true if the member founds a cluster only from the archive.
-	Seeded        bool `protobuf:"varint,12,opt,name=seeded,proto3" json:"seeded,omitempty"`
+	Seeded bool `protobuf:"varint,12,opt,name=seeded,proto3" json:"seeded,omitempty"`
+	// cluster_level is the format level of its cluster. It is 0 for a release without replicas.
+	ClusterLevel  uint32 `protobuf:"varint,13,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1757,6 +1778,13 @@ func (x *FoundResponse) GetSeeded() bool {
 	return false
 }
 
+func (x *FoundResponse) GetClusterLevel() uint32 {
+	if x != nil {
+		return x.ClusterLevel
+	}
+	return 0
+}
+
 // JoinRequest asks the leader to add a member without data to the cluster. The member must answer
 // a FoundRequest at its peer URLs.
 type JoinRequest struct {
@@ -1766,7 +1794,10 @@ type JoinRequest struct {
 	// peer_urls contains the URLs of the new member for other members.
 	PeerUrls []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
 	// level is the highest format level that the new member supports. 0 means 1.
-	Level         uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
+	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
+	// replica asks to join as a replica. A release without replicas would add a voter, so the caller
+	// first checks FoundResponse.cluster_level.
+	Replica       bool `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1820,6 +1851,13 @@ func (x *JoinRequest) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *JoinRequest) GetReplica() bool {
+	if x != nil {
+		return x.Replica
+	}
+	return false
 }
 
 // JoinResponse is the response to a JoinRequest.
@@ -1912,7 +1950,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x06report\x18\x05 \x01(\bR\x06report\x12\x1b\n" +
 	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
 	"\vcaller_urls\x18\a \x03(\tR\n" +
-	"callerUrls\"\xa6\a\n" +
+	"callerUrls\"\xd4\a\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +
@@ -1947,7 +1985,9 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\btakeover\x18\x1b \x01(\fR\btakeover\x123\n" +
 	"\x06report\x18\x1c \x01(\v2\x1b.coordd.native.MemberReportR\x06report\x12\x12\n" +
 	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
-	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\"S\n" +
+	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
+	"\bpriority\x18\x1f \x01(\x12R\bpriority\x12\x10\n" +
+	"\x03fit\x18  \x01(\bR\x03fit\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"n\n" +
@@ -2000,7 +2040,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\aVerdict\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05VALID\x10\x01\x12\b\n" +
-	"\x04VOID\x10\x02\"\xf3\x02\n" +
+	"\x04VOID\x10\x02\"\x98\x03\n" +
 	"\rFoundResponse\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingMemberR\x06member\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\x12\x12\n" +
@@ -2016,11 +2056,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x05voted\x18\n" +
 	" \x01(\x04R\x05voted\x125\n" +
 	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\x12\x16\n" +
-	"\x06seeded\x18\f \x01(\bR\x06seeded\"P\n" +
+	"\x06seeded\x18\f \x01(\bR\x06seeded\x12#\n" +
+	"\rcluster_level\x18\r \x01(\rR\fclusterLevel\"j\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
-	"\x05level\x18\x03 \x01(\rR\x05level\"[\n" +
+	"\x05level\x18\x03 \x01(\rR\x05level\x12\x18\n" +
+	"\areplica\x18\x04 \x01(\bR\areplica\"[\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +

@@ -36,7 +36,9 @@ type Member struct {
 	// first time.
 	ClientURLs []string `protobuf:"bytes,4,rep,name=clientURLs,proto3" json:"clientURLs,omitempty"`
 	// isLearner is true for a learner, which receives the log but does not vote.
-	IsLearner     bool `protobuf:"varint,5,opt,name=isLearner,proto3" json:"isLearner,omitempty"`
+	IsLearner bool `protobuf:"varint,5,opt,name=isLearner,proto3" json:"isLearner,omitempty"`
+	// isReplica is true for a learner that serves clients. This is an addition of coordd.
+	IsReplica     bool `protobuf:"varint,100,opt,name=isReplica,proto3" json:"isReplica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -106,13 +108,23 @@ func (x *Member) GetIsLearner() bool {
 	return false
 }
 
+func (x *Member) GetIsReplica() bool {
+	if x != nil {
+		return x.IsReplica
+	}
+	return false
+}
+
 // MemberAddRequest adds a member.
 type MemberAddRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// peerURLs are the peer URLs of the new member.
 	PeerURLs []string `protobuf:"bytes,1,rep,name=peerURLs,proto3" json:"peerURLs,omitempty"`
 	// isLearner adds the member as a learner, which can be promoted later.
-	IsLearner     bool `protobuf:"varint,2,opt,name=isLearner,proto3" json:"isLearner,omitempty"`
+	IsLearner bool `protobuf:"varint,2,opt,name=isLearner,proto3" json:"isLearner,omitempty"`
+	// isReplica adds the member as a learner that serves clients. This is an addition of coordd. Set
+	// isLearner, too, or a server that does not know this field adds a voter.
+	IsReplica     bool `protobuf:"varint,100,opt,name=isReplica,proto3" json:"isReplica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +169,13 @@ func (x *MemberAddRequest) GetPeerURLs() []string {
 func (x *MemberAddRequest) GetIsLearner() bool {
 	if x != nil {
 		return x.IsLearner
+	}
+	return false
+}
+
+func (x *MemberAddRequest) GetIsReplica() bool {
+	if x != nil {
+		return x.IsReplica
 	}
 	return false
 }
@@ -644,7 +663,7 @@ var File_coordd_rpc_cluster_proto protoreflect.FileDescriptor
 const file_coordd_rpc_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18coordd/rpc/cluster.proto\x12\n" +
-	"coordd.rpc\x1a\x17coordd/rpc/header.proto\"\x86\x01\n" +
+	"coordd.rpc\x1a\x17coordd/rpc/header.proto\"\xa4\x01\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -652,10 +671,12 @@ const file_coordd_rpc_cluster_proto_rawDesc = "" +
 	"\n" +
 	"clientURLs\x18\x04 \x03(\tR\n" +
 	"clientURLs\x12\x1c\n" +
-	"\tisLearner\x18\x05 \x01(\bR\tisLearner\"L\n" +
+	"\tisLearner\x18\x05 \x01(\bR\tisLearner\x12\x1c\n" +
+	"\tisReplica\x18d \x01(\bR\tisReplica\"j\n" +
 	"\x10MemberAddRequest\x12\x1a\n" +
 	"\bpeerURLs\x18\x01 \x03(\tR\bpeerURLs\x12\x1c\n" +
-	"\tisLearner\x18\x02 \x01(\bR\tisLearner\"\xa1\x01\n" +
+	"\tisLearner\x18\x02 \x01(\bR\tisLearner\x12\x1c\n" +
+	"\tisReplica\x18d \x01(\bR\tisReplica\"\xa1\x01\n" +
 	"\x11MemberAddResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12*\n" +
 	"\x06member\x18\x02 \x01(\v2\x12.coordd.rpc.MemberR\x06member\x12,\n" +

@@ -426,6 +426,8 @@ type StatusResponse struct {
 	DbSizeQuota int64 `protobuf:"varint,12,opt,name=dbSizeQuota,proto3" json:"dbSizeQuota,omitempty"`
 	// downgradeInfo is the state of a downgrade of the cluster.
 	DowngradeInfo *DowngradeInfo `protobuf:"bytes,13,opt,name=downgradeInfo,proto3" json:"downgradeInfo,omitempty"`
+	// isReplica is true if the member is a learner that serves clients. This is an addition of coordd.
+	IsReplica     bool `protobuf:"varint,100,opt,name=isReplica,proto3" json:"isReplica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -549,6 +551,13 @@ func (x *StatusResponse) GetDowngradeInfo() *DowngradeInfo {
 		return x.DowngradeInfo
 	}
 	return nil
+}
+
+func (x *StatusResponse) GetIsReplica() bool {
+	if x != nil {
+		return x.IsReplica
+	}
+	return false
 }
 
 // DowngradeInfo is the state of a downgrade.
@@ -1280,7 +1289,7 @@ const file_coordd_rpc_maintenance_proto_rawDesc = "" +
 	"\rAlarmResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12/\n" +
 	"\x06alarms\x18\x02 \x03(\v2\x17.coordd.rpc.AlarmMemberR\x06alarms\"\x0f\n" +
-	"\rStatusRequest\"\xd7\x03\n" +
+	"\rStatusRequest\"\xf5\x03\n" +
 	"\x0eStatusResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x16\n" +
@@ -1295,7 +1304,8 @@ const file_coordd_rpc_maintenance_proto_rawDesc = "" +
 	" \x01(\bR\tisLearner\x12&\n" +
 	"\x0estorageVersion\x18\v \x01(\tR\x0estorageVersion\x12 \n" +
 	"\vdbSizeQuota\x18\f \x01(\x03R\vdbSizeQuota\x12?\n" +
-	"\rdowngradeInfo\x18\r \x01(\v2\x19.coordd.rpc.DowngradeInfoR\rdowngradeInfo\"O\n" +
+	"\rdowngradeInfo\x18\r \x01(\v2\x19.coordd.rpc.DowngradeInfoR\rdowngradeInfo\x12\x1c\n" +
+	"\tisReplica\x18d \x01(\bR\tisReplica\"O\n" +
 	"\rDowngradeInfo\x12\x18\n" +
 	"\aenabled\x18\x01 \x01(\bR\aenabled\x12$\n" +
 	"\rtargetVersion\x18\x02 \x01(\tR\rtargetVersion\"\x13\n" +

@@ -144,6 +144,8 @@ func (c *cluster) trouble(m *member) string {
 		return state
 	case r.Absent != "":
 		return "is starting"
+	case r.Lagging:
+		return "lags"
 	}
 	return ""
 }

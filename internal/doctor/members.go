@@ -123,6 +123,9 @@ func (e *exam) silentMembers() {
 			continue
 		}
 		severity, means := Urgent, "It is a learner, so the quorum does not depend on it."
+		if m.Member.GetIsReplica() {
+			means = "It is a replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."
+		}
 		if m.votes() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
 		}
@@ -186,6 +189,10 @@ func (e *exam) progress() {
 		case r.Absent != "":
 			e.add("member-not-ready", Urgent, fmt.Sprintf("%s has run for %s, and serves no keys: %s", m.name, Span(millis(r.UptimeMs)), sentence(r.Absent)),
 				"Its clients must use the other members.", Step{"Look into its log and that of " + e.leader.name + ". Then check again:", e.command("doctor")})
+		case r.Lagging:
+			e.add("replica-lags", Urgent, fmt.Sprintf("The replica %s does not keep up with the leader %s.", m.name, e.leader.name),
+				"It is not ready. Its watches are late, and its linearizable reads are slow. The voters do not wait for it.",
+				Step{"Check its processor, its disk, and the bandwidth from the leader. Then check again:", e.command("doctor")})
 		}
 	}
 }
@@ -197,7 +204,7 @@ func (e *exam) voterCount() {
 		return
 	}
 	next := Step{Text: "Add a member (docs/members.md)."}
-	if ready := e.those(func(m *member) bool { return !m.votes() && e.trouble(m) == "" }); len(ready) > 0 {
+	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
 	}
 	e.add("even-voters", Advice, fmt.Sprintf("The cluster has %d voters, and needs %d of them.", n, e.quorum()),

@@ -41,7 +41,7 @@ type Summary struct {
 type Member struct {
 	Name       string   `json:"name"`
 	ID         string   `json:"id"`
-	Role       string   `json:"role"`    // leader, voter or learner
+	Role       string   `json:"role"`    // leader, voter, replica or learner
 	Trouble    string   `json:"trouble"` // "" if it works
 	Answers    bool     `json:"answers"`
 	MayRestart bool     `json:"may_restart"` // the cluster has a quorum without it
@@ -52,6 +52,9 @@ type Member struct {
 	FreeBytes  int64    `json:"disk_free_bytes"`
 	ClientURLs []string `json:"client_urls"`
 	CatchUp    *CatchUp `json:"catch_up,omitempty"` // nil unless it is behind
+	Priority   int64    `json:"leader_priority,omitempty"`
+	// RoundTrips has the round trips that it has measured, in milliseconds, by the names of the other members.
+	RoundTrips map[string]float64 `json:"round_trips_ms,omitempty"`
 }
 
 // Summarize returns the summary of a description.
@@ -97,10 +100,13 @@ func (c *cluster) summarize(m *member) Member {
 		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Trouble: keytext.Printable(c.trouble(m)), Answers: m.Report != nil,
 		Release: keytext.Printable(m.Report.GetRelease()), UsedBytes: m.now().GetUsedBytes(),
 		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(), FreeBytes: m.Report.GetSpace().GetFreeBytes(), ClientURLs: []string{},
+		Priority: m.Report.GetLeaderPriority(), RoundTrips: c.roundTrips(m),
 	}
 	switch {
 	case m == c.leader && c.serves():
 		row.Role = "leader"
+	case m.Member.GetIsReplica():
+		row.Role = "replica"
 	case !m.votes():
 		row.Role = "learner"
 	}

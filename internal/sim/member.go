@@ -30,11 +30,12 @@ type member struct {
 	name string
 	// dir contains a data directory for each life. It is on the operating system's files, because
 	// bbolt needs them.
-	dir   string
-	tick  time.Duration
-	rng   *rand.Rand    // decides what a power failure leaves on disk
-	joins bool          // was added to the running cluster
-	turn  chan struct{} // contains a value while somebody starts or stops the member
+	dir     string
+	tick    time.Duration
+	rng     *rand.Rand    // decides what a power failure leaves on disk
+	joins   bool          // was added to the running cluster
+	replica bool          // serves clients without a vote
+	turn    chan struct{} // contains a value while somebody starts or stops the member
 
 	standing standing // guarded by cluster.mu
 
@@ -102,6 +103,9 @@ func (m *member) config(others string) server.Config {
 	}
 	if (c.seed+uint64(m.i))%4 != 0 { // the others read all rows at each start
 		cfg.SaveIndexBytes = 1
+	}
+	if c.shape.priorities {
+		cfg.LeaderPriority = m.priority()
 	}
 	if c.shape.forms {
 		cfg.NewCluster, cfg.InitialCluster, cfg.ClusterToken = false, "", ""

@@ -92,7 +92,9 @@ func (m *member) table() (list []string) {
 func (a *memberAdmin) step(ending bool) (more bool) {
 	by := map[standing][]*member{}
 	for _, m := range a.c.all() {
-		by[m.stands()] = append(by[m.stands()], m)
+		if !m.replica {
+			by[m.stands()] = append(by[m.stands()], m)
+		}
 	}
 	if len(by[joining]) > 0 && by[joining][0].running() == nil { // others may wait for it
 		a.start(by[joining][0])

@@ -100,6 +100,7 @@ type shape struct {
 	// policy of automatic compaction. It is zero in the runs of seeds, because the watchers must
 	// receive all events even if they are held up for long.
 	autoCompaction retention.Policy
+	priorities     bool // the voters have different priorities
 	forms          bool // the members find each other by --join, see formed
 }
 
@@ -268,12 +269,14 @@ func (c *cluster) run(plan []Fault) {
 
 // targets returns the members that a fault affects. If members join, they take turns with the others.
 func (c *cluster) targets(f Fault) (out []*member) {
-	var present, joiners []*member
+	var present, joiners, replicas []*member
 	for _, m := range c.all() {
-		switch m.stands() {
-		case belongs, damaged, lost:
+		switch s := m.stands(); {
+		case m.replica:
+			replicas = append(replicas, m)
+		case s == belongs, s == damaged, s == lost:
 			present = append(present, m)
-		case joining:
+		case s == joining:
 			joiners = append(joiners, m)
 		}
 	}
@@ -281,14 +284,20 @@ func (c *cluster) targets(f Fault) (out []*member) {
 	case Weather:
 		return nil
 	case PowerAll, Stall:
-		return append(present, joiners...)
+		return slices.Concat(present, joiners, replicas)
 	case Partition, OneWay, Refuse:
 		for i, m := range append(present, joiners...) {
 			if f.Group&(1<<i) != 0 || f.Kind == Refuse && f.Sync {
 				out = append(out, m)
 			}
 		}
+		if f.Count%4 != 0 { // mostly, the replica is cut off with the minority
+			out = append(out, replicas...)
+		}
 		return out
+	}
+	if len(replicas) > 0 && f.Count%4 == 1 && f.Kind != Wipe && f.Kind != Rot {
+		present = replicas
 	}
 	if len(joiners) > 0 && f.Count%2 == 0 {
 		present = joiners

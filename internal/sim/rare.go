@@ -38,6 +38,8 @@ const (
 	archiveExpired
 	archiveAmbiguous
 	quotaReached
+	replicaInstalls
+	leaderPreferred
 	combinations // their number
 )
 
@@ -59,6 +61,8 @@ var combinationNames = [combinations]string{
 	writeRepeated:        "write that is answered twice",
 	outcomeDropped:       "write whose outcome was dropped",
 	indexLoaded:          "start from a saved index",
+	replicaInstalls:      "serving replica gets a snapshot",
+	leaderPreferred:      "leader hands over to a higher priority",
 	quotaReached:         "put that a quota refuses",
 
 	entriesFromDisk:        "member gets entries from disk",
@@ -106,6 +110,10 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(changeOvertaken)
 	case message == "a quick election has replaced the leader":
 		m.c.reached(quickElection)
+	case message == "applied snapshot" && m.replica && m.stands() == belongs:
+		m.c.reached(replicaInstalls)
+	case strings.HasPrefix(message, "handing the leadership over to a voter with a higher priority"):
+		m.c.reached(leaderPreferred)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
 	case message == "sending entries from disk to a member that is behind":

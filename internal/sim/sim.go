@@ -151,6 +151,7 @@ func Run(o Options) (*Result, error) {
 	}
 	shape := newShape(rng, o.Members)
 	shape.holds = o.Seed%3 == 0
+	shape.priorities = o.Seed%5 == 3
 	plan := o.Plan
 	if plan == nil {
 		plan = Plan(rng, shape.members, o.Length)
@@ -164,7 +165,7 @@ func Run(o Options) (*Result, error) {
 	}
 	w := newWorkload(c)
 	w.members = newMemberAdmin(c, o.Dir)
-	if c.found() {
+	if c.found() && (o.Seed%5 != 2 || c.addReplica(o.Dir)) {
 		if o.Changes {
 			c.wg.Go(w.members.run)
 		} else {
@@ -271,7 +272,9 @@ func (w *workload) finish() {
 		}
 		pause(context.Background(), 50*time.Millisecond)
 	}
-	w.compareMembers(last)
+	if w.c.checkReplicas() && w.c.awaitPreferred() {
+		w.compareMembers(last)
+	}
 }
 
 // lastWrite writes one more revision and returns it, or 0 if the write fails.

@@ -6,7 +6,7 @@ import "strings"
 type standing string
 
 const (
-	belongs standing = "a member" // has a vote, and serves clients
+	belongs standing = "a member" // serves clients, and has a vote unless it is a replica
 	joining standing = "joining"  // was added, and has no vote yet
 	damaged standing = "damaged"  // its data file was damaged, so its answers may be wrong
 	lost    standing = "lost"     // has lost its files, and must not take part again
@@ -46,7 +46,7 @@ func (m *member) become(s standing) bool {
 		if o != m && (o.standing == damaged || o.standing == lost || o.standing == leaving) {
 			return false
 		}
-		if o.standing == belongs {
+		if o.standing == belongs && !o.replica {
 			voters++
 		}
 	}

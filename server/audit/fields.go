@@ -26,7 +26,7 @@ var shown = names(`
 	ignore_value ignore_lease serializable keys_only count_only start_revision watch_id
 	compare success failure request_range request_put request_delete_range request_txn
 	create_request cancel_request
-	ID TTL ttl ttl_seconds keys peerURLs isLearner linearizable action memberID alarm targetID
+	ID TTL ttl ttl_seconds keys peerURLs isLearner isReplica linearizable action memberID alarm targetID
 	name role user perm permType options no_password
 	leader rev shared try wait lock_delay_ms fencing_token condition_key condition_mod_revision
 	prefix max_keys max_bytes

@@ -33,8 +33,9 @@ type answer struct {
 	Busy   bool // the member holds a record, or may only join
 	Seeded bool // its settings ask for a seed
 
-	Cluster member.ID // the cluster of the member, or 0
-	Leader  []string  // peer URLs of the leader of Cluster, if the member knows one
+	Cluster member.ID    // the cluster of the member, or 0
+	Leader  []string     // peer URLs of the leader of Cluster, if the member knows one
+	Level   member.Level // of Cluster, or 0 for a release without replicas
 
 	// The fields below are about the record of the question.
 
@@ -56,6 +57,7 @@ type call struct {
 
 // options of a founder. PeerURLs, NewID and Save are required.
 type options struct {
+	Replica  bool     // see Config
 	PeerURLs []string // of this member, sorted
 	Expect   int      // number of members that found a cluster; 0 means that this member only joins
 	Seeded   bool     // a record needs a seed

@@ -20,11 +20,12 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// Config is the configuration of a Formation. All fields are required, except Expect, Seed and OnWait.
+// Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed and OnWait.
 type Config struct {
 	PeerURLs []string // of this member, in canonical form and sorted
 	Join     []string // addresses of all members, see CheckJoin
 	Expect   int      // number of members that found a cluster; 0 means that this member only joins
+	Replica  bool     // this member joins as a replica; Expect must be 0
 
 	FS  vfs.FS
 	Dir string // directory of the WAL
@@ -76,7 +77,7 @@ func New(c Config) (*Formation, error) {
 		return nil, err
 	}
 	f.founder, err = newFounder(stored, options{
-		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil, NewID: randomID,
+		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil, Replica: c.Replica, NewID: randomID,
 		Save: func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
@@ -243,7 +244,9 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 	err := f.do(ctx, wg, func(ctx context.Context) func() error {
 		ctx, cancel := context.WithTimeout(ctx, f.JoinTimeout)
 		defer cancel()
-		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{Id: uint64(me.ID), PeerUrls: me.PeerURLs, Level: uint32(member.MaxLevel)})
+		resp, err := f.AskToJoin(ctx, url, &peerpb.JoinRequest{
+			Id: uint64(me.ID), PeerUrls: me.PeerURLs, Level: uint32(member.MaxLevel), Replica: f.Replica,
+		})
 		return func() error {
 			switch {
 			case status.Code(err) == codes.AlreadyExists: // another member has or had this id

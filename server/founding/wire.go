@@ -64,6 +64,7 @@ func (a answer) toWire() *peerpb.FoundResponse {
 	return &peerpb.FoundResponse{
 		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, Seeded: a.Seeded, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
 		Void: a.Void, Holds: a.Holds, Reason: a.Reason, Promised: a.Promised, Voted: a.Voted, Vote: peerpb.FoundRequest_Verdict(a.Vote),
+		ClusterLevel: uint32(a.Level),
 	}
 }
 
@@ -72,5 +73,6 @@ func answerFrom(r *peerpb.FoundResponse) (answer, error) {
 	return answer{
 		Member: m, Expect: int(r.Expect), Busy: r.Busy, Seeded: r.Seeded, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
 		Void: r.Void, Holds: r.Holds, Reason: r.Reason, Promised: r.Promised, Voted: r.Voted, Vote: verdict(r.Vote),
+		Level: member.Level(r.ClusterLevel),
 	}, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // check is a health check. Paths and metrics contain its name.
@@ -61,6 +62,9 @@ func (a *API) readyz() []check {
 		}},
 		a.canRead(),
 		{"linearizable_read", func(ctx context.Context) error {
+			if s := a.state(); s.Lagging && !s.NoLeader {
+				return errors.New(health.Lag)
+			}
 			err := a.read(ctx, false)
 			if err != nil && a.cfg.Node.Leader() == 0 {
 				err = fmt.Errorf("%w: this member has no leader: start the other members, or see in the log why it does not reach them", err)
@@ -68,7 +72,7 @@ func (a *API) readyz() []check {
 			return err
 		}},
 		{"non_learner", func(context.Context) error {
-			if a.cfg.Node.IsLearner() {
+			if a.cfg.Node.IsLearner() && !a.state().Replica {
 				return errLearner
 			}
 			return nil

@@ -24,10 +24,22 @@ var ErrTaken = errors.New("another member has or had this id")
 // its place. Admit removes the old member first, so the quorum does not grow meanwhile. A healthy
 // member is never removed: the new member itself must answer at all peer URLs of the old one, and the
 // leader must have no connection to the old one. The names of members have no influence. If the old member
-// was to have no vote, the new one gets none.
+// was to have no vote, the new one gets none. If it was a replica, so is the new one.
 //
 // If Admit is interrupted, the new member calls it again, with the same id.
 func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
+	return c.admit(ctx, id, peerURLs, false)
+}
+
+// AdmitReplica is like [Changes.Admit] for a member that becomes a replica. It never takes the place of a voter.
+func (c *Changes) AdmitReplica(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
+	if c.State().Level() < member.LeaseLevel { // before a lost member is removed
+		return nil, errs.ErrReplicasUnsupported
+	}
+	return c.admit(ctx, id, peerURLs, true)
+}
+
+func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, replica bool) ([]*rpcpb.Member, error) {
 	if !c.Leader.IsSelf() {
 		return nil, errs.ErrNotLeader
 	}
@@ -53,7 +65,14 @@ func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*r
 			rest = append(rest, m)
 		}
 	}
-	if err := c.checkAdd(rest); err != nil { // do not remove a member if no other one can be added yet
+	voter := slices.IndexFunc(lost, func(m *member.Member) bool { return !m.IsLearner || m.AutoPromote })
+	if replica && voter >= 0 {
+		return nil, fmt.Errorf("the voter %v has the address of this replica: start it without --replica to replace that voter, "+
+			"or first run \"coordd member remove %[1]v\"", lost[voter].ID)
+	}
+	replica = replica || voter < 0 && slices.ContainsFunc(lost, func(m *member.Member) bool { return m.IsReplica })
+	vote := !replica && (len(lost) == 0 || voter >= 0)
+	if err := c.checkAdd(rest); err != nil && vote { // do not remove a member if no other one can be added yet
 		return nil, fmt.Errorf("%w: %s", err, c.missing(rest))
 	}
 	for _, m := range lost {
@@ -61,12 +80,13 @@ func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*r
 			return nil, err
 		}
 	}
-	vote := len(lost) == 0 || slices.ContainsFunc(lost, func(m *member.Member) bool { return !m.IsLearner || m.AutoPromote })
-	_, members, err := c.add(ctx, &member.Member{ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: vote})
+	joiner := &member.Member{ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: vote, IsReplica: replica}
+	_, members, err := c.add(ctx, joiner)
 	if err != nil {
 		return nil, err
 	}
-	c.Logger.Info("added a member at its own request", zap.Stringer("member", member.ID(id)), zap.Strings("peer-urls", urls))
+	c.Logger.Info("added a member at its own request", zap.Stringer("member", member.ID(id)), zap.Strings("peer-urls", urls),
+		zap.Bool("replica", replica))
 	return members, nil
 }
 

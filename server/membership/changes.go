@@ -90,11 +90,23 @@ func (c *Changes) Add(ctx context.Context, peerURLs []string, learner bool) (*rp
 	return c.add(ctx, &member.Member{ID: newID(c.State(), urls, time.Now()), PeerURLs: urls, IsLearner: true, AutoPromote: !learner})
 }
 
+// AddReplica adds a learner that serves clients.
+func (c *Changes) AddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error) {
+	urls, err := member.ParsePeerURLs(peerURLs)
+	if err != nil {
+		return nil, nil, err
+	}
+	return c.add(ctx, &member.Member{ID: newID(c.State(), urls, time.Now()), PeerURLs: urls, IsLearner: true, IsReplica: true})
+}
+
 // add adds m, which must be a learner.
 func (c *Changes) add(ctx context.Context, m *member.Member) (*rpcpb.Member, []*rpcpb.Member, error) {
 	members, err := c.apply(ctx, change{
 		id: m.ID,
 		check: func(members []*member.Member) error {
+			if m.IsReplica && c.State().Level() < member.LeaseLevel {
+				return errs.ErrReplicasUnsupported
+			}
 			if !m.AutoPromote {
 				return nil
 			}

@@ -99,13 +99,21 @@ func (m *Membership) List(ctx context.Context, linearizable bool) ([]*rpcpb.Memb
 }
 
 func toWire(m *member.Member) *rpcpb.Member {
-	return &rpcpb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner}
+	return &rpcpb.Member{
+		ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.IsLearner, IsReplica: m.IsReplica,
+	}
 }
 
 // IsLearner reports whether this member has no vote.
 func (m *Membership) IsLearner() bool {
 	me := m.Get(m.ID)
 	return me != nil && me.IsLearner
+}
+
+// IsReplica reports whether this member is a learner that serves clients.
+func (m *Membership) IsReplica() bool {
+	me := m.Get(m.ID)
+	return me != nil && me.IsReplica
 }
 
 // Admit returns ErrMemberNotFound if the member from was removed from the cluster.

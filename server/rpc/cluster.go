@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 )
@@ -46,11 +47,26 @@ func (s *ClusterService) MemberList(ctx context.Context, r *rpcpb.MemberListRequ
 
 // MemberAdd adds a member.
 func (s *ClusterService) MemberAdd(ctx context.Context, r *rpcpb.MemberAddRequest) (*rpcpb.MemberAddResponse, error) {
-	m, members, err := s.members.MemberAdd(ctx, r.GetPeerURLs(), r.GetIsLearner())
+	m, members, err := s.add(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	return &rpcpb.MemberAddResponse{Header: headerAt(s.id, 0), Member: m, Members: members}, nil
+}
+
+// replicas is the optional part of [Members].
+type replicas interface {
+	MemberAddReplica(ctx context.Context, peerURLs []string) (*rpcpb.Member, []*rpcpb.Member, error)
+}
+
+func (s *ClusterService) add(ctx context.Context, r *rpcpb.MemberAddRequest) (*rpcpb.Member, []*rpcpb.Member, error) {
+	if !r.GetIsReplica() {
+		return s.members.MemberAdd(ctx, r.GetPeerURLs(), r.GetIsLearner())
+	}
+	if members, ok := s.members.(replicas); ok {
+		return members.MemberAddReplica(ctx, r.GetPeerURLs())
+	}
+	return nil, nil, errs.ErrReplicasUnsupported
 }
 
 // MemberRemove removes a member.

@@ -37,7 +37,7 @@
 // The gate refuses a call in these cases:
 //
 //   - The cluster has no version yet.
-//   - This member is a learner, which may not answer the method.
+//   - This member is a learner and no replica, and so may not answer the method.
 //   - The metadata "client-api-version" is not valid UTF-8.
 //   - The metadata "hasleader" is "true", and there is no leader.
 //

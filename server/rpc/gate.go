@@ -36,12 +36,13 @@ const (
 	learnerReadsLocally // answers a rpcpb.RangeRequest if it is serializable
 )
 
-// learnerRules has the methods that a learner answers besides inquiries. It refuses all others, since its
-// data may be far behind that of the voters.
+// learnerRules has the methods that a learner answers besides inquiries. It refuses all others, since clients of
+// etcd rely on that. A replica answers all methods.
 var learnerRules = map[string]learnerRule{
-	services.KV_Range_FullMethodName:             learnerReadsLocally,
-	services.Maintenance_Snapshot_FullMethodName: learnerAnswers,
-	services.Diagnostics_Activity_FullMethodName: learnerAnswers,
+	services.KV_Range_FullMethodName:               learnerReadsLocally,
+	services.Maintenance_Snapshot_FullMethodName:   learnerAnswers,
+	services.Maintenance_Defragment_FullMethodName: learnerAnswers,
+	services.Diagnostics_Activity_FullMethodName:   learnerAnswers,
 }
 
 // gate decides which calls are served. Any goroutine may use it.
@@ -51,14 +52,14 @@ type gate struct {
 	metrics *metrics
 
 	capable atomic.Bool // the cluster has a version; this stays so
-	voter   atomic.Bool // and this member is a voter; this stays so, too
+	serves  atomic.Bool // and this member is a voter or a replica; this stays so, too
 }
 
 // admit returns nil if the call is to be served, or the error for the client. req is the request,
 // or nil for a stream. requireLeader reports whether the client wants the call to end when the
 // leader is lost.
 func (g *gate) admit(ctx context.Context, m *method, req any) (requireLeader bool, err error) {
-	if !g.voter.Load() && m.class != health.Inquiry {
+	if !g.serves.Load() && m.class != health.Inquiry {
 		if err := g.admitMember(m, req); err != nil {
 			return false, err
 		}
@@ -93,8 +94,8 @@ func (g *gate) admitMember(m *method, req any) error {
 		}
 		g.capable.Store(true)
 	}
-	if !g.state.IsLearner() {
-		g.voter.Store(true)
+	if !g.state.IsLearner() || g.health().Replica {
+		g.serves.Store(true)
 		return nil
 	}
 	switch m.learner {

@@ -107,9 +107,10 @@ func membersInHex(h *rpcpb.ResponseHeader, added *rpcpb.Member, members []*rpcpb
 		PeerURLs   []string `json:"peerURLs,omitempty"`
 		ClientURLs []string `json:"clientURLs,omitempty"`
 		IsLearner  bool     `json:"isLearner,omitempty"`
+		IsReplica  bool     `json:"isReplica,omitempty"`
 	}
 	convert := func(m *rpcpb.Member) member {
-		return member{fmt.Sprintf("%x", m.ID), m.Name, m.PeerURLs, m.ClientURLs, m.IsLearner}
+		return member{fmt.Sprintf("%x", m.ID), m.Name, m.PeerURLs, m.ClientURLs, m.IsLearner, m.IsReplica}
 	}
 	out := struct {
 		Header  header   `json:"header"`

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,18 +10,19 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 )
 
 func newMemberAdd(s *settings) *cobra.Command {
 	var urls []string
-	var learner bool
+	var learner, replica bool
 	c := &cobra.Command{
 		Use:   "add <name>",
 		Short: "Add a member to the cluster",
 		Long: "Adds a member. Then start the new member with an empty data directory and the printed settings. It becomes a voter\n" +
-			"when it has the data of the others. A learner becomes a voter only by the command member promote.",
+			"when it has the data of the others. A learner or a replica becomes a voter only by the command member promote.",
 		Example: "  coordd member add m4 --peer-urls http://10.0.0.4:2380",
 		Args:    arguments(1, 1, "the name of the new member"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,12 +31,20 @@ func newMemberAdd(s *settings) *cobra.Command {
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				add := c.MemberAdd
-				if learner {
+				if replica {
+					add = c.MemberAddAsReplica
+				} else if learner {
 					add = c.MemberAddAsLearner
 				}
 				r, err := add(ctx, urls...)
 				if err != nil {
 					return err
+				}
+				if replica && !r.Member.GetIsReplica() { // the endpoint has ignored the field
+					if _, err := c.MemberRemove(ctx, r.Member.GetID()); err != nil {
+						return fmt.Errorf("the endpoint knows no replicas, and has added the learner %x; remove it: %w", r.Member.GetID(), err)
+					}
+					return errs.ErrReplicasUnsupported
 				}
 				return p.show(memberAddView(r, args[0], learner, s.hex))
 			})
@@ -42,6 +52,7 @@ func newMemberAdd(s *settings) *cobra.Command {
 	}
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the new member")
 	c.Flags().BoolVar(&learner, "learner", false, "keep the member without a vote until it is promoted")
+	c.Flags().BoolVar(&replica, "replica", false, "like --learner, but the member serves clients")
 	return c
 }
 
@@ -49,7 +60,9 @@ func newMemberAdd(s *settings) *cobra.Command {
 // for its first start.
 func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) view {
 	what := "added to"
-	if learner {
+	if r.Member.GetIsReplica() {
+		what = "added as replica to"
+	} else if learner {
 		what = "added as learner to"
 	}
 	v := memberView(r.Header, r, r.Member.GetID(), r.Members, what, hex)

@@ -62,6 +62,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 		fmt.Fprintln(table, strings.Join(row, "\t")) //nolint:errcheck // writes to memory
 	}
 	table.Flush() //nolint:errcheck // likewise
+	writeRoundTrips(w, s.Members)
 	writeCatchUps(w, s.Members)
 	var restartable []string
 	for _, m := range s.Members {
@@ -87,6 +88,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 	w.line("Voters:       %d of %d work", s.Working, s.Voters)
 	w.line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.line("May restart:  %s", restart)
+	writePriorities(w, s.Members)
 	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
 	if s.Archive == nil || s.BackupAge != nil || len(s.BackupFails) > 0 {
 		w.line("Last backup:  %s", backup)

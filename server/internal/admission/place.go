@@ -195,7 +195,7 @@ func (p *Place) card() *peerpb.InfoResponse {
 		Blank: st.Leader == 0 && st.Commit <= raftnode.FoundingIndex, Served: ready != 0,
 	}
 	c.Members, _ = p.parts.Members.List(context.Background(), false) // does not wait, and cannot fail
-	if leader := p.o.Leader(); p.Connected(leader) {                 // a learner never forgets its leader
+	if leader := p.o.Leader(); p.Connected(leader) {                 // Raft forgets it only after an election timeout
 		c.Leader = leader
 	}
 	for _, id := range set.RemovedIDs() {

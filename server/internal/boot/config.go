@@ -28,6 +28,7 @@ type Config struct {
 	NewCluster      bool
 	Join            []string
 	Expect          int
+	Replica         bool
 	ForceNewCluster bool
 	TakeoverWithout []string
 	Restore         *archive.Archive // with whose newest state a new cluster begins; nil = none

@@ -86,7 +86,7 @@ func former(ctx context.Context, cfg Config) (datadir.New, error) {
 		seed = cfg.newest
 	}
 	f, err := founding.New(founding.Config{
-		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(), Seed: seed,
+		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, Replica: cfg.Replica, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(), Seed: seed,
 		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return network.Found(ctx, ask.Address(to), r)
 		},

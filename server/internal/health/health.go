@@ -5,7 +5,8 @@
 // disk nor for another member, so each call can do it.
 //
 // New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
-// [Monitor.Run] is the only goroutine. Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
+// The goroutines are [Monitor.Run] and [LagProbe.Run]. Monitor.mu is taken before Changes.mu, and before the lock of
+// the watch hub.
 package health
 
 import (
@@ -32,6 +33,8 @@ type State struct {
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	NoLeader bool
 	Learner  bool
+	Replica  bool // it is a learner that serves
+	Lagging  bool // it is a replica that does not keep up with the leader
 }
 
 // Of returns the function that reads the state of a node. A node of another program has none, and gets the zero
@@ -93,8 +96,12 @@ func (s State) Unfit() string { return cmp.Or(s.Refuses(Operation), s.Disk) }
 
 // Ready reports whether the member should get requests.
 func (s State) Ready() bool {
-	return s.Unfit() == "" && !s.Alarmed(rpcpb.AlarmType_CORRUPT) && !s.Corrupt && !s.NoLeader && !s.Learner
+	return s.Unfit() == "" && !s.Alarmed(rpcpb.AlarmType_CORRUPT) && !s.Corrupt && !s.NoLeader &&
+		(!s.Learner || s.Replica) && !s.Lagging
 }
+
+// Lag is the text for [State.Lagging].
+const Lag = "this replica does not keep up with the leader"
 
 // Alarms returns the alarms that follow from the state. Other members may not know them.
 func (s State) Alarms() (types []rpcpb.AlarmType) {
@@ -121,6 +128,9 @@ func (s State) Errors(id uint64) (texts []string) {
 	}
 	if s.Disk != "" && s.Disk != why {
 		texts = append(texts, s.Disk)
+	}
+	if s.Lagging && !s.NoLeader {
+		texts = append(texts, Lag)
 	}
 	if s.Damage != "" {
 		texts = append(texts, s.Damage)

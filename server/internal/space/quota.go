@@ -36,6 +36,7 @@ const (
 // The alarm is replicated: when one member has reached its quota, all members refuse writes. The
 // member that has raised the alarm clears it when there is enough space again. If that member is down,
 // the leader clears the alarm when its own file has enough space. All files contain the same live data.
+// A replica raises no alarm, since it must not stop the voters. It only refuses the writes of its own clients.
 type Quota struct {
 	Data            *replica.State
 	Bytes           int64    // negative means no quota
@@ -78,15 +79,27 @@ func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int
 
 // warn logs a refusal. No client learns of it if the request ends an expired lease.
 func (q *Quota) warn(err error) {
-	now, last := time.Now(), q.warned.Load()
-	if (last == nil || now.Sub(*last) >= warnPause) && q.warned.CompareAndSwap(last, &now) {
+	if q.mayWarn() {
 		q.Logger.Warn("the disk is too full for a deletion; leases with keys may outlast their TTL", zap.Error(err))
 	}
+}
+
+// mayWarn reports whether warnPause has passed since it last returned true.
+func (q *Quota) mayWarn() bool {
+	now, last := time.Now(), q.warned.Load()
+	return (last == nil || now.Sub(*last) >= warnPause) && q.warned.CompareAndSwap(last, &now)
 }
 
 // raise raises this member's alarm unless it is active.
 func (q *Quota) raise(ctx context.Context) {
 	if q.alarmed() {
+		return
+	}
+	if me := q.Data.Members().Get(member.ID(q.Data.ID())); me != nil && me.IsReplica {
+		if q.mayWarn() {
+			q.Logger.Warn("this replica has no space, and refuses the writes of its clients; it stops when its disk is full",
+				zap.String("next-step", cmp.Or(q.Reserve.Shortage(), "give it the --quota-backend-bytes of the voters, or compact")))
+		}
 		return
 	}
 	first := q.raising.Add(1) == 1

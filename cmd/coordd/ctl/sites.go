@@ -1,0 +1,59 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/coordd/coordd/internal/doctor"
+)
+
+// nearby is the round trip, in milliseconds, below which members are at one site.
+const nearby = 2
+
+func votes(m doctor.Member) bool { return m.Role == "leader" || m.Role == "voter" }
+
+// writeRoundTrips writes the round trips from all members to the voters: as a table, or as one line if all are short.
+func writeRoundTrips(w *lines, members []doctor.Member) {
+	voters := slices.DeleteFunc(slices.Clone(members), func(m doctor.Member) bool { return !votes(m) })
+	rows, longest := []string{"ROUND TRIP"}, 0.0
+	for _, to := range voters {
+		rows[0] += "\tTO " + to.Name
+	}
+	for _, from := range members {
+		row := from.Name
+		for _, to := range voters {
+			if ms, known := from.RoundTrips[to.Name]; known {
+				row, longest = row+fmt.Sprintf("\t%.1f ms", ms), max(longest, ms)
+			} else {
+				row += "\t-"
+			}
+		}
+		rows = append(rows, row)
+	}
+	switch {
+	case longest == 0:
+	case longest < nearby:
+		w.line("\nRound trips between members take at most %.1f ms.", max(longest, 0.1))
+	default:
+		w.line("")
+		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(table, strings.Join(rows, "\n")) //nolint:errcheck // writes to memory
+		table.Flush()                                 //nolint:errcheck // likewise
+	}
+}
+
+// writePriorities writes the priorities of the voters, unless all are 0.
+func writePriorities(w *lines, members []doctor.Member) {
+	var all []string
+	set := false
+	for _, m := range members {
+		if votes(m) && m.Answers {
+			all, set = append(all, fmt.Sprintf("%s %d", m.Name, m.Priority)), set || m.Priority != 0
+		}
+	}
+	if set {
+		w.line("Priorities:   %s", strings.Join(all, ", "))
+	}
+}
