@@ -8,6 +8,8 @@ groups:
       # A job counts if its name begins with coordd, or if a member has answered in it within a day.
       - record: instance:coordd_up
         expr: up{job=~"coordd.*"} or up and on (job) last_over_time(coordd_format_level[1d])
+      - record: instance:coordd_voter_up
+        expr: instance:coordd_up unless on (job, instance) last_over_time(etcd_server_is_learner[1d]) == 1
       - record: instance:coordd_fsync_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])))
       - record: instance:coordd_commit_seconds:p99_5m
@@ -29,11 +31,11 @@ groups:
   - name: coordd-alerts
     rules:
       - alert: CoorddQuorumLost
-        expr: sum by (job) (instance:coordd_up) < (count by (job) (instance:coordd_up) + 1) / 2
+        expr: sum by (job) (instance:coordd_voter_up) < (count by (job) (instance:coordd_voter_up) + 1) / 2
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}: members that are up: {{ $value }}. That is no majority, so nobody can write."
+          summary: "{{ $labels.job }}: voters that are up: {{ $value }}. That is no majority, so nobody can write."
       - alert: CoorddNoLeader
         expr: max by (job) (etcd_server_has_leader) == 0
         for: 1m
@@ -120,6 +122,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has yet to apply {{ $value }} committed entries. Its clients read old data or wait."
+      - alert: CoorddReplicaLags
+        expr: max by (job, instance) (coordd_replica_lags) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the replica {{ $labels.instance }} does not keep up with the leader."
       - alert: CoorddSpaceLow
         expr: instance:coordd_space_used:ratio > 0.8
         for: 10m

@@ -62,6 +62,7 @@ tests:
       - {alertname: CoorddProposalsFail, eval_time: 59m}
       - {alertname: CoorddApplyLag, eval_time: 59m}
       - {alertname: CoorddSpaceLow, eval_time: 59m}
+      - {alertname: CoorddReplicaLags, eval_time: 59m}
       - {alertname: CoorddPrefixQuotaLow, eval_time: 59m}
       - {alertname: CoorddBackupFails, eval_time: 59m}
       - {alertname: CoorddArchiveBehind, eval_time: 59m}
@@ -76,13 +77,18 @@ tests:
       - {series: 'up{job="coordd", instance="a"}', values: '1x9'}
       - {series: 'up{job="coordd", instance="b"}', values: '1x1 0x8'}
       - {series: 'up{job="coordd", instance="c"}', values: '1x1 0x8'}
+      - {series: 'up{job="coordd", instance="replica"}', values: '1x9'}
+      - {series: 'etcd_server_is_learner{job="coordd", instance="replica"}', values: '1x9'}
+      - {series: 'up{job="coordd-2", instance="voter"}', values: '1x9'}
+      - {series: 'up{job="coordd-2", instance="replica"}', values: '1 0x8'}
+      - {series: 'etcd_server_is_learner{job="coordd-2", instance="replica"}', values: '1 stale'}
     alert_rule_test:
       - {alertname: CoorddQuorumLost, eval_time: 2m}
       - alertname: CoorddQuorumLost
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd}
-            exp_annotations: {summary: "coordd: members that are up: 1. That is no majority, so nobody can write."}
+            exp_annotations: {summary: "coordd: voters that are up: 1. That is no majority, so nobody can write."}
 
   - name: CoorddNoLeader
     interval: 1m
@@ -304,6 +310,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
             exp_annotations: {summary: "a: 90% of the quota are used."}
+
+  - name: CoorddReplicaLags
+    interval: 1m
+    input_series:
+      - {series: 'coordd_replica_lags{job="coordd", instance="a"}', values: '0 1x9'}
+    alert_rule_test:
+      - {alertname: CoorddReplicaLags, eval_time: 5m}
+      - alertname: CoorddReplicaLags
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "coordd: the replica a does not keep up with the leader."}
 
   - name: CoorddPrefixQuotaLow
     interval: 1m

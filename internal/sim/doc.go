@@ -38,6 +38,7 @@
 //   - In every second run, an administrator replaces members one after another, also the founders, and
 //     those that have lost their files. It changes peer URLs, and starts removed members again with
 //     their old files (memberAdmin). New members suffer faults while they join.
+//   - Every fifth run has a replica, which all clients use like a voter. In another fifth, the voters have priorities.
 //   - Contenders compete for a few locks, and candidates for an election, through the lock service
 //     of each member. They wait, try, share, and give up. They lose their connection or lease, and
 //     release locks late or twice. They continue to write after they have lost the lock. Some

@@ -158,6 +158,9 @@ func (f *Formation) do(ctx context.Context, wg *sync.WaitGroup, all ...work) err
 				return err
 			}
 		case <-ctx.Done():
+			if f.logged != "" {
+				return fmt.Errorf("stopped before this member had a cluster: %w; it has waited because %s", ctx.Err(), f.logged)
+			}
 			return fmt.Errorf("stopped before this member had a cluster: %w", ctx.Err())
 		}
 	}

@@ -155,6 +155,8 @@ coordd_client_calls_refused_total counter flag
 coordd_data_file_lag_entries gauge
 coordd_disk_hangs gauge
 coordd_stands_aside gauge
+coordd_is_replica gauge
+coordd_replica_lags gauge
 coordd_lock_waiting_calls gauge
 coordd_follower_behind_bytes gauge To,source
 coordd_wal_held_bytes gauge

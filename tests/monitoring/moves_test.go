@@ -47,6 +47,8 @@ var still = map[string]string{
 	"coordd_client_calls_refused_total":                     "see TestClientCalls in package server/rpc",
 	"coordd_disk_hangs":                                     "see TestHangingDisk in package server",
 	"coordd_stands_aside":                                   "see TestAnswersAside in package server",
+	"coordd_is_replica":                                     "see package tests/sites",
+	"coordd_replica_lags":                                   "see package tests/sites",
 	"coordd_follower_behind_bytes":                          "see TestMemberCatchesUpFromHeldSegments in package server",
 	"coordd_wal_held_bytes":                                 "see TestMemberCatchesUpFromHeldSegments in package server",
 	"coordd_peer_queue_bytes":                               "needs a slow network; see TestQueue in package peer",

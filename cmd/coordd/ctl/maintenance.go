@@ -60,9 +60,9 @@ func alarmView(r *rpcpb.AlarmResponse) view {
 
 func newMoveLeader(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use:     "move-leader <name or id>",
-		Short:   "Transfer the leadership to a member",
-		Long:    "Transfers the leadership to a member. The current leader must be in --endpoints. A voter with a higher\n" +
+		Use:   "move-leader <name or id>",
+		Short: "Transfer the leadership to a member",
+		Long: "Transfers the leadership to a member. The current leader must be in --endpoints. A voter with a higher\n" +
 			"--leader-priority gets it back after some seconds.",
 		Example: "  coordd move-leader m2 --endpoints m1:2379,m2:2379,m3:2379",
 		Args:    arguments(1, 1, "the name or id of a member"),

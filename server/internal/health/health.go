@@ -129,7 +129,7 @@ func (s State) Errors(id uint64) (texts []string) {
 	if s.Disk != "" && s.Disk != why {
 		texts = append(texts, s.Disk)
 	}
-	if s.Lagging && !s.NoLeader {
+	if s.Lagging {
 		texts = append(texts, Lag)
 	}
 	if s.Damage != "" {

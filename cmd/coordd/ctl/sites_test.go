@@ -1,0 +1,153 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+// byJoin makes the members of a lab find each other by --join. Names that begin with r are replicas.
+func byJoin(c *embed.Config) {
+	c.InitialCluster, c.Join = "", []string{"m1:2380"}
+	if c.Replica = c.Name[0] == 'r'; c.Name == "m1" {
+		c.Expect = 1
+	}
+}
+
+func TestReplicas(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = byJoin
+		for _, name := range []string{"m1", "m2", "m3", "r1", "r2"} { // more than --max-learners
+			l.start(name)
+			l.settle()
+		}
+		l.want("status", 0, "r1 replica works", "r2 replica works", "3 of 3 work")
+		l.want("member list -w json", 0, `"isLearner":true,"isReplica":true`)
+		l.want("put k v --endpoints r1:2379", 0)
+		l.want("get k --endpoints r2:2379", 0, "k v")
+		l.want("member add l1 --learner --peer-urls http://l1:2380", 0) // replicas do not count
+		l.want("member remove "+strings.Fields(l.want("member add x --replica --peer-urls http://x:2380", 0, "added as replica"))[1], 0)
+		l.want("move-leader r1", 1, "bad leader transferee")
+
+		l.stop("r1") // it loses its files, and even its flag
+		testnode.Must(l.t, os.RemoveAll(l.path("r1")))
+		l.settle()
+		l.flags = func(c *embed.Config) { byJoin(c); c.Replica = false }
+		l.start("r1")
+		l.settle()
+		l.want("status", 2, "r1 replica works", "3 of 3 work")
+		l.want("member promote r1", 0)
+		l.settle()
+		l.want("status", 2, "r1 voter works", "4 of 4 work")
+
+		l.stop("m3") // a replica must not take the place of a voter
+		testnode.Must(l.t, os.RemoveAll(l.path("m3")))
+		l.settle()
+		l.wantNoReplica("m3", "start it without --replica")
+	})
+}
+
+// wantNoReplica checks that a member without data cannot join as a replica.
+func (l *lab) wantNoReplica(name, reason string) {
+	l.t.Helper()
+	cfg := embed.NewConfig()
+	cfg.Name, cfg.Dir, cfg.Join, cfg.Replica = name, l.path(name), []string{"m1:2380"}, true
+	cfg.AdvertisePeerURLs, cfg.PeerDialer = []string{"http://" + name + ":2380"}, l.network.Dial
+	ln, err := l.network.Listen(name + ":2380")
+	testnode.Must(l.t, err)
+	cfg.PeerListeners = append(cfg.PeerListeners, ln)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 20*time.Second)
+	defer cancel()
+	if _, err := embed.Start(ctx, cfg); err == nil || !strings.Contains(err.Error(), reason) {
+		l.t.Fatalf("want %q, got %v", reason, err)
+	}
+}
+
+func TestReplicasWaitForTheLevel(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { byJoin(c); c.MaxFormatLevel = 3 }
+		l.found("m1")
+		l.want("member add r1 --replica --peer-urls http://r1:2380", 1, "replicas wait for format level 4")
+		l.wantNoReplica("r1", "replicas wait for format level 4")
+	})
+}
+
+// A replica that is slow or full says so, and the voters go on.
+func TestReplicaInTrouble(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) {
+			if byJoin(c); c.Replica {
+				c.QuotaBytes = 200_000
+			}
+		}
+		l.found("m1")
+		l.start("r1")
+		l.settle()
+		l.throttle("m1", "r1", 100*time.Millisecond)
+		l.write(200, 1000, time.Second/20)
+		l.want("endpoint status --endpoints r1:2379", 0, "does not keep up")
+		l.throttle("m1", "r1", 0)
+		l.settle()
+		l.want("status", 0, "r1 replica works")
+		if _, err := l.nodes["r1"].Client().Put(l.t.Context(), "k", "v"); !errors.Is(err, errs.ErrNoSpace) {
+			l.t.Errorf("a put at the full replica: %v", err)
+		}
+		l.settle()
+		l.want("put k v", 0)
+		l.want("status", 0, "Alarms: none")
+	})
+}
+
+func TestPriorities(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.LeaderPriority = map[string]int{"m2": 1, "m3": -1}[c.Name] }
+		l.found("m1", "m2", "m3")
+		l.want("status", 0, "m2 leads", "Priorities: m1 0, m2 1, m3 -1")
+		for range 3 { // an orderly stop passes over the arbiter
+			l.stop("m2")
+			l.wait(time.Second / 2)
+			l.want("status", 2, "m1 leads")
+			l.start("m2")
+			l.wait(5 * time.Second)
+			l.want("status", 0, "m1 leads")
+			l.wait(time.Minute)
+			l.want("status", 0, "m2 leads")
+		}
+		l.lead("m3") // the arbiter hands over soon, but m2 has had its fourth setback
+		l.wait(time.Minute)
+		l.want("status", 0, "m1 leads")
+		l.wait(time.Minute / 2)
+		l.want("status", 0, "m2 leads")
+
+		l.wait(11 * time.Minute) // and now it begins anew
+		l.lead("m1")
+		l.wait(15 * time.Second)
+		l.want("status", 0, "m2 leads")
+	})
+}
+
+func TestPreferredVoterThatIsBehind(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.LeaderPriority = map[string]int{"m2": 1}[c.Name] }
+		l.found("m1", "m2", "m3")
+		l.lead("m1")
+		l.throttle("m1", "m2", 100*time.Millisecond)
+		for range 60 { // no write waits for a transfer that cannot succeed
+			begin := time.Now()
+			if l.write(1, 6000, 0); time.Since(begin) > time.Second/10 {
+				l.t.Fatalf("a put has taken %v", time.Since(begin))
+			}
+			l.wait(time.Second / 2)
+		}
+		l.throttle("m1", "m2", 0)
+		l.settle()
+		l.want("status", 0, "m2 leads")
+	})
+}
