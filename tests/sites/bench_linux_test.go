@@ -51,10 +51,13 @@ func newStage(b *testing.B) *stage {
 }
 
 // replica adds a replica, and returns it with the function that removes it. It would have a machine of its own, so
-// it does not flush, and yields the processors to the voters.
+// it has its files in memory, and yields the processors to the voters.
 func (s *stage) replica() (*cluster.Member, func()) {
 	s.added++
-	m := addReplica(s.b, s.Site, fmt.Sprint("r", s.added), "--unsafe-no-fsync")
+	m := s.NewMember(s.b, fmt.Sprint("r", s.added))
+	m.Dir = must(os.MkdirTemp("/dev/shm", "coordd-replica-"))(s.b)
+	s.b.Cleanup(func() { _ = os.RemoveAll(m.Dir) }) // after a failure
+	addReplica(s.b, s.Site, m)
 	for _, thread := range must(os.ReadDir(fmt.Sprintf("/proc/%d/task", m.Pid())))(s.b) { // new ones inherit this
 		_ = unix.Setpriority(unix.PRIO_PROCESS, must(strconv.Atoi(thread.Name()))(s.b), 19) // it may have ended
 	}
@@ -169,7 +172,7 @@ func BenchmarkWatchers(b *testing.B) {
 
 // BenchmarkDistance compares the p99 of puts with that without a replica, before and afterwards.
 func BenchmarkDistance(b *testing.B) {
-	const perSecond = 500
+	const perSecond, settle = 500, 2 * time.Second // a change of members disturbs puts for a moment
 	s := newStage(b)
 	var far, stopped []float64
 	s.puts(perSecond) // warms up
@@ -177,10 +180,12 @@ func BenchmarkDistance(b *testing.B) {
 	for range *rounds {
 		m, remove := s.replica()
 		setLinks(s.Site, m, faults.Rule{Delay: 100 * time.Millisecond})
+		time.Sleep(settle)
 		_, delayed := s.puts(perSecond)
 		m.Pause()
 		_, paused := s.puts(perSecond)
 		remove()
+		time.Sleep(settle)
 		_, after := s.puts(perSecond)
 		fmt.Printf("before %v, far %v, stopped %v, after %v\n", before, delayed, paused, after)
 		base := float64(before+after) / 2

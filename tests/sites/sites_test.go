@@ -47,15 +47,13 @@ func run(t testing.TB, args ...string) string {
 }
 
 // addReplica adds a replica to a cluster without --join, and starts it.
-func addReplica(t testing.TB, s *faults.Site, name string, args ...string) *cluster.Member {
+func addReplica(t testing.TB, s *faults.Site, m *cluster.Member) {
 	t.Helper()
-	m := s.NewMember(t, name, args...)
-	out := run(t, "member", "add", name, "--replica", "--peer-urls", m.Advertised, "--endpoints", s.Cluster.Endpoints()[0])
+	out := run(t, "member", "add", m.Name, "--replica", "--peer-urls", m.Advertised, "--endpoints", s.Cluster.Endpoints()[0])
 	_, initial, _ := strings.Cut(out, `ETCD_INITIAL_CLUSTER="`)
 	initial, _, _ = strings.Cut(initial, `"`)
 	m.Use(cluster.Program(t), "--initial-cluster", initial, "--initial-cluster-state", "existing")
 	m.Restart(t)
-	return m
 }
 
 // setLinks sets the rule for all connections between a member and the voters.
@@ -94,7 +92,8 @@ func TestEtcdClientAtAReplica(t *testing.T) {
 	t.Parallel()
 	s, ctx := faults.NewSite(t, 3, -1, "--bcrypt-cost=4"), t.Context()
 	s.Cluster.AwaitLevel(t)
-	r := addReplica(t, s, "r", "--bcrypt-cost=4")
+	r := s.NewMember(t, "r", "--bcrypt-cost=4")
+	addReplica(t, s, r)
 	for _, line := range []string{"user add root:root", "user add other:other", "auth enable"} {
 		run(t, append(strings.Fields(line), "--endpoints", r.ClientURL)...)
 	}
