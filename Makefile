@@ -110,9 +110,10 @@ check:
 
 # In Go 1.26, all timers of a synctest bubble share one context of the race detector, which can crash if two threads
 # use it at once. So whole clusters in virtual time get one processor. The detector does not need parallel threads.
-race:
-	CGO_ENABLED=1 $(GO) test -vet=off -race $$($(GO) list $(core) | grep -vE '/server(/lock)?$$')
-	CGO_ENABLED=1 $(GO) test -vet=off -race -cpu 1 ./server ./server/lock
+race: race-build
+	$(call beside,\
+		CGO_ENABLED=1 $(GO) test -vet=off -race $$($(GO) list $(core) | grep -vE '/server(/lock)?$$'),\
+		CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 20m -cpu 1 ./server ./server/lock)
 
 # Compiles the tests of make race into the build cache, so that .ci/run can do that while other tests wait.
 race-build:

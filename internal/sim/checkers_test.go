@@ -67,7 +67,7 @@ func findViolations(t *testing.T, c *cluster) string {
 	}
 	v := &opChecker{c: c, r: r, compacted: func(int64, time.Duration) bool { return false }}
 	v.check()
-	if answer, _ := v.linearize(time.Minute); answer != porcupine.Ok {
+	if answer, _ := v.linearize(linearizeFor); answer != porcupine.Ok {
 		c.violate("porcupine: %v", answer)
 	}
 	var found []string

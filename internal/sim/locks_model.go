@@ -156,10 +156,10 @@ func (b *lockBook) steps(of []*ownership) (ops []porcupine.Operation) {
 }
 
 // linearize checks all locks with porcupine. unsure reports whether it did not finish for some lock
-// in time.
-func (b *lockBook) linearize(atMost time.Duration) (broken []Violation, unsure bool) {
+// within its steps.
+func (b *lockBook) linearize(atMost int) (broken []Violation, unsure bool) {
 	for name, of := range b.ownerships() {
-		answer, info := porcupine.CheckOperationsVerbose(lockModel(), b.steps(of), atMost)
+		answer, info := search(lockModel(), b.steps(of), atMost)
 		switch answer {
 		case porcupine.Illegal:
 			broken = append(broken, b.blame(name, b.steps(of), info))

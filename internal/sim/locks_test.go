@@ -99,7 +99,7 @@ func (s *lockScenario) violations() string {
 		s.t.Fatal(err)
 	}
 	newLockChecker(s.b, r, func(int64, time.Duration) bool { return false }).check()
-	broken, _ := s.b.linearize(time.Minute)
+	broken, _ := s.b.linearize(linearizeFor)
 	var out []string
 	for _, v := range append(s.c.violations, broken...) {
 		out = append(out, v.What)

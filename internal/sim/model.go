@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -98,7 +97,7 @@ func (s registers) step(r request, out outcome) (next registers, ok bool) {
 // linearize searches for a sequential order of the requests for registers. The ledger decides about
 // an op without an answer. It took effect at the revision that contains its values, or never if
 // there is none. An op that only deletes may take effect at any time after its call, or never.
-func (v *opChecker) linearize(atMost time.Duration) (porcupine.CheckResult, porcupine.LinearizationInfo) {
+func (v *opChecker) linearize(atMost int) (porcupine.CheckResult, porcupine.LinearizationInfo) {
 	var ops []porcupine.Operation
 	for _, o := range v.c.history.ops {
 		if o.req.serializable || o.req.at > 0 || !strings.HasPrefix(o.req.then[0].key, registerPrefix) {
@@ -116,7 +115,24 @@ func (v *opChecker) linearize(atMost time.Duration) (porcupine.CheckResult, porc
 		}
 		ops = append(ops, porcupine.Operation{ClientId: o.client, Input: o.req, Output: out, Call: int64(o.call), Return: back})
 	}
-	return porcupine.CheckOperationsVerbose(registersModel(), ops, atMost)
+	return search(registersModel(), ops, atMost)
+}
+
+// search runs porcupine on a model without partitions, and gives up after a number of steps. A limit of time would check
+// less on a busy machine.
+func search(model porcupine.Model, ops []porcupine.Operation, steps int) (porcupine.CheckResult, porcupine.LinearizationInfo) {
+	step := model.Step
+	model.Step = func(state, in, out any) (bool, any) {
+		if steps--; steps < 0 {
+			return false, state
+		}
+		return step(state, in, out)
+	}
+	answer, info := porcupine.CheckOperationsVerbose(model, ops, 0)
+	if answer == porcupine.Illegal && steps < 0 {
+		answer = porcupine.Unknown
+	}
+	return answer, info
 }
 
 // deletesOnly reports whether a request has a branch that deletes and puts nothing.

@@ -97,7 +97,7 @@ type Result struct {
 	Plan       []Fault
 	Violations []Violation // in order of time
 	Report     string      // text for people, empty if there is no violation
-	Unsure     bool        // porcupine did not finish in time; everything else was checked
+	Unsure     bool        // porcupine did not finish within its steps; everything else was checked
 
 	cluster *cluster
 	checker *opChecker
@@ -106,9 +106,8 @@ type Result struct {
 }
 
 // Linearize checks the history of the registers and locks with porcupine, for at most the given
-// real time per history. It must be called outside the synctest bubble, because virtual time stands
-// still while porcupine works.
-func (r *Result) Linearize(atMost time.Duration) {
+// number of steps per history.
+func (r *Result) Linearize(atMost int) {
 	if r.checker == nil {
 		return
 	}

@@ -33,9 +33,9 @@ var (
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
 
-// linearizeFor is the real time limit of porcupine for each history. One history in fifty takes
-// much longer, and would cost more than its whole run. The ledger decides about it anyway.
-const linearizeFor = 3 * time.Second
+// linearizeFor is the limit of porcupine's steps for each history, which take a few seconds. One history in fifty needs
+// many more, and would cost more than its whole run. The ledger decides about it anyway.
+const linearizeFor = 3_000_000
 
 // TestSeeds runs clusters under faults, each seed in a process of its own (see series). A failure
 // prints the seed, the remaining faults after shrinking, and the events. It also prints the name of
