@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http/httptest"
@@ -49,7 +50,8 @@ func asRoot(t *testing.T, endpoints ...string) *clientv3.Client {
 	return c
 }
 
-// read returns the keys with their revisions, the leases, and the users with their rights.
+// read returns the keys with their revisions, the leases, and the users with their rights. c must have one endpoint:
+// a list of leases is not linearizable, and is current only at the member that has just read the keys.
 func read(ctx context.Context, c *clientv3.Client) (revision int64, _ string, _ error) {
 	keys, err := c.Get(ctx, "", clientv3.WithPrefix())
 	if err != nil {
@@ -120,13 +122,13 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 		func(leader *cluster.Member) { wipe(t, leader) },
 		func(*cluster.Member) {},
 	} {
-		root := asRoot(t, c.Endpoints()...)
+		root, reader := asRoot(t, c.Endpoints()...), asRoot(t, c.Endpoints(rng.IntN(c.Size()))...)
 		for range 25 {
 			s := state{call: time.Now()}
 			if err := change(ctx, root, rng, last.revision, &leases); err != nil {
 				t.Log(err)
 			}
-			cluster.Eventually(t, patience, func() (err error) { s.revision, s.text, err = read(ctx, root); return err })
+			cluster.Eventually(t, patience, func() (err error) { s.revision, s.text, err = read(ctx, reader); return err })
 			s.back = time.Now()
 			states, last = append(states, s), s
 			time.Sleep(time.Duration(rng.Float64() * rng.Float64() * float64(600*time.Millisecond)))
@@ -140,7 +142,7 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 			}
 			return fmt.Errorf("no leader")
 		})
-		must(t, root.Close())
+		must(t, errors.Join(root.Close(), reader.Close()))
 		fault(leader)
 		c.Start(t)
 	}
