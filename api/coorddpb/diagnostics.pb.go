@@ -447,7 +447,7 @@ type MemberReport struct {
 	// holds describes the members that lack more than the recent entries. Only the leader sets it.
 	Holds []*Hold `protobuf:"bytes,51,rep,name=holds,proto3" json:"holds,omitempty"`
 	// leader_priority is its --leader-priority.
-	LeaderPriority int64 `protobuf:"zigzag64,60,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
+	LeaderPriority int64 `protobuf:"varint,60,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
 	// election_timeout_ms is its --election-timeout. It is 0 for a release that does not report it.
 	ElectionTimeoutMs int64 `protobuf:"varint,61,opt,name=election_timeout_ms,json=electionTimeoutMs,proto3" json:"election_timeout_ms,omitempty"`
 	// lagging is true for a replica that does not keep up with the leader.
@@ -2255,7 +2255,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x16supported_format_level\x18\x17 \x01(\rR\x14supportedFormatLevel\x123\n" +
 	"\tcatch_ups\x182 \x03(\v2\x16.coordd.native.CatchUpR\bcatchUps\x12)\n" +
 	"\x05holds\x183 \x03(\v2\x13.coordd.native.HoldR\x05holds\x12'\n" +
-	"\x0fleader_priority\x18< \x01(\x12R\x0eleaderPriority\x12.\n" +
+	"\x0fleader_priority\x18< \x01(\x03R\x0eleaderPriority\x12.\n" +
 	"\x13election_timeout_ms\x18= \x01(\x03R\x11electionTimeoutMs\x12\x18\n" +
 	"\alagging\x18> \x01(\bR\alagging\"|\n" +
 	"\x04Hold\x12\x16\n" +

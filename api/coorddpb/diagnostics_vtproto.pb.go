@@ -345,7 +345,7 @@ func (m *MemberReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0xe8
 	}
 	if m.LeaderPriority != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64((uint64(m.LeaderPriority)<<1)^uint64((m.LeaderPriority>>63))))
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LeaderPriority))
 		i--
 		dAtA[i] = 0x3
 		i--
@@ -2054,7 +2054,7 @@ func (m *MemberReport) SizeVT() (n int) {
 		}
 	}
 	if m.LeaderPriority != 0 {
-		n += 2 + protohelpers.SizeOfZigzag(uint64(m.LeaderPriority))
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.LeaderPriority))
 	}
 	if m.ElectionTimeoutMs != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.ElectionTimeoutMs))
@@ -4096,7 +4096,7 @@ func (m *MemberReport) UnmarshalVT(dAtA []byte) error {
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LeaderPriority", wireType)
 			}
-			var v uint64
+			m.LeaderPriority = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -4106,13 +4106,11 @@ func (m *MemberReport) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= uint64(b&0x7F) << shift
+				m.LeaderPriority |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
-			m.LeaderPriority = int64(v)
 		case 61:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ElectionTimeoutMs", wireType)
@@ -8948,7 +8946,7 @@ func (m *MemberReport) UnmarshalVTUnsafe(dAtA []byte) error {
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LeaderPriority", wireType)
 			}
-			var v uint64
+			m.LeaderPriority = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -8958,13 +8956,11 @@ func (m *MemberReport) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= uint64(b&0x7F) << shift
+				m.LeaderPriority |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
-			m.LeaderPriority = int64(v)
 		case 61:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ElectionTimeoutMs", wireType)

@@ -716,7 +716,7 @@ type InfoResponse struct {
 	Copy    bool   `protobuf:"varint,29,opt,name=copy,proto3" json:"copy,omitempty"`
 	CopyDir string `protobuf:"bytes,30,opt,name=copy_dir,json=copyDir,proto3" json:"copy_dir,omitempty"`
 	// priority is its --leader-priority.
-	Priority int64 `protobuf:"zigzag64,31,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority int64 `protobuf:"varint,31,opt,name=priority,proto3" json:"priority,omitempty"`
 	// fit is true if the member serves, has no trouble with its disk or its data, and is connected to a
 	// majority of the voters.
 	Fit           bool `protobuf:"varint,32,opt,name=fit,proto3" json:"fit,omitempty"`
@@ -1986,7 +1986,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x06report\x18\x1c \x01(\v2\x1b.coordd.native.MemberReportR\x06report\x12\x12\n" +
 	"\x04copy\x18\x1d \x01(\bR\x04copy\x12\x19\n" +
 	"\bcopy_dir\x18\x1e \x01(\tR\acopyDir\x12\x1a\n" +
-	"\bpriority\x18\x1f \x01(\x12R\bpriority\x12\x10\n" +
+	"\bpriority\x18\x1f \x01(\x03R\bpriority\x12\x10\n" +
 	"\x03fit\x18  \x01(\bR\x03fit\"S\n" +
 	"\vPredecessor\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\x06R\x06origin\x12,\n" +

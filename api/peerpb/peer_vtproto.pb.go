@@ -532,7 +532,7 @@ func (m *InfoResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x80
 	}
 	if m.Priority != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64((uint64(m.Priority)<<1)^uint64((m.Priority>>63))))
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Priority))
 		i--
 		dAtA[i] = 0x1
 		i--
@@ -1891,7 +1891,7 @@ func (m *InfoResponse) SizeVT() (n int) {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.Priority != 0 {
-		n += 2 + protohelpers.SizeOfZigzag(uint64(m.Priority))
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Priority))
 	}
 	if m.Fit {
 		n += 3
@@ -4059,7 +4059,7 @@ func (m *InfoResponse) UnmarshalVT(dAtA []byte) error {
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Priority", wireType)
 			}
-			var v uint64
+			m.Priority = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -4069,13 +4069,11 @@ func (m *InfoResponse) UnmarshalVT(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= uint64(b&0x7F) << shift
+				m.Priority |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
-			m.Priority = int64(v)
 		case 32:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Fit", wireType)
@@ -7730,7 +7728,7 @@ func (m *InfoResponse) UnmarshalVTUnsafe(dAtA []byte) error {
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Priority", wireType)
 			}
-			var v uint64
+			m.Priority = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -7740,13 +7738,11 @@ func (m *InfoResponse) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= uint64(b&0x7F) << shift
+				m.Priority |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
-			m.Priority = int64(v)
 		case 32:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Fit", wireType)

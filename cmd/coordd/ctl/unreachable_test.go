@@ -48,6 +48,9 @@ endpoint health
 + endpoint status
 + endpoint hashkv
 + endpoint health --cluster
+quota set p/ --keys 1
+quota list
+quota delete p/
 alarm list
 alarm disarm
 move-leader 1
