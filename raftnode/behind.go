@@ -41,7 +41,7 @@ func (n *Node) tick() {
 //
 // A leader never lowers what it counts as stored on a follower. If the follower has lost some of that, a heartbeat
 // makes raft panic or commit wrong entries, and the lost entries are never sent again. So the follower answers in a
-// higher term, and the next leader finds out where its log ends.
+// higher term, and the next leader finds out where its log ends. A bystander only waits for that leader.
 func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 	kind, b := m.GetType(), &n.loop.behind
 	if kind == raftpb.MsgTimeoutNow && n.held() {
@@ -71,12 +71,17 @@ func (n *Node) screen(m *raftpb.Message) *raftpb.Message {
 	if !lost {
 		return m
 	}
+	next := "it catches up after an election"
+	if n.cfg.Bystander != nil && n.cfg.Bystander() {
+		next = "it catches up under the next leader: run coordd move-leader"
+	} else {
+		n.send([]*raftpb.Message{{Type: raftpb.MsgHeartbeatResp.Enum(), From: m.To, To: m.From, Term: new(m.GetTerm() + 1)}})
+	}
 	if b.reported != b.term {
 		b.reported = b.term
 		n.cfg.Logger.Warn("this member lacks entries that it has acknowledged, so its files are an old copy or its disk has lost writes; "+
-			"it catches up after an election", zap.Uint64("acknowledged-index", b.acknowledged))
+			next, zap.Uint64("acknowledged-index", b.acknowledged))
 	}
-	n.send([]*raftpb.Message{{Type: raftpb.MsgHeartbeatResp.Enum(), From: m.To, To: m.From, Term: new(m.GetTerm() + 1)}})
 	return nil
 }
 

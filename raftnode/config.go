@@ -95,6 +95,9 @@ type Config struct {
 	// Floor returns an index that the cluster is known to have committed. While the log ends before it, this
 	// member votes but does not campaign. It must not block. nil = 0.
 	Floor func() uint64
+	// Bystander reports whether this member must never cause an election, even to catch up. It must not block.
+	// nil = false.
+	Bystander func() bool
 	// Defer is called before this member appends proposals as the leader. It returns nil, or a function
 	// that reports whether an entry must wait. Such entries are offered again at each tick, and others
 	// overtake them, until MaxBatchBytes wait. Neither function may block. nil = no entry waits.

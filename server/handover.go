@@ -20,6 +20,9 @@ import (
 // errTransferTooLong is the error of MoveLeader if its context ends before the transfer.
 var errTransferTooLong = errors.New("etcdserver: request timed out, leader transfer took too long")
 
+// closeLag is the number of committed entries that a voter may lack, and still succeed the leader because of its rank.
+const closeLag = 64
+
 // transferRaft is the part of Raft that a handover uses.
 type transferRaft interface {
 	Status() raftnode.Status
@@ -35,7 +38,7 @@ type handover struct {
 	members         *membership.Membership
 	leases          *lessor.Lessor
 	connectedTo     func(id uint64) bool
-	priority        func(id uint64) int64
+	rank            func(id uint64) int64 // of a voter as the next leader
 	electionTimeout time.Duration
 	ending          <-chan struct{} // closed when the member begins to end
 	lg              *zap.Logger
@@ -130,7 +133,7 @@ func (h *handover) depose(ctx context.Context, id uint64) {
 }
 
 // successor returns the voter whose log is closest to that of this leader, or 0 if none is active. Among those that
-// have almost all entries, the priority comes first.
+// have almost all entries, the rank comes first.
 // A new leader may not have heard from the others yet. Then successor waits for a round of
 // heartbeats.
 func (h *handover) successor(ctx context.Context) uint64 {
@@ -153,12 +156,12 @@ func (h *handover) closestVoter(ctx context.Context) (id uint64) {
 		if other == st.ID || p.IsLearner || !p.RecentActive || !h.connectedTo(other) || p.State == tracker.StateSnapshot {
 			continue
 		}
-		priority := int64(math.MinInt64)
-		if p.Match+readyLag >= st.GetCommit() {
-			priority = h.priority(other)
+		rank := int64(math.MinInt64)
+		if p.Match+closeLag >= st.GetCommit() {
+			rank = h.rank(other)
 		}
-		if priority > highest || priority == highest && p.Match >= best {
-			id, best, highest = other, p.Match, priority
+		if rank > highest || rank == highest && p.Match >= best {
+			id, best, highest = other, p.Match, rank
 		}
 	}
 	return id

@@ -195,7 +195,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.cfg.WallClock),
+		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.cfg.WallClock), Bystander: n.IsReplica,
 	}))
 	if err != nil {
 		return err
@@ -230,7 +230,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.preference = n.newPreference()
 	n.handover = &handover{
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
-		priority: n.preference.Of, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
+		rank: n.rank, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
 	}
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 
 	"github.com/coordd/coordd/server/internal/preference"
 )
@@ -43,6 +44,14 @@ func (n *Node) newPreference() *preference.Preference {
 		Commit:     func() uint64 { return n.raft.Status().Commit },
 		MoveLeader: func(ctx context.Context, to uint64) error { return n.MoveLeader(ctx, to) }, // n.handover is set later
 	})
+}
+
+// rank returns the priority of a voter, or the lowest number if it is in trouble.
+func (n *Node) rank(id uint64) int64 {
+	if _, diverged := n.data.Alarms().Diverged(id); diverged {
+		return math.MinInt64
+	}
+	return n.preference.Rank(id)
 }
 
 // fitToLead reports whether this member knows no reason why it should not lead.

@@ -159,7 +159,11 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 // answered.
 func (c *Checker) rowSums(ctx context.Context, e electorate, own *rpcpb.HashKVResponse) (sums map[uint64]uint32, damaged []uint64, complete bool) {
 	var mu sync.Mutex // guards damaged
-	answers := ask(ctx, rowsTimeout, e.all(), func(ctx context.Context, id uint64) (*rpcpb.HashKVResponse, error) {
+	asked := e.all()
+	if c.voterWaits(e) { // a slow learner must not delay its repair
+		asked = e.voters
+	}
+	answers := ask(ctx, rowsTimeout, asked, func(ctx context.Context, id uint64) (*rpcpb.HashKVResponse, error) {
 		if id == c.ID {
 			return own, Vouch(c.Member)
 		}
@@ -182,5 +186,13 @@ func (c *Checker) rowSums(ctx context.Context, e electorate, own *rpcpb.HashKVRe
 			sums[id] = r.GetHash()
 		}
 	}
-	return sums, damaged, len(answers)+len(damaged) == len(e.all())
+	return sums, damaged, len(answers)+len(damaged) == len(asked)
+}
+
+// voterWaits reports whether a voter has diverged, and gets data only after a comparison of the rows.
+func (c *Checker) voterWaits(e electorate) bool {
+	return slices.ContainsFunc(e.voters, func(id uint64) bool {
+		_, diverged := c.Member.Alarms().Diverged(id)
+		return diverged
+	})
 }

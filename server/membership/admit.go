@@ -24,7 +24,7 @@ var ErrTaken = errors.New("another member has or had this id")
 // its place. Admit removes the old member first, so the quorum does not grow meanwhile. A healthy
 // member is never removed: the new member itself must answer at all peer URLs of the old one, and the
 // leader must have no connection to the old one. The names of members have no influence. If the old member
-// was to have no vote, the new one gets none. If it was a replica, so is the new one.
+// was to have no vote, the new one gets none. It never takes the place of a replica.
 //
 // If Admit is interrupted, the new member calls it again, with the same id.
 func (c *Changes) Admit(ctx context.Context, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
@@ -70,7 +70,11 @@ func (c *Changes) admit(ctx context.Context, id uint64, peerURLs []string, repli
 		return nil, fmt.Errorf("the voter %v has the address of this replica: start it without --replica to replace that voter, "+
 			"or first run \"coordd member remove %[1]v\"", lost[voter].ID)
 	}
-	replica = replica || voter < 0 && slices.ContainsFunc(lost, func(m *member.Member) bool { return m.IsReplica })
+	// After the removal, a second attempt would not know the old role.
+	if i := slices.IndexFunc(lost, func(m *member.Member) bool { return m.IsReplica }); i >= 0 && !replica {
+		return nil, fmt.Errorf("the replica %v has the address of this member: start it with --replica, "+
+			"or first run \"coordd member remove %[1]v\" to make it a voter", lost[i].ID)
+	}
 	vote := !replica && (len(lost) == 0 || voter >= 0)
 	if err := c.checkAdd(rest); err != nil && vote { // do not remove a member if no other one can be added yet
 		return nil, fmt.Errorf("%w: %s", err, c.missing(rest))

@@ -127,6 +127,10 @@ func (j *Join) choose(info *peerpb.InfoResponse, self []string) (*Cluster, error
 		case !slices.Equal(sorted(m.PeerURLs), self):
 			return nil, fmt.Errorf("cluster %v has the member with the peer URLs %s, but Config.AdvertisePeerURLs (--initial-advertise-peer-urls) is %s; both must be the same",
 				member.ID(info.ClusterId), strings.Join(m.PeerURLs, ","), strings.Join(self, ","))
+		case m.Name != "" && m.IsReplica:
+			return nil, fmt.Errorf("replica %v of cluster %v at %s has taken part in this cluster before, and %w; "+
+				"remove it and add it again (coordd member remove, coordd member add --replica)",
+				member.ID(m.ID), member.ID(info.ClusterId), strings.Join(self, ","), errLostData)
 		case m.Name != "":
 			return nil, fmt.Errorf("member %v of cluster %v at %s has taken part in this cluster before, and %w; remove it and add it again (coordd member remove, coordd member add)",
 				member.ID(m.ID), member.ID(info.ClusterId), strings.Join(self, ","), errLostData)

@@ -36,10 +36,10 @@ func TestReplicas(t *testing.T) {
 		l.want("member remove "+strings.Fields(l.want("member add x --replica --peer-urls http://x:2380", 0, "added as replica"))[1], 0)
 		l.want("move-leader r1", 1, "bad leader transferee")
 
-		l.stop("r1") // it loses its files, and even its flag
+		l.stop("r1")
 		testnode.Must(l.t, os.RemoveAll(l.path("r1")))
 		l.settle()
-		l.flags = func(c *embed.Config) { byJoin(c); c.Replica = false }
+		l.wantNoJoin("r1", false, "start it with --replica")
 		l.start("r1")
 		l.settle()
 		l.want("status", 2, "r1 replica works", "3 of 3 work")
@@ -50,15 +50,15 @@ func TestReplicas(t *testing.T) {
 		l.stop("m3") // a replica must not take the place of a voter
 		testnode.Must(l.t, os.RemoveAll(l.path("m3")))
 		l.settle()
-		l.wantNoReplica("m3", "start it without --replica")
+		l.wantNoJoin("m3", true, "start it without --replica")
 	})
 }
 
-// wantNoReplica checks that a member without data cannot join as a replica.
-func (l *lab) wantNoReplica(name, reason string) {
+// wantNoJoin checks that a member without data cannot join.
+func (l *lab) wantNoJoin(name string, replica bool, reason string) {
 	l.t.Helper()
 	cfg := embed.NewConfig()
-	cfg.Name, cfg.Dir, cfg.Join, cfg.Replica = name, l.path(name), []string{"m1:2380"}, true
+	cfg.Name, cfg.Dir, cfg.Join, cfg.Replica = name, l.path(name), []string{"m1:2380"}, replica
 	cfg.AdvertisePeerURLs, cfg.PeerDialer = []string{"http://" + name + ":2380"}, l.network.Dial
 	ln, err := l.network.Listen(name + ":2380")
 	testnode.Must(l.t, err)
@@ -75,7 +75,7 @@ func TestReplicasWaitForTheLevel(t *testing.T) {
 		l.flags = func(c *embed.Config) { byJoin(c); c.MaxFormatLevel = 3 }
 		l.found("m1")
 		l.want("member add r1 --replica --peer-urls http://r1:2380", 1, "replicas wait for format level 4")
-		l.wantNoReplica("r1", "replicas wait for format level 4")
+		l.wantNoJoin("r1", true, "replicas wait for format level 4")
 	})
 }
 
@@ -102,6 +102,53 @@ func TestReplicaInTrouble(t *testing.T) {
 		l.settle()
 		l.want("put k v", 0)
 		l.want("status", 0, "Alarms: none")
+	})
+}
+
+// A replica with a larger quota cannot fill the voters without bound.
+func TestReplicaFillsTheQuota(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) {
+			if byJoin(c); !c.Replica {
+				c.QuotaBytes = 200_000
+			}
+		}
+		l.found("m1")
+		l.start("r1")
+		l.settle()
+		l.want("put k "+strings.Repeat("v", 300_000)+" --endpoints r1:2379", 0)
+		l.settle()
+		l.want("status", 2, "NOSPACE on m1")
+	})
+}
+
+func TestReplicaFromAnOldCopy(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = byJoin
+		for _, name := range []string{"m1", "m2", "r1"} {
+			l.start(name)
+			l.settle()
+		}
+		l.stop("r1")
+		testnode.Must(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
+		l.start("r1")
+		l.write(5, 10, time.Second)
+		l.stop("r1")
+		testnode.Must(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
+		term := func() uint64 {
+			r, err := l.nodes["m1"].Client().Put(l.t.Context(), "k", "v")
+			testnode.Must(l.t, err)
+			return r.Header.RaftTerm
+		}
+		before := term()
+		l.start("r1")
+		if l.settle(); term() != before {
+			l.t.Error("the replica has caused an election")
+		}
+		l.want("status", 2, "m1 leads")
+		l.want("move-leader m2", 0)
+		l.settle()
+		l.want("status", 0, "r1 replica works")
 	})
 }
 

@@ -33,6 +33,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -95,10 +96,13 @@ type voter struct {
 // New returns a Preference that knows no priorities yet.
 func New(o Options) *Preference { return &Preference{o: o, voters: map[uint64]*voter{}} }
 
-// Of returns the priority of a voter, or 0 if it is unknown.
-func (p *Preference) Of(id uint64) int64 {
+// Rank returns the priority of a voter, 0 if that is unknown, and the lowest number while it waits after a setback.
+func (p *Preference) Rank(id uint64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if v := p.voters[id]; v != nil && time.Now().Before(v.heldUntil) {
+		return math.MinInt64
+	}
 	return p.priority(id)
 }
 
@@ -210,7 +214,7 @@ func (p *Preference) toAsk(connections map[uint64]time.Time, leads bool) (ids []
 // handOver tries only once, because writes wait during a transfer.
 func (p *Preference) handOver(ctx context.Context, to uint64) {
 	p.o.Logger.Info("handing the leadership over to a voter with a higher priority", zap.Stringer("to", member.ID(to)),
-		zap.Int64("its-priority", p.Of(to)), zap.Int64("own-priority", p.o.Priority))
+		zap.Int64("its-priority", p.Rank(to)), zap.Int64("own-priority", p.o.Priority))
 	limited, cancel := context.WithTimeout(ctx, p.o.ElectionTimeout)
 	defer cancel()
 	err := p.o.MoveLeader(limited, to)

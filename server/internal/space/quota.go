@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -142,7 +143,7 @@ func (q *Quota) Run(ctx context.Context) error {
 	var raised time.Time // end of the last attempt to raise the alarm
 	for backoff.Sleep(ctx, q.pause()) == nil {
 		u, _ := q.Reserve.reclaim(ctx) // other parts report a failed disk
-		if q.Reserve.short.Load() && time.Since(raised) >= q.interval() {
+		if (q.Reserve.short.Load() || q.filledByReplica()) && time.Since(raised) >= q.interval() {
 			q.raise(ctx)
 			raised = time.Now()
 		}
@@ -165,6 +166,13 @@ func (q *Quota) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// filledByReplica reports whether this member leads, has reached its quota, and has a replica. That may have a larger
+// quota, and nobody else checks the writes that it forwards.
+func (q *Quota) filledByReplica() bool {
+	return q.reached(float64(q.Bytes)) && q.Leads() &&
+		slices.ContainsFunc(q.Data.Members().Members(), func(m *member.Member) bool { return m.IsReplica })
 }
 
 // pause returns the time until the next measurement.
