@@ -271,17 +271,20 @@ func TestQuotasInANewCluster(t *testing.T) {
 }
 
 func FuzzQuotaRow(f *testing.F) {
-	f.Add([]byte("t/"), []byte{2, 2, 2, 3, 0, 0})
-	f.Add([]byte("t/"), []byte{2, 2, 2})
-	f.Fuzz(func(t *testing.T, key, value []byte) {
-		if len(key) == 0 || len(key) > 1024 {
+	f.Add([]byte("qt/"), []byte{2, 2, 2, 3, 0}, []byte{0})
+	f.Add([]byte("qt/"), []byte{2, 2, 2}, []byte{0})
+	f.Add([]byte("qt/"), []byte{2, 2, 2, 3, 0}, []byte{0, 0})
+	f.Add([]byte("t/"), []byte{2, 2, 2, 3, 0}, []byte{0})
+	f.Fuzz(func(t *testing.T, key, value, tally []byte) {
+		if len(key) == 0 || len(key) > 1024 || string(key) == "w" {
 			return
 		}
 		r := withQuotas(t)
 		r.m.Backend.Put(backend.BucketQuotas, key, value)
+		r.m.Backend.Put(backend.BucketQuotas, []byte("w"), tally)
 		must(t, r.m.Commit(true))
 		table, err := quota.Open(r.m.Backend, r.m.KV)
-		if err != nil && !strings.Contains(err.Error(), "damaged") || err == nil && table.Get(key) == nil {
+		if err != nil && !strings.Contains(err.Error(), "damaged") || err == nil && table.Get(key[1:]) == nil {
 			t.Fatal(errors.Join(errors.New("the row is neither refused nor loaded"), err))
 		}
 	})

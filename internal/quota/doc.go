@@ -27,10 +27,13 @@
 //
 // # Rows
 //
-// A row of backend.BucketQuotas has the prefix as its key. Its value has six varints: the limits of keys and of bytes,
-// the revision at which the quota was created, the compacted revision of its count (-2 before the first), the base and
-// written. Rows are written once for each commit, by [Table.Flush]. So members compare them by [Table.Sum], as
-// they do the outcomes of writes. They need member.LeaseLevel.
+// The row of a quota in backend.BucketQuotas has the key "q" and its prefix. Its value has five varints: the limits of
+// keys and of bytes, the revision at which the quota was created, the compacted revision of its count (-2 before the
+// first), and the base.
+//
+// The tally is the row "w". It has one varint for each quota, in the order of their prefixes: written. One row for all
+// costs far less than one for each busy prefix. [Table.Flush] writes it once for each commit. So members compare the
+// rows by [Table.Sum], as they do the outcomes of writes. The rows need member.LeaseLevel.
 //
 // # Goroutines and locks
 //

@@ -2,12 +2,17 @@ package quota
 
 import (
 	"bytes"
+	"encoding/binary"
 	"iter"
 	"sort"
 )
 
 // prefixes finds the prefixes of a key in a sorted list. It never changes.
-type prefixes []link
+type prefixes struct {
+	links  []link
+	shared []byte   // all prefixes begin with it
+	heads  []uint64 // of each prefix, so that a search seldom reads the prefixes, which lie all over the memory
+}
 
 // link is a prefix with the place of the longest other one that it begins with, or -1.
 type link struct {
@@ -15,29 +20,51 @@ type link struct {
 	outer  int
 }
 
-func prefixesOf(quotas []*quota) prefixes {
-	list := make(prefixes, len(quotas))
-	for i, q := range quotas {
-		list[i] = link{q.prefix, list.longest(q.prefix, i-1)}
+func prefixesOf(quotas []*quota) *prefixes {
+	p := &prefixes{links: make([]link, len(quotas)), heads: make([]uint64, len(quotas))}
+	if len(quotas) > 0 {
+		for p.shared = quotas[0].prefix; !bytes.HasPrefix(quotas[len(quotas)-1].prefix, p.shared); {
+			p.shared = p.shared[:len(p.shared)-1]
+		}
 	}
-	return list
+	for i, q := range quotas {
+		p.links[i], p.heads[i] = link{q.prefix, p.longest(q.prefix, i-1)}, p.head(q.prefix)
+	}
+	return p
+}
+
+// head returns the eight bytes of a key after the shared ones, filled with zeros. A larger head means a larger key.
+func (p *prefixes) head(key []byte) uint64 {
+	var head [8]byte
+	copy(head[:], key[len(p.shared):])
+	return binary.BigEndian.Uint64(head[:])
 }
 
 // longest returns the place of the longest prefix of key, or -1. i is that of the last item that is not above key.
 // Whatever lies between a prefix and its key begins with that prefix. So each prefix of key is one of item i, too.
-func (list prefixes) longest(key []byte, i int) int {
-	for i >= 0 && !bytes.HasPrefix(key, list[i].prefix) {
-		i = list[i].outer
+func (p *prefixes) longest(key []byte, i int) int {
+	for i >= 0 && !bytes.HasPrefix(key, p.links[i].prefix) {
+		i = p.links[i].outer
 	}
 	return i
 }
 
+// above returns the place of the first item that is above key, which begins with the shared bytes.
+func (p *prefixes) above(key []byte) int {
+	head := p.head(key)
+	return sort.Search(len(p.heads), func(i int) bool {
+		return p.heads[i] > head || p.heads[i] == head && bytes.Compare(p.links[i].prefix, key) > 0
+	})
+}
+
 // of returns the places of all prefixes of key, the longest first.
-func (list prefixes) of(key []byte) iter.Seq[int] {
+func (p *prefixes) of(key []byte) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		above := sort.Search(len(list), func(i int) bool { return bytes.Compare(list[i].prefix, key) > 0 })
-		for i := list.longest(key, above-1); i >= 0 && yield(i); {
-			i = list[i].outer
+		if !bytes.HasPrefix(key, p.shared) {
+			return
+		}
+		for i := p.longest(key, p.above(key)-1); i >= 0 && yield(i); {
+			i = p.links[i].outer
 		}
 	}
 }

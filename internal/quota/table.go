@@ -2,9 +2,6 @@ package quota
 
 import (
 	"bytes"
-	"encoding/binary"
-	"fmt"
-	"hash/crc32"
 	"slices"
 	"sync"
 
@@ -31,7 +28,7 @@ const uncounted = -2
 // size returns the size of a version of a key. The value of a deletion has no bytes.
 func size(key []byte, valueBytes int) int64 { return int64(len(key) + valueBytes + overhead) }
 
-// quota is one row of the table.
+// quota is the limits and the usage of one prefix.
 type quota struct {
 	prefix            []byte // never changes
 	maxKeys, maxBytes int64  // 0 for no limit
@@ -41,37 +38,7 @@ type quota struct {
 
 	keys    int64
 	refused int64 // writes since the table was opened; not replicated
-	changed bool  // it is in Table.changed
 	asked   demand
-}
-
-// stored returns the fields of the row, in their order.
-func (q *quota) stored() [6]*int64 {
-	return [...]*int64{&q.maxKeys, &q.maxBytes, &q.since, &q.counted, &q.base, &q.written}
-}
-
-// appendRow appends the value of the row.
-func (q *quota) appendRow(value []byte) []byte {
-	for _, field := range q.stored() {
-		value = binary.AppendVarint(value, *field)
-	}
-	return value
-}
-
-// decodeRow returns the quota of a row, or nil if the row is malformed.
-func decodeRow(key, value []byte) *quota {
-	q := &quota{prefix: bytes.Clone(key)}
-	for _, field := range q.stored() {
-		var n int
-		if *field, n = binary.Varint(value); n <= 0 {
-			return nil
-		}
-		value = value[n:]
-	}
-	if len(value) > 0 || len(key) == 0 || q.maxKeys < 0 || q.maxBytes < 0 {
-		return nil
-	}
-	return q
 }
 
 // Table has the quotas of a data file.
@@ -79,13 +46,13 @@ type Table struct {
 	b  *backend.Backend
 	kv *mvcc.Store
 
-	changed []*quota // since the last Flush
+	changed bool     // the tally, since the last Flush
 	asked   []*quota // by the current write
 
 	mu        sync.Mutex
-	quotas    []*quota // in the order of prefixes
-	prefixes  prefixes // of quotas
-	revision  int64    // no version below a prefix is newer
+	quotas    []*quota  // in the order of prefixes
+	prefixes  *prefixes // of quotas
+	revision  int64     // no version below a prefix is newer
 	compacted int64
 	due       int // the number of quotas whose count is due
 }
@@ -93,15 +60,7 @@ type Table struct {
 // Open reads the table from b, which has the rows of kv. The caller must call Flush before each commit.
 func Open(b *backend.Backend, kv *mvcc.Store) (*Table, error) {
 	t := &Table{b: b, kv: kv}
-	err := b.ForEach(backend.BucketQuotas, func(k, v []byte) error {
-		q := decodeRow(k, v)
-		if q == nil {
-			return fmt.Errorf("quotas: row %.64x cannot be decoded, so the data file is damaged", k)
-		}
-		t.quotas = append(t.quotas, q)
-		return nil
-	})
-	if err != nil {
+	if err := t.load(); err != nil {
 		return nil, err
 	}
 	t.revision, t.compacted = kv.Revision(), kv.CompactedRevision()
@@ -156,7 +115,7 @@ func (t *Table) Set(r *coorddpb.SetQuotaRequest, revision int64) (*coorddpb.Quot
 	defer t.mu.Unlock()
 	if !found {
 		q := &quota{prefix: bytes.Clone(r.Prefix), since: revision, counted: uncounted, keys: t.countKeys(r.Prefix)}
-		t.quotas, t.revision = slices.Insert(t.quotas, i, q), revision
+		t.quotas, t.revision, t.changed = slices.Insert(t.quotas, i, q), revision, true
 		t.arrange()
 	}
 	q := t.quotas[i]
@@ -184,37 +143,14 @@ func (t *Table) DropAll() { t.drop(0, len(t.quotas)) }
 
 // drop removes a part of the list.
 func (t *Table) drop(from, to int) {
-	t.Flush() // a later one would write their rows again
 	for _, q := range t.quotas[from:to] {
-		t.b.Delete(backend.BucketQuotas, q.prefix)
+		t.b.Delete(backend.BucketQuotas, q.rowKey())
+		t.changed = true
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.quotas = slices.Delete(t.quotas, from, to)
 	t.arrange()
-}
-
-// store writes a row with the next commit, which that makes due.
-func (t *Table) store(q *quota) { t.b.Put(backend.BucketQuotas, q.prefix, q.appendRow(nil)) }
-
-// Flush writes the rows that writes of keys have changed.
-func (t *Table) Flush() {
-	for _, q := range t.changed {
-		t.store(q)
-		q.changed = false
-	}
-	clear(t.changed)
-	t.changed = t.changed[:0]
-}
-
-// Sum returns a checksum of all rows as Flush would leave them, which is 0 for none.
-func (t *Table) Sum() (sum uint32) {
-	var row []byte
-	for _, q := range t.quotas {
-		row = q.appendRow(append(row[:0], q.prefix...))
-		sum = crc32.Update(sum, crc32.IEEETable, row)
-	}
-	return sum
 }
 
 // describe returns a quota in the form of the API. The caller holds mu.

@@ -84,9 +84,7 @@ func (t *Table) Written(events []mvcc.Event) {
 			} else if e.PrevRev == (mvcc.Revision{}) {
 				q.keys++
 			}
-			if !q.changed {
-				q.changed, t.changed = true, append(t.changed, q)
-			}
+			t.changed = true
 		}
 		t.revision = e.Rev.Main
 	}
