@@ -50,6 +50,9 @@ var testedElsewhere = map[string]string{
 	"grpc-proxy start": "tests/scenarios",
 	"import":           "tests/recovery",
 	"overrule":         "TestOverrule in cmd/coordd/ctl",
+	"quota delete":     "TestQuotaCommands in cmd/coordd/ctl",
+	"quota list":       "TestQuotaCommands in cmd/coordd/ctl",
+	"quota set":        "TestQuotaCommands in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
 	"snapshot convert": "tests/recovery",
 }

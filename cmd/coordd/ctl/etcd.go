@@ -18,7 +18,7 @@ var additions = []string{
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
 	"etcdctl put --ttl", "etcdctl lease timetolive --of-key", "etcdctl watch --expired",
 	"etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
-	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists",
+	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists", "etcdctl member add --replica",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
