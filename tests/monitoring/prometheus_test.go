@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -156,6 +157,10 @@ func TestExpressions(t *testing.T) {
 	p := startPrometheus(t, cl)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	work(t, cl)
+	cluster.Eventually(t, cluster.StartLimit, func() error { // a new cluster has yet to raise its format level
+		_, err := cl.Native(t).SetQuota(limited(t), "k", client.QuotaLimits{Keys: 100, Bytes: 1 << 30})
+		return err
+	})
 	variables := strings.NewReplacer("$job", "coordd", "$instance", ".*", "$__rate_interval", "1m")
 	for _, panel := range readPanels(t) {
 		for _, target := range panel.Targets {
