@@ -119,9 +119,12 @@ func TestLogLinesAndRemoval(t *testing.T) {
 	}
 	cluster.Eventually(t, patience, func() error { _, err := c.Native(t, 0).MemberRemove(limited(t), status.Header.MemberId); return err })
 	await(m, 2)
-	if has() {
-		t.Errorf("the metrics still have the removed member %s", id)
-	}
+	cluster.Eventually(t, patience, func() error { // the removed member may write its line before the others are done
+		if has() {
+			return fmt.Errorf("the metrics still have the removed member %s: %v", id, c.Members[0].Metrics(t))
+		}
+		return nil
+	})
 }
 
 // TestMemoryLimit measures what the kernel could not take back from a member in a cgroup.
