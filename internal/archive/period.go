@@ -204,7 +204,7 @@ func (a *Archive) link(ctx context.Context, logs []Log) (periods []*Period, _ er
 			return nil, err
 		}
 		for _, p := range owners {
-			if l.From.Index < p.Logs[len(p.Logs)-1].From.Index {
+			if beginsBefore(l, p.Logs[len(p.Logs)-1]) {
 				p.Logs = append(p.Logs, l)
 			} else {
 				p.Spare = append(p.Spare, l)
@@ -219,6 +219,12 @@ func (a *Archive) link(ctx context.Context, logs []Log) (periods []*Period, _ er
 		slices.Reverse(p.Logs)
 	}
 	return periods, nil
+}
+
+// beginsBefore reports whether a replay needs l to reach next. A leader that begins a period does not know the print
+// before it. If a late log of the old leader closes that gap, only that log shows what the first entry follows.
+func beginsBefore(l, next Log) bool {
+	return l.From.Index < next.From.Index || l.From.Index == next.From.Index && l.From.Print != 0 && next.From.Print == 0
 }
 
 // owners returns the open periods of link that have a position. It reads logs only if the names show none.
