@@ -22,6 +22,8 @@ type Report struct {
 	Uncertain uint64
 	// Voters are those of the old cluster, and Absent are those whose data was not given.
 	Voters, Absent []*member.Member
+	// AbsentLearners are the learners and replicas whose data was not given. They may have what the absent voters had.
+	AbsentLearners []*member.Member
 	// Elsewhere is set if a Recovery has given the new member an address that no old member had.
 	Elsewhere bool
 	// Warnings name what else of the data of etcd is missing.
@@ -70,9 +72,13 @@ func build(ctx context.Context, sources []*source, dir string) (*data, error) {
 		committed = max(committed, s.committed)
 	}
 	d.Voters = votersOf(d.members)
-	for _, m := range d.Voters {
-		if !slices.ContainsFunc(sources, func(s *source) bool { return s.id == m.ID }) {
+	for _, m := range d.members {
+		switch {
+		case slices.ContainsFunc(sources, func(s *source) bool { return s.id == m.ID }):
+		case m.Voter():
 			d.Absent = append(d.Absent, m)
+		case m.Started():
+			d.AbsentLearners = append(d.AbsentLearners, m)
 		}
 	}
 	if len(d.Voters) > 1 || d.changed > committed && len(d.former) > 1 { // a single voter commits everything that it has

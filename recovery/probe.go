@@ -23,18 +23,19 @@ const (
 	gone      presence = iota // nothing listens, or a member that cannot vote for the cluster
 	unclear                   // something listens and does not describe itself, for example because it needs TLS
 	available                 // a member with data of the cluster
+	ahead                     // such a member with committed entries that the recovered data lack
 )
 
-// probe asks members of a cluster whether they run, and returns their names and addresses by presence.
-func probe(ctx context.Context, members []*member.Member, cluster member.ID) map[presence]places {
+// probe asks members of the cluster of newest whether they run, and returns their names and addresses by presence.
+func probe(ctx context.Context, members []*member.Member, newest *source) map[presence]places {
 	var urls []string
 	for _, m := range members {
 		urls = append(urls, m.PeerURLs...)
 	}
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
-		return presenceAt(ctx, peerURL, cluster), nil
+		return presenceAt(ctx, peerURL, newest), nil
 	})
-	found := map[presence]places{unclear: {}, available: {}}
+	found := map[presence]places{unclear: {}, available: {}, ahead: {}}
 	for _, m := range members {
 		var best ask.Answer[string, presence]
 		for _, a := range answers {
@@ -50,7 +51,7 @@ func probe(ctx context.Context, members []*member.Member, cluster member.ID) map
 }
 
 // presenceAt asks at one peer URL.
-func presenceAt(ctx context.Context, peerURL string, cluster member.ID) presence {
+func presenceAt(ctx context.Context, peerURL string, newest *source) presence {
 	u, err := url.Parse(peerURL)
 	if err != nil {
 		return gone
@@ -68,8 +69,12 @@ func presenceAt(ctx context.Context, peerURL string, cluster member.ID) presence
 	switch {
 	case err != nil:
 		return unclear
-	case member.ID(info.ClusterId) == cluster && !info.Blank && !info.Aside:
-		return available
+	case member.ID(info.ClusterId) != newest.cluster || info.Blank || info.Aside:
+		return gone
+	case info.AppliedIndex > newest.index:
+		return ahead
+	case slices.ContainsFunc(info.Spans, func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }):
+		return ahead
 	}
-	return gone
+	return available
 }

@@ -28,7 +28,8 @@ func (p places) majority(voters []*member.Member) bool {
 	return 2*n > len(voters)
 }
 
-// checkQuorum returns an error if the old cluster can have a quorum again, or if that is not known.
+// checkQuorum returns an error if the old cluster can have a quorum again, if a member that runs has writes that the
+// new cluster would lack, or if either is not known.
 //
 // Raft uses a change of the members only when it knows that the change is committed. Until then, it takes a majority
 // of the voters before the change to elect a leader, and a majority of those after it to continue. Only the last
@@ -47,8 +48,9 @@ func checkQuorum(ctx context.Context, sources []*source, d *data) error {
 			absent = append(absent, m)
 		}
 	}
-	running := probe(ctx, absent, d.newest.cluster)
+	running := probe(ctx, slices.Concat(absent, d.AbsentLearners), d.newest)
 	maps.Copy(there, running[available])
+	maps.Copy(there, running[ahead])
 	possible := maps.Clone(there)
 	maps.Copy(possible, running[unclear])
 	switch {
@@ -69,6 +71,12 @@ func checkQuorum(ctx context.Context, sources []*source, d *data) error {
 	case possible.majority(voters) && slices.ContainsFunc(d.Absent, func(m *member.Member) bool { return possible[m.ID] != "" }):
 		return fmt.Errorf("the last change of the members may be unfinished, and only a running member can know: of %s, "+
 			"stop those that run, and name their data directories with --from", possible)
+	case len(running[ahead]) > 0:
+		return fmt.Errorf("other members have newer data than %s: stop %s, and name their data directories with --from",
+			d.From, running[ahead])
+	case slices.ContainsFunc(d.AbsentLearners, func(m *member.Member) bool { return m.IsReplica && running[unclear][m.ID] != "" }):
+		return fmt.Errorf("other members may have newer data than %s, but this command gets no answer there, as with TLS: "+
+			"stop %s, and name their data directories with --from", d.From, running[unclear])
 	}
 	return nil
 }

@@ -172,13 +172,23 @@ func TestStandbySite(t *testing.T) {
 	lease := must(c.Grant(ctx, 1000))(t).ID
 	last := must(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 
-	first.Stop()
-	recoverFirst := []string{"recover", "--data-dir", first.Dir, "--from", second.Dir}
-	if r := cluster.Run(t, limit, recoverFirst...); r.Code == 0 || !strings.Contains(r.Stderr, "can have a quorum again") {
-		t.Fatalf("a recovery while the voter runs: %+v", r)
+	wantRefusal := func(reason string, args ...string) {
+		t.Helper()
+		if r := cluster.Run(t, limit, args...); r.Code == 0 || !strings.Contains(r.Stderr, reason) {
+			t.Fatalf("want %q, got %+v", reason, r)
+		}
 	}
+	wantRefusal("can have a quorum again", "recover", "--data-dir", second.Dir)
+	must(c.Get(ctx, "k"))(t)
 	voter.Kill()
-	t.Log(run(t, recoverFirst...))
+	wantRefusal("stop b1 at "+first.PeerURL, "recover", "--data-dir", second.Dir)
+	first.Stop()
+	if out := run(t, "recover", "--data-dir", t.TempDir(), "--from", second.Dir); !strings.Contains(out, "may have newer data: b1") {
+		t.Errorf("no warning of the other replica in\n%s", out)
+	}
+	if out := run(t, "recover", "--data-dir", first.Dir, "--from", second.Dir); strings.Contains(out, "Warning") {
+		t.Error(out)
+	}
 	first.Restart(t) // with its old flags
 	got := must(c.Get(ctx, "k"))(t)
 	if len(got.Kvs) != 1 || got.Kvs[0].Lease != int64(lease) || got.Header.Revision <= last {
@@ -190,5 +200,12 @@ func TestStandbySite(t *testing.T) {
 	must(connect(t, second, "").Put(ctx, "k", "w"))(t)
 	if list := must(c.MemberList(ctx))(t).Members; len(list) != 2 || list[0].IsLearner || list[1].IsLearner {
 		t.Errorf("the members are %v", list)
+	}
+
+	voter.Use(cluster.Program(t), "--join", first.PeerURL+","+second.PeerURL, "--replica")
+	must(0, os.RemoveAll(voter.Dir))(t)
+	voter.Restart(t)
+	if got := must(connect(t, voter, "").Get(ctx, "k"))(t).Kvs; len(got) != 1 || string(got[0].Value) != "w" {
+		t.Errorf("the old site has %v", got)
 	}
 }

@@ -152,16 +152,13 @@ func adviseStart(w *lines, d datadir.Dir, self *member.Member, elsewhere bool) {
 	if elsewhere {
 		w.line("No old member had this address, so this is a separate copy. If it replaces the old cluster, keep the old members from starting")
 	} else {
-		w.line("Then move the data directory of each other member away, and add it with coordd member add")
+		w.line("Then move the data directory of each other member away, and add it with --join or coordd member add")
 	}
 }
 
 // recoveredView shows what a new cluster has, and what may be missing. created describes the new member.
 func recoveredView(r *recovery.Report, self member.ID, dir string, created func(w *lines)) view {
-	var absent []string
-	for _, m := range r.Absent {
-		absent = append(absent, recovery.Label(m))
-	}
+	absent, learners := labels(r.Absent), labels(r.AbsentLearners)
 	return view{
 		simple: func(w *lines) {
 			w.line("Found all entries up to %d (term %d) in %s", r.Index, r.Term, r.From)
@@ -173,6 +170,10 @@ func recoveredView(r *recovery.Report, self member.ID, dir string, created func(
 			}
 			if !r.Complete() {
 				w.line("Lost is what only these %d of %d members have: %s", len(absent), len(r.Voters), strings.Join(absent, ", "))
+			}
+			if !r.Complete() && len(learners) > 0 {
+				w.line("Warning: members without a vote may have newer data: %s. If their disks are left, keep clients away, "+
+					"and repeat the command with all old data directories in --from and a new --data-dir", strings.Join(learners, ", "))
 			}
 			for _, text := range r.Warnings {
 				w.line("Warning: %s", text)
@@ -187,7 +188,15 @@ func recoveredView(r *recovery.Report, self member.ID, dir string, created func(
 			Uncertain uint64    `json:"uncertain_entries"`
 			Complete  bool      `json:"complete"`
 			Absent    []string  `json:"absent_members"`
+			Learners  []string  `json:"absent_learners,omitempty"`
 			Warnings  []string  `json:"warnings,omitempty"`
-		}{self, dir, r.From, r.Index, r.Uncertain, r.Complete(), absent, r.Warnings},
+		}{self, dir, r.From, r.Index, r.Uncertain, r.Complete(), absent, learners, r.Warnings},
 	}
+}
+
+func labels(members []*member.Member) (all []string) {
+	for _, m := range members {
+		all = append(all, recovery.Label(m))
+	}
+	return all
 }
