@@ -477,6 +477,34 @@ func TestInitialCheck(t *testing.T) {
 	})
 }
 
+func TestInitialCheckDoesNotWaitForLearners(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run()
+		learner := c.newcomer() // its address accepts connections, and never answers
+		c.eventually("add", func() error {
+			_, _, err := c.nodes[0].MemberAdd(t.Context(), c.cfgs[learner].PeerURLs, true)
+			return err
+		})
+		c.eventually("equal members", func() error {
+			if len(c.nodes[1].data.Members().Members()) != 4 {
+				return errors.New("the learner is unknown")
+			}
+			return nil
+		})
+		restart := func(check bool) time.Duration {
+			c.stop(1)
+			c.cfgs[1].InitialCheck = check
+			begin := time.Now()
+			c.ready(c.start(1))
+			return time.Since(begin)
+		}
+		if plain, checked := restart(false), restart(true); checked > plain+2*time.Second {
+			t.Errorf("a start takes %v, and %v with the check", plain, checked)
+		}
+	})
+}
+
 // A member that has copied its data since others differ does not say which of them are right, also after a
 // restart. When a client has cleared the alarm, it takes part in comparisons again.
 func TestCopiedMemberDoesNotDecide(t *testing.T) {

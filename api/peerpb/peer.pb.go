@@ -1372,7 +1372,9 @@ type DataRequest struct {
 	Agreed uint64 `protobuf:"varint,2,opt,name=agreed,proto3" json:"agreed,omitempty"`
 	// origin asks a member that takes over etcd's data directory for the converted file with this
 	// origin instead. The response has only the data.
-	Origin        uint64 `protobuf:"fixed64,3,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin uint64 `protobuf:"fixed64,3,opt,name=origin,proto3" json:"origin,omitempty"`
+	// learner is true if the member that asks has no vote.
+	Learner       bool `protobuf:"varint,4,opt,name=learner,proto3" json:"learner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1426,6 +1428,13 @@ func (x *DataRequest) GetOrigin() uint64 {
 		return x.Origin
 	}
 	return 0
+}
+
+func (x *DataRequest) GetLearner() bool {
+	if x != nil {
+		return x.Learner
+	}
+	return false
 }
 
 // FoundingMember is a member without data, as others see it.
@@ -2012,11 +2021,12 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x04R\x05until\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
-	"\boutcomes\x18\x04 \x01(\aR\boutcomes\"W\n" +
+	"\boutcomes\x18\x04 \x01(\aR\boutcomes\"q\n" +
 	"\vDataRequest\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\x04R\x06agreed\x12\x16\n" +
-	"\x06origin\x18\x03 \x01(\x06R\x06origin\"Q\n" +
+	"\x06origin\x18\x03 \x01(\x06R\x06origin\x12\x18\n" +
+	"\alearner\x18\x04 \x01(\bR\alearner\"Q\n" +
 	"\x0eFoundingMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\x12\x1b\n" +

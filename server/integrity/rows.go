@@ -64,6 +64,8 @@ func (c *Checker) RunRows(ctx context.Context) error {
 // differences are an error. Members that cannot answer are not compared.
 func (c *Checker) Initial(ctx context.Context) error {
 	e, index := c.electorate(), c.Member.AppliedIndex()
+	// Other learners decide nothing here, and a far or dead one must not delay the start.
+	e.learners = slices.DeleteFunc(e.learners, func(id uint64) bool { return id != c.ID })
 	own, err := c.Member.HashKV(ctx, 0)
 	damaged := errors.As(err, new(mvcc.Damage))
 	if err != nil && !damaged {

@@ -73,7 +73,9 @@ func (r *Repairer) Run(ctx context.Context) error {
 // ends at the index agreed or later. One window proves only its own changes. So the majority must also have had the
 // same rows at that index or later.
 func (r *Repairer) replace(ctx context.Context, leader, agreed uint64) error {
+	me := r.Data.Members().Get(member.ID(r.Data.ID()))
+	learner := me != nil && me.IsLearner
 	return r.Loop.Replace(ctx, func(applied uint64, store replica.Store) error {
-		return r.Fetch(ctx, leader, &peerpb.DataRequest{Applied: applied, Agreed: agreed}, store)
+		return r.Fetch(ctx, leader, &peerpb.DataRequest{Applied: applied, Agreed: agreed, Learner: learner}, store)
 	})
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
-// Source sends the data file of the leader to members whose data are wrong, one at a time.
+// Source sends the data file of the leader to members whose data are wrong: to one voter and one learner at a time,
+// so that no voter waits for a far replica.
 type Source struct {
 	Data     *replica.State
 	IsLeader func() bool
@@ -23,7 +24,7 @@ type Source struct {
 	// Snapshot opens the data file for the peer layer, with everything that is applied now.
 	Snapshot func(ctx context.Context) (*peer.Snapshot, error)
 
-	sending atomic.Bool
+	toVoter, toLearner atomic.Bool // set during a transfer
 }
 
 // Open opens the data file for another member.
@@ -38,17 +39,21 @@ func (s *Source) Open(ctx context.Context, r *peerpb.DataRequest) (*peer.Snapsho
 	case s.Proven() < r.GetAgreed():
 		return nil, status.Errorf(codes.Unavailable, "server: the leader compares all of its rows with a majority after entry %d", r.GetAgreed())
 	}
-	if !s.sending.CompareAndSwap(false, true) {
+	sending := &s.toVoter
+	if r.GetLearner() {
+		sending = &s.toLearner
+	}
+	if !sending.CompareAndSwap(false, true) {
 		return nil, status.Error(codes.Unavailable, "server: the leader sends its data to another member")
 	}
 	file, err := s.openAt(ctx, r.GetApplied())
 	if err != nil {
-		s.sending.Store(false)
+		sending.Store(false)
 		return nil, err
 	}
 	end := file.Close
 	file.Close = func() error {
-		defer s.sending.Store(false)
+		defer sending.Store(false)
 		return end()
 	}
 	return file, nil

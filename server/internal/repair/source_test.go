@@ -70,3 +70,15 @@ func TestOneTransferAtATime(t *testing.T) {
 		}
 	}
 }
+
+func TestVotersDoNotWaitForLearners(t *testing.T) {
+	s, _ := sourceOf(t, 0, 0)
+	for i, x := range []struct {
+		learner bool
+		want    codes.Code
+	}{{true, codes.OK}, {true, codes.Unavailable}, {false, codes.OK}, {false, codes.Unavailable}} {
+		if _, err := s.Open(t.Context(), &peerpb.DataRequest{Learner: x.learner}); status.Code(err) != x.want {
+			t.Errorf("request %d: %v", i, err)
+		}
+	}
+}
