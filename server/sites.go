@@ -19,10 +19,12 @@ func (n *Node) probeLag(ctx context.Context) error {
 	}
 	if !n.IsReplica() { // and it never becomes one
 		if n.cfg.Replica {
-			n.lg.Warn("--replica has no effect, because this member has joined with another role: remove the flag, " +
-				"or remove the member and let it join again without data")
+			n.lg.Warn("--replica has no effect, because this member has another role: remove the flag (docs/sites.md)")
 		}
 		return nil
+	}
+	if n.cfg.LeaderPriority != 0 {
+		n.lg.Warn("--leader-priority has no effect while this member is a replica")
 	}
 	ctx, promoted := context.WithCancel(ctx)
 	defer promoted()

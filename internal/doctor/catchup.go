@@ -180,7 +180,8 @@ type obstacle struct {
 
 // obstacle returns why the member does not catch up, or nil. A cause comes before its effects.
 func (u *catchUp) obstacle() *obstacle {
-	return cmp.Or(u.fails(), u.stuck(), u.throttled(), u.tooSlow(), u.outdated(), u.repeats(), u.fallsBehind())
+	return cmp.Or(u.fails(), u.stuck(), u.throttled(), u.tooSlow(), u.outdated(), u.repeats(), u.waitsForElection(),
+		u.fallsBehind())
 }
 
 // fails returns the obstacle of transfers that fail, unless the current one has got further.
@@ -280,6 +281,22 @@ func (u *catchUp) repeats() *obstacle {
 			name, n), next}
 }
 
+// waitsForElection returns the obstacle of a replica that gets no entries at all. A leader does not send entries again
+// that a member has acknowledged, and only a voter may force an election because of that.
+func (u *catchUp) waitsForElection() *obstacle {
+	applies, _, ok := u.entryRates()
+	if !u.m.Member.GetIsReplica() || u.Phase != coorddpb.CatchUp_ENTRIES || !ok || applies > 0 {
+		return nil
+	}
+	cure := "restart " + u.c.leader.name
+	if others := without(u.c.voters(), u.c.leader); len(others) > 0 {
+		cure = "run coordd move-leader " + others[0].argument()
+	}
+	return &obstacle{"member-behind", u.m.name + " gets no entries.",
+		fmt.Sprintf("If its log says that its files are an old copy, it needs a new leader: %s. "+
+			"Otherwise check its disk and its network.", cure)}
+}
+
 // fallsBehind returns the obstacle of a member that applies entries no faster than the cluster commits them.
 func (u *catchUp) fallsBehind() *obstacle {
 	applies, commits, ok := u.entryRates()
@@ -296,7 +313,9 @@ func (u *catchUp) fallsBehind() *obstacle {
 // catchingUp reports a member that catches up, or why it does not.
 func (e *exam) catchingUp(u *catchUp) {
 	means := "Its clients wait or read old data. If another voter fails, writes wait for this one."
-	if !u.m.votes() {
+	if u.m.Member.GetIsReplica() {
+		means = "Its clients wait or read old data. The voters do not wait for it."
+	} else if !u.m.votes() {
 		means = "It cannot become a voter until it has caught up."
 	}
 	follow := Step{"Follow its progress in:", e.command("status")}

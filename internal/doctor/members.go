@@ -103,6 +103,8 @@ func failure(m *member, why string) string {
 	return "at " + urls + ": " + sentence(strings.TrimPrefix(why, urls+": "))
 }
 
+const replicaMissing = "It is a replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."
+
 // silentMembers reports the members that nobody reaches. Without a quorum, leadership names the voters.
 func (e *exam) silentMembers() {
 	if !e.serves() {
@@ -117,14 +119,18 @@ func (e *exam) silentMembers() {
 		}
 		remove := e.command("member", "remove", m.argument())
 		if m.Member.GetName() == "" {
-			e.add("member-never-started", Urgent, "The new member "+seen, "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile.",
+			means := "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile."
+			if m.Member.GetIsReplica() {
+				means = replicaMissing
+			}
+			e.add("member-never-started", Urgent, "The new member "+seen, means,
 				Step{Text: "Start it with an empty data directory and the settings that `member add` has printed."},
 				Step{"If its address is wrong, or you do not need it:", remove})
 			continue
 		}
 		severity, means := Urgent, "It is a learner, so the quorum does not depend on it."
 		if m.Member.GetIsReplica() {
-			means = "It is a replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."
+			means = replicaMissing
 		}
 		if m.votes() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
@@ -203,7 +209,8 @@ func (e *exam) voterCount() {
 	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
 		return
 	}
-	next := Step{Text: "Add a member (docs/members.md)."}
+	next := Step{Text: "Add a member (docs/members.md). If a voter was meant to be a replica, remove it, " +
+		"and let it join again without data and with --replica (docs/sites.md)."}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
 	}

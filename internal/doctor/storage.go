@@ -203,7 +203,7 @@ func (e *exam) backups() {
 		if ok {
 			seen = fmt.Sprintf("No member saves backups, and the last snapshot that a client has saved is %s old.", Span(age))
 		}
-		e.add("no-backup", Advice, seen, "Replicas do not help against a mistaken deletion or the loss of all disks.",
+		e.add("no-backup", Advice, seen, "Replication does not help against a mistaken deletion or the loss of all disks.",
 			save, e.restart(e.members, "with a --backup-url, or a --backup-dir on another disk"))
 	}
 }

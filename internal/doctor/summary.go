@@ -35,6 +35,8 @@ type Summary struct {
 	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
 	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member  `json:"members"`
+	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
+	FullPrefixes []string `json:"full_prefixes,omitempty"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -74,6 +76,11 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 		}
 		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
 		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
+	}
+	for _, q := range d.GetQuotas() {
+		if q.Fullness() >= 1 {
+			s.FullPrefixes = append(s.FullPrefixes, keytext.Key(q.Prefix))
+		}
 	}
 	if age, ok := c.backupAge(); ok {
 		s.BackupAge = new(int64(age.Seconds()))

@@ -67,6 +67,10 @@ func (f facts) splitBy(a answer, id sideID) string {
 }
 
 func (f facts) behind(floor uint64) string {
+	if find(f.self.Members, f.self.MemberId).GetIsLearner() { // it never campaigns, so an order would change nothing
+		return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, "+
+			"so it waits for a leader that has them. If the voters work and this lasts, run coordd doctor", floor, committed(f.self))
+	}
 	return fmt.Sprintf("another member has committed the entries up to %d, and this one only those up to %d, so it waits for a leader that has them: "+
 		"start the other members. If they are lost for good, give up these entries with %s", floor, committed(f.self), f.overrule())
 }

@@ -224,6 +224,10 @@ func (f *Formation) ask(ctx context.Context, to place, q question) (answer, erro
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	resp, err := f.Ask(ctx, to.Address, q.toWire())
+	if status.Code(err) == codes.Unimplemented {
+		return answer{}, fmt.Errorf("%s: --join needs the peer ports of coordd, by default 2380, not its client ports",
+			status.Convert(err).Message())
+	}
 	if err != nil {
 		return answer{}, errors.New(shorten(status.Convert(err).Message()))
 	}

@@ -28,6 +28,8 @@ var (
 	errLearner = errors.New("not supported for learner")
 )
 
+const withoutLeader = "this member has no leader: start the other members, or see in the log why it does not reach them"
+
 // livez returns the checks for whether the process is alive. A member that refuses reads on purpose is alive, since a
 // restart would not help.
 func (a *API) livez() []check {
@@ -62,12 +64,15 @@ func (a *API) readyz() []check {
 		}},
 		a.canRead(),
 		{"linearizable_read", func(ctx context.Context) error {
-			if s := a.state(); s.Lagging && !s.NoLeader {
+			switch s := a.state(); {
+			case s.Replica && s.NoLeader: // it has waited for an election timeout already
+				return fmt.Errorf("%w: %s", errs.ErrNoLeader, withoutLeader)
+			case s.Lagging:
 				return errors.New(health.Lag)
 			}
 			err := a.read(ctx, false)
 			if err != nil && a.cfg.Node.Leader() == 0 {
-				err = fmt.Errorf("%w: this member has no leader: start the other members, or see in the log why it does not reach them", err)
+				err = fmt.Errorf("%w: %s", err, withoutLeader)
 			}
 			return err
 		}},

@@ -25,7 +25,11 @@ func (a *advised) Unwrap() error { return a.error }
 
 // noLeader adds the endpoints to an error of members without a leader.
 func noLeader(err error, endpoints []string) error {
-	return &advised{err, fmt.Sprintf("%s has no leader: check with `endpoint status --cluster` that a majority runs", strings.Join(endpoints, ","))}
+	return &advised{err, withoutLeader(endpoints)}
+}
+
+func withoutLeader(endpoints []string) string {
+	return strings.Join(endpoints, ",") + " has no leader: check with `endpoint status --cluster` that a majority runs"
 }
 
 // advise adds advice that depends on the flags, unless err has advice already.
@@ -37,6 +41,8 @@ func (s *settings) advise(err error) error {
 		return err
 	case errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &call) || call.Endpoint == ""):
 		return &advised{err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(s.endpoints, ","))}
+	case errors.Is(err, errs.ErrNoLeader) && s.user != "":
+		return &advised{err, withoutLeader(s.endpoints) + "; a login with a password needs a leader, even for a serializable read"}
 	case errors.Is(err, errs.ErrNoLeader):
 		return noLeader(err, s.endpoints)
 	case errors.Is(err, errs.ErrUserEmpty) && s.cert != "":

@@ -42,7 +42,7 @@ func each[T any](s *settings, cmd *cobra.Command, cluster bool, ask func(ctx con
 			}
 			endpoints = nil
 			for _, m := range resp.Members {
-				if m.Name != "" && !m.IsLearner {
+				if m.Name != "" && (!m.IsLearner || m.IsReplica) {
 					endpoints = append(endpoints, m.ClientURLs...)
 				}
 			}

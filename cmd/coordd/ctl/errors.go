@@ -274,7 +274,7 @@ var hints = []struct {
 	{errs.ErrTooManyLearners, "promote or remove a learner first: see `member list`"},
 	{errs.ErrMemberNotEnoughStarted, "the change could cost the quorum: start the missing members first; see `member list` and `endpoint health --cluster`"},
 	{errs.ErrUnhealthy, "the change could cost the quorum: wait until all members have been connected for some seconds; see `endpoint health --cluster`"},
-	{errs.ErrBadLeaderTransferee, "name another voting member that runs: see `member list` and `endpoint status --cluster`"},
+	{errs.ErrBadLeaderTransferee, "name another voting member that runs; a replica or a learner cannot lead: see `status`"},
 	{errs.ErrNotLeader, "the leader has changed: try again"},
 	{errs.ErrWrongDowngradeVersionFormat, "write the version as MAJOR.MINOR, such as 3.6"},
 	{errs.ErrClusterVersionUnavailable, "the members have not agreed on a version yet: try again in some seconds"},

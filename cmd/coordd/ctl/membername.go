@@ -68,7 +68,11 @@ func memberID(ctx context.Context, c *client.Client, arg string) (uint64, error)
 	case notID != nil && notDecimal == nil:
 		return 0, cmp.Or[error](refuseRounded(arg, members), errs.ErrMemberNotFound)
 	case notID != nil:
-		return 0, fail(exitArguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
+		err := fail(exitArguments, "bad member ID arg (%s), expecting ID in Hex or the name of a member, as `member list` prints them", arg)
+		if slices.ContainsFunc(members, func(m *rpcpb.Member) bool { return m.Name == "" && m.ID != 0 }) {
+			return 0, &advised{err, "a member has no name before its first start: use its id"}
+		}
+		return 0, err
 	}
 	return id, nil
 }

@@ -13,6 +13,7 @@ func TestQuotaCommands(t *testing.T) {
 	tl.match(0, "OK", "put", "/a b/2", "v")
 	tl.match(exitError, `"/a b/" has 2 of 2 keys, and the write adds 1; delete keys(.|\n)*quota list`, "put", "/a b/3", "v")
 	tl.match(0, "OK", "put", "/a b/2", "changed")
+	tl.match(0, `is healthy(.|\n)*At quota: +"/a b/"`, "status")
 	tl.match(exitError, `The prefix "/a b/" has 2 of 2 keys(.|\n)*coordd quota set --keys 4 .* -- '/a b/'`, "doctor")
 	tl.match(0, `2 of 4 +\d+ B of 1.0 MiB +50 %`, "quota", "set", "/a b/", "--keys", "4")
 	tl.match(0, ` 2 +\d+ B of 1.0 MiB +0 %`, "quota", "set", "/a b/", "--keys", "none")

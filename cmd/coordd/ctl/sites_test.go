@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,8 +34,15 @@ func TestReplicas(t *testing.T) {
 		l.want("put k v --endpoints r1:2379", 0)
 		l.want("get k --endpoints r2:2379", 0, "k v")
 		l.want("member add l1 --learner --peer-urls http://l1:2380", 0) // replicas do not count
-		l.want("member remove "+strings.Fields(l.want("member add x --replica --peer-urls http://x:2380", 0, "added as replica"))[1], 0)
-		l.want("move-leader r1", 1, "bad leader transferee")
+		x := strings.Fields(l.want("member add x --replica --peer-urls http://x:2380", 0, "added as replica"))[1]
+		l.settle()
+		l.want("doctor", 1, "at http://x:2380", "It is a replica")
+		l.want("member remove x", exitArguments, "no name before its first start")
+		l.want("member remove "+x, 0)
+		l.want("move-leader r1", 1, "bad leader transferee", "a replica or a learner cannot lead")
+		for _, command := range []string{"defrag", "endpoint status", "endpoint health", "endpoint hashkv"} {
+			l.want(command+" --cluster", 0, "m1:2379", "r1:2379", "r2:2379")
+		}
 
 		l.stop("r1")
 		testnode.Must(l.t, os.RemoveAll(l.path("r1")))
@@ -51,6 +59,46 @@ func TestReplicas(t *testing.T) {
 		testnode.Must(l.t, os.RemoveAll(l.path("m3")))
 		l.settle()
 		l.wantNoJoin("m3", true, "start it without --replica")
+	})
+}
+
+func TestReplicaOnAnOldCopyOfItsDisk(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = byJoin
+		for _, name := range []string{"m1", "m2", "m3", "r1"} {
+			l.start(name)
+			l.settle()
+		}
+		l.stop("r1")
+		testnode.Must(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
+		l.start("r1")
+		l.write(20, 10, 100*time.Millisecond)
+		l.stop("r1")
+		testnode.Must(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
+		var started sync.WaitGroup
+		started.Go(func() { l.start("r1") })
+		l.write(30, 10, time.Second)
+		if out := l.want("doctor", 1, "r1 gets no entries", "The voters do not wait"); strings.Contains(out, "overrule") {
+			l.t.Error(out)
+		}
+		l.want(l.advised(l.findings("", "member-behind", "history-grows", "founding-flags")[0], `(move-leader \w+)`), 0)
+		started.Wait()
+		l.want("get app/config/key --endpoints r1:2379", 0, "vvv")
+	})
+}
+
+func TestReplicaWithoutVoters(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = byJoin
+		for _, name := range []string{"m1", "r1"} {
+			l.start(name)
+			l.settle()
+		}
+		l.want("user add root:secret", 0)
+		l.want("auth enable", 0)
+		l.stop("m1")
+		l.settle()
+		l.want("get k --consistency s --user root:secret --endpoints r1:2379", 1, "a login with a password needs a leader")
 	})
 }
 

@@ -90,6 +90,9 @@ func writeStatus(w *lines, s doctor.Summary) {
 	w.line("May restart:  %s", restart)
 	writePriorities(w, s.Members)
 	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
+	if len(s.FullPrefixes) > 0 {
+		w.line("At quota:     %s (see coordd quota list)", english.OxfordWordSeries(firstOf(s.FullPrefixes, 3), "and"))
+	}
 	if s.Archive == nil || s.BackupAge != nil || len(s.BackupFails) > 0 {
 		w.line("Last backup:  %s", backup)
 	}
@@ -99,6 +102,14 @@ func writeStatus(w *lines, s doctor.Summary) {
 	if s.Condition != doctor.Healthy {
 		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
 	}
+}
+
+// firstOf returns at most n names, and a word for the rest.
+func firstOf(names []string, n int) []string {
+	if len(names) <= n {
+		return names
+	}
+	return append(names[:n:n], "others")
 }
 
 // writeCatchUps writes a paragraph about each member that is behind.
