@@ -8,6 +8,7 @@ import (
 	"io"
 	iofs "io/fs"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
@@ -229,7 +230,7 @@ func (l *Log) Append(hs *raftpb.HardState, ents []*raftpb.Entry, sync bool) erro
 	if hard != l.hard || len(ents) > 0 {
 		l.begin()
 		flags := l.addHardState(hard)
-		l.body = raftcodec.AppendEntries(l.body, ents)
+		l.body = raftcodec.AppendEntries(slices.Grow(l.body, roomFor(ents)), ents)
 		if err := l.write(flags, sync); err != nil {
 			return err
 		}

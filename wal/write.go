@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/pkg/vfs"
@@ -18,6 +19,17 @@ func (l *Log) begin() {
 		l.body = nil
 	}
 	l.body = append(l.body[:0], make([]byte, recordHeader)...)
+}
+
+// roomFor returns at least the bytes that entries and the end of their record need. A large buffer that grows by
+// appends would be copied many times.
+func roomFor(ents []*raftpb.Entry) int {
+	const perEntry = 4*binary.MaxVarintLen64 + 1
+	n := binary.MaxVarintLen64 + 1
+	for _, e := range ents {
+		n += len(e.GetData()) + perEntry
+	}
+	return n
 }
 
 // addHardState appends the hard state to the record if it has changed, and returns
