@@ -8,6 +8,7 @@ import (
 	"runtime/metrics"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -17,11 +18,23 @@ import (
 // thousands of requests per second, that is many times per second. The tuner lets the heap grow by
 // at least gcHeadroom, and by Go's usual 100 % if that is more. So the heap is limited to twice the
 // live heap, or to the live heap plus gcHeadroom if that is more.
+//
+// Each collection walks the whole index. With many keys and large values, that would take a quarter of the processor
+// time. So a busy member with a large index gets more room, see gcLoad.busyHeadroom.
 const (
 	gcHeadroom   = 14 << 20
 	gcPercent    = 100 // Go's default, and the minimum
 	gcMaxPercent = 1600
-	liveMetric   = "/gc/heap/live:bytes"
+	// gcInterval is the time that a busy member would like to have between collections, and gcMaxHeadroom the most
+	// memory that it spends on that.
+	gcInterval    = 3 * time.Second
+	gcMaxHeadroom = 256 << 20
+	// gcCheapScan is the size of the objects with pointers up to which a collection is cheap. Each further byte
+	// justifies gcScanFactor bytes of room.
+	gcCheapScan  = 8 << 20
+	gcScanFactor = 8
+	// gcLimitShare is the memory limit divided by the largest room for a busy member.
+	gcLimitShare = 8
 	// gcFirstHeap is the heap at Go's first collection, with a percentage of 100.
 	gcFirstHeap = 4 << 20
 	// indexExpansion is about the memory that a start needs for each byte of a saved index.
@@ -34,6 +47,22 @@ type gcTuner struct {
 	mu      sync.Mutex // guards the fields below
 	stopped bool
 	current int // the GC percentage
+
+	tuned     time.Time // the last call of tune
+	allocated uint64    // bytes until then
+}
+
+// gcLoad describes the heap after a collection. All figures are bytes.
+type gcLoad struct {
+	live, scanned uint64 // scanned is the part with pointers
+	perSecond     uint64 // allocations since the collection before
+	limit         uint64 // of Go's memory
+}
+
+// busyHeadroom returns the room that the allocations of gcInterval need, as far as it is worth the memory.
+func (l gcLoad) busyHeadroom() uint64 {
+	worth := gcScanFactor * (max(l.scanned, gcCheapScan) - gcCheapScan)
+	return min(l.perSecond*uint64(gcInterval/time.Second), worth, gcMaxHeadroom, l.limit/gcLimitShare)
 }
 
 // sentinel is the object whose collection shows that the garbage collector has run.
@@ -59,13 +88,24 @@ func (t *gcTuner) tune() {
 	if t.stopped {
 		return
 	}
-	sample := []metrics.Sample{{Name: liveMetric}}
-	metrics.Read(sample)
-	if p := percentFor(sample[0].Value.Uint64()); p != t.current {
+	if p := percentFor(t.measure()); p != t.current {
 		debug.SetGCPercent(p)
 		t.current = p
 	}
 	runtime.AddCleanup(new(sentinel), (*gcTuner).tune, t)
+}
+
+// measure returns the load since its last call. The caller must hold t.mu.
+func (t *gcTuner) measure() gcLoad {
+	s := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+	}
+	metrics.Read(s)
+	load := gcLoad{live: s[0].Value.Uint64(), scanned: s[1].Value.Uint64(), limit: s[2].Value.Uint64()}
+	now, allocated := time.Now(), s[3].Value.Uint64()
+	load.perSecond = uint64(float64(allocated-t.allocated) / max(now.Sub(t.tuned), time.Millisecond).Seconds())
+	t.tuned, t.allocated = now, allocated
+	return load
 }
 
 // expectIndex postpones the next collection until the heap has room for the saved index of a data
@@ -83,11 +123,11 @@ func (t *gcTuner) expectIndex(dataDir string) {
 	}
 }
 
-// percentFor returns the percentage for a live heap of the given size. It is a multiple of 50, so
+// percentFor returns the percentage for a load. It is a multiple of 50, so
 // that it rarely changes: each change stops all goroutines for a moment.
-func percentFor(live uint64) int {
+func percentFor(l gcLoad) int {
 	const step = 50
-	p := gcHeadroom * 100 / max(live, 1)
+	p := max(gcHeadroom, l.busyHeadroom()) * 100 / max(l.live, 1)
 	return int(min(max(p/step*step, gcPercent), gcMaxPercent))
 }
 

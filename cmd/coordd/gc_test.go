@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -28,4 +29,23 @@ func TestGCExpectsIndex(t *testing.T) {
 	expect("with one", &gcTuner{current: gcPercent}, 100*indexExpansion)
 	expect("with a small one", &gcTuner{current: gcMaxPercent}, gcMaxPercent)
 	expect("with a limit", tuneGC([]string{"GOMEMLIMIT=1GiB"}), gcPercent)
+}
+
+func TestGCRoomOfBusyMembers(t *testing.T) {
+	const mb, none = 1 << 20, math.MaxInt64
+	for name, x := range map[string]struct {
+		load gcLoad
+		want int
+	}{
+		"idle":            {gcLoad{64 * mb, 50 * mb, mb, none}, 100},
+		"some writes":     {gcLoad{64 * mb, 50 * mb, 43 * mb, none}, 200},
+		"many writes":     {gcLoad{64 * mb, 50 * mb, 1000 * mb, none}, 400},
+		"a small index":   {gcLoad{7 * mb, 5 * mb, 1000 * mb, none}, 200},
+		"a huge index":    {gcLoad{2000 * mb, 1500 * mb, 1000 * mb, none}, 100},
+		"a limit of 1 GB": {gcLoad{64 * mb, 50 * mb, 1000 * mb, 1024 * mb}, 200},
+	} {
+		if got := percentFor(x.load); got != x.want {
+			t.Errorf("%s: %d %%, want %d", name, got, x.want)
+		}
+	}
 }
