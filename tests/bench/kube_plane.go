@@ -271,6 +271,11 @@ func (p *plane) every(pause time.Duration, f func(context.Context) error) {
 // ago, and list the keys of each resource. The interval is much shorter than the real one, so a
 // compaction spares the events that a cache still needs.
 func (p *plane) startUpkeep() {
+	p.startCompactions()
+	p.startLists()
+}
+
+func (p *plane) startCompactions() {
 	var old, compacted int64
 	p.every(p.compaction, func(ctx context.Context) error {
 		revision := min(old, p.cached())
@@ -281,6 +286,9 @@ func (p *plane) startUpkeep() {
 		_, err := p.admin.Compact(ctx, revision)
 		return err
 	})
+}
+
+func (p *plane) startLists() {
 	p.every(time.Minute, func(ctx context.Context) (failed error) {
 		for _, s := range p.stores {
 			for _, c := range s.clients {

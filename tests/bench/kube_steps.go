@@ -68,7 +68,8 @@ func (t *trial) newOperator(ctx context.Context) (*operator, error) {
 	return o, nil
 }
 
-// kubeJoin replaces a member that was lost before the writes began.
+// kubeJoin replaces a member that was lost before the writes began. The step before has no upkeep, so the
+// replacement gets no lists either. But one that takes long has to cope with compactions.
 func kubeJoin(ctx context.Context, t *trial) (figures, error) {
 	o, err := t.newOperator(ctx)
 	if err != nil {
@@ -79,8 +80,8 @@ func kubeJoin(ctx context.Context, t *trial) (figures, error) {
 		return nil, err
 	}
 	return o.underLoad(ctx, func() {
-		o.startUpkeep()
 		o.do(ctx, "before", o.idle)
+		o.startCompactions()
 		o.do(ctx, "replacement", o.addVictim)
 	})
 }
