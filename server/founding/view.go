@@ -94,6 +94,9 @@ func (f *founder) propose() error {
 	}
 	if f.Expect == 0 || f.state.OnlyJoin {
 		f.problem = "no address in --join belongs to a running cluster, and this member may not found one"
+		if silent := f.silent(); silent != "" {
+			f.problem += "; " + silent
+		}
 		return nil
 	}
 	members, busy := f.candidates()

@@ -209,3 +209,18 @@ func TestStandbySite(t *testing.T) {
 		t.Errorf("the old site has %v", got)
 	}
 }
+
+func TestJoinAtAClientPort(t *testing.T) {
+	t.Parallel()
+	voter := cluster.NewMember(t, "a1")
+	voter.Use(cluster.Program(t), "--join", voter.PeerURL, "--expect", "1")
+	voter.Restart(t)
+	r := cluster.NewMember(t, "r1", "--join", voter.ClientURL, "--replica")
+	must(0, r.Start())(t)
+	cluster.Eventually(t, limit, func() error {
+		if log := r.Log(); !strings.Contains(log, "--join needs the peer ports") {
+			return errors.New(log)
+		}
+		return nil
+	})
+}
