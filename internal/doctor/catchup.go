@@ -289,7 +289,12 @@ func (u *catchUp) waitsForElection() *obstacle {
 		return nil
 	}
 	cure := "restart " + u.c.leader.name
-	if others := without(u.c.voters(), u.c.leader); len(others) > 0 {
+	if len(u.c.voters()) > 1 {
+		cure = "repair the other voters, and then move the leadership to one of them"
+	}
+	// Writes wait while a leader tries to hand over to a voter that is down or behind.
+	works := func(m *member) bool { return m.votes() && m != u.c.leader && u.c.trouble(m) == "" }
+	if others := u.c.those(works); len(others) > 0 {
 		cure = "run coordd move-leader " + others[0].argument()
 	}
 	return &obstacle{"member-behind", u.m.name + " gets no entries.",

@@ -44,3 +44,20 @@ func TestSiteFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestNewLeaderForAReplica(t *testing.T) {
+	for down, want := range []string{"move-leader m2", "move-leader m3", "repair the other voters"} {
+		d := healthy(4)
+		d.Members[3].Member.IsLearner, d.Members[3].Member.IsReplica = true, true
+		for _, s := range d.Members[3].Report.Samples {
+			s.CommitIndex, s.AppliedIndex = 50, 50
+		}
+		for _, m := range d.Members[1:][:down] {
+			m.Report.HangingDisk = "the disk hangs"
+		}
+		c := newCluster(d)
+		if got := c.catchUp(c.members[3]).summary().Next; !strings.Contains(got, want) {
+			t.Errorf("with %d voters in trouble: %s", down, got)
+		}
+	}
+}
