@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -183,6 +184,9 @@ func TestStandbySite(t *testing.T) {
 	voter.Kill()
 	wantRefusal("stop b1 at "+first.PeerURL, "recover", "--data-dir", second.Dir)
 	first.Stop()
+	mute := must(net.Listen("tcp", strings.TrimPrefix(first.PeerURL, "http://")))(t) // like a replica that needs TLS
+	wantRefusal("may have newer data", "recover", "--data-dir", second.Dir)
+	must(0, mute.Close())(t)
 	if out := run(t, "recover", "--data-dir", t.TempDir(), "--from", second.Dir); !strings.Contains(out, "may have newer data: b1") {
 		t.Errorf("no warning of the other replica in\n%s", out)
 	}

@@ -172,8 +172,9 @@ func recoveredView(r *recovery.Report, self member.ID, dir string, created func(
 				w.line("Lost is what only these %d of %d members have: %s", len(absent), len(r.Voters), strings.Join(absent, ", "))
 			}
 			if !r.Complete() && len(learners) > 0 {
-				w.line("Warning: members without a vote may have newer data: %s. If their disks are left, keep clients away, "+
-					"and repeat the command with all old data directories in --from and a new --data-dir", strings.Join(learners, ", "))
+				w.line("Warning: members without a vote may have newer data: %s. If their disks are left, do not start this member. "+
+					"Repeat the command with a new --data-dir and all old data directories in --from, "+
+					"where member.old stands for one that this command has replaced", strings.Join(learners, ", "))
 			}
 			for _, text := range r.Warnings {
 				w.line("Warning: %s", text)
