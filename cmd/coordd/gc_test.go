@@ -4,8 +4,12 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"testing"
+	"testing/synctest"
+	"time"
+	"unsafe"
 )
 
 // A large saved index postpones the next collection, unless the environment decides.
@@ -48,4 +52,36 @@ func TestGCRoomOfBusyMembers(t *testing.T) {
 			t.Errorf("%s: %d %%, want %d", name, got, x.want)
 		}
 	}
+}
+
+// The rate counts only the allocations since the last call. Other goroutines add a little to each figure.
+func TestGCMeasuresLoad(t *testing.T) {
+	const size, limit = 32 << 20, 1 << 40
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
+	synctest.Test(t, func(t *testing.T) {
+		var tuner gcTuner
+		after := func(d time.Duration) gcLoad {
+			<-time.After(d)
+			runtime.GC()
+			runtime.GC() // empties the pools
+			return tuner.measure()
+		}
+		before := after(0)
+		values, index := make([]byte, size), make([]*byte, size/unsafe.Sizeof(new(byte)))
+		index[len(index)-1] = &values[0]
+		busy := after(4 * time.Second)
+		runtime.KeepAlive(index)
+		idle := after(4 * time.Second)
+		for name, x := range map[string]struct{ got, want int64 }{
+			"live":      {int64(busy.live) - int64(before.live), 2 * size},
+			"scanned":   {int64(busy.scanned) - int64(before.scanned), size},
+			"busy rate": {int64(busy.perSecond), 2 * size / 4},
+			"idle rate": {int64(idle.perSecond), 0},
+			"limit":     {int64(busy.limit), limit},
+		} {
+			if max(x.got-x.want, x.want-x.got) > size/4 {
+				t.Errorf("%s: %d, want about %d", name, x.got, x.want)
+			}
+		}
+	})
 }
