@@ -23,7 +23,7 @@ type Start struct {
 	// ConfState is the configuration at Applied. nil stands for the empty configuration.
 	ConfState *raftpb.ConfState
 	// Applied is the position of the state machine. The apply loop gets the entries after it. It
-	// lies between Index and the index of the last entry.
+	// lies between Index and the index of the last entry. It must be durable: the Node may release the WAL up to it.
 	Applied uint64
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -177,6 +180,62 @@ func TestHoldsOutlastRestarts(t *testing.T) {
 		h.same()
 		h.awaitNothingHeld() // without a call of Compact
 		h.finish(0)
+	})
+}
+
+// A start keeps the whole last segment in memory, since another member may need it. A quiet member must not keep it
+// for ever.
+func TestStartDropsEntriesThatNobodyNeeds(t *testing.T) {
+	holdTest(t, func(t *testing.T, h *holding) {
+		for i := range 20 {
+			h.propose(h.lead, fmt.Sprint(i))
+		}
+		time.Sleep(testSecond)
+		inMemory := func(m *member) (n uint64) {
+			must(t, m.node.wait(context.Background(), func() { n = m.node.loop.applied - m.node.mem.base() }))
+			return n
+		}
+		restarted := []*member{h.lead, h.other}
+		for _, m := range restarted {
+			m.mu.Lock()
+			m.durable = m.now.clone()
+			m.mu.Unlock()
+			m.crash(nil)
+			m.restart()
+		}
+		h.lead = h.leader()
+		time.Sleep(10 * testSecond)
+		for _, m := range restarted {
+			if n := inMemory(m); n < 20 {
+				t.Fatalf("member %d keeps only %d entries for the member that is down", m.id, n)
+			}
+		}
+		h.late.restart()
+		h.same()
+		h.eventually("few entries in memory", func() bool { return max(inMemory(restarted[0]), inMemory(restarted[1])) < 5 })
+		h.finish(0)
+	})
+}
+
+// The last batch of entries is a part of raft's slice. A queue that still refers to it keeps all dropped entries.
+func TestDroppedEntriesAreFreed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTunedCluster(t, func(cfg *Config) { cfg.CatchUpEntries = 1 }, 1)
+		defer c.close()
+		m := c.leader()
+		for i := range 20 {
+			c.propose(m, fmt.Sprint(i))
+		}
+		var old weak.Pointer[raftpb.Entry]
+		must(t, m.node.wait(context.Background(), func() {
+			ents, _ := m.node.mem.Entries(5, 6, math.MaxUint64)
+			old = weak.Make(ents[0])
+		}))
+		must(t, m.node.Compact(m.state().index))
+		time.Sleep(testSecond)
+		if runtime.GC(); old.Value() != nil {
+			t.Error("something still refers to a dropped entry")
+		}
 	})
 }
 

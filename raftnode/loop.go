@@ -35,7 +35,7 @@ type loopState struct {
 	reads       reads
 	handed      uint64 // index of the last entry handed to the apply loop
 	handedTerm  uint64 // term of that entry
-	released    uint64 // index up to which Compact has released the WAL
+	released    uint64 // index up to which only holds keep entries, after the start or Compact
 	lastAck     lastAck
 	behind      behind
 	vacancy     vacancy
@@ -168,7 +168,7 @@ func (n *Node) acknowledge(index uint64) {
 		n.loop.applied = max(n.loop.applied, last)
 		done++
 	}
-	n.loop.acks = append(n.loop.acks[:0:0], n.loop.acks[done:]...)
+	n.loop.acks = slices.Delete(n.loop.acks, 0, done) // clears them, see outbox.offerLocked
 	n.loop.blocked = false
 	n.campaignIfSole()
 }

@@ -88,6 +88,7 @@ func New(cfg Config) (*Node, error) {
 	n.applied.Store(cfg.Start.Applied)
 	n.loop.term, n.loop.vote, n.loop.commit = hs.GetTerm(), hs.GetVote(), hs.GetCommit()
 	n.loop.applied, n.loop.handed = cfg.Start.Applied, cfg.Start.Applied
+	n.loop.released = mem.catchUp(cfg.Start.Applied, cfg) // so a review drops what no member needs, even without writes
 	n.setConf(mem.start.ConfState, 0)
 	n.cfg.Start.Entries = nil // mem has them, and removes them when it compacts
 	return n, nil

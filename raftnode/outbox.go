@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"slices"
 	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -65,7 +66,8 @@ func (o *outbox) offerLocked() {
 	}
 	select {
 	case o.ch <- o.pending[0]:
-		o.pending = append(o.pending[:0:0], o.pending[1:]...)
+		// Delete clears the batch. Its entries are a part of raft's slice, and would keep the whole log in memory.
+		o.pending = slices.Delete(o.pending, 0, 1)
 	default:
 	}
 }
