@@ -45,11 +45,13 @@ func TestFailedLockInAFullPrefixIsReleased(t *testing.T) {
 	s, err := concurrency.NewSession(ctx, c)
 	testnode.Must(t, err)
 	defer s.Close()
-	if concurrency.NewMutex(s, "locks/m").Lock(locking) == nil {
+	m := concurrency.NewMutex(s, "locks/m")
+	if m.Lock(locking) == nil {
 		t.Fatal("the lock was acquired without a reply")
 	}
-	testbed.Until(t, "the owner key is gone", func() bool {
+	// The prefix is empty only for a moment: the session writes the attempt key as soon as there is room.
+	testbed.Until(t, "the attempt key has replaced the owner key", func() bool {
 		r, err := node.Client().Get(ctx, "locks/", client.WithPrefix())
-		return err == nil && len(r.Kvs) == 0
+		return err == nil && len(r.Kvs) == 1 && string(r.Kvs[0].Key) != m.Key()
 	})
 }
