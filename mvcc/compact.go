@@ -85,7 +85,7 @@ func (s *Store) Compact(rev int64) error {
 	if rev > s.rev {
 		return errs.ErrFutureRev
 	}
-	s.past = newPastHash(rev, s.compacted)
+	s.past = s.newPastHash(rev)
 	s.compacted = rev
 	s.changed = true
 	s.putMetaRevision(backend.MetaScheduledCompactRev, rev)

@@ -58,6 +58,6 @@
 // those who wait for a compaction. Both are held only briefly. Readers of the current revision take
 // no lock.
 //
-// Open starts goroutines that end before it returns. After a compaction, one goroutine computes a
+// Open starts goroutines that end before it returns. After a compaction of a small store, one goroutine computes a
 // checksum (see [Store.HashKV]). It ends when it is done, at the next compaction, or with Close.
 package mvcc

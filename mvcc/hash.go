@@ -22,9 +22,10 @@ type Hash struct {
 // HashKV returns the checksum at main revision rev; ≤ 0 is the current revision. It does not depend
 // on how many old rows a compaction has removed so far.
 //
-// At the compacted revision, HashKV returns what it returned before that compaction. The store
-// computes this checksum in the background when it compacts, and forgets it when it is closed. A
-// store that was opened after the compaction bases the checksum on that compaction instead.
+// At the compacted revision, a store of up to 256 MiB returns what it returned before that compaction. It
+// computes this checksum in the background when it compacts, and forgets it when it is closed. A larger store, and
+// one that was opened after the compaction, bases the checksum on that compaction instead. Members compare this
+// revision as a routine, so the computation pauses for other work if rev names it.
 //
 // Errors: errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped after Close, ctx.Err(), and [Damage].
 // The time it takes is proportional to the number of rows. Any goroutine.
@@ -42,7 +43,11 @@ func (s *Store) HashKV(ctx context.Context, rev int64) (Hash, error) {
 		v.Release()
 		return st.past.wait(ctx)
 	}
-	return s.hash(ctx, &v, st.index, Hash{Rev: r.at, Compacted: st.compacted}, nil)
+	var pauses *schedule.Pauses
+	if rev > 0 && rev == st.compacted {
+		pauses = new(schedule.Pauses)
+	}
+	return s.hash(ctx, &v, st.index, Hash{Rev: r.at, Compacted: st.compacted}, pauses)
 }
 
 // hash computes h.Sum for the revisions in h: the CRC-32 (Castagnoli) of the name of the bucket and
@@ -80,6 +85,11 @@ func (s *Store) damaged(err error) error {
 	return Damage{fmt.Errorf("data file %s: %w", s.b.Path(), err)}
 }
 
+// maxPastHashBytes is the size of the data up to which a compaction starts a pastHash. That reads the whole file,
+// however little the compaction removes, and keeps the freed pages from being used meanwhile. A member that
+// catches up would do it for each compaction in the log.
+const maxPastHashBytes = 256 << 20
+
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.
 // It is computed on a goroutine of its own, which reads the rows as they were before their removal.
 type pastHash struct {
@@ -90,9 +100,12 @@ type pastHash struct {
 	err    error
 }
 
-// newPastHash returns a checksum that start will compute.
-func newPastHash(rev, compacted int64) *pastHash {
-	p := &pastHash{done: make(chan struct{}), hash: Hash{Rev: rev, Compacted: compacted}}
+// newPastHash returns the checksum that startHash will compute for a compaction at rev, or nil for a large store.
+func (s *Store) newPastHash(rev int64) *pastHash {
+	if _, used := s.b.Size(); used > s.maxPastHash {
+		return nil
+	}
+	p := &pastHash{done: make(chan struct{}), hash: Hash{Rev: rev, Compacted: s.compacted}}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	return p
 }

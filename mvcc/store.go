@@ -21,7 +21,7 @@ type state struct {
 	rev       int64
 	compacted int64
 	index     index.Snapshot
-	past      *pastHash // at the compacted revision; nil if that compaction is older than this Store
+	past      *pastHash // at the compacted revision; nil if the store is large, or newer than that compaction
 }
 
 // Store is a store of keys with their versions. The package comment says which goroutine may call
@@ -29,6 +29,8 @@ type state struct {
 type Store struct {
 	b    *backend.Backend
 	flaw error // see Flaw
+
+	maxPastHash int64 // maxPastHashBytes, except in tests
 
 	// The fields up to past belong to the writer.
 	tree      *index.Tree
@@ -55,7 +57,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
 	}
-	s := &Store{b: b, rev: 1, compacted: never}
+	s := &Store{b: b, rev: 1, compacted: never, maxPastHash: maxPastHashBytes}
 	s.pages.max = o.Pages
 	finished, err := s.metaRevision(backend.MetaFinishedCompactRev)
 	if err != nil {
@@ -119,13 +121,15 @@ func (s *Store) Publish() {
 	}
 	s.changed = false
 	before := s.state.Swap(&state{rev: s.rev, compacted: s.compacted, index: s.tree.Snapshot(), past: s.past})
-	if s.past == nil || before.past == s.past {
+	if before == nil || before.past == s.past {
 		return
 	}
 	if before.past != nil {
 		before.past.cancel(errs.ErrCompacted)
 	}
-	s.startHash(s.past, s.state.Load().index)
+	if s.past != nil {
+		s.startHash(s.past, s.state.Load().index)
+	}
 }
 
 // pin returns the current state and a view that has all rows of that state. The caller releases the

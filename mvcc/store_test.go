@@ -337,6 +337,43 @@ func TestHashStaysOverCompaction(t *testing.T) {
 	}
 }
 
+// A large store reads nothing when it compacts. Its checksum at that revision is that of a store which was opened
+// later, before, during and after the removal of rows.
+func TestHashOfLargeStoreAtCompaction(t *testing.T) {
+	b, s := open(t, newPath(t), mvcc.Options{})
+	for i := range 50 {
+		put(s, fmt.Sprint(i%7), fmt.Sprint(i))
+	}
+	compact(t, s, 10) // while it is small
+	s.SetMaxPastHash(-1)
+	rev := del(s, "3")
+	put(s, "3", "again")
+	put(s, "4", "again")
+	if err := s.Compact(rev); err != nil {
+		t.Fatal(err)
+	}
+	s.Publish()
+	var hashes []mvcc.Hash
+	hash := func() {
+		h, err := s.HashKV(t.Context(), rev)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hashes = append(hashes, h)
+	}
+	for more := true; more; more = s.CompactStep(1) {
+		hash()
+	}
+	hash()
+	_, s = reopen(t, b, s, mvcc.Options{})
+	hash()
+	for i, h := range hashes {
+		if want := hashes[len(hashes)-1]; h != want || h.Compacted != rev {
+			t.Fatalf("checksum %d of %d is %+v, want %+v", i, len(hashes), h, want)
+		}
+	}
+}
+
 // Close ends the waits for a compaction whose rows it will not remove any more.
 func TestCloseEndsWaits(t *testing.T) {
 	_, s := open(t, newPath(t), mvcc.Options{})

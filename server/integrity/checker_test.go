@@ -57,6 +57,9 @@ type leader struct {
 	peers  *peers
 	copied uint64
 	hashed int // number of calls of HashKV
+
+	reading   time.Duration // of HashKV
+	compacted func() int64
 }
 
 func (l *leader) IsLeader() bool            { return true }
@@ -64,9 +67,10 @@ func (l *leader) AppliedIndex() uint64      { return l.m.Position().Index }
 func (l *leader) Members() []*member.Member { return l.m.Members.Members() }
 func (l *leader) Alarms() *apply.Alarms     { return l.m.Alarms }
 func (l *leader) Copied() uint64            { return l.copied }
-func (l *leader) CompactedRevision() int64  { return 0 }
+func (l *leader) CompactedRevision() int64  { return l.compacted() }
 func (l *leader) HashKV(_ context.Context, rev int64) (*rpcpb.HashKVResponse, error) {
 	l.hashed++
+	time.Sleep(l.reading)
 	return &rpcpb.HashKVResponse{Hash: 7, HashRevision: max(rev, 1)}, nil
 }
 
@@ -92,6 +96,7 @@ func (l *leader) Propose(_ context.Context, r *requestpb.InternalRaftRequest, _ 
 // newLeader returns the leader of a cluster of three members.
 func newLeader(t *testing.T, dir string) *leader {
 	l := &leader{t: t, peers: &peers{windows: map[uint64]*Windows{2: {}, 3: {}}, rows: map[uint64]uint32{}}}
+	l.compacted = func() int64 { return 0 }
 	var err error
 	if l.m, err = apply.Open(filepath.Join(dir, "db"), apply.Options{Backend: backend.Options{Member: 1}}); err != nil {
 		t.Fatal(err)
@@ -206,6 +211,25 @@ func TestRows(t *testing.T) {
 			l.c.compareRows(t.Context(), l.c.electorate(), 0)
 			if got := l.alarms(); !slices.Equal(got, test.want) {
 				t.Errorf("checksums 7, %d, %d: alarms of %v, want %v", test.two, test.three, got, test.want)
+			}
+		})
+	}
+}
+
+// With a compaction in each minute, the time that a comparison takes decides how many there are in a day.
+func TestSlowComparisonsAreRare(t *testing.T) {
+	for reading, want := range map[time.Duration]int{time.Second: 1440, 50 * time.Second: 144, 30*time.Minute - time.Second: 16} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeader(t, dir)
+			defer l.m.Close()
+			l.peers.rows = map[uint64]uint32{2: 7, 3: 7}
+			l.c.CompactInterval, l.reading = time.Minute, reading
+			l.compacted = func() int64 { return time.Now().Unix() }
+			ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+30*time.Second)
+			defer cancel()
+			if err := l.c.RunRows(ctx); err != nil || l.hashed != want {
+				t.Errorf("%d comparisons of %v each, want %d; %v", l.hashed, reading, want, err)
 			}
 		})
 	}

@@ -13,9 +13,9 @@
 //     checksum of exactly the same entries, whatever their progress. This finds a difference within
 //     seconds, and names the entries that have caused it. It does not find rows that were changed on the
 //     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/outcome).
-//   - Rows. After a compaction, each member has a checksum of all keys with their history. Members can
-//     also compute one at any time. This reads all rows, so it finds those that were changed on the
-//     disk.
+//   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
+//     other time. This reads all rows, so it finds those that were changed on the disk. The longer it takes,
+//     the more compactions pass without it.
 //
 // A member abstains if it cannot answer. That is so if it has received its data file from another member
 // during the window, if it runs a release that stores other bytes, or if it has compacted its rows

@@ -22,6 +22,13 @@ import (
 // them.
 const rowsTimeout = 10 * time.Minute
 
+// After a comparison, compactions cause no other one for restRatio times as long as the leader has read its rows, and
+// for at most maxRest. Otherwise members with gigabytes would read their files all the time.
+const (
+	restRatio = 10
+	maxRest   = time.Hour
+)
+
 // RunRows compares the rows of the members until ctx ends.
 func (c *Checker) RunRows(ctx context.Context) error {
 	compactions, stop := ticker(c.CompactInterval)
@@ -32,6 +39,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 	defer proofs.Stop()
 	compared := int64(0) // the last compacted revision that was compared
 	tried := uint64(0)   // index of the last comparison for a member that waits for data
+	var rested time.Time // from then on, a compaction causes a comparison again
 	for {
 		rev := int64(0)
 		select {
@@ -39,7 +47,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			_, undecided := c.Member.Alarms().Find(0, rpcpb.AlarmType_CORRUPT)
 			if rev = c.Member.CompactedRevision(); undecided {
 				rev = 0 // if a majority agrees on all rows, they are right
-			} else if rev <= compared {
+			} else if rev <= compared || time.Now().Before(rested) {
 				continue
 			}
 		case <-all:
@@ -53,8 +61,8 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			return nil
 		}
 		if e := c.electorate(); c.Member.IsLeader() && len(e.all()) > 1 {
-			c.compareRows(ctx, e, rev)
-			compared = max(compared, rev)
+			read := c.compareRows(ctx, e, rev)
+			compared, rested = max(compared, rev), time.Now().Add(min(restRatio*read, maxRest))
 		}
 	}
 }
@@ -125,24 +133,26 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, own *rpcpb.HashKV
 	}
 }
 
-// compareRows compares the rows of all members up to a revision, 0 for the current one.
-func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
-	index := c.Member.AppliedIndex()
+// compareRows compares the rows of all members up to a revision, 0 for the current one. It returns how long this
+// member has needed for its checksum.
+func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (read time.Duration) {
+	index, begin := c.Member.AppliedIndex(), time.Now()
 	own, err := c.Member.HashKV(ctx, rev)
+	read = time.Since(begin)
 	if errors.As(err, new(mvcc.Damage)) {
 		c.Logger.Error("this member cannot read its rows", zap.Error(err))
 		c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, index, true)
-		return
+		return read
 	}
 	if err != nil {
 		if ctx.Err() == nil {
 			c.Logger.Warn("failed to compute the checksum of the rows", zap.Int64("revision", rev), zap.Error(err))
 		}
-		return
+		return read
 	}
 	sums, damaged, v := c.judgeRows(ctx, e, own)
 	if ctx.Err() != nil {
-		return
+		return read
 	}
 	if v.agreed {
 		v.diverged = append(v.diverged, damaged...)
@@ -154,6 +164,7 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 		c.proven.Store(max(c.proven.Load(), index))
 	}
 	c.report(ctx, v, 0, index, true)
+	return read
 }
 
 // rowSums asks all other members for the checksum own. Members that have compacted their rows differently
