@@ -20,7 +20,7 @@ import (
 // live heap, or to the live heap plus gcHeadroom if that is more.
 //
 // Each collection walks the whole index. With many keys and large values, that would take a quarter of the processor
-// time. So a busy member with a large index gets more room, see gcLoad.busyHeadroom.
+// time. So a busy member with a large index and much data gets more room, see gcLoad.busyHeadroom.
 const (
 	gcHeadroom   = 14 << 20
 	gcPercent    = 100 // Go's default, and the minimum
@@ -32,7 +32,10 @@ const (
 	// gcCheapScan is the size of the objects with pointers up to which a collection is cheap. Each further byte
 	// justifies gcScanFactor bytes of room.
 	gcCheapScan  = 8 << 20
-	gcScanFactor = 8
+	gcScanFactor = 32
+	// gcFileShare is the size of the data file divided by the largest room for a busy member. Whoever stores little
+	// expects a small process.
+	gcFileShare = 12
 	// gcLimitShare is the memory limit divided by the largest room for a busy member.
 	gcLimitShare = 8
 	// gcFirstHeap is the heap at Go's first collection, with a percentage of 100.
@@ -44,6 +47,8 @@ const (
 // gcTuner sets the GC percentage after each collection. It has no goroutine: it allocates an
 // unreachable object, and the runtime calls it when that object has been collected.
 type gcTuner struct {
+	file string // the data file
+
 	mu      sync.Mutex // guards the fields below
 	stopped bool
 	current int // the GC percentage
@@ -57,20 +62,21 @@ type gcLoad struct {
 	live, scanned uint64 // scanned is the part with pointers
 	perSecond     uint64 // allocations since the collection before
 	limit         uint64 // of Go's memory
+	file          uint64 // size of the data file
 }
 
 // busyHeadroom returns the room that the allocations of gcInterval need, as far as it is worth the memory.
 func (l gcLoad) busyHeadroom() uint64 {
 	worth := gcScanFactor * (max(l.scanned, gcCheapScan) - gcCheapScan)
-	return min(l.perSecond*uint64(gcInterval/time.Second), worth, gcMaxHeadroom, l.limit/gcLimitShare)
+	return min(l.perSecond*uint64(gcInterval/time.Second), worth, gcMaxHeadroom, l.limit/gcLimitShare, l.file/gcFileShare)
 }
 
 // sentinel is the object whose collection shows that the garbage collector has run.
 type sentinel struct{ _ [16]byte }
 
-// tuneGC starts a tuner, unless the environment configures the garbage collector.
-func tuneGC(environ []string) *gcTuner {
-	t := &gcTuner{current: gcPercent}
+// tuneGC starts a tuner for the member with a data directory, unless the environment configures the garbage collector.
+func tuneGC(environ []string, dataDir string) *gcTuner {
+	t := &gcTuner{current: gcPercent, file: datadir.Dir{Root: dataDir}.Data()}
 	for _, e := range environ {
 		if strings.HasPrefix(e, "GOGC=") || strings.HasPrefix(e, "GOMEMLIMIT=") {
 			t.stopped = true
@@ -83,12 +89,13 @@ func tuneGC(environ []string) *gcTuner {
 
 // tune sets the percentage for the current heap, and arranges the call after the next collection.
 func (t *gcTuner) tune() {
+	file := fileBytes(t.file) // without the lock, since a disk that hangs must not block stop
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stopped {
 		return
 	}
-	if p := percentFor(t.measure()); p != t.current {
+	if p := percentFor(t.measure(file)); p != t.current {
 		debug.SetGCPercent(p)
 		t.current = p
 	}
@@ -96,31 +103,37 @@ func (t *gcTuner) tune() {
 }
 
 // measure returns the load since its last call. The caller must hold t.mu.
-func (t *gcTuner) measure() gcLoad {
+func (t *gcTuner) measure(file uint64) gcLoad {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/heap/allocs:bytes"},
 	}
 	metrics.Read(s)
-	load := gcLoad{live: s[0].Value.Uint64(), scanned: s[1].Value.Uint64(), limit: s[2].Value.Uint64()}
+	load := gcLoad{live: s[0].Value.Uint64(), scanned: s[1].Value.Uint64(), limit: s[2].Value.Uint64(), file: file}
 	now, allocated := time.Now(), s[3].Value.Uint64()
 	load.perSecond = uint64(float64(allocated-t.allocated) / max(now.Sub(t.tuned), time.Millisecond).Seconds())
 	t.tuned, t.allocated = now, allocated
 	return load
 }
 
-// expectIndex postpones the next collection until the heap has room for the saved index of a data
-// directory, if there is one. Loading it leaves little garbage, so earlier collections only cost time.
-func (t *gcTuner) expectIndex(dataDir string) {
-	info, err := os.Stat(backend.IndexPath(datadir.Dir{Root: dataDir}.Data()))
-	if err != nil {
-		return
-	}
+// expectIndex postpones the next collection until the heap has room for the saved
+// index, if there is one. Loading it leaves little garbage, so earlier collections only cost time.
+func (t *gcTuner) expectIndex() {
+	size := fileBytes(backend.IndexPath(t.file))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p := int(min(info.Size()/(gcFirstHeap/100/indexExpansion), math.MaxInt32)); !t.stopped && p > t.current {
+	if p := int(min(size/(gcFirstHeap/100/indexExpansion), math.MaxInt32)); !t.stopped && p > t.current {
 		debug.SetGCPercent(p)
 		t.current = p
 	}
+}
+
+// fileBytes returns the size of a file, or 0 if it is missing.
+func fileBytes(path string) uint64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return uint64(info.Size())
 }
 
 // percentFor returns the percentage for a load. It is a multiple of 50, so

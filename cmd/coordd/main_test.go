@@ -387,11 +387,11 @@ func TestGCPercent(t *testing.T) {
 // The tuner follows collections, keeps away when the environment decides, and ends.
 func TestGCTuner(t *testing.T) {
 	for _, env := range []string{"GOGC=100", "GOMEMLIMIT=1GiB"} {
-		if tuner := tuneGC([]string{env}); !tuner.stopped {
+		if tuner := tuneGC([]string{env}, t.TempDir()); !tuner.stopped {
 			t.Errorf("%s is not heeded", env)
 		}
 	}
-	tuner := tuneGC(nil)
+	tuner := tuneGC(nil, t.TempDir())
 	tuner.mu.Lock()
 	tuner.current = 0 // as if the heap had been another
 	tuner.mu.Unlock()

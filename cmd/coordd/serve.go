@@ -53,8 +53,8 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	if !slices.Contains(environ, "GOMEMLIMIT=off") {
 		limitHeap(loaded.Config.MemoryBytes)
 	}
-	tune := tuneGC(environ)
-	tune.expectIndex(cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
+	tune := tuneGC(environ, cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
+	tune.expectIndex()
 	err = runTraced(ctx, loaded.Config)
 	tune.stop()
 	if outputs := loaded.Config.Log.Outputs; err != nil && !slices.Contains(outputs, "default") && !slices.Contains(outputs, "stderr") {
