@@ -207,7 +207,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 	if err := b.Err(); err != nil {
 		return err
 	}
-	renamed := false
+	renamed, space := false, pace.Pin(b.path)
 	err := b.o.CommitBy(func() error {
 		c.to.NoSync = b.o.NoSync
 		if complete, err := b.copyStep(c, math.MaxInt); err != nil || !complete {
@@ -220,6 +220,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return vfs.OS().SyncDir(filepath.Dir(b.path))
 	})
 	if !renamed {
+		space.Free(b.defrag.halt, b.o.FreeSpace)
 		return err
 	}
 	c.installed = true
@@ -236,6 +237,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		if err := old.close(); err != nil {
 			b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
 		}
+		space.Free(b.defrag.halt, b.o.FreeSpace)
 	}()
 	return err
 }

@@ -79,8 +79,8 @@
 // up to a later position only after a commit to the new file, whose name is durable by then. Open deletes a
 // copy that is left over.
 //
-// Readers of the old file finish there. It is closed after the last one. Only then may the next
-// defragmentation begin, so there are never more than three files.
+// Readers of the old file finish there. It is closed after the last one, and its space is freed in pieces.
+// Only then may the next defragmentation begin, so there are never more than three files.
 //
 // A copy that fails, for example because the disk gets full, has no other effect. Defragment stops before it
 // uses the last free space of the disk, because a commit needs some. A commit that needs more waits until the

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snap"
 )
 
@@ -43,12 +44,16 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	}
 	old := l.state.machine.Load()
 	old.Backend.StopDefragment() // or it might replace the new file by the old data
+	space := pace.Pin(old.Backend.Path())
+	free := func() { space.Free(l.o.Ending, vfs.OS().Free) }
 	m, err := l.o.Install(path)
 	if err != nil {
+		free()
 		return err
 	}
 	lg.Info("applySnapshot: opened snapshot backend")
 	if err := l.checkVersion(m); err != nil {
+		free()
 		return errors.Join(err, m.Close())
 	}
 	l.state.replacedAt.Store(pos.Index)
@@ -65,6 +70,7 @@ func (l *Loop) replaceData(pos snap.Position) error {
 		if err := old.Close(); err != nil {
 			lg.Warn("failed to close the data file that a snapshot has replaced", zap.Error(err))
 		}
+		free()
 	})
 	lg.Info("applied snapshot", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(begin)))
 	return nil

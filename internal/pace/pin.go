@@ -1,0 +1,46 @@
+package pace
+
+import (
+	"os"
+	"path/filepath"
+	"time"
+)
+
+const (
+	// freeStep is the number of bytes that Free gives back at once. A disk that discards 1 GB/s takes 8 ms for it.
+	freeStep = 8 << 20
+	// scarce is the free space of the disk below which Free does not pause. A write may be waiting for the space.
+	scarce = 1 << 30
+)
+
+// Pinned keeps the space of a file that is about to be deleted or replaced. Otherwise the file system would free
+// gigabytes at once, and all other reads and flushes would wait for seconds, above all if it tells the disk to
+// discard them. The zero value keeps nothing.
+type Pinned struct{ file *os.File }
+
+// Free gives the space back in pieces, and pauses after each one for as long as it took, unless the disk is nearly
+// full. When hurry is closed, it gives the rest back at once. free is the method Free of a file system.
+//
+// The caller must call Free once, after it has closed the file. Free does not change a file that still has a name,
+// such as a hard link, or that anybody else has open.
+func (p Pinned) Free(hurry <-chan struct{}, free func(dir string) (int64, error)) {
+	if p.file == nil {
+		return
+	}
+	defer p.file.Close() // frees the rest, so no error matters
+	for size := abandoned(p.file) - freeStep; size > 0; size -= freeStep {
+		select {
+		case <-hurry:
+			return
+		default:
+		}
+		begin := time.Now()
+		// Without the flush, a file system with a journal would collect the pieces.
+		if p.file.Truncate(size) != nil || p.file.Sync() != nil {
+			return
+		}
+		if room, err := free(filepath.Dir(p.file.Name())); err == nil && room >= scarce {
+			time.Sleep(time.Since(begin))
+		}
+	}
+}
