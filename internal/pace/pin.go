@@ -15,19 +15,24 @@ const (
 
 // Pinned keeps the space of a file that is about to be deleted or replaced. Otherwise the file system would free
 // gigabytes at once, and all other reads and flushes would wait for seconds, above all if it tells the disk to
-// discard them. The zero value keeps nothing.
+// discard them. The zero value keeps nothing. Its owner must call Free or Drop.
 type Pinned struct{ file *os.File }
+
+// Drop ends the pin without changing the file. If the file has no name, its space is freed at once.
+func (p Pinned) Drop() {
+	_ = p.file.Close() // nothing was written that matters; a nil file only returns an error
+}
 
 // Free gives the space back in pieces, and pauses after each one for as long as it took, unless the disk is nearly
 // full. When hurry is closed, it gives the rest back at once. free is the method Free of a file system.
 //
-// The caller must call Free once, after it has closed the file. Free does not change a file that still has a name,
-// such as a hard link, or that anybody else has open.
+// The caller must have closed the file, and made the loss of its name durable. Free does not change a file that still
+// has a name, such as a hard link, or that anybody else has open.
 func (p Pinned) Free(hurry <-chan struct{}, free func(dir string) (int64, error)) {
 	if p.file == nil {
 		return
 	}
-	defer p.file.Close() // frees the rest, so no error matters
+	defer p.Drop()
 	for size := abandoned(p.file) - freeStep; size > 0; size -= freeStep {
 		select {
 		case <-hurry:
@@ -40,7 +45,10 @@ func (p Pinned) Free(hurry <-chan struct{}, free func(dir string) (int64, error)
 			return
 		}
 		if room, err := free(filepath.Dir(p.file.Name())); err == nil && room >= scarce {
-			time.Sleep(time.Since(begin))
+			select {
+			case <-time.After(time.Since(begin)):
+			case <-hurry:
+			}
 		}
 	}
 }

@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Pin pins the file at path, if it can open it.
+// Pin pins the file at path. If it cannot open the file, it pins nothing.
 func Pin(path string) Pinned {
-	f, _ := os.OpenFile(path, os.O_RDWR, 0) // or the file system frees the space at once
+	f, _ := os.OpenFile(path, os.O_RDWR, 0)
 	return Pinned{f}
 }
 
-// abandoned returns the size of f if it has no name, and is not open or mapped anywhere else. Otherwise, or
-// if that is unknown, it returns 0.
+// abandoned returns the size of f if it has no name, and is not open anywhere else. Otherwise, or
+// if that is unknown, it returns 0. A memory map counts as open, except on overlayfs once its descriptor is closed.
 func abandoned(f *os.File) int64 {
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil || st.Nlink != 0 {

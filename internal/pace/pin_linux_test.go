@@ -40,7 +40,7 @@ func TestFreeInPieces(t *testing.T) {
 	}{
 		"with pauses":      {scarce, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 8 * ms},
 		"nearly full disk": {scarce - 1, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 4 * ms},
-		"the member ends":  {scarce, 1, []int64{3*freeStep + 1}, 2 * ms},
+		"the member ends":  {scarce, 1, []int64{3*freeStep + 1}, ms},
 	} {
 		path, p := pinned(t)
 		if _, err := unix.FcntlInt(p.file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
@@ -100,6 +100,10 @@ func TestFreeLeavesAFileInUse(t *testing.T) {
 		},
 		"mapped": func(t *testing.T, path string) func() byte {
 			f := open(t, path)
+			var fs unix.Statfs_t
+			if must(t, unix.Statfs(path, &fs)); fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
+				t.Skip("overlayfs does not count a map as open")
+			}
 			m, err := unix.Mmap(int(f.Fd()), 0, pinnedSize, unix.PROT_READ, unix.MAP_SHARED)
 			must(t, err)
 			t.Cleanup(func() { must(t, unix.Munmap(m)) })

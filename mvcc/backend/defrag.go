@@ -220,7 +220,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return vfs.OS().SyncDir(filepath.Dir(b.path))
 	})
 	if !renamed {
-		space.Free(b.defrag.halt, b.o.FreeSpace)
+		space.Drop()
 		return err
 	}
 	c.installed = true
@@ -237,7 +237,11 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		if err := old.close(); err != nil {
 			b.o.Logger.Warn("failed to close the data file that a defragmentation has replaced", zap.Error(err))
 		}
-		space.Free(b.defrag.halt, b.o.FreeSpace)
+		if err != nil || b.o.NoSync { // after an error, a power failure may bring the old file back
+			space.Drop()
+		} else {
+			space.Free(b.defrag.halt, b.o.FreeSpace)
+		}
 	}()
 	return err
 }

@@ -45,15 +45,14 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	old := l.state.machine.Load()
 	old.Backend.StopDefragment() // or it might replace the new file by the old data
 	space := pace.Pin(old.Backend.Path())
-	free := func() { space.Free(l.o.Ending, vfs.OS().Free) }
 	m, err := l.o.Install(path)
 	if err != nil {
-		free()
+		space.Drop()
 		return err
 	}
 	lg.Info("applySnapshot: opened snapshot backend")
 	if err := l.checkVersion(m); err != nil {
-		free()
+		space.Drop()
 		return errors.Join(err, m.Close())
 	}
 	l.state.replacedAt.Store(pos.Index)
@@ -70,7 +69,7 @@ func (l *Loop) replaceData(pos snap.Position) error {
 		if err := old.Close(); err != nil {
 			lg.Warn("failed to close the data file that a snapshot has replaced", zap.Error(err))
 		}
-		free()
+		space.Free(l.ended, vfs.OS().Free)
 	})
 	lg.Info("applied snapshot", zap.Uint64("index", pos.Index), zap.Duration("took", time.Since(begin)))
 	return nil

@@ -31,6 +31,7 @@ type Loop struct {
 	o     Options
 	state *State
 	calls chan applyCall
+	ended chan struct{} // closed when Run applies no more entries
 
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
@@ -49,10 +50,12 @@ type Loop struct {
 func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
-	return &Loop{o: o, state: s, calls: make(chan applyCall), cold: coldRows{pageFaults: backend.PageFaults}, releaser: &releaser{
-		state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
-		count: o.ReleaseEntries, released: s.AppliedIndex(),
-	}}
+	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
+		cold: coldRows{pageFaults: backend.PageFaults},
+		releaser: &releaser{
+			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
+			count: o.ReleaseEntries, released: s.AppliedIndex(),
+		}}
 }
 
 // answer is the result for a caller on this member.
@@ -64,6 +67,7 @@ type answer struct {
 // Run applies committed entries until ctx ends or the state machine fails.
 func (l *Loop) Run(ctx context.Context) error {
 	defer l.closing.Wait()
+	defer close(l.ended)
 	var saver sync.WaitGroup
 	defer saver.Wait()
 	ctx, cancel := context.WithCancel(ctx)
