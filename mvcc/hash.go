@@ -25,7 +25,7 @@ type Hash struct {
 // At the compacted revision, a store of up to 256 MiB returns what it returned before that compaction. It
 // computes this checksum in the background when it compacts, and forgets it when it is closed. A larger store, and
 // one that was opened after the compaction, bases the checksum on that compaction instead. Members compare this
-// revision as a routine, so the computation pauses for other work if rev names it.
+// revision regularly, so a call for it pauses for other work.
 //
 // Errors: errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped after Close, ctx.Err(), and [Damage].
 // The time it takes is proportional to the number of rows. Any goroutine.

@@ -26,6 +26,7 @@ type peers struct {
 	mu      sync.Mutex
 	windows map[uint64]*Windows // without a member that cannot be reached
 	rows    map[uint64]uint32
+	based   func(id uint64, rev int64) (int64, error) // the compaction on which a checksum is based; nil = none
 }
 
 func (p *peers) Windows(_ context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error) {
@@ -41,7 +42,12 @@ func (p *peers) HashKV(_ context.Context, to uint64, r *rpcpb.HashKVRequest) (*r
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if sum, ok := p.rows[to]; ok {
-		return &rpcpb.HashKVResponse{Hash: sum, HashRevision: r.Revision}, nil
+		resp := &rpcpb.HashKVResponse{Hash: sum, HashRevision: r.Revision}
+		var err error
+		if p.based != nil {
+			resp.CompactRevision, err = p.based(to, r.Revision)
+		}
+		return resp, err
 	}
 	return nil, errors.New("not reachable")
 }
@@ -211,6 +217,42 @@ func TestRows(t *testing.T) {
 			l.c.compareRows(t.Context(), l.c.electorate(), 0)
 			if got := l.alarms(); !slices.Equal(got, test.want) {
 				t.Errorf("checksums 7, %d, %d: alarms of %v, want %v", test.two, test.three, got, test.want)
+			}
+		})
+	}
+}
+
+// A comparison after a compaction names the member that differs, whatever the others know of that compaction.
+func TestRowsAfterCompaction(t *testing.T) {
+	const compacted = 5
+	other := func(members ...uint64) func(uint64, int64, time.Duration) (int64, error) {
+		return func(id uint64, rev int64, _ time.Duration) (int64, error) {
+			if rev == compacted && slices.Contains(members, id) {
+				return compacted, nil
+			}
+			return 0, nil
+		}
+	}
+	for name, based := range map[string]func(id uint64, rev int64, after time.Duration) (int64, error){
+		"the right follower has another base": other(2),
+		"the wrong follower has another base": other(3),
+		"the leader has another base":         other(2, 3),
+		"a compaction while the leader reads": func(_ uint64, _ int64, after time.Duration) (int64, error) {
+			if after > 30*time.Second {
+				return 0, errors.New("compacted")
+			}
+			return 0, nil
+		},
+	} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			l, begin := newLeader(t, dir), time.Now()
+			defer l.m.Close()
+			l.reading, l.peers.rows = time.Minute, map[uint64]uint32{2: 7, 3: 8}
+			l.peers.based = func(id uint64, rev int64) (int64, error) { return based(id, rev, time.Since(begin)) }
+			l.c.compareRows(t.Context(), l.c.electorate(), compacted)
+			if got := l.alarms(); !slices.Equal(got, []uint64{3}) {
+				t.Errorf("%s: alarms of %v", name, got)
 			}
 		})
 	}

@@ -81,7 +81,7 @@ func (c *Checker) Initial(ctx context.Context) error {
 	}
 	var v verdict
 	if !damaged {
-		_, _, v = c.judgeRows(ctx, e, own)
+		_, v = c.judgeRows(ctx, e, own.GetHashRevision(), func() (*rpcpb.HashKVResponse, error) { return own, nil })
 	}
 	switch {
 	case damaged || slices.Contains(v.diverged, c.ID):
@@ -117,28 +117,48 @@ func ticker(every time.Duration) (ticks <-chan time.Time, stop func()) {
 	return t.C, t.Stop
 }
 
-// judgeRows compares own with the checksums of the others. While no majority agrees, it asks again for a while, since a
-// member that lags or is missing may decide.
-func (c *Checker) judgeRows(ctx context.Context, e electorate, own *rpcpb.HashKVResponse) (sums map[uint64]uint32, damaged []uint64, v verdict) {
-	for begun, complete := time.Now(), false; ; {
-		sums, damaged, complete = c.rowSums(ctx, e, own)
-		if v = judge(e, sums); !v.split || complete || time.Since(begun) > patience {
-			return sums, damaged, v
+// ownSum returns the checksum of the rows of this member. Only its first call reads them.
+type ownSum func() (*rpcpb.HashKVResponse, error)
+
+// rowAnswers are the answers of the members about their rows.
+type rowAnswers struct {
+	sums     map[uint64]uint32 // without the members that abstain
+	damaged  []uint64          // members that cannot read their rows
+	complete bool              // all members have answered
+	uneven   bool              // a member abstains because its checksum is based on another compaction
+}
+
+// judgeRows compares own with the checksums of the others at rev. While no majority agrees, it asks again for a while,
+// since a member that lags or is missing may decide.
+func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ownSum) (rowAnswers, verdict) {
+	for begun := time.Now(); ; {
+		a := c.rowSums(ctx, e, rev, own)
+		v := judge(e, a.sums)
+		if !v.split || a.complete || time.Since(begun) > patience {
+			return a, v
 		}
 		select {
 		case <-time.After(interval):
 		case <-ctx.Done():
-			return sums, damaged, v
+			return a, v
 		}
 	}
 }
 
-// compareRows compares the rows of all members up to a revision, 0 for the current one. It returns how long this
-// member has needed for its checksum.
+// compareRows compares the rows of all members up to the compacted revision rev, or to the current one if rev is 0.
+// It returns how long this member has needed for its checksums.
 func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (read time.Duration) {
-	index, begin := c.Member.AppliedIndex(), time.Now()
-	own, err := c.Member.HashKV(ctx, rev)
-	read = time.Since(begin)
+	index := c.Member.AppliedIndex()
+	ownRows := sync.OnceValues(func() (*rpcpb.HashKVResponse, error) {
+		defer func(begin time.Time) { read = time.Since(begin) }(time.Now())
+		return c.Member.HashKV(ctx, rev)
+	})
+	var a rowAnswers
+	var v verdict
+	if rev > 0 { // all read at the same time, since the next compaction may come before this member is done
+		a, v = c.judgeRows(ctx, e, rev, ownRows)
+	}
+	own, err := ownRows()
 	if errors.As(err, new(mvcc.Damage)) {
 		c.Logger.Error("this member cannot read its rows", zap.Error(err))
 		c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, index, true)
@@ -150,56 +170,72 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (rea
 		}
 		return read
 	}
-	sums, damaged, v := c.judgeRows(ctx, e, own)
+	if rev == 0 {
+		a, v = c.judgeRows(ctx, e, own.GetHashRevision(), ownRows)
+	}
 	if ctx.Err() != nil {
 		return read
 	}
+	// At the compacted revision, the base of a checksum depends on the size of a member's data and on its last start,
+	// see mvcc.Store.HashKV. At later revisions it does not.
+	if rev > 0 && a.uneven {
+		if v.agreed {
+			c.report(ctx, v, 0, index, true) // the rows that differ may be gone at the current revision
+		}
+		return read + c.compareRows(ctx, e, 0)
+	}
 	if v.agreed {
-		v.diverged = append(v.diverged, damaged...)
+		v.diverged = append(v.diverged, a.damaged...)
 		v.settled = rev == 0
 	}
 	c.Logger.Info("compared the rows of the members", zap.Int64("revision", own.GetHashRevision()), zap.Int64("compact-revision", own.GetCompactRevision()),
-		zap.Int("members", len(sums)), zap.Bool("majority-agrees", v.agreed), zap.Int("diverged", len(v.diverged)))
-	if sum, ok := sums[c.ID]; ok && rev == 0 && v.agreed && sum == v.sum {
+		zap.Int("members", len(a.sums)), zap.Bool("majority-agrees", v.agreed), zap.Int("diverged", len(v.diverged)))
+	if sum, ok := a.sums[c.ID]; ok && rev == 0 && v.agreed && sum == v.sum {
 		c.proven.Store(max(c.proven.Load(), index))
 	}
 	c.report(ctx, v, 0, index, true)
 	return read
 }
 
-// rowSums asks all other members for the checksum own. Members that have compacted their rows differently
-// abstain. damaged are the members that cannot read their rows. complete reports whether all members have
-// answered.
-func (c *Checker) rowSums(ctx context.Context, e electorate, own *rpcpb.HashKVResponse) (sums map[uint64]uint32, damaged []uint64, complete bool) {
-	var mu sync.Mutex // guards damaged
+// rowSums asks the members for their checksums at rev. Those that have compacted their rows differently from this
+// member abstain.
+func (c *Checker) rowSums(ctx context.Context, e electorate, rev int64, ownRows ownSum) rowAnswers {
+	a := rowAnswers{sums: map[uint64]uint32{}}
+	var mu sync.Mutex // guards a.damaged
 	asked := e.all()
 	if c.voterWaits(e) { // a slow learner must not delay its repair
 		asked = e.voters
 	}
 	answers := ask(ctx, rowsTimeout, asked, func(ctx context.Context, id uint64) (*rpcpb.HashKVResponse, error) {
 		if id == c.ID {
-			return own, Vouch(c.Member)
+			own, err := ownRows()
+			return own, cmp.Or(err, Vouch(c.Member))
 		}
-		resp, err := c.Peers.HashKV(ctx, id, &rpcpb.HashKVRequest{Revision: own.GetHashRevision()})
+		resp, err := c.Peers.HashKV(ctx, id, &rpcpb.HashKVRequest{Revision: rev})
 		if status.Code(err) == codes.DataLoss {
 			mu.Lock()
 			defer mu.Unlock()
-			damaged = append(damaged, id)
+			a.damaged = append(a.damaged, id)
 		}
 		if err != nil {
 			c.Logger.Info("a member did not compare its rows", zap.Stringer("member", member.ID(id)), zap.Error(err))
 		}
 		return resp, err
 	})
-	slices.Sort(damaged)
-	sums = map[uint64]uint32{}
+	slices.Sort(a.damaged)
+	a.complete = len(answers)+len(a.damaged) == len(asked)
+	own, err := ownRows()
 	for id, r := range answers {
-		_, diverged := c.Member.Alarms().Diverged(id)
-		if !diverged && r.GetHashRevision() == own.GetHashRevision() && r.GetCompactRevision() == own.GetCompactRevision() {
-			sums[id] = r.GetHash()
+		if _, diverged := c.Member.Alarms().Diverged(id); err != nil || diverged || r.GetHashRevision() != own.GetHashRevision() {
+			continue
+		}
+		if r.GetCompactRevision() == own.GetCompactRevision() {
+			a.sums[id] = r.GetHash()
+		} else {
+			a.uneven = true
 		}
 	}
-	return sums, damaged, len(answers)+len(damaged) == len(asked)
+	return a
 }
 
 // voterWaits reports whether a voter has diverged, and gets data only after a comparison of the rows.
