@@ -22,7 +22,7 @@ func (n *Node) newApplier() *replica.Loop {
 		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
 		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: or(n.cfg.tuning.maxStoppedBytes, n.cfg.fit(256<<20)),
-		SaveIndexBytes: n.cfg.SaveIndexBytes, Ending: n.ending, Logger: n.lg,
+		SaveIndexBytes: n.cfg.SaveIndexBytes, QuotaBytes: n.cfg.QuotaBytes, Ending: n.ending, Logger: n.lg,
 	})
 }
 

@@ -77,6 +77,7 @@ type Backend struct {
 	durable atomic.Pointer[Position]
 	total   atomic.Int64
 	inUse   atomic.Int64
+	pending atomic.Int64 // bytes of freed pages that cannot be used yet
 
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set
@@ -327,6 +328,15 @@ func (b *Backend) Position() Position { return *b.durable.Load() }
 // Size returns the size of the file's data in bytes, with and without free pages. The tail is not included.
 // It reads two counters.
 func (b *Backend) Size() (total, inUse int64) { return b.total.Load(), b.inUse.Load() }
+
+// Held returns the size of the freed pages that long reads keep from being used again, as of the last commit. It is 0
+// if there is no such read any more.
+func (b *Backend) Held() int64 {
+	if pending := b.pending.Load(); pending > 0 && b.db.Load().openReads() > 1 { // one is the current view
+		return pending
+	}
+	return 0
+}
 
 // Err returns the error of the failed commit, damage that was found after Open, or nil.
 func (b *Backend) Err() error {

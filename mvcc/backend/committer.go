@@ -240,6 +240,7 @@ func (b *Backend) measure(tx *bbolt.Tx) {
 	stats := db.Stats()
 	free := int64(stats.FreePageN+stats.PendingPageN) * int64(db.Info().PageSize)
 	b.trims.freed += int64(stats.PendingPageN) * int64(db.pageSize)
+	b.pending.Store(int64(stats.PendingPageN) * int64(db.pageSize))
 	b.total.Store(total)
 	b.inUse.Store(max(total-free, 0))
 	b.mapped = max(b.mapped, mapSize(total))

@@ -33,6 +33,8 @@ type Loop struct {
 	calls chan applyCall
 	ended chan struct{} // closed when Run applies no more entries
 
+	postponed postponement
+
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
 	users    *auth.State // the state of the last call of UsersChanged
@@ -51,7 +53,7 @@ func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
-		cold: coldRows{pageFaults: backend.PageFaults},
+		cold: coldRows{pageFaults: backend.PageFaults}, postponed: postponement{quota: o.QuotaBytes},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 			count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -214,8 +216,11 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		return nil
 	}
 	step := l.o.CompactionBatch
-	if m.KV.RemovesRows() {
-		step = min(step, m.Backend.Removable())
+	_, used := m.Backend.Size()
+	if postponed := l.postponed.applies(m.Backend.Held(), used); m.KV.RemovesRows() {
+		if step = min(step, m.Backend.Removable()); postponed {
+			step = 0
+		}
 	}
 	if step > 0 && m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
 		begin, before := time.Now(), m.KV.Removed()

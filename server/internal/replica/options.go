@@ -41,6 +41,7 @@ type Options struct {
 	Version         string        // of this member
 	ReleaseEntries  uint64        // applied entries between two releases of the WAL
 	CompactionBatch int           // rows removed per step of a compaction
+	QuotaBytes      int64         // for the live data; 0 or less = none
 	WarnApply       time.Duration // duration of applying entries that is logged as slow
 	LogTimeout      time.Duration // for which Replace waits for the log
 	// MaxStoppedBytes is the size of the entries that the loop accepts while its machine has stopped. They stay in

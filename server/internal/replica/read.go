@@ -94,6 +94,8 @@ func (l *Loop) Flush(ctx context.Context) error {
 
 // WaitCompacted waits until the last compaction has removed its rows from the data file.
 func (l *Loop) WaitCompacted(ctx context.Context) error {
+	l.postponed.waiters.Add(1)
+	defer l.postponed.waiters.Add(-1)
 	return l.state.read(func(m *apply.Machine) error {
 		if err := l.await(ctx, m.KV.CompactDone(m.KV.CompactedRevision())); err != nil {
 			return err

@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+func TestWhenRemovalsArePostponed(t *testing.T) {
+	type step struct {
+		held, used int64
+		waiters    int32
+		want       bool
+	}
+	for name, x := range map[string]struct {
+		quota int64
+		steps []step
+	}{
+		"short reads":       {-1, []step{{manyHeld - 1, 100, 0, false}}},
+		"until a read ends": {-1, []step{{manyHeld, 100, 0, true}, {0, 150, 0, false}}},
+		"somebody waits":    {-1, []step{{manyHeld, 100, 1, false}, {manyHeld, 100, 0, true}}},
+		"half of the quota": {300, []step{{manyHeld, 100, 0, true}, {manyHeld, 149, 0, true}, {manyHeld, 150, 0, false}}},
+		"until the data have doubled, once for each read": {1000, []step{
+			{manyHeld, 100, 0, true}, {manyHeld, 199, 0, true}, {manyHeld, 200, 0, false}, {manyHeld, 100, 0, false},
+			{0, 100, 0, false}, {manyHeld, 100, 0, true},
+		}},
+	} {
+		p := postponement{quota: x.quota}
+		for i, s := range x.steps {
+			if p.waiters.Store(s.waiters); p.applies(s.held, s.used) != s.want {
+				t.Errorf("%s, step %d: want %v", name, i, s.want)
+			}
+		}
+	}
+}
+
+func (noMeter) Compacted(time.Time, int64, bool) {}
+
+// A compaction beside a snapshot stops when it has freed much in vain. It goes on for a caller who waits for it, and
+// after the snapshot, also without further writes.
+func TestCompactionBesideLongRead(t *testing.T) {
+	const rows = 2 * manyHeld >> 20
+	for _, waits := range []bool{false, true} {
+		m, value := open(t), make([]byte, 1<<20)
+		l := NewLoop(NewState(m, 1), Options{Meter: noMeter{}, CompactionBatch: 4, ReleaseEntries: 1000})
+		steps := func() int64 {
+			for range rows {
+				if err := errors.Join(l.upkeep(m), m.Commit(true)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			return m.KV.Removed()
+		}
+		for range rows + 1 {
+			txn := m.KV.Begin()
+			txn.Put([]byte("k"), value, 0)
+			txn.End()
+			m.Publish()
+			if err := m.Commit(true); err != nil {
+				t.Fatal(err)
+			}
+		}
+		image, err := m.Backend.Snapshot()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := m.KV.Compact(l.state.Revision()); err != nil {
+			t.Fatal(err)
+		}
+		if n := steps(); n == 0 || n > rows*3/4 {
+			t.Errorf("%d of %d rows were removed beside the snapshot", n, rows)
+		}
+		if waits {
+			l.postponed.waiters.Add(1)
+		} else {
+			err = image.Close()
+		}
+		if n := steps(); n != rows || err != nil {
+			t.Errorf("waits: %v: %d of %d rows were removed; %v", waits, n, rows, err)
+		}
+		if waits {
+			_ = image.Close()
+		}
+	}
+}
