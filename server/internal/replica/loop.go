@@ -53,7 +53,7 @@ func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
-		cold: coldRows{pageFaults: backend.PageFaults}, postponed: postponement{quota: o.QuotaBytes},
+		cold: coldRows{pageFaults: backend.PageFaults}, postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 			count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -216,11 +216,10 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		return nil
 	}
 	step := l.o.CompactionBatch
-	_, used := m.Backend.Size()
-	if postponed := l.postponed.applies(m.Backend.Held(), used); m.KV.RemovesRows() {
-		if step = min(step, m.Backend.Removable()); postponed {
-			step = 0
-		}
+	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), m.Backend.Held(), used) {
+		step = 0
+	} else if m.KV.RemovesRows() {
+		step = min(step, m.Backend.Removable())
 	}
 	if step > 0 && m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
 		begin, before := time.Now(), m.KV.Removed()

@@ -1,39 +1,54 @@
 package replica
 
-import "sync/atomic"
+import (
+	"sync/atomic"
 
-// manyHeld is the size of the freed pages that readers may keep from being used before removals are postponed. It is
-// more than one commit frees.
+	"go.uber.org/zap"
+)
+
+// manyHeld is the size of the freed pages that readers may keep from being used before removals are postponed. Short
+// reads rarely hold so much, and then only delay a step.
 const manyHeld = 128 << 20
 
 // postponement decides when a compaction leaves its rows in the data file for later.
 //
 // To remove a row, bbolt copies the rows beside it. During a long read, such as a backup or a snapshot for another
-// member, the pages that this frees cannot be used again. So the removal would only make the file grow, by twice the
-// size of the rows if they are large, and take the processor and the disk from the read.
+// member, it cannot use the freed pages again, unless they were free at some time since the read began. So the removal
+// mostly makes the file grow, by twice the size of the rows if they are large, and takes the processor and the disk
+// from the read.
 //
-// The rows still count as live data. So their removal goes on when these have doubled, or fill half of the quota. It
-// also goes on while somebody waits for it.
+// The rows still count as live data. So their removal goes on when these have doubled, or fill two thirds of the
+// quota. It also goes on while somebody waits for it.
 type postponement struct {
-	quota   int64        // 0 or less = none
+	quota   int64 // 0 or less = none
+	lg      *zap.Logger
 	waiters atomic.Int32 // calls that wait for a compaction
 
-	limit int64 // of the live data; 0 while readers hold little. It belongs to the loop's goroutine.
+	// limit is that of the live data: 0 = not set, -1 = reached. It lasts until the removal is done, since one read
+	// may follow the other. It belongs to the loop's goroutine.
+	limit int64
 }
 
-// applies reports whether removals wait, with held bytes that readers keep from being used, and used bytes of live data.
-func (p *postponement) applies(held, used int64) bool {
-	if held < manyHeld {
+// applies reports whether the removal of rows waits, if there is one. Readers keep held bytes from being used, and
+// the live data have used bytes.
+func (p *postponement) applies(removing bool, held, used int64) bool {
+	if !removing {
 		p.limit = 0
+	}
+	if !removing || held < manyHeld {
 		return false
 	}
 	if p.limit == 0 {
 		if p.limit = 2 * used; p.quota > 0 {
-			p.limit = min(p.limit, p.quota/2)
+			p.limit = min(p.limit, p.quota/3*2)
+		}
+		if used < p.limit {
+			p.lg.Info("a compaction frees its space later, after a long read such as a backup",
+				zap.Int64("current-db-size-in-use-bytes", used), zap.Int64("at-the-latest-at-bytes", p.limit))
 		}
 	}
 	if used >= p.limit {
-		p.limit = -1 // until the read ends: starting and stopping would gain nothing
+		p.limit = -1
 	}
 	return p.limit > 0 && p.waiters.Load() == 0
 }

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"go.uber.org/zap"
 )
 
 func TestWhenRemovalsArePostponed(t *testing.T) {
+	const done = -1 // in place of held: no rows are being removed
 	type step struct {
 		held, used int64
 		waiters    int32
@@ -19,15 +22,15 @@ func TestWhenRemovalsArePostponed(t *testing.T) {
 		"short reads":       {-1, []step{{manyHeld - 1, 100, 0, false}}},
 		"until a read ends": {-1, []step{{manyHeld, 100, 0, true}, {0, 150, 0, false}}},
 		"somebody waits":    {-1, []step{{manyHeld, 100, 1, false}, {manyHeld, 100, 0, true}}},
-		"half of the quota": {300, []step{{manyHeld, 100, 0, true}, {manyHeld, 149, 0, true}, {manyHeld, 150, 0, false}}},
-		"until the data have doubled, once for each read": {1000, []step{
-			{manyHeld, 100, 0, true}, {manyHeld, 199, 0, true}, {manyHeld, 200, 0, false}, {manyHeld, 100, 0, false},
-			{0, 100, 0, false}, {manyHeld, 100, 0, true},
+		"near the quota":    {225, []step{{manyHeld, 100, 0, true}, {manyHeld, 149, 0, true}, {manyHeld, 150, 0, false}}},
+		"until the data have doubled, over several reads, once for each removal": {1000, []step{
+			{manyHeld, 100, 0, true}, {0, 150, 0, false}, {manyHeld, 199, 0, true}, {manyHeld, 200, 0, false},
+			{0, 100, 0, false}, {manyHeld, 100, 0, false}, {done, 100, 0, false}, {manyHeld, 100, 0, true},
 		}},
 	} {
-		p := postponement{quota: x.quota}
+		p := postponement{quota: x.quota, lg: zap.NewNop()}
 		for i, s := range x.steps {
-			if p.waiters.Store(s.waiters); p.applies(s.held, s.used) != s.want {
+			if p.waiters.Store(s.waiters); p.applies(s.held != done, s.held, s.used) != s.want {
 				t.Errorf("%s, step %d: want %v", name, i, s.want)
 			}
 		}
@@ -42,7 +45,7 @@ func TestCompactionBesideLongRead(t *testing.T) {
 	const rows = 2 * manyHeld >> 20
 	for _, waits := range []bool{false, true} {
 		m, value := open(t), make([]byte, 1<<20)
-		l := NewLoop(NewState(m, 1), Options{Meter: noMeter{}, CompactionBatch: 4, ReleaseEntries: 1000})
+		l := NewLoop(NewState(m, 1), Options{Meter: noMeter{}, CompactionBatch: 4, ReleaseEntries: 1000, Logger: zap.NewNop()})
 		steps := func() int64 {
 			for range rows {
 				if err := errors.Join(l.upkeep(m), m.Commit(true)); err != nil {
