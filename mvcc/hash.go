@@ -25,7 +25,7 @@ type Hash struct {
 // At the compacted revision, a store of up to 256 MiB returns what it returned before that compaction. It
 // computes this checksum in the background when it compacts, and forgets it when it is closed. A larger store, and
 // one that was opened after the compaction, bases the checksum on that compaction instead. Members compare this
-// revision regularly, so a call for it pauses for other work.
+// revision and the next one regularly, so a call for one of them pauses for other work.
 //
 // Errors: errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped after Close, ctx.Err(), and [Damage].
 // The time it takes is proportional to the number of rows. Any goroutine.
@@ -44,7 +44,7 @@ func (s *Store) HashKV(ctx context.Context, rev int64) (Hash, error) {
 		return st.past.wait(ctx)
 	}
 	var pauses *schedule.Pauses
-	if rev > 0 && rev == st.compacted {
+	if rev > 0 && st.compacted > 0 && rev <= st.compacted+1 {
 		pauses = new(schedule.Pauses)
 	}
 	return s.hash(ctx, &v, st.index, Hash{Rev: r.at, Compacted: st.compacted}, pauses)

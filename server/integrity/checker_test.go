@@ -66,6 +66,7 @@ type leader struct {
 
 	reading   time.Duration // of HashKV
 	compacted func() int64
+	last      int64 // the current revision; 0 = far ahead
 }
 
 func (l *leader) IsLeader() bool            { return true }
@@ -76,6 +77,9 @@ func (l *leader) Copied() uint64            { return l.copied }
 func (l *leader) CompactedRevision() int64  { return l.compacted() }
 func (l *leader) HashKV(_ context.Context, rev int64) (*rpcpb.HashKVResponse, error) {
 	l.hashed++
+	if l.last > 0 && rev > l.last {
+		return nil, errors.New("a future revision")
+	}
 	time.Sleep(l.reading)
 	return &rpcpb.HashKVResponse{Hash: 7, HashRevision: max(rev, 1)}, nil
 }
@@ -256,6 +260,21 @@ func TestRowsAfterCompaction(t *testing.T) {
 			}
 		})
 	}
+}
+
+// If no later revision can decide, the difference is still reported.
+func TestRowsAtTheLastRevision(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeader(t, dir)
+		defer l.m.Close()
+		l.last, l.peers.rows = 5, map[uint64]uint32{2: 7, 3: 8}
+		l.peers.based = func(id uint64, _ int64) (int64, error) { return 5 * int64(3-id), nil }
+		l.c.compareRows(t.Context(), l.c.electorate(), 5)
+		if got := l.alarms(); !slices.Equal(got, []uint64{0}) {
+			t.Errorf("alarms of %v", got)
+		}
+	})
 }
 
 // With a compaction in each minute, the time that a comparison takes decides how many there are in a day.

@@ -15,7 +15,8 @@
 //     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/outcome).
 //   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
 //     other time. This reads all rows, so it finds those that were changed on the disk. The longer it takes,
-//     the more compactions pass without it.
+//     the more compactions pass without it. If members base their checksums at the compacted revision on different
+//     compactions, they also compare the next revision.
 //
 // A member abstains if it cannot answer. That is so if it has received its data file from another member
 // during the window, if it runs a release that stores other bytes, or if it has compacted its rows

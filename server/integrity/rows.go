@@ -145,56 +145,86 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 	}
 }
 
+// rowRound is the result of reading the rows of all members once.
+type rowRound struct {
+	own     *rpcpb.HashKVResponse
+	err     error         // of own
+	read    time.Duration // for own
+	answers rowAnswers
+	verdict verdict
+}
+
 // compareRows compares the rows of all members up to the compacted revision rev, or to the current one if rev is 0.
 // It returns how long this member has needed for its checksums.
 func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (read time.Duration) {
 	index := c.Member.AppliedIndex()
-	ownRows := sync.OnceValues(func() (*rpcpb.HashKVResponse, error) {
-		defer func(begin time.Time) { read = time.Since(begin) }(time.Now())
-		return c.Member.HashKV(ctx, rev)
-	})
-	var a rowAnswers
-	var v verdict
-	if rev > 0 { // all read at the same time, since the next compaction may come before this member is done
-		a, v = c.judgeRows(ctx, e, rev, ownRows)
-	}
-	own, err := ownRows()
-	if errors.As(err, new(mvcc.Damage)) {
-		c.Logger.Error("this member cannot read its rows", zap.Error(err))
-		c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, index, true)
-		return read
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			c.Logger.Warn("failed to compute the checksum of the rows", zap.Int64("revision", rev), zap.Error(err))
-		}
-		return read
-	}
-	if rev == 0 {
-		a, v = c.judgeRows(ctx, e, own.GetHashRevision(), ownRows)
-	}
-	if ctx.Err() != nil {
-		return read
+	first := c.compareAt(ctx, e, rev)
+	if rev == 0 || !first.answers.uneven {
+		c.conclude(ctx, first, rev, index)
+		return first.read
 	}
 	// At the compacted revision, the base of a checksum depends on the size of a member's data and on its last start,
-	// see mvcc.Store.HashKV. At later revisions it does not.
-	if rev > 0 && a.uneven {
-		if v.agreed {
-			c.report(ctx, v, 0, index, true) // the rows that differ may be gone at the current revision
-		}
-		return read + c.compareRows(ctx, e, 0)
+	// see mvcc.Store.HashKV. At the next revision it does not, if there is one.
+	if first.verdict.agreed {
+		c.conclude(ctx, first, rev, index) // the compaction may have removed the rows that differ
 	}
+	second := c.compareAt(ctx, e, rev+1)
+	if second.verdict.agreed || second.verdict.split || errors.As(second.err, new(mvcc.Damage)) {
+		c.conclude(ctx, second, rev+1, index)
+	} else if !first.verdict.agreed {
+		c.conclude(ctx, first, rev, index)
+	}
+	return first.read + second.read
+}
+
+// compareAt has all members read their rows up to a revision, 0 for the current one. If it is known, they do so at the
+// same time, since the next compaction may come before this member is done.
+func (c *Checker) compareAt(ctx context.Context, e electorate, rev int64) (r rowRound) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	own := sync.OnceValues(func() (*rpcpb.HashKVResponse, error) {
+		begin := time.Now()
+		if r.own, r.err = c.Member.HashKV(ctx, rev); r.err != nil {
+			cancel() // the others would read in vain
+		}
+		r.read = time.Since(begin)
+		return r.own, r.err
+	})
+	at := rev
+	if rev == 0 {
+		if _, err := own(); err != nil {
+			return r
+		}
+		at = r.own.GetHashRevision()
+	}
+	r.answers, r.verdict = c.judgeRows(ctx, e, at, own)
+	return r
+}
+
+// conclude logs and reports the comparison at rev, which began after the entry at index.
+func (c *Checker) conclude(ctx context.Context, r rowRound, rev int64, index uint64) {
+	switch {
+	case errors.As(r.err, new(mvcc.Damage)):
+		c.Logger.Error("this member cannot read its rows", zap.Error(r.err))
+		c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, index, true)
+		return
+	case ctx.Err() != nil:
+		return
+	case r.err != nil:
+		c.Logger.Warn("failed to compute the checksum of the rows", zap.Int64("revision", rev), zap.Error(r.err))
+		return
+	}
+	v, sums := r.verdict, r.answers.sums
 	if v.agreed {
-		v.diverged = append(v.diverged, a.damaged...)
+		v.diverged = append(v.diverged, r.answers.damaged...)
 		v.settled = rev == 0
 	}
-	c.Logger.Info("compared the rows of the members", zap.Int64("revision", own.GetHashRevision()), zap.Int64("compact-revision", own.GetCompactRevision()),
-		zap.Int("members", len(a.sums)), zap.Bool("majority-agrees", v.agreed), zap.Int("diverged", len(v.diverged)))
-	if sum, ok := a.sums[c.ID]; ok && rev == 0 && v.agreed && sum == v.sum {
+	c.Logger.Info("compared the rows of the members", zap.Int64("revision", r.own.GetHashRevision()), zap.Int64("compact-revision", r.own.GetCompactRevision()),
+		zap.Int("members", len(sums)), zap.Bool("majority-agrees", v.agreed), zap.Int("diverged", len(v.diverged)))
+	if sum, ok := sums[c.ID]; ok && rev == 0 && v.agreed && sum == v.sum {
 		c.proven.Store(max(c.proven.Load(), index))
 	}
 	c.report(ctx, v, 0, index, true)
-	return read
 }
 
 // rowSums asks the members for their checksums at rev. Those that have compacted their rows differently from this

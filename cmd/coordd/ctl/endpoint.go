@@ -344,9 +344,25 @@ func newEndpointHashKV(s *settings) *cobra.Command {
 		if err := p.show(hashView(good)); err != nil {
 			return err
 		}
+		if unevenBases(good) {
+			fmt.Fprintln(p.errOut, "These hashes are based on different compactions, so they can differ although the data are equal. "+
+				"Compare only those with the same compact_revision in -w json, or repeat the command after a write.")
+		}
 		return failed
 	}
 	return c
+}
+
+// unevenBases reports whether two hashes have the same revision, but not the same compacted one.
+func unevenBases(results []hashResult) bool {
+	bases := map[int64]int64{}
+	for _, r := range results {
+		if base, ok := bases[r.HashKV.HashRevision]; ok && base != r.HashKV.CompactRevision {
+			return true
+		}
+		bases[r.HashKV.HashRevision] = r.HashKV.CompactRevision
+	}
+	return false
 }
 
 func hashView(results []hashResult) view {
