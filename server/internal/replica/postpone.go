@@ -43,7 +43,7 @@ func (p *postponement) applies(removing bool, held, used int64) bool {
 			p.limit = min(p.limit, p.quota/3*2)
 		}
 		if used < p.limit {
-			p.lg.Info("a compaction frees its space later, after a long read such as a backup",
+			p.lg.Info("postponed the rest of a compaction until a backup, a snapshot or a check of the data has ended",
 				zap.Int64("current-db-size-in-use-bytes", used), zap.Int64("at-the-latest-at-bytes", p.limit))
 		}
 	}
