@@ -176,7 +176,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "number of rows that one step of a compaction deletes; 0 stands for 1000")
 	t.add("compaction-sleep-interval", duration(&c.CompactionSleep), "pause between the steps of a compaction").noEffect("compactions give way to writes")
 	t.add("corrupt-check-time", duration(&c.CorruptCheckTime), "interval between comparisons of all keys of all members, which read the whole data files; 0 disables them")
-	t.add("compact-hash-check-time", duration(&c.CompactHashCheckTime), "interval at which the keys of all members are compared, if there was a compaction")
+	t.add("compact-hash-check-time", duration(&c.CompactHashCheckTime), "interval at which the keys of all members are compared, if there was a compaction; longer with much data")
 	t.add("watch-progress-notify-interval", duration(&c.WatchProgressInterval), "interval between progress notices for idle watchers that asked for them: at least 100ms; 0 stands for 10m")
 	t.add("downgrade-check-time", duration(&c.DowngradeCheckTime), "interval in which the leader checks, during an upgrade or downgrade, whether all members have been replaced")
 	t.add("warning-apply-duration", duration(&c.WarnApply), "duration of applying entries above which a warning is logged")
