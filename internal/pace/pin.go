@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// freeStep is the number of bytes that Free gives back at once. A disk that discards 1 GB/s takes 8 ms for it.
+	// freeStep is the number of bytes that Free releases at once. A disk that discards 1 GB/s takes 8 ms for it.
 	freeStep = 8 << 20
 	// scarce is the free space of the disk below which Free does not pause. A write may be waiting for the space.
 	scarce = 1 << 30
 )
 
 // Pinned keeps the space of a file that is about to be deleted or replaced. Otherwise the file system would free
-// gigabytes at once, and all other reads and flushes would wait for seconds, above all if it tells the disk to
+// gigabytes at once, and all other reads and flushes would wait for seconds, above all if the disk must
 // discard them. The zero value keeps nothing. Its owner must call Free or Drop.
 type Pinned struct{ file *os.File }
 
@@ -23,8 +23,8 @@ func (p Pinned) Drop() {
 	_ = p.file.Close() // nothing was written that matters; a nil file only returns an error
 }
 
-// Free gives the space back in pieces, and pauses after each one for as long as it took, unless the disk is nearly
-// full. When hurry is closed, it gives the rest back at once. free is the method Free of a file system.
+// Free releases the space in pieces, and pauses after each one for as long as it took, unless the disk is nearly
+// full. When hurry is closed, it releases the rest at once. free is the method Free of a file system.
 //
 // The caller must have closed the file, and made the loss of its name durable. Free does not change a file that still
 // has a name, such as a hard link, or that anybody else has open.
