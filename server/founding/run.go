@@ -114,7 +114,9 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 				return r, err
 			}
 		}
-		f.log()
+		if !over(ctx) { // otherwise the problem may be the end of ctx itself
+			f.log()
+		}
 		if f.founder.wantsSeed {
 			if err := f.do(ctx, &wg, f.askSeed); err != nil {
 				return nil, err
@@ -126,6 +128,12 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 			}
 		}
 	}
+}
+
+// over reports whether ctx has ended, or is about to. A call can fail at the deadline before ctx has noticed it.
+func over(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
 func (f *Formation) result(r *record) *Result {
