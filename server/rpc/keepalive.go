@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -15,8 +16,10 @@ const (
 	// keepAliveQueue is the number of requests of a stream that are received in advance. Then the
 	// client must wait for answers.
 	keepAliveQueue = 1024
-	// keepAliveBatch is the number of renewals of a stream that are sent to the leader together.
-	keepAliveBatch = 256
+	// keepAliveBatch is the number of renewals of a stream that share a round trip between members.
+	keepAliveBatch = keepAliveQueue
+	// inTurn is the time for which the leader renews the leases of a batch one after another.
+	inTurn = 10 * time.Millisecond
 	// maxSlow is the number of renewals of a stream that may wait for the log. When it is reached,
 	// the stream begins no further renewals.
 	maxSlow = 1024
@@ -122,22 +125,26 @@ func (k *keepAlive) answer(ctx context.Context) error {
 }
 
 // renew renews the lease id and those in the queue. It answers all renewals that need not wait.
+//
+// The leader mostly needs no other member, and saves the goroutines. But if its majority is far away or busy, each
+// renewal waits for a round trip. Then the rest of the batch shares one, as at a follower.
 func (k *keepAlive) renew(ctx context.Context, id int64) error {
 	k.batch = k.take(append(k.batch[:0], renewal{id: id}))
-	leading := k.service.state.Leader() == k.service.id.ID()
-	if !leading {
-		k.renewTogether(ctx)
-	}
-	for i := range k.batch {
-		r := &k.batch[i]
-		if leading {
-			k.renewNow(ctx, r)
+	leading, begin := k.service.state.Leader() == k.service.id.ID(), time.Now()
+	for rest := k.batch; len(rest) > 0; {
+		part := rest
+		if leading && time.Since(begin) < inTurn {
+			part = rest[:1]
 		}
-		if !r.finished {
-			k.slow++
-			go k.renewLate(ctx, *r)
-		} else if err := k.send(r); err != nil {
-			return err
+		rest = rest[len(part):]
+		k.renewTogether(ctx, part)
+		for i := range part {
+			if r := &part[i]; !r.finished {
+				k.slow++
+				go k.renewLate(ctx, *r)
+			} else if err := k.send(r); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -159,16 +166,15 @@ func (k *keepAlive) take(batch []renewal) []renewal {
 	return batch
 }
 
-// renewTogether renews all leases of the batch concurrently. The member then sends them to the
-// leader in one call.
-func (k *keepAlive) renewTogether(ctx context.Context) {
-	if len(k.batch) == 1 {
-		k.renewNow(ctx, &k.batch[0])
+// renewTogether renews leases concurrently. The member then asks the leader, or its majority, for many at once.
+func (k *keepAlive) renewTogether(ctx context.Context, all []renewal) {
+	if len(all) == 1 {
+		k.renewNow(ctx, &all[0])
 		return
 	}
 	var wg sync.WaitGroup
-	for i := range k.batch {
-		wg.Go(func() { k.renewNow(ctx, &k.batch[i]) })
+	for i := range all {
+		wg.Go(func() { k.renewNow(ctx, &all[i]) })
 	}
 	wg.Wait()
 }

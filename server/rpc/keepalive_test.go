@@ -100,13 +100,13 @@ func TestKeepAliveTogether(t *testing.T) {
 	}
 	out := new(collected)
 	k := newKeepAlive(newLease(n, n, n, nil, nil), out)
-	for id := int64(1); id <= keepAliveBatch+1; id++ {
+	for id := int64(1); id <= keepAliveBatch; id++ {
 		k.ids <- id
 	}
 	if err := k.renew(with(t), 0); err != nil {
 		t.Fatal(err)
 	}
-	if len(out.ids) != keepAliveBatch || len(k.ids) != 2 || !slices.IsSorted(out.ids) {
+	if len(out.ids) != keepAliveBatch || len(k.ids) != 1 || !slices.IsSorted(out.ids) {
 		t.Errorf("%d answers, %d requests left: %v", len(out.ids), len(k.ids), out.ids)
 	}
 }

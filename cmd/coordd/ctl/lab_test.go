@@ -40,6 +40,7 @@ type lab struct {
 	cut   map[[2]string]bool // links from a member to a peer address that fail
 	conns map[[2]string][]net.Conn
 	pace  map[[2]string]time.Duration // time that a link needs for a kilobyte
+	lag   map[[2]string]time.Duration // time that it needs for each write, besides
 	admit map[string]time.Duration    // time for which a client address delays new connections
 }
 
@@ -50,12 +51,14 @@ func inLab(t *testing.T, test func(l *lab)) {
 		l := &lab{
 			t: t, dir: t.TempDir(), network: embed.NewNetwork(), flags: func(*embed.Config) {}, env: map[string]string{"COORDD_ENDPOINTS": "m1:2379"},
 			nodes: map[string]*embed.Node{}, cut: map[[2]string]bool{}, conns: map[[2]string][]net.Conn{},
-			pace: map[[2]string]time.Duration{}, admit: map[string]time.Duration{},
+			pace: map[[2]string]time.Duration{}, lag: map[[2]string]time.Duration{}, admit: map[string]time.Duration{},
 		}
 		defer func() {
 			l.mu.Lock()
 			clear(l.pace)
+			clear(l.lag)
 			l.mu.Unlock()
+			time.Sleep(2 * paceStep) // gRPC does not wait for a write in progress
 			for name := range l.nodes {
 				l.stop(name)
 			}
@@ -146,16 +149,18 @@ type pacedConn struct {
 	link [2]string
 }
 
+// paceStep lets a new pace also apply to a write that waits.
+const paceStep = 50 * time.Millisecond
+
 func (c pacedConn) Write(p []byte) (int, error) {
-	const step = 50 * time.Millisecond // so that a new pace also applies to a write that waits
-	for waited := time.Duration(0); ; waited += step {
+	for waited := time.Duration(0); ; waited += paceStep {
 		c.l.mu.Lock()
-		need := c.l.pace[c.link] * time.Duration(len(p)) / 1000
+		need := c.l.lag[c.link] + c.l.pace[c.link]*time.Duration(len(p))/1000
 		c.l.mu.Unlock()
-		if waited+step > need {
+		if waited+paceStep > need {
 			return c.Conn.Write(p)
 		}
-		time.Sleep(step)
+		time.Sleep(paceStep)
 	}
 }
 
@@ -164,6 +169,13 @@ func (l *lab) throttle(from, to string, pace time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pace[[2]string{from, to + ":2380"}] = pace
+}
+
+// delay sets the time that a member needs for each write to another one.
+func (l *lab) delay(from, to string, lag time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lag[[2]string{from, to + ":2380"}] = lag
 }
 
 // sever cuts or restores the links between two members.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -84,6 +86,34 @@ func TestReplicaOnAnOldCopyOfItsDisk(t *testing.T) {
 		l.want(l.advised(l.findings("", "member-behind", "history-grows", "founding-flags")[0], `(move-leader \w+)`), 0)
 		started.Wait()
 		l.want("get app/config/key --endpoints r1:2379", 0, "vvv")
+	})
+}
+
+// A client keeps many short leases through each member, although the leader needs long to hear from a majority.
+func TestLeasesOverSlowLinks(t *testing.T) {
+	inLab(t, func(l *lab) {
+		names := []string{"m1", "m2", "m3"}
+		l.found(names...)
+		keepers := map[string][]*client.Keeper{}
+		for _, name := range names {
+			c := l.nodes[name].Client()
+			for range 100 {
+				lease, err := c.Grant(l.t.Context(), 5)
+				testnode.Must(l.t, err)
+				keepers[name] = append(keepers[name], c.KeepAlive(l.t.Context(), client.LeaseID(lease.ID)))
+			}
+		}
+		for _, from := range names {
+			for _, to := range names {
+				l.delay(from, to, 100*time.Millisecond)
+			}
+		}
+		l.wait(20 * time.Second)
+		for name, all := range keepers {
+			if kept := slices.DeleteFunc(all, func(k *client.Keeper) bool { return k.Err() != nil }); len(kept) != 100 {
+				l.t.Errorf("%s has kept %d of 100 leases", name, len(kept))
+			}
+		}
 	})
 }
 
