@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -205,23 +206,46 @@ func (l *lab) dialClient(ctx context.Context, _, address string) (net.Conn, erro
 	if err := backoff.Sleep(ctx, delay); err != nil {
 		return nil, err
 	}
-	return n.Dialer()(ctx, address)
+	conn, err := n.Dialer()(ctx, address)
+	if err == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.conns[clientLink] = append(l.conns[clientLink], conn)
+	}
+	return conn, err
+}
+
+// clientLink stands for the connections of all commands.
+var clientLink = [2]string{"commands"}
+
+// dropClients breaks the connections of commands.
+func (l *lab) dropClients() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, conn := range l.conns[clientLink] {
+		_ = conn.Close()
+	}
 }
 
 // run runs a command line without quotes, and returns all that it has written and its exit code.
 func (l *lab) run(line string) (string, int) {
 	var out bytes.Buffer
+	code := l.runTo(&out, &out, line)
+	return out.String(), code
+}
+
+// runTo is run with writers for the output and for errors.
+func (l *lab) runTo(out, errOut io.Writer, line string) int {
 	root := &cobra.Command{Use: "coordd", SilenceErrors: true, SilenceUsage: true}
-	root.SetOut(&out)
-	root.SetErr(&out)
+	root.SetOut(out)
+	root.SetErr(errOut)
 	root.SetIn(strings.NewReader(""))
 	root.AddCommand(commands(&settings{
 		lookup: func(name string) (string, bool) { v, ok := l.env[name]; return v, ok },
 		extra:  []client.Option{client.WithDialer(l.dialClient)},
 	})...)
 	root.SetArgs(strings.Fields(strings.TrimPrefix(line, "coordd ")))
-	code := Report(&out, root.ExecuteContext(l.t.Context()))
-	return out.String(), code
+	return Report(errOut, root.ExecuteContext(l.t.Context()))
 }
 
 // want runs a command line, and checks its exit code and parts of its output.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -308,6 +309,10 @@ func restoredView(dir string, self, cluster member.ID) view {
 // defragment defragments the data file of a stopped member.
 func defragment(ctx context.Context, dir string, p *printer) error {
 	before, after, err := datadir.Dir{Root: dir}.Defragment(ctx)
+	if errors.Is(err, vfs.ErrLocked) {
+		return fail(exitError, "data directory %s is in use by another process: to defragment a running member, "+
+			"use `coordd defrag --endpoints URL` instead of --data-dir", dir)
+	}
 	if err != nil {
 		return interrupted(ctx, fileError(err))
 	}

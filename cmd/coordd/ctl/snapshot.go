@@ -121,6 +121,9 @@ func receiveSnapshot(
 	defer p.end()
 	receive := func(w io.Writer) error {
 		_, err := io.CopyBuffer(w, &received{snap, p, 0}, make([]byte, 1<<20))
+		if status.Code(err) == codes.Unavailable {
+			return &advised{err, "the transfer broke off, and cannot be resumed: check that the member runs, and repeat the command"}
+		}
 		return err
 	}
 	if path == "-" {

@@ -94,3 +94,30 @@ func TestDamageFoundDuringSave(t *testing.T) {
 		}
 	}
 }
+
+// onWrite is an output that calls a function.
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
+}
+
+func TestAdviceAfterBrokenTransfer(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.write(30, 1<<20, 0) // more than the connection takes in advance
+		var errOut strings.Builder
+		code := l.runTo(onWrite(l.dropClients), &errOut, "snapshot save -")
+		if got := errOut.String(); code != exitError || !strings.Contains(got, "repeat the command") || strings.Contains(got, "--command-timeout") {
+			l.t.Errorf("exit code %d: %s", code, got)
+		}
+	})
+}
+
+func TestDefragOfDirectoryInUse(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("defrag --data-dir "+l.path("m1"), exitError, "is in use", "coordd defrag --endpoints")
+	})
+}
