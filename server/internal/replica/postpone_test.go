@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/test/testbed"
 )
 
 func TestWhenRemovalsArePostponed(t *testing.T) {
@@ -74,7 +76,13 @@ func TestCompactionBesideLongRead(t *testing.T) {
 			t.Errorf("%d of %d rows were removed beside the snapshot", n, rows)
 		}
 		if waits {
-			l.postponed.waiters.Add(1)
+			go func() { _ = l.WaitCompacted(t.Context()) }() // ends with the test, since no loop flushes
+			testbed.Eventually(t, "a caller waits", func() error {
+				if l.postponed.waiters.Load() == 0 {
+					return errors.New("none yet")
+				}
+				return nil
+			})
 		} else {
 			err = image.Close()
 		}
