@@ -140,6 +140,7 @@ func TestBadFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"-rounds 0":                     "must be positive",
 		"-nodes 0":                      "must be positive",
+		"-caches 4":                     "from 1 to 3",
 		"-outage -1s":                   "must not be negative",
 		"-value 9999999":                "-value must be",
 		"-workloads put":                `unknown workload "put"`,

@@ -32,7 +32,7 @@ type cache struct {
 	repeated  int        // events that came twice or out of order
 }
 
-// startCaches starts the watchers of all API servers. They begin at the current revision.
+// startCaches starts the watchers of the API servers. They begin at the current revision.
 func (p *plane) startCaches(ctx context.Context) error {
 	r, err := p.admin.Get(ctx, "revision")
 	if err != nil {
@@ -42,14 +42,14 @@ func (p *plane) startCaches(ctx context.Context) error {
 		if s.expires {
 			continue
 		}
-		for _, client := range s.clients {
+		for _, client := range s.clients[:p.cachingServers] {
 			c := &cache{store: s}
 			c.seen.Store(r.Header.Revision)
 			p.caches = append(p.caches, c)
 			p.background.Go(func() { c.follow(p, client) })
 		}
 	}
-	for _, client := range p.stores[0].clients {
+	for _, client := range p.stores[0].clients[:p.cachingServers] {
 		for i := range quietResources {
 			responses := watchPrefix(p.ctx, client, fmt.Sprintf("/registry/quiet-%d/", i), 0)
 			p.background.Go(func() {

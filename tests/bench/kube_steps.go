@@ -207,7 +207,12 @@ func (o *operator) compact(ctx context.Context) error {
 // backUp reads a snapshot of the leader, and verifies its checksum. It stores nothing, because
 // backups belong on another disk.
 func (o *operator) backUp(ctx context.Context) error {
-	r, err := o.stores[0].clients[0].SnapshotWithVersion(ctx)
+	c, err := newEtcdClient(addresses(o.stay[:1])) // events must not wait behind it on a connection
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	r, err := c.SnapshotWithVersion(ctx)
 	if err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ type options struct {
 
 	// Options of Kubernetes' workloads.
 	kubeNodes, maxNodes, megabytes, putRate int
+	cachingServers                          int
 	compaction, outage, stepLimit           time.Duration
 }
 
@@ -94,6 +95,7 @@ func parse(args []string, log io.Writer) (*options, error) {
 	f.IntVar(&o.megabytes, "mb", 3000, "size of the pods in kube-join and kube-day, in millions of bytes")
 	f.IntVar(&o.putRate, "puts", 1000, "updates of pods of 10 kB per second in kube-join and kube-day")
 	f.DurationVar(&o.compaction, "compact", 0, "interval between compactions in kube*; 0 stands for a quarter of -time")
+	f.IntVar(&o.cachingServers, "caches", apiServers, "number of API servers that have watch caches in kube*")
 	f.DurationVar(&o.outage, "outage", 2*time.Minute, "time for which a follower is down in kube-day")
 	f.DurationVar(&o.stepLimit, "limit", 10*time.Minute, "time after which a step of kube-join or kube-day has failed")
 	f.StringVar(&o.dir, "dir", "", "directory for the members' data; by default the system's temporary directory")
@@ -110,6 +112,8 @@ func parse(args []string, log io.Writer) (*options, error) {
 		return nil, errors.New("-rounds, -members, -keys, -kills, -time and -warm must be positive")
 	case min(o.kubeNodes, o.maxNodes, o.megabytes, o.putRate) < 1 || o.stepLimit <= 0:
 		return nil, errors.New("-nodes, -max-nodes, -mb, -puts and -limit must be positive")
+	case o.cachingServers < 1 || o.cachingServers > apiServers:
+		return nil, fmt.Errorf("-caches must be from 1 to %d", apiServers)
 	case o.conns < 0 || o.compaction < 0 || o.outage < 0:
 		return nil, errors.New("-conns, -compact and -outage must not be negative")
 	case o.valueBytes < 0 || o.valueBytes > batchBytes:
