@@ -18,6 +18,7 @@ func (n *Node) newChecker() *integrity.Checker {
 	o := integrity.Options{
 		ID: n.id, Member: checkedMember{n}, Peers: n.transport,
 		CompactInterval: n.cfg.CompactCheck, RowsInterval: n.cfg.CorruptCheck, Alone: n.cfg.Archive.Archive != nil, Logger: n.lg,
+		DataBytes: func() int64 { _, used := n.data.File().Size(); return used },
 	}
 	if n.cfg.NoCompactCheck {
 		o.CompactInterval = 0

@@ -277,20 +277,20 @@ func TestRowsAtTheLastRevision(t *testing.T) {
 	})
 }
 
-// With a compaction in each minute, the time that a comparison takes decides how many there are in a day.
-func TestSlowComparisonsAreRare(t *testing.T) {
-	for reading, want := range map[time.Duration]int{time.Second: 1440, 50 * time.Second: 144, 30*time.Minute - time.Second: 16} {
+// With a compaction in each minute, the size of the data decides how many there are in a day.
+func TestLargeComparisonsAreRare(t *testing.T) {
+	for size, want := range map[int64]int{50e6: 1440, 600e6: 144, 8e9: 10} {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
 			l := newLeader(t, dir)
 			defer l.m.Close()
 			l.peers.rows = map[uint64]uint32{2: 7, 3: 7}
-			l.c.CompactInterval, l.reading = time.Minute, reading
+			l.c.CompactInterval, l.c.DataBytes = time.Minute, func() int64 { return size }
 			l.compacted = func() int64 { return time.Now().Unix() }
 			ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+30*time.Second)
 			defer cancel()
 			if err := l.c.RunRows(ctx); err != nil || l.hashed != want {
-				t.Errorf("%d comparisons of %v each, want %d; %v", l.hashed, reading, want, err)
+				t.Errorf("%d comparisons of %d bytes, want %d; %v", l.hashed, size, want, err)
 			}
 		})
 	}

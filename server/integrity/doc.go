@@ -14,7 +14,7 @@
 //     seconds, and names the entries that have caused it. It does not find rows that were changed on the
 //     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/outcome).
 //   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
-//     other time. This reads all rows, so it finds those that were changed on the disk. The longer it takes,
+//     other time. This reads all rows, so it finds those that were changed on the disk. The more data there are,
 //     the more compactions pass without it. If members base their checksums at the compacted revision on different
 //     compactions, they also compare the next revision.
 //

@@ -22,12 +22,10 @@ import (
 // them.
 const rowsTimeout = 10 * time.Minute
 
-// After a comparison, compactions cause no other one for restRatio times as long as the leader has read its rows, and
-// for at most maxRest. Otherwise members with gigabytes would read their files all the time.
-const (
-	restRatio = 10
-	maxRest   = time.Hour
-)
+// restPerMB is the time, for each million bytes of data, in which compactions cause no comparison. It counts from the
+// last one, or from the start, after which each member checks its own file. A comparison keeps all members busy at
+// once, and holds up the compaction. With gigabytes, that must be rare.
+const restPerMB = time.Second
 
 // RunRows compares the rows of the members until ctx ends.
 func (c *Checker) RunRows(ctx context.Context) error {
@@ -39,7 +37,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 	defer proofs.Stop()
 	compared := int64(0) // the last compacted revision that was compared
 	tried := uint64(0)   // index of the last comparison for a member that waits for data
-	var rested time.Time // from then on, a compaction causes a comparison again
+	last := time.Now()   // end of the last comparison
 	for {
 		rev := int64(0)
 		select {
@@ -47,7 +45,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			_, undecided := c.Member.Alarms().Find(0, rpcpb.AlarmType_CORRUPT)
 			if rev = c.Member.CompactedRevision(); undecided {
 				rev = 0 // if a majority agrees on all rows, they are right
-			} else if rev <= compared || time.Now().Before(rested) {
+			} else if rev <= compared || time.Since(last) < c.rest() {
 				continue
 			}
 		case <-all:
@@ -61,10 +59,18 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			return nil
 		}
 		if e := c.electorate(); c.Member.IsLeader() && len(e.all()) > 1 {
-			read := c.compareRows(ctx, e, rev)
-			compared, rested = max(compared, rev), time.Now().Add(min(restRatio*read, maxRest))
+			c.compareRows(ctx, e, rev)
+			compared, last = max(compared, rev), time.Now()
 		}
 	}
+}
+
+// rest returns the least time before a compaction causes another comparison.
+func (c *Checker) rest() time.Duration {
+	if c.DataBytes == nil {
+		return 0
+	}
+	return time.Duration(c.DataBytes()/1e6) * restPerMB
 }
 
 // Initial compares the rows of this member with those of the others. If they differ from those of the
@@ -148,20 +154,18 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 // rowRound is the result of reading the rows of all members once.
 type rowRound struct {
 	own     *rpcpb.HashKVResponse
-	err     error         // of own
-	read    time.Duration // for own
+	err     error // of own
 	answers rowAnswers
 	verdict verdict
 }
 
 // compareRows compares the rows of all members up to the compacted revision rev, or to the current one if rev is 0.
-// It returns how long this member has needed for its checksums.
-func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (read time.Duration) {
+func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 	index := c.Member.AppliedIndex()
 	first := c.compareAt(ctx, e, rev)
 	if rev == 0 || !first.answers.uneven {
 		c.conclude(ctx, first, rev, index)
-		return first.read
+		return
 	}
 	// At the compacted revision, the base of a checksum depends on the size of a member's data and on its last start,
 	// see mvcc.Store.HashKV. At the next revision it does not, if there is one.
@@ -174,7 +178,6 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (rea
 	} else if !first.verdict.agreed {
 		c.conclude(ctx, first, rev, index)
 	}
-	return first.read + second.read
 }
 
 // compareAt has all members read their rows up to a revision, 0 for the current one. If it is known, they do so at the
@@ -183,11 +186,9 @@ func (c *Checker) compareAt(ctx context.Context, e electorate, rev int64) (r row
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	own := sync.OnceValues(func() (*rpcpb.HashKVResponse, error) {
-		begin := time.Now()
 		if r.own, r.err = c.Member.HashKV(ctx, rev); r.err != nil {
 			cancel() // the others would read in vain
 		}
-		r.read = time.Since(begin)
 		return r.own, r.err
 	})
 	at := rev
