@@ -68,22 +68,6 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 	return res, err
 }
 
-// Fetch has the system read the current rows of some keys, see [backend.View.Fetch]. Any goroutine.
-func (s *Store) Fetch(keys [][]byte) {
-	st, v, err := s.pin()
-	if err != nil {
-		return
-	}
-	defer v.Release()
-	var rows []backend.Revision
-	for _, key := range keys {
-		if e := st.index.Get(key); e != nil && e.Live() {
-			rows = append(rows, e.Rev())
-		}
-	}
-	v.Fetch(rows)
-}
-
 // KeyBytes returns the number of keys in an interval at the current revision, and the sum of their lengths. end has
 // the same meaning as for Range. KeyBytes reads only the index. Any goroutine.
 func (s *Store) KeyBytes(key, end []byte) (keys, bytes int64) {
@@ -121,7 +105,10 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 	}
 	var buf []byte
 	it := r.seek(from)
-	for {
+	for fetched := int64(0); ; {
+		if res.Count == fetched && !o.KeysOnly && (o.Limit <= 0 || res.Count < o.Limit) {
+			fetched += r.fetchAhead(it, to, o.Limit-res.Count)
+		}
 		e, rev := it.Next()
 		if e == nil || to != nil && e.Key() >= string(to) {
 			return res, nil

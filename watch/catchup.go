@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 const (
@@ -148,9 +149,12 @@ func (p *pass) readHistory() {
 
 // deliver stages the events for the members that want them, until the pass is full. last is the revision before them.
 func (p *pass) deliver(events []*event, last int64) {
-	for _, e := range events {
+	for i, e := range events {
 		if p.full(e.rev, last) {
 			return
+		}
+		if i%backend.FetchRows == 0 {
+			p.fetchPrev(events[i:min(i+backend.FetchRows, len(events))])
 		}
 		last = e.rev
 		all := forms{plain: e}
@@ -168,6 +172,20 @@ func (p *pass) deliver(events []*event, last int64) {
 			p.staged = append(p.staged, entry{w: w, event: got})
 		})
 	}
+}
+
+// fetchPrev has the previous pairs that members need for some events read together. If they are on the disk and are
+// read one by one, a watcher is slower than the writes, and never catches up.
+func (p *pass) fetchPrev(events []*event) {
+	p.store.Fetch(func(yield func([]byte, int64) bool) {
+		for _, e := range events {
+			needed := false
+			p.index.match(e.key, func(w *watcher) { needed = needed || w.prevKV && w.wants(e) })
+			if needed && !e.created && !yield(e.key, e.rev-1) {
+				return
+			}
+		}
+	})
 }
 
 // finish queues the events of a pass, and makes its members live if the pass has reached the hub's revision.

@@ -78,6 +78,7 @@ type Backend struct {
 	total   atomic.Int64
 	inUse   atomic.Int64
 	pending atomic.Int64 // bytes of freed pages that cannot be used yet
+	faults  faultRate
 
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set

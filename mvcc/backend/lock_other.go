@@ -18,5 +18,5 @@ func mapFile(*os.File, int64) (data []byte, unmap func(), err error) {
 func adviseRandom([]byte) {}
 func adviseSoon([]byte)   {}
 
-// PageFaults returns 0, since these systems get no advice about pages.
-func PageFaults() int64 { return 0 }
+// pageFaults returns 0, since these systems get no advice about pages.
+func pageFaults() int64 { return 0 }

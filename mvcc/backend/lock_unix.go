@@ -40,8 +40,8 @@ func adviseRandom(data []byte) { _ = unix.Madvise(data, unix.MADV_RANDOM) }
 // adviseSoon has the system begin to read data, which begins at a page.
 func adviseSoon(data []byte) { _ = unix.Madvise(data, unix.MADV_WILLNEED) }
 
-// PageFaults returns how often this process has waited for the disk at a mapped page, or 0 if that is unknown.
-func PageFaults() int64 {
+// pageFaults returns how often this process has waited for the disk at a mapped page, or 0 if that is unknown.
+func pageFaults() int64 {
 	var usage unix.Rusage
 	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage) // fails only for wrong arguments
 	return int64(usage.Majflt)

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,7 @@ type View struct {
 	cursor *fileCursor
 	// unchecked is not nil if leaves must be checked before bbolt reads them.
 	unchecked *unchecked
+	backend   *Backend // nil if file is
 }
 
 // View returns a view of the current state. It waits only while the file's memory map moves (see the package
@@ -95,7 +97,7 @@ func (b *Backend) View() View {
 			return View{}
 		}
 		if st.file.acquire() {
-			return View{tail: st.tail, sealed: st.sealed, file: st.file, unchecked: b.unchecked.Load()}
+			return View{tail: st.tail, sealed: st.sealed, file: st.file, unchecked: b.unchecked.Load(), backend: b}
 		}
 		<-st.file.replaced
 	}
@@ -111,6 +113,9 @@ func (b *Backend) WriterView() View {
 
 // Closed reports whether the backend was closed when the view was taken. Such a view has no rows.
 func (v *View) Closed() bool { return v.file == nil }
+
+// Cold is [Backend.Cold].
+func (v *View) Cold() bool { return v.backend != nil && v.backend.Cold() }
 
 // Release ends the view. Its rows must not be used any more.
 func (v *View) Release() {
@@ -226,7 +231,18 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 		return false, err
 	}
 	start := EncodeRowKey(RowID{Revision: from})
+	unfetched := start.Bytes() // the first key that was not fetched; nil after the last leaf
+	warm := 0                  // rows until the next call of Cold
 	for k, row := c.Seek(start.Bytes()); k != nil; k, row = c.Next() {
+		if warm > 0 {
+			warm--
+		} else if unfetched != nil && bytes.Compare(k, unfetched) >= 0 {
+			if v.Cold() {
+				unfetched = v.fetchFrom(k, to)
+			} else {
+				warm = RecheckRows
+			}
+		}
 		id, err := ParseRowKey(k)
 		if err != nil {
 			return false, err

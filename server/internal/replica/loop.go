@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -39,7 +38,6 @@ type Loop struct {
 	answers  []answer    // memory for the answers of a run
 	users    *auth.State // the state of the last call of UsersChanged
 	releaser *releaser
-	cold     coldRows
 	closing  sync.WaitGroup // data files that snapshots have replaced
 	held     bool           // no entries are applied, see hold
 	distrust bool           // the result of the last call of publishTrust
@@ -53,7 +51,7 @@ func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
-		cold: coldRows{pageFaults: backend.PageFaults}, postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
+		postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 			count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -144,10 +142,8 @@ func (l *Loop) applyBatch(b raftnode.Batch) error {
 // applyRun applies entries one by one, publishes their effects together, and then answers their
 // callers. So a caller that has an answer can read the effect.
 func (l *Loop) applyRun(entries []*raftpb.Entry) error {
-	m, begin := l.state.machine.Load(), time.Now()
-	if l.cold.fetches(begin) {
-		m.Fetch(entries)
-	}
+	m := l.state.machine.Load()
+	m.Fetch(entries)
 	answers := l.answers[:0]
 	for _, e := range entries {
 		l.releaser.bytes += len(e.GetData())
@@ -172,8 +168,6 @@ func (l *Loop) applyRun(entries []*raftpb.Entry) error {
 	if rev != before {
 		l.o.Meter.Delivered(l.o.Hub.Publish(rev, events))
 	}
-	size, _ := m.Backend.Size()
-	l.cold.ran(len(entries), begin, time.Now(), size)
 	l.o.Meter.Published(len(entries))
 	l.state.applied.Trigger(pos.Index)
 	for _, a := range answers {
