@@ -59,9 +59,11 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			return nil
 		}
 		if e := c.electorate(); c.Member.IsLeader() && len(e.all()) > 1 {
-			c.compareRows(ctx, e, rev)
-			compared, last = max(compared, rev), time.Now()
+			if compared = max(compared, rev); !c.compareRows(ctx, e, rev) {
+				continue // so the next compaction causes another one
+			}
 		}
+		last = time.Now() // also for a follower, or each new leader would begin with a comparison
 	}
 }
 
@@ -160,12 +162,13 @@ type rowRound struct {
 }
 
 // compareRows compares the rows of all members up to the compacted revision rev, or to the current one if rev is 0.
-func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
+// It reports whether this member has read its rows.
+func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (read bool) {
 	index := c.Member.AppliedIndex()
 	first := c.compareAt(ctx, e, rev)
 	if rev == 0 || !first.answers.uneven {
 		c.conclude(ctx, first, rev, index)
-		return
+		return first.err == nil
 	}
 	// At the compacted revision, the base of a checksum depends on the size of a member's data and on its last start,
 	// see mvcc.Store.HashKV. At the next revision it does not, if there is one.
@@ -178,6 +181,7 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) {
 	} else if !first.verdict.agreed {
 		c.conclude(ctx, first, rev, index)
 	}
+	return first.err == nil
 }
 
 // compareAt has all members read their rows up to a revision, 0 for the current one. If it is known, they do so at the
