@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -67,3 +68,22 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 
 // stepsPerCommit is the number of steps of a compaction whose rows one commit may remove.
 const stepsPerCommit = 5
+
+// A defragmentation right after a compaction copies none of the rows that this removes.
+func TestDefragmentationAfterCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.cfgs[0].CompactionBatch = 1
+		n := c.run().nodes[0]
+		for range 100 {
+			put(t, n, "k", strings.Repeat("v", 20_000))
+		}
+		_, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision()})
+		if err := errors.Join(err, n.Defragment(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		if total, _ := n.data.File().Size(); total > 200_000 {
+			t.Errorf("the file has %d bytes", total)
+		}
+	})
+}

@@ -85,7 +85,14 @@ func (b *Backend) DeleteRows(rows []RowID) {
 func (b *Backend) Removing() int { return len(b.active.removed) }
 
 // Removable returns how many more rows the next commit can remove without holding up the one after it.
-func (b *Backend) Removable() int { return b.removals.get() - b.Removing() }
+//
+// It is 0 while a defragmentation has removals to repeat. Otherwise each of its steps would find more than the last.
+func (b *Backend) Removable() int {
+	if log := b.defrag.log.Load(); log != nil && log.hasRemovals() {
+		return 0
+	}
+	return b.removals.get() - b.Removing()
+}
 
 // Publish makes the rows appended so far visible to readers.
 func (b *Backend) Publish() {

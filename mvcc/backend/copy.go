@@ -41,6 +41,13 @@ func (l *changeLog) add(t *batch) {
 	}
 }
 
+// hasRemovals reports whether take would return removed rows.
+func (l *changeLog) hasRemovals() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.removed) > 0
+}
+
 // take removes and returns the changes.
 func (l *changeLog) take() (removed []RowID, changes []change, err error) {
 	l.mu.Lock()
@@ -137,6 +144,7 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		if err != nil {
 			return err
 		}
+		c.fetchRemovals(to, removed)
 		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
 		}
@@ -165,6 +173,19 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		})
 	}
 	return complete, err
+}
+
+// fetchRemovals has the system read what the removal of rows from the copy needs. Its beginning may have left the page
+// cache long ago.
+func (c *fileCopy) fetchRemovals(to *bbolt.Tx, rows []RowID) {
+	root := uint64(to.Bucket([]byte(BucketKey.String())).Root())
+	if len(rows) == 0 || root == 0 {
+		return
+	}
+	pages := txPages(newDataFile(c.to, c.file), to)
+	for fetch := pages.removalFetcher(root); len(rows) > 0; {
+		rows = rows[fetch(rows):]
+	}
 }
 
 // written returns the number of bytes that all steps have written. Removals make that more than the size of the copy.

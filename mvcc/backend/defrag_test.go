@@ -457,3 +457,28 @@ func TestDefragmentInSteps(t *testing.T) {
 		t.Error("the contents differ from a file that was not defragmented")
 	}
 }
+
+// A step repeats only the removals of a few commits, however many a compaction has.
+func TestRemovalsWaitForTheCopy(t *testing.T) {
+	b := open(t, newPath(t), Options{NoSync: true})
+	const rows = 10 * copyStep / 10_000
+	for i := range int64(rows) {
+		b.AppendRow(rev(i+2), false, make([]byte, 10_000))
+	}
+	must(t, advance(b))
+	removed := int64(0)
+	must(t, b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error {
+		if b.Removable() <= 0 || b.Copying() < (removed+1)*copyStep/2 {
+			t.Errorf("after step %d: %d rows are removable, %d bytes copied", removed, b.Removable(), b.Copying())
+		}
+		b.DeleteRows([]RowID{{Revision: rev(3*removed + 2)}})
+		removed++
+		if must(t, advance(b)); b.Removable() != 0 {
+			t.Errorf("%d more rows are removable before the next step", b.Removable())
+		}
+		return nil
+	}}))
+	if removed < 5 || b.Removable() <= 0 || b.Copying() != 0 {
+		t.Errorf("after %d steps: %d rows are removable, %d bytes copied", removed, b.Removable(), b.Copying())
+	}
+}

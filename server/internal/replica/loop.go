@@ -210,7 +210,8 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		return nil
 	}
 	step := l.o.CompactionBatch
-	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), m.Backend.Held(), used) {
+	held := max(m.Backend.Held(), m.Backend.Copying())
+	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), held, used) {
 		step = 0
 	} else if m.KV.RemovesRows() {
 		step = min(step, m.Backend.Removable())

@@ -15,7 +15,8 @@ const manyHeld = 128 << 20
 // To remove a row, bbolt copies the rows beside it. During a long read, such as a backup or a snapshot for another
 // member, it cannot use the freed pages again, unless they were free at some time since the read began. So the removal
 // mostly makes the file grow, by twice the size of the rows if they are large, and takes the processor and the disk
-// from the read.
+// from the read. The copy of a defragmentation counts like held pages: each removal would be done twice, and the copy
+// could fall behind the writes.
 //
 // The rows still count as live data. So their removal goes on when these have doubled, or fill two thirds of the
 // quota. It also goes on while somebody waits for it.
@@ -43,7 +44,7 @@ func (p *postponement) applies(removing bool, held, used int64) bool {
 			p.limit = min(p.limit, p.quota/3*2)
 		}
 		if used < p.limit {
-			p.lg.Info("postponed the rest of a compaction until a backup, a snapshot or a check of the data has ended",
+			p.lg.Info("postponed the rest of a compaction until a backup, a snapshot, a defragmentation or a check of the data has ended",
 				zap.Int64("current-db-size-in-use-bytes", used), zap.Int64("at-the-latest-at-bytes", p.limit))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 func TestWhenRemovalsArePostponed(t *testing.T) {
@@ -92,5 +93,37 @@ func TestCompactionBesideLongRead(t *testing.T) {
 		if waits {
 			_ = image.Close()
 		}
+	}
+}
+
+func TestCompactionBesideLargeDefragmentation(t *testing.T) {
+	const rows = manyHeld>>20 + 10
+	m, value := open(t), make([]byte, 1<<20)
+	l := NewLoop(NewState(m, 1), Options{Meter: noMeter{}, CompactionBatch: 4, ReleaseEntries: 1000, Logger: zap.NewNop()})
+	for range rows + 1 {
+		txn := m.KV.Begin()
+		txn.Put([]byte("k"), value, 0)
+		txn.End()
+	}
+	m.Publish()
+	steps := func() (err error) {
+		for range rows {
+			err = errors.Join(err, l.upkeep(m), m.Commit(true))
+		}
+		return err
+	}
+	compacted := false
+	err := errors.Join(m.Commit(true), m.Backend.DefragmentWith(t.Context(), backend.Sweep{Pace: func(int) error {
+		if compacted || m.Backend.Copying() < manyHeld {
+			return nil
+		}
+		compacted = true
+		return errors.Join(m.KV.Compact(l.state.Revision()), steps())
+	}}))
+	if err != nil || !compacted || m.KV.Removed() != 0 {
+		t.Fatalf("%d rows were removed beside the copy; %v", m.KV.Removed(), err)
+	}
+	if err := steps(); err != nil || m.KV.Removed() != rows {
+		t.Errorf("%d of %d rows were removed afterwards; %v", m.KV.Removed(), rows, err)
 	}
 }
