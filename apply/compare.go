@@ -30,8 +30,7 @@ func compareAll(src query.Source, compares []*rpcpb.Compare) (bool, error) {
 func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	var kv kvpb.KeyValue
 	found := false
-	// The index has the numbers, too. But they differ for a row with a flaw, whose readers see those of the row.
-	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), mvcc.RangeOptions{}, func(row []byte) error {
+	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), compareOptions(c), func(row []byte) error {
 		found = true
 		kv = kvpb.KeyValue{}
 		if err := kv.UnmarshalVTUnsafe(row); err != nil {
@@ -52,6 +51,12 @@ func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	default:
 		return c.GetTarget() != rpcpb.Compare_VALUE && satisfies(c, &kvpb.KeyValue{}), nil
 	}
+}
+
+// compareOptions returns how to read the keys of c. The numbers mostly come from the index, so that the apply loop
+// need not wait for the disk. They must be those of the row, which clients and earlier releases see.
+func compareOptions(c *rpcpb.Compare) mvcc.RangeOptions {
+	return mvcc.RangeOptions{KeysOnly: c.GetTarget() != rpcpb.Compare_VALUE, Exact: true}
 }
 
 // satisfies reports whether one pair satisfies c. An operand that is missing, or that belongs to

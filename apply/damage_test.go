@@ -63,3 +63,39 @@ func TestDamagedFileEndsTheMachine(t *testing.T) {
 		t.Errorf("the file stands at %v, %v", pos, err)
 	}
 }
+
+// Only a compare of the value reads the data file. So the apply loop does not wait for the disk to compare
+// revisions. The lost row shows whether it is read.
+func TestComparesOfNumbersReadNoRow(t *testing.T) {
+	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	m.Apply(entryOf(t, 1, 1, put("k", "v", 0)), nil)
+	m.Publish()
+	m.Backend.DeleteRows([]backend.RowID{{Revision: backend.Revision{Main: 2}}})
+	if err := m.Commit(true); err != nil {
+		t.Fatal(err)
+	}
+	holds := func(index uint64, c *rpcpb.Compare) bool {
+		c.Key = []byte("k")
+		req := &requestpb.InternalRaftRequest{Txn: &rpcpb.TxnRequest{Compare: []*rpcpb.Compare{c}}}
+		_, res := m.Apply(entryOf(t, index, 1, req), always)
+		resp, _ := res.Response.(*rpcpb.TxnResponse)
+		return resp.GetSucceeded()
+	}
+	for i, c := range []*rpcpb.Compare{
+		{Target: rpcpb.Compare_MOD, TargetUnion: &rpcpb.Compare_ModRevision{ModRevision: 2}},
+		{Target: rpcpb.Compare_CREATE, TargetUnion: &rpcpb.Compare_CreateRevision{CreateRevision: 2}},
+		{Target: rpcpb.Compare_VERSION, TargetUnion: &rpcpb.Compare_Version{Version: 1}, RangeEnd: []byte("l")},
+		{Target: rpcpb.Compare_LEASE},
+	} {
+		if !holds(uint64(i+2), c) {
+			t.Errorf("%v does not hold: %v", c, m.Err())
+		}
+	}
+	if holds(6, &rpcpb.Compare{Target: rpcpb.Compare_VALUE}) || !errors.As(m.Err(), new(mvcc.Damage)) {
+		t.Errorf("after a compare of the lost value: %v", m.Err())
+	}
+}

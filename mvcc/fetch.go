@@ -2,14 +2,15 @@ package mvcc
 
 import (
 	"iter"
+	"math"
 
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
 )
 
-// Fetch has the system read the rows that some keys had at some revisions, 0 for the current one. It does not even
-// look at wanted unless the file is [backend.Backend.Cold]. Any goroutine; wanted must not read from the store.
-func (s *Store) Fetch(wanted iter.Seq2[[]byte, int64]) {
+// Fetch has the system read the rows that some reads of single keys will need. It does not even look at the reads
+// unless the file is [backend.Backend.Cold]. Any goroutine; reads must not use the store.
+func (s *Store) Fetch(reads iter.Seq2[[]byte, RangeOptions]) {
 	if !s.b.Cold() {
 		return
 	}
@@ -19,32 +20,37 @@ func (s *Store) Fetch(wanted iter.Seq2[[]byte, int64]) {
 	}
 	defer v.Release()
 	var rows []Revision
-	for key, at := range wanted {
-		r := reader{index: st.index, at: at, past: at > 0}
-		if _, rev, ok := r.find(key); ok {
+	for key, o := range reads {
+		r := reader{index: st.index, at: o.Rev, past: o.Rev > 0, unproven: s.unproven}
+		if e, rev, ok := r.find(key); ok && !r.indexed(e, rev, o) {
 			rows = append(rows, rev)
 		}
 	}
 	v.Fetch(rows)
 }
 
-// fetchAhead has the system read the rows of the next keys of a range, if the file is cold. it is a copy of the reader's
-// iterator, and limit the number of keys that it may still visit, or not positive for all. fetchAhead returns the number of
-// keys after which it wants to be called again.
-func (r *reader) fetchAhead(it index.Iter, to []byte, limit int64) int64 {
+// fetchAhead has the system read the next rows of a range, if the file is cold. it is a copy of the reader's iterator,
+// which has visited some keys. fetchAhead returns the number of keys after which it wants to be called again.
+func (r *reader) fetchAhead(it index.Iter, to []byte, o RangeOptions, visited int64) int64 {
+	if o.KeysOnly && !o.Exact && !r.past {
+		return math.MaxInt64 // it has visited none, and needs no row
+	}
 	if !r.view.Cold() {
 		return backend.RecheckRows
 	}
-	if limit <= 0 || limit > backend.FetchRows {
-		limit = backend.FetchRows
+	keys := int64(backend.FetchRows)
+	if o.Limit > 0 {
+		keys = min(keys, o.Limit-visited)
 	}
-	rows := make([]Revision, 0, limit)
-	for range limit {
+	var rows []Revision
+	for range keys {
 		e, rev := it.Next()
 		if e == nil || to != nil && e.Key() >= string(to) {
 			break
 		}
-		rows = append(rows, rev)
+		if !r.indexed(e, rev, o) {
+			rows = append(rows, rev)
+		}
 	}
 	r.view.Fetch(rows)
 	return backend.FetchRows

@@ -113,6 +113,9 @@ func (s *Store) load(rows *Rows, onLive func(key []byte, lease int64)) (last int
 	if s.tree, s.flaw = new(index.Tree), rows.flaw; rows.n > 0 {
 		s.tree = merge(rows.runs, sortRuns(rows.runs), len(rows.runs), onLive)
 	}
+	if s.flaw == nil {
+		s.unproven = 0
+	}
 	return rows.last, nil
 }
 

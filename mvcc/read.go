@@ -15,6 +15,7 @@ type reader struct {
 	rev       int64 // current
 	compacted int64
 	view      *backend.View
+	unproven  int64 // see Store.unproven
 	at        int64 // the revision to read at
 	past      bool  // the index is newer than at
 }
@@ -52,7 +53,7 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 		return RangeResult{}, err
 	}
 	defer v.Release()
-	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, view: &v}
+	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, view: &v, unproven: s.unproven}
 	if err := r.aim(o.Rev); err != nil {
 		return RangeResult{}, err
 	}
@@ -106,8 +107,8 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 	var buf []byte
 	it := r.seek(from)
 	for fetched := int64(0); ; {
-		if res.Count == fetched && !o.KeysOnly && (o.Limit <= 0 || res.Count < o.Limit) {
-			fetched += r.fetchAhead(it, to, o.Limit-res.Count)
+		if res.Count == fetched {
+			fetched += r.fetchAhead(it, to, o, res.Count)
 		}
 		e, rev := it.Next()
 		if e == nil || to != nil && e.Key() >= string(to) {
@@ -118,7 +119,7 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 			res.Count = r.count(from, to)
 			return res, nil
 		}
-		row, err := r.row(e, rev, o.KeysOnly, &buf)
+		row, err := r.row(e, rev, o, &buf)
 		if err != nil {
 			return res, err
 		}
@@ -139,7 +140,7 @@ func (r *reader) readOne(key []byte, o RangeOptions, visit func(row []byte) erro
 		return res, nil
 	}
 	var buf []byte
-	row, err := r.row(e, rev, o.KeysOnly, &buf)
+	row, err := r.row(e, rev, o, &buf)
 	if err != nil {
 		return res, err
 	}
@@ -170,10 +171,14 @@ func (r *reader) get(key []byte) (row []byte, ok bool, err error) {
 	return row, true, nil
 }
 
-// row returns the row of e at rev. If the value is not needed and rev is the newest revision of e,
-// row makes the row in buf, without a look at the data file.
-func (r *reader) row(e *index.Entry, rev Revision, keysOnly bool, buf *[]byte) ([]byte, error) {
-	if keysOnly && rev == e.Rev() {
+// indexed reports whether the index has all that a read needs of the row of e at rev.
+func (r *reader) indexed(e *index.Entry, rev Revision, o RangeOptions) bool {
+	return o.KeysOnly && rev == e.Rev() && (!o.Exact || rev.Main > r.unproven)
+}
+
+// row returns the row of e at rev. If it is indexed, row makes it in buf, without a look at the data file.
+func (r *reader) row(e *index.Entry, rev Revision, o RangeOptions, buf *[]byte) ([]byte, error) {
+	if r.indexed(e, rev, o) {
 		h := head{create: e.Create(), mod: rev.Main, version: e.Version(), lease: e.Lease()}
 		*buf = appendRow(slices.Grow((*buf)[:0], rowSize(len(e.Key()), 0, &h)), e.Key(), &h, nil)
 		return *buf, nil

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -29,6 +30,8 @@ type state struct {
 type Store struct {
 	b    *backend.Backend
 	flaw error // see Flaw
+	// unproven is the main revision up to which rows may have a flaw. Only those that Open has found can have one.
+	unproven int64
 
 	maxPastHash int64 // maxPastHashBytes, except in tests
 
@@ -57,7 +60,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
 	}
-	s := &Store{b: b, rev: 1, compacted: never, maxPastHash: maxPastHashBytes}
+	s := &Store{b: b, rev: 1, compacted: never, unproven: math.MaxInt64, maxPastHash: maxPastHashBytes}
 	s.pages.max = o.Pages
 	finished, err := s.metaRevision(backend.MetaFinishedCompactRev)
 	if err != nil {
@@ -73,6 +76,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 		return nil, err
 	}
 	s.rev = max(s.rev, last, s.compacted)
+	s.unproven = min(s.unproven, s.rev)
 	s.waits.scheduled, s.waits.finished = s.compacted, s.compacted
 	if scheduled > finished {
 		s.waits.finished = finished

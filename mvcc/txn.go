@@ -123,7 +123,7 @@ func (t *Txn) reader() reader {
 	if !t.viewed {
 		t.view, t.viewed = t.s.b.WriterView(), true
 	}
-	return reader{index: t.s.tree.Current(), rev: t.Rev(), compacted: t.s.compacted, view: &t.view}
+	return reader{index: t.s.tree.Current(), rev: t.Rev(), compacted: t.s.compacted, view: &t.view, unproven: t.s.unproven}
 }
 
 // Get returns the row of key as the transaction sees it. ok is false if the key does not exist. The

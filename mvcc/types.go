@@ -30,6 +30,8 @@ type RangeOptions struct {
 	// KeysOnly allows rows without their values. Some rows may still have values; [StripValue]
 	// removes them.
 	KeysOnly bool
+	// Exact makes KeysOnly return the numbers of a row even if it has a [Store.Flaw]. Rows that may have one are read.
+	Exact bool
 }
 
 // RangeResult is the outcome of a read.

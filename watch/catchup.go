@@ -139,6 +139,7 @@ func (p *pass) readHistory() {
 		probe, wanted := event{rev: last, tombstone: src.Tombstone}, false
 		p.index.match(src.Key, func(w *watcher) { wanted = wanted || w.wants(&probe) })
 		if wanted {
+			backend.Prefetch(src.Row)
 			e := encode(&src)
 			p.events = append(p.events, e)
 			p.bytes += e.size()
@@ -153,9 +154,7 @@ func (p *pass) deliver(events []*event, last int64) {
 		if p.full(e.rev, last) {
 			return
 		}
-		if i%backend.FetchRows == 0 {
-			p.fetchPrev(events[i:min(i+backend.FetchRows, len(events))])
-		}
+		fetchPrev(p.store, &p.index, events, i, func(*watcher) bool { return true })
 		last = e.rev
 		all := forms{plain: e}
 		p.index.match(e.key, func(w *watcher) {
@@ -172,20 +171,6 @@ func (p *pass) deliver(events []*event, last int64) {
 			p.staged = append(p.staged, entry{w: w, event: got})
 		})
 	}
-}
-
-// fetchPrev has the previous pairs that members need for some events read together. If they are on the disk and are
-// read one by one, a watcher is slower than the writes, and never catches up.
-func (p *pass) fetchPrev(events []*event) {
-	p.store.Fetch(func(yield func([]byte, int64) bool) {
-		for _, e := range events {
-			needed := false
-			p.index.match(e.key, func(w *watcher) { needed = needed || w.prevKV && w.wants(e) })
-			if needed && !e.created && !yield(e.key, e.rev-1) {
-				return
-			}
-		}
-	})
 }
 
 // finish queues the events of a pass, and makes its members live if the pass has reached the hub's revision.

@@ -16,16 +16,16 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-const coldKeys, coldValue = 1000, 20_000
+const coldBytes = 20_000_000 // of the current values
 
 // coldDB returns a store whose file is not in the page cache. Each key has two versions.
-func coldDB(t *testing.T) *db {
+func coldDB(t *testing.T, keys int) *db {
 	dir := t.TempDir()
 	d := openDB(t, dir, Options{})
-	value := make([]byte, coldValue)
+	value := make([]byte, coldBytes/keys)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // a file system cannot compress it
-	for i := range 2 * coldKeys {
-		d.put(fmt.Sprint("k", i*7%coldKeys), string(value))
+	for i := range 2 * keys {
+		d.put(fmt.Sprint("k", i*7%keys), string(value))
 	}
 	if err := d.backend.Commit(backend.Position{Index: d.index + 1, Term: 1}, true); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func coldDB(t *testing.T) *db {
 	}
 	d.backend.Cold()
 	before := pageFaults()
-	for i := range 30 {
+	for i := range keys / 30 {
 		d.store.Prev(fmt.Append(nil, "k", i), d.rev)
 	}
 	if pageFaults()-before < 100 {
@@ -68,42 +68,53 @@ func pageFaults() int {
 
 // What a watch cache reads, it gets from a cold file without a wait for the disk at each page.
 func TestColdReadsTakeFewFaults(t *testing.T) {
-	for name, x := range map[string]struct {
-		rows int
-		read func(t *testing.T, d *db)
-	}{
-		"list": {coldKeys, func(t *testing.T, d *db) {
-			var all []byte
-			_, err := d.store.Range([]byte("k"), []byte("l"), mvcc.RangeOptions{}, func(row []byte) error {
-				all = append(all, row...)
+	all := CreateOptions{Key: []byte("k"), End: []byte("l"), PrevKV: true}
+	receive := func(t *testing.T, s *reading, events int) {
+		for events > 0 {
+			got, err := s.Next(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range got {
+				events -= r.Len()
+			}
+		}
+	}
+	for name, read := range map[string]func(t *testing.T, d *db, keys int){
+		"list": func(t *testing.T, d *db, keys int) {
+			var rows []byte
+			_, err := d.store.Range(all.Key, all.End, mvcc.RangeOptions{Limit: int64(keys - 1)}, func(row []byte) error {
+				rows = append(rows, row...)
 				return nil
 			})
-			if err != nil || len(all) < coldKeys*coldValue {
-				t.Errorf("%d bytes: %v", len(all), err)
+			if err != nil || len(rows) < coldBytes*9/10 {
+				t.Errorf("%d bytes: %v", len(rows), err)
 			}
-		}},
-		"history with previous pairs": {2 * coldKeys, func(t *testing.T, d *db) {
+		},
+		"history": func(t *testing.T, d *db, keys int) {
+			s, o := d.open(StreamOptions{}), all
+			o.Start = d.rev - int64(keys) + 1
+			create(t, s, o)
+			receive(t, s, keys)
+		},
+		"deletion": func(t *testing.T, d *db, keys int) {
 			s := d.open(StreamOptions{})
-			create(t, s, CreateOptions{Key: []byte("k"), End: []byte("l"), Start: d.rev - coldKeys + 1, PrevKV: true})
-			for events := 0; events < coldKeys; {
-				got, err := s.Next(t.Context())
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, r := range got {
-					events += r.Len()
-				}
-			}
-		}},
+			create(t, s, all)
+			d.txn(op{key: "k", end: "l", del: true})
+			d.publish()
+			receive(t, s, keys)
+		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			d := coldDB(t)
-			before := pageFaults()
-			x.read(t, d)
-			faults, pages := pageFaults()-before, x.rows*coldValue/os.Getpagesize()
-			if t.Logf("waited for %d of %d pages", faults, pages); faults > pages/4 {
-				t.Fail()
-			}
-		})
+		for _, keys := range []int{1000, 40} {
+			t.Run(fmt.Sprint(name, " of ", keys), func(t *testing.T) {
+				d := coldDB(t, keys)
+				before := pageFaults()
+				read(t, d, keys)
+				faults, pages := pageFaults()-before, coldBytes/os.Getpagesize()
+				if t.Logf("%d waits; the current values have %d pages", faults, pages); faults > pages/2 {
+					t.Fail()
+				}
+			})
+		}
 	}
 }

@@ -172,7 +172,8 @@ func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 			}
 		}
 	}
-	for _, plain := range batch {
+	for i, plain := range batch {
+		fetchPrev(h.store, &h.index, batch, i, func(w *watcher) bool { return w.state == live })
 		e = forms{plain: plain}
 		h.index.match(plain.key, visit)
 	}

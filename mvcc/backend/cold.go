@@ -11,8 +11,11 @@ const (
 	coldFile = 16 << 20
 	// coldSample is the least time between two looks at the page faults.
 	coldSample = 10 * time.Millisecond
-	// rareFaults is the time between two page faults from which on they hardly delay a reader.
-	rareFaults = 50 * time.Millisecond
+	// rareFaults is the time between two page faults from which on they hardly delay a reader. Besides these, fewFaults
+	// in a faultWindow do not count.
+	rareFaults  = 50 * time.Millisecond
+	fewFaults   = 8
+	faultWindow = time.Second
 	// coldTime is how long a file counts as cold after many faults. Readers that fetch cause few, cold or not.
 	coldTime = 10 * time.Second
 )
@@ -20,8 +23,8 @@ const (
 // Cold reports whether parts of the file seem to be missing from the page cache. A reader of several rows should then
 // call [View.Fetch]. Otherwise it would wait for the disk at each page, and get some hundred rows per second.
 //
-// Cold is a guess from the page faults of the whole process. A needless fetch costs processor time, and nothing else.
-// Any goroutine may call it for every few rows.
+// Cold is a guess from the page faults of the whole process. A needless fetch costs processor time, and may read
+// the leaves of FetchRows rows in vain. Any goroutine may call it for every few rows.
 func (b *Backend) Cold() bool { return b.total.Load() >= coldFile && b.faults.frequent(pageFaults) }
 
 // faultRate notices when the process often waits for mapped pages. The zero value is ready to use.
@@ -30,10 +33,11 @@ type faultRate struct {
 	mu   sync.Mutex                  // is held while a sample is taken; nobody waits for it
 }
 
-// faultSample never changes.
+// faultSample never changes once it is stored.
 type faultSample struct {
 	at     time.Time
-	faults int64
+	since  time.Time // begin of the window
+	faults int64     // before the window
 	until  time.Time // end of the time for which faults count as frequent
 }
 
@@ -42,14 +46,23 @@ func (r *faultRate) frequent(count func() int64) bool {
 	last := r.last.Load()
 	if (last == nil || time.Since(last.at) >= coldSample) && r.mu.TryLock() {
 		defer r.mu.Unlock()
-		s := &faultSample{at: time.Now(), faults: count()}
-		if last = r.last.Load(); last != nil {
-			if s.until = last.until; s.faults-last.faults > 1+int64(s.at.Sub(last.at)/rareFaults) {
-				s.until = s.at.Add(coldTime)
-			}
-		}
-		r.last.Store(s)
-		last = s
+		last = r.last.Load().next(time.Now(), count())
+		r.last.Store(last)
 	}
 	return last != nil && last.at.Before(last.until)
+}
+
+// next returns the sample after s, which may be nil.
+func (s *faultSample) next(now time.Time, faults int64) *faultSample {
+	n := &faultSample{at: now, since: now, faults: faults}
+	if s == nil {
+		return n
+	}
+	n.until = s.until
+	if window := now.Sub(s.since); faults-s.faults > fewFaults+int64(window/rareFaults) {
+		n.until = now.Add(coldTime)
+	} else if window < faultWindow {
+		n.since, n.faults = s.since, s.faults
+	}
+	return n
 }

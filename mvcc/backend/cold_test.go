@@ -17,14 +17,16 @@ func TestWhenFaultsAreFrequent(t *testing.T) {
 			want   bool
 		}{
 			{"those of the start", 0, 0, false},
-			{"a single one", coldSample, 1, false},
+			{"a few", coldSample, fewFaults, false},
 			{"some in a long time", time.Minute, 500, false},
-			{"too soon for a look", coldSample / 2, 5, false},
+			{"too soon for a look", coldSample / 2, 20, false},
 			{"many", coldSample / 2, 0, true},
 			{"soon afterwards", coldTime - time.Second, 0, true},
-			{"many again", coldSample, 5, true},
-			{"soon after these", 2 * time.Second, 0, true},
-			{"later", coldTime, 0, false},
+			{"later", time.Second, 0, false},
+			{"a few on a slow disk", coldSample, 5, false},
+			{"more and more", coldSample, 5, true},
+			{"these go on", coldTime / 2, 500, true},
+			{"soon after these", coldTime - time.Second, 0, true},
 		} {
 			time.Sleep(x.after)
 			if faults += x.faults; r.frequent(func() int64 { return faults }) != x.want {

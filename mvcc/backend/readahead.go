@@ -27,7 +27,9 @@ func Prefetch(row []byte) {
 		return
 	}
 	if toPage := int(-uintptr(unsafe.Pointer(&row[0])) % uintptr(os.Getpagesize())); toPage < len(row) {
-		adviseSoon(row[toPage:])
+		for part := range slices.Chunk(row[toPage:], maxAdvice*block) {
+			adviseSoon(part)
+		}
 	}
 }
 

@@ -151,7 +151,11 @@ func (v *View) Row(rev Revision) ([]byte, bool) {
 	if v.cursor == nil {
 		v.cursor = v.file.cursors.Get().(*fileCursor)
 	}
-	return v.cursor.row(rev)
+	row, ok := v.cursor.row(rev)
+	if len(row) >= largeRow && v.Cold() {
+		Prefetch(row)
+	}
+	return row, ok
 }
 
 // row returns the row at rev in the file.

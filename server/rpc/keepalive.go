@@ -16,7 +16,7 @@ const (
 	// keepAliveQueue is the number of requests of a stream that are received in advance. Then the
 	// client must wait for answers.
 	keepAliveQueue = 1024
-	// keepAliveBatch is the number of renewals of a stream that share a round trip between members.
+	// keepAliveBatch is the number of renewals of a stream that may wait for other members together.
 	keepAliveBatch = keepAliveQueue
 	// inTurn is the time for which the leader renews the leases of a batch one after another.
 	inTurn = 10 * time.Millisecond

@@ -1,0 +1,24 @@
+package watch
+
+import (
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+// fetchPrev is called before event i is delivered. From time to time, it has the previous pairs of the next events read
+// together, for the watchers in x that are served. If the pairs are on the disk and are read one by one, a live
+// watcher delays all writes, and one that lags never catches up.
+func fetchPrev(store *mvcc.Store, x *index, events []*event, i int, served func(*watcher) bool) {
+	if i%backend.FetchRows != 0 {
+		return
+	}
+	store.Fetch(func(yield func([]byte, mvcc.RangeOptions) bool) {
+		for _, e := range events[i:min(i+backend.FetchRows, len(events))] {
+			needed := false
+			x.match(e.key, func(w *watcher) { needed = needed || w.prevKV && served(w) && w.wants(e) })
+			if needed && !e.created && !yield(e.key, mvcc.RangeOptions{Rev: e.rev - 1}) {
+				return
+			}
+		}
+	})
+}
