@@ -60,9 +60,7 @@ type roomyFile struct {
 
 // DefragmentWith implements space.File. It lets the last compaction finish first, whose rows it would copy otherwise.
 func (f roomyFile) DefragmentWith(ctx context.Context, hooks backend.Sweep) error {
-	if err := f.n.applier.WaitCompacted(ctx); err != nil {
-		return err
-	}
+	f.n.applier.YieldToCompaction(ctx)
 	_, inUse := f.Size()
 	f.n.makeRoom(filepath.Dir(f.Path()), inUse)
 	return f.File.DefragmentWith(ctx, hooks)

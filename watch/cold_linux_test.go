@@ -53,7 +53,7 @@ func coldDB(t *testing.T, keys int) *db {
 	for i := range keys / 30 {
 		d.store.Prev(fmt.Append(nil, "k", i), d.rev)
 	}
-	if pageFaults()-before < 100 {
+	if pageFaults()-before < 15 {
 		t.Skip("the system keeps the file in memory, or reads it in large pieces")
 	}
 	time.Sleep(20 * time.Millisecond) // the backend does not look more often

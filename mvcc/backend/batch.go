@@ -114,7 +114,7 @@ func (b *Backend) CommitIfDue(pos Position) error {
 	if t.ops() == 0 {
 		return b.Err()
 	}
-	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes && b.Removable() > 0 {
+	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes && b.Removing() < b.removals.get() {
 		now := time.Now()
 		if t.since.IsZero() {
 			t.since = now

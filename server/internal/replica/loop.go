@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -32,7 +33,8 @@ type Loop struct {
 	calls chan applyCall
 	ended chan struct{} // closed when Run applies no more entries
 
-	postponed postponement
+	postponed    postponement
+	compactSteps atomic.Int64 // that have left more to do
 
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
@@ -219,6 +221,9 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 	if step > 0 && m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
 		begin, before := time.Now(), m.KV.Removed()
 		more := m.CompactStep(step)
+		if more {
+			l.compactSteps.Add(1)
+		}
 		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
 	}
 	if err := errors.Join(m.CommitIfDue(), l.releaser.step(m)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -102,6 +103,28 @@ func (l *Loop) WaitCompacted(ctx context.Context) error {
 		}
 		return l.flush(ctx, m)
 	})
+}
+
+// removalPatience is the time without a step after which a removal counts as stopped.
+const removalPatience = 5 * time.Second
+
+// YieldToCompaction is WaitCompacted for work that is better done afterwards. It does not resume a postponed removal,
+// and returns when the removal has stopped for that or another reason, or when ctx or the member ends.
+func (l *Loop) YieldToCompaction(ctx context.Context) {
+	m := l.state.machine.Load()
+	done := m.KV.CompactDone(m.KV.CompactedRevision())
+	for seen := int64(-1); seen != l.compactSteps.Load(); {
+		seen = l.compactSteps.Load()
+		limited, cancel := context.WithTimeout(ctx, removalPatience)
+		err := l.await(limited, done)
+		cancel()
+		if err == nil {
+			_ = l.flush(ctx, m) // the work meets a lasting error itself
+		}
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return
+		}
+	}
 }
 
 // readFlushed is State.read with a machine whose changes are all in the data file.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
@@ -105,6 +106,26 @@ func TestWaitForCompactionMeetsSnapshot(t *testing.T) {
 		l.state.machine.Store(open(t, "5"))
 		if err := errors.Join(old.Close(), <-done); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// Work waits for a compaction only while that makes progress, and does not hasten it.
+func TestYieldToStoppedCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := open(t, "1", "2", "3")
+		if err := m.KV.Compact(3); err != nil {
+			t.Fatal(err)
+		}
+		m.Publish()
+		l, begin := answering(t, m), time.Now()
+		time.AfterFunc(time.Second, func() {
+			if l.compactSteps.Add(1); l.postponed.waiters.Load() > 0 {
+				t.Error("it counts as a waiter")
+			}
+		})
+		if l.YieldToCompaction(t.Context()); time.Since(begin) != 2*removalPatience {
+			t.Errorf("has waited for %v", time.Since(begin))
 		}
 	})
 }
