@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +57,10 @@ func coldDB(t *testing.T, keys int) *db {
 	if pageFaults()-before < 15 {
 		t.Skip("the system keeps the file in memory, or reads it in large pieces")
 	}
-	time.Sleep(20 * time.Millisecond) // the backend does not look more often
+	// If a stall has made these faults look rare, the reader notices its own.
+	for end := time.Now().Add(time.Second); !d.backend.Cold() && time.Now().Before(end); {
+		runtime.Gosched()
+	}
 	return d
 }
 

@@ -21,7 +21,6 @@ var exportedAnyway = map[string]string{
 	"pkg/transport": "TLS needs it",
 
 	"server/membership UnusedRevision": "an earlier release has exported it",
-	"mvcc/backend Prefetch":            "an earlier release has exported it",
 
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",
