@@ -16,9 +16,8 @@ import (
 // newChecker returns the part that compares the data of the members.
 func (n *Node) newChecker() *integrity.Checker {
 	o := integrity.Options{
-		ID: n.id, Member: checkedMember{n}, Peers: n.transport,
+		ID: n.id, Member: checkedMember{n}, Data: checkedMember{n}, Peers: n.transport,
 		CompactInterval: n.cfg.CompactCheck, RowsInterval: n.cfg.CorruptCheck, Alone: n.cfg.Archive.Archive != nil, Logger: n.lg,
-		DataBytes: func() int64 { _, used := n.data.File().Size(); return used },
 	}
 	if n.cfg.NoCompactCheck {
 		o.CompactInterval = 0
@@ -64,6 +63,11 @@ func (m checkedMember) Alarms() *apply.Alarms { return m.n.data.Alarms() }
 func (m checkedMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest, later bool) error {
 	_, err := m.n.proposer.propose(auth.AsMember(ctx), r, later)
 	return err
+}
+
+func (m checkedMember) DataBytes() int64 {
+	_, used := m.n.data.File().Size()
+	return used
 }
 
 func (m checkedMember) Copied() uint64 { return m.n.data.File().Copied() }

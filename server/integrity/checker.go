@@ -64,9 +64,8 @@ type Options struct {
 	// CompactInterval is the time between two looks for a compaction whose rows were not compared yet; 0
 	// disables the comparison of rows after compactions.
 	CompactInterval time.Duration
-	// DataBytes returns the size of the data. The more there are, the more compactions pass without a comparison. It
-	// may be nil.
-	DataBytes func() int64
+	// Data has the size of the data. The more there are, the more compactions pass without a comparison. It may be nil.
+	Data interface{ DataBytes() int64 }
 	// RowsInterval is the time between two comparisons of all rows; 0 disables them.
 	RowsInterval time.Duration
 	// Alone makes the only member end windows, too. An archive keeps their checksums.

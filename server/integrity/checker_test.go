@@ -277,6 +277,10 @@ func TestRowsAtTheLastRevision(t *testing.T) {
 	})
 }
 
+type dataOf int64
+
+func (d dataOf) DataBytes() int64 { return int64(d) }
+
 // With a compaction in each minute, the size of the data decides how many there are in a day.
 func TestLargeComparisonsAreRare(t *testing.T) {
 	for size, want := range map[int64]int{50e6: 1440, 600e6: 144, 8e9: 10} {
@@ -285,7 +289,7 @@ func TestLargeComparisonsAreRare(t *testing.T) {
 			l := newLeader(t, dir)
 			defer l.m.Close()
 			l.peers.rows = map[uint64]uint32{2: 7, 3: 7}
-			l.c.CompactInterval, l.c.DataBytes = time.Minute, func() int64 { return size }
+			l.c.CompactInterval, l.c.Data = time.Minute, dataOf(size)
 			l.compacted = func() int64 { return time.Now().Unix() }
 			ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour+30*time.Second)
 			defer cancel()
