@@ -25,11 +25,10 @@ const (
 	gcHeadroom   = 14 << 20
 	gcPercent    = 100 // Go's default, and the minimum
 	gcMaxPercent = 1600
-	// gcInterval is the time that a busy member would like to have between collections, at least and for each
-	// gcIntervalScan bytes with pointers. gcMaxHeadroom is the most memory that it spends on that.
-	gcInterval     = 3 * time.Second
-	gcIntervalScan = 32 << 20
-	gcMaxHeadroom  = 1 << 30
+	// gcInterval is the time that a busy member would like to have between collections, and gcMaxHeadroom the most
+	// memory that it spends on that.
+	gcInterval    = 3 * time.Second
+	gcMaxHeadroom = 256 << 20
 	// gcCheapScan is the size of the objects with pointers up to which a collection is cheap. Each further byte
 	// justifies gcScanFactor bytes of room.
 	gcCheapScan  = 8 << 20
@@ -66,11 +65,10 @@ type gcLoad struct {
 	file          uint64 // size of the data file
 }
 
-// busyHeadroom returns the room that the allocations between two collections need, as far as it is worth the memory.
+// busyHeadroom returns the room that the allocations of gcInterval need, as far as it is worth the memory.
 func (l gcLoad) busyHeadroom() uint64 {
 	worth := gcScanFactor * (max(l.scanned, gcCheapScan) - gcCheapScan)
-	seconds := uint64(gcInterval/time.Second) * max(l.scanned, gcIntervalScan) / gcIntervalScan
-	return min(l.perSecond*seconds, worth, gcMaxHeadroom, l.limit/gcLimitShare, l.file/gcFileShare)
+	return min(l.perSecond*uint64(gcInterval/time.Second), worth, gcMaxHeadroom, l.limit/gcLimitShare, l.file/gcFileShare)
 }
 
 // sentinel is the object whose collection shows that the garbage collector has run.

@@ -44,10 +44,8 @@ func TestGCRoomOfBusyMembers(t *testing.T) {
 		want int
 	}{
 		"idle":            {gcLoad{64 * mb, 50 * mb, mb, none, large}, 100},
-		"some writes":     {gcLoad{64 * mb, 50 * mb, 33 * mb, none, large}, 200},
-		"many writes":     {gcLoad{64 * mb, 50 * mb, 1000 * mb, none, large}, 1050},
-		"a large index":   {gcLoad{256 * mb, 160 * mb, 60 * mb, none, 2 * large}, 350},
-		"the most room":   {gcLoad{256 * mb, 160 * mb, 1000 * mb, none, 8 * large}, 400},
+		"some writes":     {gcLoad{64 * mb, 50 * mb, 43 * mb, none, large}, 200},
+		"many writes":     {gcLoad{64 * mb, 50 * mb, 1000 * mb, none, large}, 400},
 		"a small index":   {gcLoad{7 * mb, 5 * mb, 1000 * mb, none, large}, 200},
 		"a huge index":    {gcLoad{2000 * mb, 1500 * mb, 1000 * mb, none, large}, 100},
 		"a limit of 1 GB": {gcLoad{64 * mb, 50 * mb, 1000 * mb, 1024 * mb, large}, 200},
