@@ -50,12 +50,12 @@ func coldDB(t *testing.T, keys int) *db {
 		t.Fatal(err)
 	}
 	d.backend.Cold()
-	before := pageFaults()
+	before := usage().Inblock
 	for i := range keys / 30 {
 		d.store.Prev(fmt.Append(nil, "k", i), d.rev)
 	}
-	if pageFaults()-before < 15 {
-		t.Skip("the system keeps the file in memory, or reads it in large pieces")
+	if usage().Inblock == before {
+		t.Skip("the system keeps the file in memory, or does not count what is read")
 	}
 	// If a stall has made these faults look rare, the reader notices its own.
 	for end := time.Now().Add(time.Second); !d.backend.Cold() && time.Now().Before(end); {
@@ -64,10 +64,9 @@ func coldDB(t *testing.T, keys int) *db {
 	return d
 }
 
-func pageFaults() int {
-	var usage unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &usage)
-	return int(usage.Majflt)
+func usage() (u unix.Rusage) {
+	_ = unix.Getrusage(unix.RUSAGE_SELF, &u) // fails only for wrong arguments
+	return u
 }
 
 // What a watch cache reads, it gets from a cold file without a wait for the disk at each page.
@@ -112,9 +111,9 @@ func TestColdReadsTakeFewFaults(t *testing.T) {
 		for _, keys := range []int{1000, 40} {
 			t.Run(fmt.Sprint(name, " of ", keys), func(t *testing.T) {
 				d := coldDB(t, keys)
-				before := pageFaults()
+				before := usage().Majflt
 				read(t, d, keys)
-				faults, pages := pageFaults()-before, coldBytes/os.Getpagesize()
+				faults, pages := int(usage().Majflt-before), coldBytes/os.Getpagesize()
 				if t.Logf("%d waits; the current values have %d pages", faults, pages); faults > pages/2 {
 					t.Fail()
 				}
