@@ -60,6 +60,12 @@
 //
 // A sweep has one goroutine that reads ahead, and ends with it. The caller paces a sweep through [Sweep].
 //
+// # Reading from a cold file
+//
+// bbolt tells the system not to read ahead. So a reader of rows that have left the page cache waits for each page in
+// turn. [Backend.Cold] guesses from the page faults of the process whether that happens (cold.go). If so, readers of
+// several rows first request their leaves together (fetch.go). This is only advice, and changes no result.
+//
 // # Defragmentation
 //
 // bbolt reuses free pages, but its file never shrinks. [Backend.Defragment] copies the data to a new file
@@ -125,7 +131,8 @@
 //
 // Backend.mu guards the replacement of the state by the writer and the committer. It is held for a few
 // instructions and never during a system call. Readers do not take it. Until Check has ended, they hold
-// unchecked.mu for reading while they check leaves. It guards a second memory map of the file.
+// unchecked.mu for reading while they check leaves. It guards a second memory map of the file. Nobody waits for
+// faultRate.mu: a reader that cannot get it uses the last guess.
 //
 // # File
 //
