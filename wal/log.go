@@ -117,6 +117,7 @@ type Log struct {
 	off     int64  // where the next record goes in the current segment
 	durable int64  // bytes of the current segment known to be durable
 	filled  int64  // bytes of the current segment known to be written, perhaps with zeros
+	usual   int    // average length of recent records
 	chain   uint32 // running checksum up to off
 	seed    uint32 // of the current segment's record headers
 

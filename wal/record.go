@@ -12,6 +12,10 @@ const (
 	sectorSize = vfs.SectorSize
 	pageSize   = 4096
 	zoneSize   = 128 << 10 // the first short write to a zone fills it, see fillDisk
+	// longRecord is the length of records at which writing the zeros of a zone takes about as long as it saves.
+	longRecord = 24 << 10
+	// usualRecords is about the number of records that make up their average length.
+	usualRecords = 16
 
 	// mark is the first and last byte of a record's header, the last byte of a record, and the last
 	// byte of a sector that a record continues after.

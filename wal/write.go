@@ -107,14 +107,15 @@ func (l *Log) put(at int64, sync bool) error {
 // zero.
 //
 // A short record that reaches new blocks also writes zeros up to the zone's end. So the next ones go
-// to blocks that were written before, and flushing them needs no metadata. After a long record, few
-// flushes would gain from that, and most blocks would be written twice.
+// to blocks that were written before, and flushing them needs no metadata. While records are long on
+// average, few flushes would gain from that, and most blocks would be written twice.
 func (l *Log) fillDisk(at, end int64) {
 	unit := int64(pageSize)
 	if l.off <= segmentHeader {
 		l.filled = 0
 	}
-	if end > l.filled && len(l.body) < zoneSize/2 {
+	l.usual += (min(len(l.body), zoneSize) - l.usual) / usualRecords
+	if end > l.filled && max(len(l.body), l.usual) < longRecord {
 		unit = zoneSize
 	}
 	full := min(alignUp(end, unit), l.current.size)

@@ -21,6 +21,9 @@ func TestOnlyShortRecordsFillZones(t *testing.T) {
 			t.Fatalf("the long entry %d wrote %d bytes", index, written)
 		}
 	}
+	if zeros(2 * pageSize) {
+		t.Errorf("a short entry among long ones wrote %d bytes", written)
+	}
 	fills := 0
 	for range 3 * zoneSize / 1000 {
 		if zeros(1000) {
