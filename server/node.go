@@ -171,6 +171,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 // assemble creates the parts that use each other.
 func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.hub = watch.New(n.store.Machine.KV, watch.Options{
+		KeepRows:         true,
 		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + 512<<10,
 		MayWatch: n.mayWatch, Logger: n.lg,
 	})

@@ -24,7 +24,7 @@
 // Publish encodes each event once, in the form that it has inside a WatchResponse, and appends it to the ring of recent
 // events. If a watcher asked for previous pairs, Publish makes a second encoding with that pair. A long one refers to
 // the first encoding instead of copying it. The mark of an expired key also needs an encoding of its own. All watchers
-// share the encodings.
+// share the encodings. With [Options].KeepRows, they share a long row with the store, too.
 //
 // An index finds the watchers of a key: a map for single keys, and an interval tree for ranges. Each match adds an
 // entry to the queue of the watcher's stream. At the end of the batch, Publish wakes each stream with new entries once.

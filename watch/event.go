@@ -18,20 +18,23 @@ const typeDelete = 1
 type event struct {
 	rev       int64
 	wire      []byte // field 11 of a WatchResponse: tag, length and kvpb.Event
-	rest      *rest  // continues wire in a long result of withPrev; otherwise nil
-	key       []byte // part of wire, or a copy; nil in a result of withPrev
+	rest      *rest  // continues wire in a long event; otherwise nil
+	key       []byte // part of the pair, or a copy; nil in a result of withPrev
 	body      uint8  // offset of the kvpb.Event in wire
 	tombstone bool
 	expired   bool // wire does not say so, see forms
 	created   bool // the put created the key, so there is no previous pair
 }
 
-// rest is the parts of a long event with a previous pair: the event without that pair, the tag and length of the pair,
-// and the pair.
-type rest [3][]byte
+// rest is the further parts of a long event. Each may be empty.
+type rest struct {
+	body     []byte // the kvpb.Event without its previous pair, and without row
+	row      []byte // the pair, if it is shared with the store
+	prevHead []byte // tag and length of prev
+	prev     []byte // the previous pair
+}
 
-// splitFrom is the length from which an event with a previous pair consists of parts. For a shorter one, the parts cost
-// more than a copy.
+// splitFrom is the length from which an event may consist of parts. For a shorter one, the parts cost more than a copy.
 const splitFrom = 2 << 10
 
 // eventOverhead is the memory of an event besides its wire form: the struct as the allocator rounds it, and a pointer.
@@ -43,17 +46,17 @@ func (e *event) size() int { return e.wireSize() + eventOverhead }
 // wireSize returns the number of bytes that appendWire appends.
 func (e *event) wireSize() int {
 	if r := e.rest; r != nil {
-		return len(e.wire) + len(r[0]) + len(r[1]) + len(r[2])
+		return len(e.wire) + len(r.body) + len(r.row) + len(r.prevHead) + len(r.prev)
 	}
 	return len(e.wire)
 }
 
 // appendWire appends the parts of the wire form.
 func (e *event) appendWire(parts [][]byte) [][]byte {
-	if parts = append(parts, e.wire); e.rest != nil {
-		return append(parts, e.rest[:]...)
+	if r := e.rest; r != nil {
+		return append(parts, e.wire, r.body, r.row, r.prevHead, r.prev)
 	}
-	return parts
+	return append(parts, e.wire)
 }
 
 // forms are the encodings of one event for watchers with different options. Each is made once, when it is needed.
@@ -115,12 +118,16 @@ func (e *event) withPrev(store *mvcc.Store, s *Stream) *event {
 // addPrev returns a copy of e with row, a marshalled kvpb.KeyValue, as prev_kv. The result may keep row.
 func (e *event) addPrev(row []byte) *event {
 	body := e.wire[e.body:]
-	size := len(body) + sizeField(fieldnum.EventPrevKV, len(row))
+	size := e.wireSize() - int(e.body) + sizeField(fieldnum.EventPrevKV, len(row))
 	if size >= splitFrom {
 		heads := appendHead(make([]byte, 0, 16), fieldnum.WatchResponseEvents, size)
 		n := len(heads)
 		heads = appendHead(heads, fieldnum.EventPrevKV, len(row))
-		return &event{rev: e.rev, wire: heads[:n], rest: &rest{body, heads[n:], row}}
+		r := &rest{body: body, prevHead: heads[n:], prev: row}
+		if e.rest != nil {
+			r.row = e.rest.row
+		}
+		return &event{rev: e.rev, wire: heads[:n], rest: r}
 	}
 	b := make([]byte, 0, sizeField(fieldnum.WatchResponseEvents, size))
 	b = appendHead(b, fieldnum.WatchResponseEvents, size)
@@ -129,13 +136,27 @@ func (e *event) addPrev(row []byte) *event {
 	return &event{rev: e.rev, wire: append(b, row...)}
 }
 
-// encodeBatch encodes events. The result shares no memory with them.
-func encodeBatch(events []mvcc.Event) []*event {
+// encodeBatch encodes events. The result shares no memory with them, except for long rows if keepRows is set.
+func encodeBatch(events []mvcc.Event, keepRows bool) []*event {
 	out := make([]*event, len(events))
 	for i := range events {
-		out[i] = encode(&events[i])
+		if src := &events[i]; keepRows && !src.Tombstone && len(src.Row) >= splitFrom {
+			out[i] = encodeShared(src)
+		} else {
+			out[i] = encode(src)
+		}
 	}
 	return out
+}
+
+// encodeShared encodes a put. The result keeps the row of src.
+func encodeShared(src *mvcc.Event) *event {
+	kv, size := bodySize(src)
+	b := appendHead(make([]byte, 0, 16), fieldnum.WatchResponseEvents, size)
+	return &event{
+		rev: src.Rev.Main, wire: appendHead(b, fieldnum.EventKV, kv), rest: &rest{row: src.Row}, key: src.Key,
+		body: uint8(len(b)), created: src.Version == 1,
+	}
 }
 
 // encode encodes one event. The result shares no memory with src.

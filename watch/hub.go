@@ -34,6 +34,9 @@ type Options struct {
 	Jitter func(upTo time.Duration) time.Duration
 	// Tick returns a channel that ticks at an interval, and a function that stops it; nil = time.NewTicker.
 	Tick func(every time.Duration) (ticks <-chan time.Time, stop func())
+	// KeepRows lets the hub keep long rows of published events instead of copying them. The rows must never change,
+	// which is so for the events of a transaction.
+	KeepRows bool
 	// MayWatch returns an error if a caller may not read a range of the API. The error is the reason for the client. It is
 	// called with the hub's lock held, so it must return at once. nil = all callers may watch everything.
 	MayWatch func(c *auth.Caller, key, end []byte) error
@@ -145,14 +148,14 @@ func (h *Hub) Revision() int64 {
 }
 
 // Publish delivers the events of the revisions after that of the last call, up to rev, to the watchers. Readers of the
-// store must see these revisions already. Publish does not keep the memory of events. Only the apply loop may call it. It
-// never waits for the reader of a stream. It returns the number of events that it has queued. An event counts once for each
+// store must see these revisions already. Publish keeps no memory of events, unless [Options].KeepRows is set.
+// Only the apply loop may call it. It never waits for the reader of a stream. It returns the number of events that it has queued. An event counts once for each
 // watcher.
 func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 	if h.skip(rev) {
 		return 0
 	}
-	batch := encodeBatch(events)
+	batch := encodeBatch(events, h.o.KeepRows)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ring.add(batch)

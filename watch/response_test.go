@@ -59,7 +59,7 @@ func TestWire(t *testing.T) {
 			want.Events = append(want.Events, ev)
 			src, prev = append(src, e), append(prev, p)
 		}
-		r := Response{WatchID: want.WatchId, Fragment: want.Fragment, events: encodeBatch(src)}
+		r := Response{WatchID: want.WatchId, Fragment: want.Fragment, events: encodeBatch(src, rapid.Bool().Draw(t, "keep rows"))}
 		for i, e := range r.events {
 			if !bytes.Equal(e.key, src[i].Key) || e.rev != src[i].Rev.Main {
 				t.Fatalf("event %d: key %q revision %d, want %q %d", i, e.key, e.rev, src[i].Key, src[i].Rev.Main)
