@@ -1,20 +1,13 @@
 package index
 
 import (
-	"strings"
+	"slices"
+	"unsafe"
 
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 const (
-	// slabSize is the size of the allocations that keys share when an index is built. It is small,
-	// since a slab stays in memory as long as any of its keys.
-	slabSize = 2 << 10
-	// slabEntries is the number of entries that share an allocation. It is small for the same reason.
-	// They fill a size class of the allocator, and a quarter of a new leaf.
-	slabEntries = 14
-	// longKey is the length above which a key has an allocation of its own.
-	longKey = slabSize / 8
 	// fillEntries and fillKids are the sizes of new leaves and branches. They leave space for
 	// insertions.
 	fillEntries = maxEntries * 7 / 8
@@ -33,10 +26,12 @@ type Change struct {
 // one key in the order of revisions. [Build] joins the parts. Several builders may work at the same
 // time. The zero value is ready to use.
 type Builder struct {
-	slab    strings.Builder
-	spare   []Entry // the rest of the current slab of entries
-	leaves  []kid
-	leaf    *node
+	leaves []kid
+	// The entries of the next leaf refer to keys and changes. All three are used again after the leaf has copied them.
+	entries []Entry
+	keys    []byte
+	changes []change
+
 	pending Change // the newest change of the current key
 	older   []change
 	any     bool // pending is set
@@ -59,59 +54,41 @@ func (b *Builder) flush() {
 		return
 	}
 	p := &b.pending
-	e := b.allocate()
-	e.key, e.last = b.intern(p.Key), pack(p.Revision, p.Tombstone)
-	e.create, e.version, e.lease = p.Create, p.Version, p.Lease
-	if len(b.older) > 0 {
-		e.older = append([]change(nil), b.older...)
-		b.older = b.older[:0]
+	e := Entry{key: b.intern(p.Key), last: pack(p.Revision, p.Tombstone), create: p.Create, version: p.Version, lease: p.Lease}
+	if n := len(b.older); n > manyOlder {
+		e.older = slices.Clone(b.older)
+	} else if n > 0 {
+		b.changes = append(b.changes, b.older...)
+		e.older = b.changes[len(b.changes)-n:]
 	}
-	b.push(e)
-	b.pending, b.any = Change{}, false
-}
-
-// allocate returns an empty entry for the current key. A replaced entry stays in its slab, with all
-// that it refers to. So an entry with older changes or with a long key is in no slab.
-func (b *Builder) allocate() *Entry {
-	if len(b.older) > 0 || len(b.pending.Key) > longKey {
-		return new(Entry)
-	}
-	if len(b.spare) == 0 {
-		b.spare = make([]Entry, slabEntries)
-	}
-	e := &b.spare[0]
-	b.spare = b.spare[1:]
-	return e
-}
-
-// push adds an entry to the leaf.
-func (b *Builder) push(e *Entry) {
-	if b.leaf == nil || len(b.leaf.entries) == fillEntries {
+	b.pending, b.older, b.any = Change{}, b.older[:0], false
+	if b.entries = append(b.entries, e); len(b.entries) == fillEntries {
 		b.endLeaf()
-		b.leaf = &node{entries: make([]*Entry, 0, fillEntries)}
 	}
-	b.leaf.entries = append(b.leaf.entries, e)
 }
 
+// endLeaf makes a leaf of the entries, if there are any.
 func (b *Builder) endLeaf() {
-	if b.leaf != nil {
-		b.leaf.reindex()
-		b.leaves = append(b.leaves, describe(b.leaf.entries[0].key, b.leaf))
+	if len(b.entries) == 0 {
+		return
 	}
+	leaf := &node{entries: make([]*Entry, len(b.entries))}
+	for i := range b.entries {
+		leaf.entries[i] = &b.entries[i]
+	}
+	leaf.gather()
+	leaf.reindex()
+	b.leaves = append(b.leaves, describe(leaf.lowKey(), leaf))
+	b.entries, b.keys, b.changes = b.entries[:0], b.keys[:0], b.changes[:0]
 }
 
-// intern copies a key into a slab.
+// intern returns a copy of a key. That of a short key is valid until the end of the leaf.
 func (b *Builder) intern(key []byte) string {
-	if len(key) > longKey {
+	if len(key) == 0 || len(key) > longKey {
 		return string(key)
 	}
-	if b.slab.Cap()-b.slab.Len() < len(key) {
-		b.slab = strings.Builder{}
-		b.slab.Grow(slabSize)
-	}
-	at := b.slab.Len()
-	b.slab.Write(key)
-	return b.slab.String()[at:]
+	b.keys = append(b.keys, key...)
+	return unsafe.String(&b.keys[len(b.keys)-len(key)], len(key))
 }
 
 // Build returns the tree of all rows that were added to parts. The keys of each part must come

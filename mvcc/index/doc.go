@@ -34,8 +34,15 @@
 // A [Builder] makes the leaves for an interval of keys, and [Build] joins them. [Decode] uses one
 // builder for each part of an encoded index, on several goroutines that end before it returns.
 //
-// Builders allocate neighbouring keys and entries in small slabs. A slab stays in memory as long as
-// anything in it is used. Later changes use no slabs, so these never need more memory than at the start.
+// # Slabs
+//
+// Each garbage collection visits the whole index, and misses the processor's caches at each object.
+// So a leaf keeps its entries, their keys and their older changes in three allocations, its slabs.
+// A change makes a loose entry, with an allocation of its own. When about a quarter of its entries
+// are loose, the leaf gathers copies of all in new slabs. A split and a merge do so, too.
+//
+// A slab stays in memory as long as anything in it is used. So only its leaf refers to it, and the
+// entries in it refer to nothing large. Snapshots keep the slabs that they had.
 //
 // # Who calls what
 //

@@ -104,12 +104,12 @@ func TestDecodeWithNewerRows(t *testing.T) {
 	})
 }
 
-// A key that remains keeps few removed entries in memory, and none of their older changes.
+// A key that remains keeps few removed entries in memory, and no long list of older changes.
 func TestSlabsAreFreed(t *testing.T) {
 	const keys, kept = 1000, 500
 	var b Builder
 	for i := range int64(keys) {
-		for sub := range 1 + i%2 {
+		for sub := range 1 + i%2*(manyOlder+1) {
 			b.Add(Change{Key: fmt.Appendf(nil, "%04d", i), RowID: backend.RowID{Revision: backend.Revision{Main: i + 1, Sub: sub}}})
 		}
 	}
@@ -126,12 +126,12 @@ func TestSlabsAreFreed(t *testing.T) {
 	left := 0
 	for _, p := range removed {
 		if e := p.Value(); e != nil {
-			if left++; len(e.older) > 0 {
+			if left++; len(e.older) > manyOlder {
 				t.Errorf("the older changes of key %s are in memory", e.key)
 			}
 		}
 	}
-	if left >= slabEntries || tree.Current().Live() != 1 {
+	if left > maxEntries/2/looseFraction || tree.Current().Live() != 1 {
 		t.Errorf("%d removed entries are in memory", left)
 	}
 }

@@ -20,6 +20,9 @@ type node struct {
 	entries []*Entry
 	kids    []kid
 	keys    keyParts
+
+	gathered int64 // the newest main revision in the slabs of a leaf
+	loose    int   // entries that were added, replaced or removed since then
 }
 
 // kid is a child of a branch, with a summary of the entries below it.
@@ -42,11 +45,15 @@ func (n *node) full() bool {
 
 // kidFor returns the index of the child that key belongs to.
 func (n *node) kidFor(key []byte) int {
-	i := n.search(key)
-	if i < len(n.kids) && n.kids[i].low == string(key) {
-		return i
+	low, high := n.keys.narrow(1, key)
+	for low < high { // rare, so most searches read no key
+		if mid := int(uint(low+high) / 2); n.kids[mid].low <= string(key) {
+			low = mid + 1
+		} else {
+			high = mid
+		}
 	}
-	return i - 1
+	return low - 1
 }
 
 // first returns the index of the first valid key. The low key of a branch's first child is not
@@ -182,7 +189,7 @@ func (n *node) holds(i int, key []byte) bool {
 // copied returns a copy of n for another epoch, with space for a few more entries.
 func (n *node) copied(epoch uint64) *node {
 	const room = 2
-	c := &node{epoch: epoch, keys: n.keys}
+	c := &node{epoch: epoch, keys: n.keys, gathered: n.gathered, loose: n.loose}
 	if n.leaf() {
 		c.entries = append(make([]*Entry, 0, len(n.entries)+room), n.entries...)
 	} else {
@@ -227,7 +234,9 @@ func (n *node) split(grewAtEnd bool) (low string, upper *node) {
 		n.entries = n.entries[:i]
 		n.reindex()
 		upper.reindex()
-		return upper.entries[0].key, upper
+		n.gather()
+		upper.gather()
+		return upper.lowKey(), upper
 	}
 	upper.kids = append(make([]kid, 0, maxKids/2+2), n.kids[i:]...)
 	clear(n.kids[i:])
@@ -242,6 +251,7 @@ func (n *node) merge(low string, upper *node) {
 	defer n.reindex()
 	if n.leaf() {
 		n.entries = append(n.entries, upper.entries...)
+		n.gather()
 		return
 	}
 	at := len(n.kids)

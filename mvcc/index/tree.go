@@ -97,6 +97,7 @@ func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after
 		after = &Entry{key: string(key), last: pack(rev, false), create: rev.Main, version: 1, lease: lease}
 	}
 	t.store(&p, before, after)
+	p.leaf.tidy()
 	return before, after
 }
 
@@ -110,6 +111,7 @@ func (t *Tree) Delete(key []byte, rev backend.Revision) (before *Entry, ok bool)
 		return before, false
 	}
 	t.store(&p, before, before.remove(rev))
+	p.leaf.tidy()
 	return before, true
 }
 
@@ -123,11 +125,17 @@ func (t *Tree) store(p *path, before, after *Entry) {
 	t.ownPath(p, live, garbage, after.last.main)
 	if before != nil {
 		p.leaf.entries[p.at] = after
+		if compacted := after.last == before.last; p.leaf.inSlab(before) || compacted && after.small() {
+			p.leaf.loose++
+		}
 		return
 	}
 	atEnd := p.at == len(p.leaf.entries)
 	p.leaf.entries = slices.Insert(p.leaf.entries, p.at, after)
 	p.leaf.inserted(p.at)
+	if !atEnd { // ascending keys wait for the split
+		p.leaf.loose++
+	}
 	t.splitUp(p, atEnd)
 }
 
@@ -155,6 +163,7 @@ func (t *Tree) drop(p *path, before *Entry) {
 	t.ownPath(p, -one(before.Live()), -one(before.garbage()), 0)
 	p.leaf.entries = slices.Delete(p.leaf.entries, p.at, p.at+1)
 	p.leaf.removed(p.at)
+	p.leaf.loose++
 	n, most := p.leaf, maxEntries
 	for d := p.depth - 1; d >= 0; d-- {
 		parent, i := p.steps[d].node, p.steps[d].kid
@@ -219,6 +228,7 @@ func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)
 		}
 		todo = append(todo, e)
 	}
+	var changed *node // the last leaf; it is gathered only once for all its entries
 	for _, e := range todo {
 		left := e.compact(at, drop)
 		if left == e {
@@ -231,6 +241,11 @@ func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)
 		} else {
 			t.store(&p, e, left)
 		}
+		if p.leaf != changed {
+			changed.tidy()
+			changed = p.leaf
+		}
 	}
+	changed.tidy()
 	return next
 }
