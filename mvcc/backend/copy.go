@@ -205,8 +205,12 @@ func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes [
 		return nil
 	}
 	var copies int64
-	for _, r := range removals(to, removed) {
-		copies += r.copies
+	pages := txPages(newDataFile(c.to, c.file), to)
+	for r := range pages.removals(uint64(to.Bucket([]byte(BucketKey.String())).Root()), removed) {
+		if copies += r.copies; r.restarts {
+			copies = c.copied
+			break
+		}
 	}
 	return c.room(need + min(copies, c.copied))
 }

@@ -1,30 +1,24 @@
 package backend
 
 import (
-	"bytes"
 	"cmp"
-	"iter"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/coordd/coordd/pkg/vfs"
 )
-
-// neighbors is the number of rows on each side of a row that may share its page, however large they are.
-const neighbors = 4
 
 // partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
 const partFraction = 16
 
 const (
-	// maxCopied is about the most that one commit copies to remove rows, in bytes. bbolt keeps the copies in memory,
-	// and their flush delays those of the WAL.
-	maxCopied = 16 << 20
+	// usualCopied is about the most that one commit copies to remove rows, in bytes. The flush of the copies delays
+	// those of the WAL. A commit with many new rows may copy copiesPerByte times their size, up to maxCopied, so that
+	// compactions keep up with the writes.
+	usualCopied   = 4 << 20
+	copiesPerByte = 3
+	maxCopied     = 16 << 20
 	// maxRemoved is about the most that one commit removes, in bytes. It reads these rows for the checksum, perhaps
 	// from the disk, and a long commit counts as a hanging disk.
 	maxRemoved = 64 << 20
@@ -68,7 +62,7 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if len(t.removed) < 2 {
 		return t, nil
 	}
-	limit, used := int64(maxCopied), b.inUse.Load()
+	limit, used := int64(min(max(usualCopied, copiesPerByte*t.bytes), maxCopied)), b.inUse.Load()
 	if free, err := b.o.FreeSpace(filepath.Dir(b.path)); err == nil && free/2 <= used {
 		b.awaitReaders(free)
 		limit = min(limit, free/partFraction)
@@ -110,115 +104,27 @@ func (b *Backend) awaitReaders(free int64) {
 	}
 }
 
-// removable returns how many of the first rows can be removed by copying about limit bytes. That is at least one.
-// Rows that follow each other go together, up to maxRemoved: only those at the ends of such a run are copied, and each
-// cut adds an end.
-func (b *Backend) removable(rows []RowID, limit int64) (n int) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if recover() != nil { // the commit reports a damaged file
-			n = len(rows)
-		}
-	}()
+// removable returns how many of the first rows can be removed by copying about limit bytes. These are at least the
+// rows of one leaf.
+func (b *Backend) removable(rows []RowID, limit int64) int {
 	db, tx, err := b.beginRead()
 	if err != nil {
 		return len(rows)
 	}
 	defer db.end(tx)
-	c := txChecker(db, tx)
-	fetch := c.removalFetcher(uint64(tx.Bucket([]byte(BucketKey.String())).Root()))
-	fetched := fetch(rows)
-	var removed int64
-	for i, r := range removals(tx, rows) {
-		if i+1 == fetched {
-			fetched += fetch(rows[fetched:])
-		}
-		if limit -= r.copies; r.restarts || limit < 0 && !r.inRun || removed > maxRemoved {
-			return i
-		}
-		removed += r.size
-	}
-	return len(rows)
-}
-
-// removalFetcher returns a function that has the system read the leaves of the first rows, and the leaves beside
-// them. The function returns the number of these rows. Otherwise bbolt would wait for each page. root is that of
-// BucketKey. It panics on a damaged file.
-func (c *checker) removalFetcher(root uint64) func(rows []RowID) int {
-	height, _ := c.height(root) // 0 if the rows have no branch
-	f := finder{root: root, height: height}
-	return func(rows []RowID) int {
-		var ids []uint64
-		var needs []int // for each row, the number of ids up to its last one
-		for i := 0; height > 0 && i < len(rows) && len(ids) < leafBatch; i++ {
-			key := EncodeRowKey(rows[i])
-			t, at, err := f.find(c, key.Bytes())
-			if err != nil {
+	c, n := txPages(db, tx), 0
+	err = guard(func() error {
+		var removed int64
+		for r := range c.removals(uint64(tx.Bucket([]byte(BucketKey.String())).Root()), rows) {
+			if limit -= r.copies; n > 0 && (r.restarts || limit < 0 || removed >= maxRemoved) {
 				break
 			}
-			for j := max(at-1, 0); j < min(at+2, t.count()); j++ {
-				if id := t.child(j).id; id < c.unused && !slices.Contains(ids[max(len(ids)-3, 0):], id) {
-					ids = append(ids, id)
-				}
-			}
-			needs = append(needs, len(ids))
+			n, removed = n+r.rows, removed+r.size
 		}
-		if len(ids) == 0 {
-			return len(rows)
-		}
-		n, _ := slices.BinarySearch(needs, c.fetchLeaves(ids, true)+1)
-		return max(n, 1)
+		return nil
+	})
+	if err != nil || n == 0 { // the commit reports a damaged file
+		return len(rows)
 	}
-}
-
-// removal is the estimate for the removal of one row, in the same commit as the rows before it.
-type removal struct {
-	size     int64 // of the row
-	copies   int64 // bytes that bbolt copies in addition
-	inRun    bool  // the row is the first one, or follows a removed one in the file
-	restarts bool  // the row is the first of another compaction
-}
-
-// removals yields an estimate for each row, and prefetches what its removal reads. It panics on a damaged file.
-func removals(tx *bbolt.Tx, rows []RowID) iter.Seq2[int, removal] {
-	return func(yield func(int, removal) bool) {
-		c := tx.Bucket([]byte(BucketKey.String())).Cursor()
-		gone := make(map[string]bool, len(rows))
-		for _, id := range rows {
-			key := EncodeRowKey(id)
-			gone[string(key.Bytes())] = true
-		}
-		var counted []byte // key of the last row whose size was counted
-		for i, id := range rows {
-			r := removal{inRun: i == 0, restarts: i > 0 && id.Compare(rows[i-1].Revision) < 0}
-			if r.restarts {
-				counted = nil
-			}
-			key := EncodeRowKey(id)
-			k, v := c.Seek(key.Bytes())
-			r.size = int64(len(v))
-			for j := range neighbors {
-				if k, v = c.Prev(); k == nil {
-					k, v = c.First()
-					break
-				}
-				r.inRun = r.inRun || j == 0 && gone[string(k)]
-			}
-			if bytes.Compare(k, counted) > 0 {
-				r.copies += 2 * int64(tx.DB().Info().PageSize) // a page of small rows, and one to merge it with
-			}
-			for j := 0; j <= 2*neighbors && k != nil; j++ {
-				if bytes.Compare(k, counted) > 0 {
-					Prefetch(v)
-					if counted = k; !gone[string(k)] {
-						r.copies += int64(elementSize + len(k) + len(v))
-					}
-				}
-				k, v = c.Next()
-			}
-			if !yield(i, r) {
-				return
-			}
-		}
-	}
+	return n
 }

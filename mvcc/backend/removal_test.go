@@ -1,0 +1,77 @@
+package backend
+
+import (
+	"slices"
+	"testing"
+
+	"go.etcd.io/bbolt"
+)
+
+// estimate returns the sum of the estimates for removing some rows.
+func estimate(t *testing.T, b *Backend, rows []RowID) (sum removal) {
+	db := b.db.Load()
+	must(t, db.View(func(tx *bbolt.Tx) error {
+		c := txPages(db, tx)
+		for r := range c.removals(uint64(tx.Bucket([]byte(BucketKey.String())).Root()), rows) {
+			sum = removal{rows: sum.rows + r.rows, size: sum.size + r.size, copies: sum.copies + r.copies}
+		}
+		return nil
+	}))
+	if sum.rows != len(rows) {
+		t.Errorf("the estimates cover %d of %d rows", sum.rows, len(rows))
+	}
+	return sum
+}
+
+// The estimate is near what bbolt writes, for rows of any size and for any share of them.
+func TestRemovalEstimate(t *testing.T) {
+	rng := newRand(t)
+	for _, size := range []int{300, 3000, 10_000} {
+		for _, percent := range []int{3, 30, 90} {
+			b, ids := scattered(t, rng, 3<<20, func() int { return size })
+			doomed := slices.DeleteFunc(ids, func(RowID) bool { return rng.IntN(100) >= percent })
+			want, before := estimate(t, b, doomed), b.db.Load().Stats().TxStats
+			b.DeleteRows(doomed)
+			must(t, advance(b))
+			after := b.db.Load().Stats().TxStats
+			wrote, slack := after.GetPageAlloc()-before.GetPageAlloc(), int64(32*b.db.Load().pageSize)
+			if wrote > want.copies*3/2+slack || want.copies > 8*wrote || want.size != int64(len(doomed)*(size+1)) {
+				t.Errorf("%d %% of the rows of %d bytes: estimated %+v, wrote %d bytes", percent, size, want, wrote)
+			}
+			if again := estimate(t, b, slices.Concat(doomed, doomed)); again.size != 0 {
+				t.Errorf("rows that are gone have %d bytes", again.size)
+			}
+		}
+	}
+}
+
+// A small leaf may be merged with a large one, on either side.
+func TestRemovalBesideLargeLeaf(t *testing.T) {
+	const large = 1 << 20
+	b := open(t, newPath(t), Options{NoSync: true})
+	for i := range int64(20) { // a leaf has two rows
+		size := b.db.Load().pageSize
+		if i == 4 {
+			size = large
+		}
+		b.AppendRow(rev(10*(i+1)), false, make([]byte, size))
+	}
+	must(t, advance(b))
+	rows := func(mains ...int64) (ids []RowID) {
+		for _, main := range mains {
+			ids = append(ids, RowID{Revision: rev(main)})
+		}
+		return ids
+	}
+	for name, ids := range map[string][]RowID{
+		"the next leaf": rows(70), "after an empty leaf": rows(70, 80, 90), "after a row that is gone": rows(55, 70),
+		"the new first leaf": rows(10, 20, 30),
+	} {
+		if got := estimate(t, b, ids).copies; got < large {
+			t.Errorf("%s: %d bytes are copied", name, got)
+		}
+	}
+	if n := b.removable(rows(130, 150, 140), maxCopied); n != 2 {
+		t.Errorf("one commit removes %d rows of two compactions", n)
+	}
+}
