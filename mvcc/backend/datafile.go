@@ -3,6 +3,7 @@ package backend
 import (
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/bbolt"
 )
@@ -17,6 +18,8 @@ type dataFile struct {
 	file     *os.File // the one that bbolt uses, and closes
 	pageSize int
 	unused   chan struct{} // closed when retired is set and reads is 0
+
+	usualBlocks atomic.Uint64 // of the leaves that readers have fetched last
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions

@@ -234,6 +234,7 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 	old, closed := b.db.Swap(newDataFile(c.to, c.file)), make(chan struct{})
 	b.defrag.replaced.Store(&closed)
 	b.mapped = c.mapped
+	b.index.defragmented.Store(true)
 	b.index.current.Store(false) // it has the sizes of other pages
 	err = errors.Join(err, b.renew(false))
 	if err != nil {

@@ -55,8 +55,8 @@
 // each page, and three buffers. The checksum of the contents does not depend on the order of rows. The hashes do:
 // they keep 8 bytes for each leaf, and combine them at the end (rows.go).
 //
-// Open also passes the rows to the index, computes a missing checksum, and writes the free pages of a large file
-// as bbolt's freelist. So it reads the file once.
+// Open also passes the rows to the index, computes a missing checksum, notes the sizes of the leaves for the saved
+// index, and writes the free pages of a large file as bbolt's freelist. So it reads the file once.
 //
 // A sweep has one goroutine that reads ahead, and ends with it. The caller paces a sweep through [Sweep].
 //

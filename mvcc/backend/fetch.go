@@ -12,7 +12,7 @@ const (
 	RecheckRows = 16
 )
 
-// Fetch has the system read the leaves of some rows, many at a time, and waits only for their first blocks. A reader
+// Fetch has the system read the leaves of some rows, many at a time, and waits for them together. A reader
 // would wait for each block in turn. Of a very large leaf it requests only the keys. Fetch is advice: it ignores
 // rows that are not in the file, and leaves damage to the reader.
 func (v *View) Fetch(rows []Revision) {
@@ -64,16 +64,31 @@ func (v *View) fetch(choose func(*checker, *finder) []uint64) {
 			return err
 		}
 		ids := slices.DeleteFunc(slices.Compact(choose(&c, &f)), func(id uint64) bool { return id >= c.unused })
-		c.fetchHeaders(ids)
-		r := readAhead{data: c.data}
-		for _, id := range ids {
-			if blocks := c.blocksOf(id); blocks <= maxAdvice {
-				c.request(&r, id, 1, blocks)
-			} else {
-				r.keys(id*c.pageSize, c.pageSize)
-			}
+		if len(ids) > 0 {
+			usual := &v.file.db.usualBlocks
+			usual.Store(c.fetchGuessing(ids, max(usual.Load(), 1)))
 		}
-		r.fetch()
 		return nil
 	})
+}
+
+// fetchGuessing requests guess blocks of each leaf, waits for the headers, and requests what is missing. With a right
+// guess, a leaf takes one request to the disk instead of two in a row. It returns the guess for the next call.
+func (c *checker) fetchGuessing(ids []uint64, guess uint64) (next uint64) {
+	r := readAhead{data: c.data}
+	for _, id := range ids {
+		c.request(&r, id, 0, guess)
+	}
+	r.load()
+	r.blocks, next = r.blocks[:0], largeLeaf
+	for _, id := range ids {
+		blocks := c.blocksOf(id)
+		if next = min(next, blocks); blocks <= maxAdvice {
+			c.request(&r, id, guess, blocks)
+		} else {
+			r.keys(id*c.pageSize, c.pageSize)
+		}
+	}
+	r.load()
+	return next
 }

@@ -12,6 +12,9 @@ import (
 // memory that is read ahead, to 8 MiB for small values.
 const leafBatch = 256
 
+// maxRecalled is the number of sizes that are tried for a leaf. A file has few leaves with more pages.
+const maxRecalled = 64
+
 // leaf describes a leaf of BucketKey, as far as the branch pages do.
 type leaf struct {
 	low   RowID // its first row
@@ -68,14 +71,14 @@ func (l *leaves) fetch(indexes []int) {
 			r.blocks = append(r.blocks, first+j)
 		}
 	}
-	r.fetch()
+	r.load()
 	r.blocks = r.blocks[:0]
 	for _, i := range indexes {
 		if f := &l.list[i]; uint64(f.room)*l.pageSize/block >= largeLeaf {
 			r.keys(f.id*l.pageSize, l.pageSize)
 		}
 	}
-	r.fetch()
+	r.load()
 }
 
 // checkOne checks leaf i and its rows.
@@ -132,9 +135,30 @@ func (s leafSizes) has(number uint64) bool {
 // number returns the number in leafSizes of leaf i with the given size.
 func (l *leaves) number(i int, pages uint32) uint64 {
 	low, high := l.bounds(i)
+	return leafNumber(l.list[i].id, pages, low.Bytes(), high.Bytes())
+}
+
+// leafNumber returns the number in leafSizes of the leaf at page id.
+func leafNumber(id uint64, pages uint32, low, high []byte) uint64 {
 	all := binary.BigEndian.AppendUint32(make([]byte, 0, 4+2*rowKeyMaxLen), pages)
-	all = append(append(all, low.Bytes()...), high.Bytes()...)
-	return l.list[i].id<<32 | uint64(crc32.Checksum(all, castagnoli))
+	return id<<32 | uint64(crc32.Checksum(append(append(all, low...), high...), castagnoli))
+}
+
+// recall sets the size of leaf i if it is in known and less than its room, and reports whether it has done so. Another
+// leaf with the same bounds may have taken the place since, so the pages after it must not be used because of that.
+func (l *leaves) recall(i int, known leafSizes) bool {
+	f := &l.list[i]
+	at, _ := slices.BinarySearch(known, f.id<<32)
+	if at == len(known) || known[at]>>32 != f.id {
+		return false
+	}
+	for pages := uint32(2); pages < min(f.room, maxRecalled); pages++ {
+		if known[at] == l.number(i, pages) {
+			f.pages.Store(pages)
+			return true
+		}
+	}
+	return false
 }
 
 // sizes returns the sizes of the leaves. An unchecked leaf fills its room.

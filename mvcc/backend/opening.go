@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -21,10 +22,16 @@ type opening struct {
 	swept  bool // all rows were visited
 	summed bool // sum is that of the contents
 	sum    contentSum
+	sizes  *leafSizes // for the first saved index; nil if none will be saved
 }
 
 // Swept reports whether Open has called [Options].OnRow for all rows.
 func (b *Backend) Swept() bool { return b.opened.swept }
+
+// Summed reports whether Open has read all contents, and has taken the checksum of the file from them. That is so for
+// the file of another member or program. A verification right after that would only compare the contents
+// with themselves.
+func (b *Backend) Summed() bool { return b.opened.summed && !b.o.ReadValues }
 
 // sweepFile checks the file f, which is size bytes long, before bbolt opens it with the options o.
 // An empty file is good. Damage is errDamaged with what was found.
@@ -86,6 +93,16 @@ func (s *sweep) open(o Options) (found opening, err error) {
 	valid = valid && (o.Adopt || !isForeign(meta[metaWindow], o.Member)) // see forgetSum
 	s.values = o.ReadValues || !o.ReadOnly && !valid
 	found.swept, found.summed = true, s.values
+	var sizes leafSizes
+	if o.CheckRow != nil && !o.ReadOnly {
+		found.sizes = &sizes
+		s.onLeaf = func(id uint64, pages uint32, low, high []byte) {
+			if pages > 1 {
+				sizes = append(sizes, leafNumber(id, pages, low, high))
+			}
+		}
+	}
 	err = s.readLeaves()
+	slices.Sort(sizes)
 	return found, err
 }

@@ -50,7 +50,7 @@ func (c *checker) fetchChildren(p []byte) {
 	c.fetchHeaders(ids)
 }
 
-// fetchHeaders has the system read the first blocks of some pages.
+// fetchHeaders has the system read the first blocks of some pages, and waits for them.
 func (c *checker) fetchHeaders(ids []uint64) {
 	r := readAhead{data: c.data}
 	for _, id := range ids {
@@ -58,7 +58,7 @@ func (c *checker) fetchHeaders(ids []uint64) {
 			r.blocks = append(r.blocks, id*c.pageSize/block)
 		}
 	}
-	r.fetch()
+	r.load()
 }
 
 // blocksOf returns the number of blocks of the leaf at page id, as far as they are in the file.
@@ -89,7 +89,7 @@ func (c *checker) neededBlocks(id uint64, values bool) uint64 {
 }
 
 // fetchLeaves has the system read the needed blocks of the first leaves, and returns their number.
-// That is at least one. It waits for the headers of these leaves.
+// That is at least one. It waits for these blocks.
 func (c *checker) fetchLeaves(ids []uint64, values bool) (n int) {
 	if c.data == nil {
 		return len(ids)
@@ -109,7 +109,7 @@ func (c *checker) fetchLeaves(ids []uint64, values bool) (n int) {
 		}
 		return nil
 	})
-	r.fetch()
+	r.load()
 	return max(n, 1)
 }
 
@@ -129,13 +129,23 @@ func (r *readAhead) keys(at, pageSize uint64) {
 }
 
 // fetch has the system begin to read the blocks, neighbours together.
-func (r *readAhead) fetch() {
+func (r *readAhead) fetch() { r.eachRun(adviseSoon) }
+
+// load is like fetch, but waits for the blocks in system calls. A goroutine that waits in a page fault keeps one of
+// Go's processors from all others, and holds up each garbage collection.
+func (r *readAhead) load() {
+	r.fetch()
+	r.eachRun(populate)
+}
+
+// eachRun calls f with the data of neighbouring blocks.
+func (r *readAhead) eachRun(f func(data []byte)) {
 	slices.Sort(r.blocks)
 	for i := 0; i < len(r.blocks); {
 		from, end := r.blocks[i], r.blocks[i]+1
 		for i++; i < len(r.blocks) && r.blocks[i] <= end && end-from < maxAdvice; i++ {
 			end = r.blocks[i] + 1
 		}
-		adviseSoon(r.data[from*block : min(end*block, uint64(len(r.data)))])
+		f(r.data[from*block : min(end*block, uint64(len(r.data)))])
 	}
 }

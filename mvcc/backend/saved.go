@@ -51,6 +51,8 @@ type indexFile struct {
 	current atomic.Bool               // the next Open can use the saved index, and its leaf sizes
 	sizes   atomic.Pointer[leafSizes] // at the last survey, or nil
 	of      *dataFile                 // the file of the last WriteIndex; belongs to its caller
+
+	defragmented atomic.Bool // since the last survey
 }
 
 // Amount is a number of rows with their size in bytes.

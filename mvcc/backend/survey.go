@@ -20,9 +20,26 @@ import (
 // A survey also relies on shapes that bbolt does not promise: each key of a branch is a row key, and
 // the first key of a branch equals that in its parent. So its failure proves no damage. Only the full
 // check does.
+//
+// The survey for a saved index frees no page. It only collects sizes, and wrong ones do no harm (leafSizes).
+// So it also skips a leaf of a known size before free pages. If a defragmentation has just left hardly any free
+// pages, it assumes that the other leaves fill their room.
 type survey struct {
 	checker
-	rows leaves
+	rows      leaves
+	sizesOnly bool // the survey is for a saved index
+	dense     bool // with sizesOnly: the file is new, and has hardly any free pages
+}
+
+// denseRatio is the size of a dense file divided by the most free space in it. A start may take that space for used.
+const denseRatio = 128
+
+// mustRead reports whether the size of leaf i must come from the leaf itself.
+func (s *survey) mustRead(i int, known leafSizes) bool {
+	if room := s.rows.list[i].room; room == 1 || known.has(s.rows.number(i, room)) {
+		return false
+	}
+	return !s.sizesOnly || !s.rows.recall(i, known) && !s.dense
 }
 
 // surveyRows lists the leaves of the tree at root, and marks their pages as seen. All other pages
@@ -43,7 +60,7 @@ func (s *survey) surveyRows(ctx context.Context, root uint64, known leafSizes, p
 			f.room++
 		}
 		// Open reads the first and the last leaf, and commits replace the last one.
-		if i == 0 || i == len(s.rows.list)-1 || f.room > 1 && !known.has(s.rows.number(i, f.room)) {
+		if i == 0 || i == len(s.rows.list)-1 || s.mustRead(i, known) {
 			unknown = append(unknown, i)
 		}
 	}
@@ -122,7 +139,8 @@ func (b *Backend) surveyNow(ctx context.Context, known leafSizes, pauses *schedu
 		return nil, err
 	}
 	defer db.end(tx)
-	s := &survey{checker: txChecker(db, tx)}
+	s, stats := &survey{checker: txChecker(db, tx), sizesOnly: true}, db.Stats()
+	s.dense = b.index.defragmented.Swap(false) && uint64(stats.FreePageN+stats.PendingPageN)*denseRatio < s.unused
 	s.skipRows = true
 	if err := guard(s.file); err != nil {
 		return nil, err

@@ -57,12 +57,13 @@ type sweep struct {
 	hooks Sweep
 
 	// The caller sets these fields.
-	each     func(b Bucket, key, value []byte) error // called for the contents of all known buckets; may be nil
-	values   bool                                    // each reads whole rows, not only their ends
-	head     []byte                                  // replaces the first bytes for hooks.To
-	until    []byte                                  // leaves that begin after this key are skipped; nil = none
-	ordinals map[uint64]int                          // if not nil, receives the first ordinal of each lowest branch
-	piece    uint64                                  // pieceSize, except in tests
+	each     func(b Bucket, key, value []byte) error         // called for the contents of all known buckets; may be nil
+	onLeaf   func(id uint64, pages uint32, low, high []byte) // called for each leaf of BucketKey; may be nil
+	values   bool                                            // each reads whole rows, not only their ends
+	head     []byte                                          // replaces the first bytes for hooks.To
+	until    []byte                                          // leaves that begin after this key are skipped; nil = none
+	ordinals map[uint64]int                                  // if not nil, receives the first ordinal of each lowest branch
+	piece    uint64                                          // pieceSize, except in tests
 
 	leaves  pageSet // first pages of the leaves of BucketKey
 	count   int     // of leaves
@@ -349,6 +350,9 @@ func (s *sweep) checkLeaf(id uint64, data []byte) error {
 		t, err := s.place(id, p)
 		if err != nil {
 			return err
+		}
+		if s.onLeaf != nil {
+			s.onLeaf(id, uint32(uint64(len(p))/s.pageSize), t.low, t.high)
 		}
 		return s.leaf(id, p, t.low, t.high)
 	})

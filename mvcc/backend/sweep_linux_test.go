@@ -135,3 +135,36 @@ func TestFetchedRowsTakeFewFaults(t *testing.T) {
 		t.Errorf("the reader has waited for %d of %d pages", faults, pages)
 	}
 }
+
+// Saving the index does not read the leaves again that a start or a defragmentation has just handled.
+func TestSaveReadsFewLeaves(t *testing.T) {
+	if os.Getpagesize() != block {
+		t.Skip("the sizes are made for pages of 4 KiB")
+	}
+	b := open(t, newPath(t), quick())
+	var gaps []RowID
+	for main := range int64(2000) {
+		if b.AppendRow(rev(main+2), false, make([]byte, 10_000)); main%4 < 2 {
+			gaps = append(gaps, RowID{Revision: rev(main + 2)})
+		}
+	}
+	save := func(after string) {
+		f := evict(t, b)
+		if saveIndex(t, b, "index"); cached(t, f) > 0.05 {
+			t.Errorf("after %s, %.0f %% of the file was read", after, 100*cached(t, f))
+		}
+	}
+	must(t, advance(b))
+	b.DeleteRows(gaps)
+	must(t, errors.Join(advance(b), b.Close()))
+	b = open(t, b.Path(), quick())
+	save("a start")
+
+	for main := range int64(6000) { // the free pages of the last step must not matter
+		b.AppendRow(rev(main+3000), false, make([]byte, 10_000))
+	}
+	must(t, errors.Join(advance(b), b.Defragment(t.Context())))
+	save("a defragmentation")
+	must(t, b.Close())
+	sameFreePages(t, open(t, b.Path(), quick()))
+}

@@ -48,6 +48,8 @@ func (b *Backend) checkAtOpen(f *os.File, size int64) (err error) {
 		b.refuseIndex(err) // the sweep names the damage, if that was the reason
 	}
 	b.opened, err = sweepFile(f, size, b.o)
+	b.index.sizes.Store(b.opened.sizes)
+	b.opened.sizes = nil // the next survey replaces them
 	return err
 }
 
