@@ -97,6 +97,7 @@ type File interface {
 	Trim(ctx context.Context) error
 	OpenReads() int
 	Copied() uint64
+	Summed() bool
 	Check(ctx context.Context, pauses *schedule.Pauses) error
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)

@@ -1,6 +1,7 @@
 // Package scrub finds data that have changed on the disk of this member since they were written. It reads the whole
-// data file and compares it with the checksum that the file contains. It does so after the start, after the file was
-// replaced, once a day, and while the file is sent to another member. So wrong data cannot spread.
+// data file and compares it with the checksum that the file contains. It does so after the start, once a day, and while
+// the file is sent to another member. So wrong data cannot spread. The receiver reads all data when it opens the file,
+// which counts as its first scrub.
 //
 // If the data have changed, it raises the alarm CORRUPT for this member. Package repair then replaces them. Without
 // a healthy majority there is no alarm, because nobody has better data. The member continues, and reports the
@@ -64,6 +65,9 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		file := s.Data.File()
+		if file != last && file.Summed() {
+			last, at = file, time.Now()
+		}
 		if d := s.Data.Suspected(); d != nil {
 			err := s.accuse(ctx, d) // tried again after an error
 			if d.Stopped && errors.Is(err, d.Err) {

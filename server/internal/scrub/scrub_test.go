@@ -100,6 +100,38 @@ func TestWhoServesDamage(t *testing.T) {
 	}
 }
 
+// A member scrubs its own file after the start. It has just read that of another member, so that one waits its turn.
+func TestFirstScrub(t *testing.T) {
+	for self, want := range map[uint64]time.Duration{1: 0, 2: time.Hour} {
+		m := machineOf(t, 3, 1)
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+		m, err := apply.Open(m.Backend.Path(), apply.Options{Backend: backend.Options{Member: self}})
+		if err == nil {
+			err = m.Backend.Commit(backend.Position{Index: 2, Term: 1}, true) // stores the checksum
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = m.Close() })
+		changeFile(t, m.Backend.Path(), "http://m1:1", "http://m1:2")
+		synctest.Test(t, func(t *testing.T) {
+			ctx, found := context.WithTimeout(t.Context(), 2*time.Hour)
+			defer found()
+			s := &Scrubber{Data: replica.NewState(m, self), Intervals: Intervals{Scrub: time.Hour}, Pacer: new(pace.Pacer), Logger: zap.NewNop()}
+			s.Propose = func(context.Context, *requestpb.InternalRaftRequest) (any, error) {
+				found()
+				return nil, nil
+			}
+			begin := time.Now()
+			if err := s.Run(ctx); err != nil || time.Since(begin) != want {
+				t.Errorf("member %d found the damage after %v, want %v: %v", self, time.Since(begin), want, err)
+			}
+		})
+	}
+}
+
 // machineOf returns the machine of a member of a cluster with a number of voters. It is a learner if its id is greater.
 func machineOf(t *testing.T, voters int, self uint64) *apply.Machine {
 	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{Member: self}})
