@@ -7,15 +7,17 @@
 //
 // # Terms
 //
-// The usual duration of a flush is the average of those while no job runs. The delay of a flush is the time that
-// it takes beyond twice the usual duration.
+// The usual duration of a flush is the average of those while no bulk work runs. The delay of a flush is the time that
+// it takes beyond twice the usual duration. It includes the wait for a processor. A long delay is a sign of overload,
+// during which requests pile up. So its part above 20 ms counts ten times.
 //
 // # Invariants
 //
-//   - A job pauses for as long as flushes were delayed while it ran. Without writes, or on a disk with capacity
-//     to spare, it never pauses.
-//   - A pause is never longer than the step before it. So a job keeps half of its speed, also if the disk is
-//     slow for another reason, or if the usual duration is not known yet.
+//   - A job pauses for as long as flushes were delayed while it ran, counted in this way. Without writes, or on a disk
+//     with capacity to spare, it never pauses.
+//   - The pauses of a job are never longer than its steps have been. So a job keeps half of its speed, also if the
+//     disk is slow for another reason, or if the usual duration is not known yet. It saves up to three seconds of
+//     unused pauses, so it stops altogether during a short overload.
 //
 // # Goroutines and locks
 //
@@ -31,10 +33,15 @@ import (
 const (
 	// harmless is the duration up to which a flush is never delayed.
 	harmless = 2 * time.Millisecond
+	// overload is the delay of a flush above which the rest counts overloadWeight times.
+	overload       = 20 * time.Millisecond
+	overloadWeight = 10
+	// maxSaved is the most time for pauses that a job saves.
+	maxSaved = 3 * time.Second
 	// settle is the time after the last step of any job from which flushes count as usual.
 	settle = 2 * time.Second
 	// memory is about the number of flushes that make up the usual duration.
-	memory = 64
+	memory = 512
 	// maxOwed is the longest delay for which a job still pauses. So it soon recovers from a disk that has hung.
 	maxOwed = time.Second
 	// minStep is the shortest time between two pauses. Timers are too coarse for shorter ones.
@@ -55,10 +62,21 @@ type Pacer struct {
 func (p *Pacer) Flushed(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.delayed += max(took-max(2*p.usual, harmless), 0)
+	delay := max(took-max(2*p.usual, harmless), 0)
+	p.delayed += min(delay, overload) + overloadWeight*max(delay-overload, 0)
 	if time.Since(p.stepped) > settle+took {
 		p.flushes = min(p.flushes+1, memory)
 		p.usual += (took - p.usual) / time.Duration(p.flushes)
+	}
+}
+
+// Busy records that bulk work runs which is no job, so that the flushes beside it do not count as usual. Such work may
+// never end, so Busy does nothing until the usual duration is known.
+func (p *Pacer) Busy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.flushes == memory {
+		p.stepped = time.Now()
 	}
 }
 
@@ -76,6 +94,7 @@ type Job struct {
 	begin time.Time     // of the current step
 	seen  time.Duration // the pacer's sum of delays at that time
 	owed  time.Duration // delay for which the job has not paused yet
+	saved time.Duration // for which it may pause
 }
 
 // Job begins a job.
@@ -100,12 +119,13 @@ func (j *Job) Yield(ctx context.Context) error {
 	}
 	delayed := j.pacer.step(now)
 	j.owed, j.seen = min(j.owed+delayed-j.seen, maxOwed), delayed
-	if pause := min(j.owed, worked); pause > 0 {
+	j.saved = min(j.saved+worked, maxSaved)
+	if pause := min(j.owed, j.saved); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
-		j.owed -= pause
+		j.owed, j.saved = j.owed-pause, j.saved-pause
 	}
 	j.begin = time.Now()
 	return ctx.Err()

@@ -80,6 +80,42 @@ func TestRecovery(t *testing.T) {
 	})
 }
 
+// A job that has not paused for a while stops during an overload, but only for the time that it has saved.
+func TestOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(Pacer)
+		p.Flushed(ms)
+		j := p.Job()
+		work(t, j, 1000, ms)
+		first := work(t, j, 1, 72*ms)
+		if first != 520*ms {
+			t.Errorf("after a delay of 70 ms, the job paused for %v", first)
+		}
+		if got := first + work(t, j, 100, 72*ms); got != maxSaved+time.Second {
+			t.Errorf("in a second of work under overload, the job paused for %v", got)
+		}
+	})
+}
+
+// The flushes beside a compaction do not become the usual duration for the defragmentation after it.
+func TestBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := new(Pacer)
+		for range memory { // unless there are no others
+			p.Busy()
+			p.Flushed(8 * ms)
+		}
+		for range 2 * memory {
+			p.Busy()
+			<-time.After(20 * ms)
+			p.Flushed(20 * ms)
+		}
+		if got := work(t, p.Job(), 10, 20*ms); got != 40*ms {
+			t.Errorf("the job paused for %v", got)
+		}
+	})
+}
+
 func TestPauseEndsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := new(Pacer)
