@@ -43,9 +43,9 @@ func Direct(conn net.Conn) net.Conn {
 	return c
 }
 
-// maxTransfer is how many bytes one call reads or writes at most, which takes some microseconds.
+// maxTransfer is how many bytes one call reads or writes at most, which takes about 100 µs.
 // During a call, neither the scheduler nor the garbage collector can stop the goroutine.
-const maxTransfer = 64 << 10
+const maxTransfer = 256 << 10
 
 type directConn struct {
 	net.Conn

@@ -40,6 +40,10 @@ func (c *Config) window() int32 {
 	return streamWindow
 }
 
+// writeBuffer returns the most bytes that gRPC writes to a connection at once. A connection has that buffer only while
+// it sends. Each long write waits for its turn, so on a busy member, the size decides the speed of a backup or a watch.
+func (c *Config) writeBuffer() int { return int(c.window()) / 2 }
+
 // newIntake returns the intake for a limit of memory, or nil if there is none.
 func newIntake(c *Config, refused func()) *intake {
 	if c.MemoryBytes == 0 {

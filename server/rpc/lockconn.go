@@ -118,7 +118,7 @@ const (
 func (c *trackedConn) RemoteAddr() net.Addr { return trackedAddr{c.Conn.RemoteAddr(), c} }
 
 // longWrite is the smallest number of bytes whose write counts as long work, see [budget.Steps].
-// gRPC writes large responses in pieces of 32 kB.
+// gRPC writes large responses in pieces of Config.writeBuffer.
 const longWrite = 16 << 10
 
 // Write implements net.Conn. gRPC calls it in one goroutine.

@@ -268,9 +268,10 @@ const (
 	// streamWindow and connectionWindow are the flow-control windows, in bytes. They limit the
 	// requests that a client can send before the member reads them, and so how long a flood of
 	// small requests keeps a processor. Fixed windows also stop gRPC from sending pings to find
-	// better ones, which is expensive for small calls.
+	// better ones, which is expensive for small calls. The update of a connection's window waits behind
+	// its responses, so that window has room for the 200 pods that an API server of Kubernetes may write at once.
 	streamWindow     = 256 << 10
-	connectionWindow = 1 << 20
+	connectionWindow = 4 << 20
 	// maxHeaderBytes is the maximum size of the metadata of a call, which stays in memory as long as the
 	// call is open. The largest part is the token.
 	maxHeaderBytes = 16 << 10
@@ -311,6 +312,7 @@ func (s *Services) transport() []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.cfg.KeepaliveInterval, Timeout: s.cfg.KeepaliveTimeout}),
 		grpc.StaticStreamWindowSize(s.cfg.window()),
 		grpc.StaticConnWindowSize(connectionWindow),
+		grpc.WriteBufferSize(s.cfg.writeBuffer()),
 		grpc.NumStreamWorkers(callWorkers),
 		grpc.WaitForHandlers(true),
 		grpc.InTapHandle(new(yielder).tap),

@@ -18,8 +18,9 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// snapshotChunk is the number of bytes of the data file in each message.
-const snapshotChunk = 64 << 10
+// snapshotChunk is the number of bytes of the data file in each message. With the other fields, it fits into a
+// buffer of 512 KiB. Short messages are expensive: Go's gRPC clients clear 1 MiB for each one above 32 KiB.
+const snapshotChunk = 508 << 10
 
 // Snapshot sends a snapshot of the data file. Each message says how many bytes remain. The last
 // message contains the SHA-256 sum of the file. Damaged data end the stream with an error instead.
