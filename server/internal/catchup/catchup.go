@@ -146,6 +146,13 @@ func (t *Tracker) Report() (list []*coorddpb.CatchUp) {
 	return list
 }
 
+// Behind reports whether this member is catching up.
+func (t *Tracker) Behind() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.running[t.ID] != nil
+}
+
 // contact is what Run knows about a connected partner.
 type contact struct {
 	since   time.Time // of the connection

@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -52,6 +53,7 @@ type Loop struct {
 func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
+	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
 		postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
 		releaser: &releaser{
@@ -212,8 +214,7 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		return nil
 	}
 	step := l.o.CompactionBatch
-	held := max(m.Backend.Held(), m.Backend.Copying())
-	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), held, used) {
+	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) {
 		step = 0
 	} else if m.KV.RemovesRows() {
 		step = min(step, m.Backend.Removable())
@@ -223,6 +224,7 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		more := m.CompactStep(step)
 		if more {
 			l.compactSteps.Add(1)
+			l.o.Pacer.Busy()
 		}
 		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
 	}

@@ -30,7 +30,8 @@ type Options struct {
 	Observer Observer
 	Meter    Meter
 
-	BeforeApply func() // called before each batch; may be nil
+	BeforeApply func()      // called before each batch; may be nil
+	Behind      func() bool // reports whether this member is catching up; may be nil
 
 	Snaps *snap.Store // received data files
 	Pacer *pace.Pacer // for bulk work

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/apply"
 )
 
 // manyHeld is the size of the freed pages that readers may keep from being used before removals are postponed. Short
@@ -16,7 +18,8 @@ const manyHeld = 128 << 20
 // member, it cannot use the freed pages again, unless they were free at some time since the read began. So the removal
 // mostly makes the file grow, by twice the size of the rows if they are large, and takes the processor and the disk
 // from the read. The copy of a defragmentation counts like held pages: each removal would be done twice, and the copy
-// could fall behind the writes.
+// could fall behind the writes. All data of a member that is catching up count like that, too: the removal would take
+// most of its disk, while the cluster may not survive another failure.
 //
 // The rows still count as live data. So their removal goes on when these have doubled, or fill two thirds of the
 // quota. It also goes on while somebody waits for it.
@@ -28,6 +31,15 @@ type postponement struct {
 	// limit is that of the live data: 0 = not set, -1 = reached. It lasts until the removal is done, since one read
 	// may follow the other. It belongs to the loop's goroutine.
 	limit int64
+}
+
+// atStake returns the bytes that count as held.
+func (l *Loop) atStake(m *apply.Machine) int64 {
+	// In this case, the wait makes the file larger. So it needs a disk with room to spare.
+	if _, used := m.Backend.Size(); used >= manyHeld && m.KV.RemovesRows() && l.o.Behind != nil && l.o.Behind() && m.Backend.RoomForIndex() {
+		return used
+	}
+	return max(m.Backend.Held(), m.Backend.Copying())
 }
 
 // applies reports whether the removal of rows waits, if there is one. Readers keep held bytes from being used, and
@@ -44,7 +56,7 @@ func (p *postponement) applies(removing bool, held, used int64) bool {
 			p.limit = min(p.limit, p.quota/3*2)
 		}
 		if used < p.limit {
-			p.lg.Info("postponed the rest of a compaction until a backup, a snapshot, a defragmentation or a check of the data has ended",
+			p.lg.Info("postponed the rest of a compaction until a backup, a snapshot, a catch-up, a defragmentation or a check of the data has ended",
 				zap.Int64("current-db-size-in-use-bytes", used), zap.Int64("at-the-latest-at-bytes", p.limit))
 		}
 	}

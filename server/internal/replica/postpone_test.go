@@ -2,11 +2,14 @@ package replica
 
 import (
 	"errors"
+	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -125,5 +128,43 @@ func TestCompactionBesideLargeDefragmentation(t *testing.T) {
 	}
 	if err := steps(); err != nil || m.KV.Removed() != rows {
 		t.Errorf("%d of %d rows were removed afterwards; %v", m.KV.Removed(), rows, err)
+	}
+}
+
+// A member with much data catches up first, unless its disk gets full.
+func TestCompactionDuringCatchUp(t *testing.T) {
+	var free atomic.Int64
+	free.Store(1 << 40)
+	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{
+		NoSync: true, FreeSpace: func(string) (int64, error) { return free.Load(), nil },
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = m.Close() }()
+	var behind bool
+	l := NewLoop(NewState(m, 1), Options{
+		Meter: noMeter{}, Behind: func() bool { return behind }, CompactionBatch: 1, ReleaseEntries: 1000, Logger: zap.NewNop(),
+	})
+	value := make([]byte, 1<<20)
+	for range manyHeld>>20 + 20 {
+		txn := m.KV.Begin()
+		txn.Put([]byte("k"), value, 0)
+		txn.End()
+	}
+	m.Publish()
+	if err := errors.Join(m.Commit(true), m.KV.Compact(l.state.Revision())); err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range []struct {
+		behind, removes bool
+		free            int64
+	}{{true, false, 1 << 40}, {false, true, 1 << 40}, {true, true, 16 << 20}, {true, false, 1 << 40}} {
+		behind = x.behind
+		free.Store(x.free)
+		before := m.KV.Removed()
+		if err := errors.Join(l.upkeep(m), l.upkeep(m), m.Commit(true)); err != nil || m.KV.Removed() > before != x.removes {
+			t.Errorf("%+v: %d rows were removed; %v", x, m.KV.Removed()-before, err)
+		}
 	}
 }
