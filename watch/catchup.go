@@ -136,13 +136,20 @@ func (p *pass) readHistory() {
 			return false
 		}
 		last = src.Rev.Main
-		probe, wanted := event{rev: last, tombstone: src.Tombstone}, false
-		p.index.match(src.Key, func(w *watcher) { wanted = wanted || w.wants(&probe) })
+		probe, wanted, withPrev := event{rev: last, tombstone: src.Tombstone}, false, false
+		p.index.match(src.Key, func(w *watcher) {
+			if w.wants(&probe) {
+				wanted, withPrev = true, withPrev || w.prevKV
+			}
+		})
 		if wanted {
 			backend.Prefetch(src.Row)
 			e := encode(&src)
 			p.events = append(p.events, e)
 			p.bytes += e.size()
+			if withPrev && !e.created { // a guess for that pair; what does not fit into the pass is read again
+				p.bytes += len(src.Row)
+			}
 		}
 		return true
 	})

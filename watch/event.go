@@ -40,8 +40,16 @@ const splitFrom = 2 << 10
 // eventOverhead is the memory of an event besides its wire form: the struct as the allocator rounds it, and a pointer.
 const eventOverhead = 88
 
+// restOverhead is the memory of a rest.
+const restOverhead = 96
+
 // size returns the memory that e takes, in bytes.
-func (e *event) size() int { return e.wireSize() + eventOverhead }
+func (e *event) size() int {
+	if e.rest != nil {
+		return e.wireSize() + eventOverhead + restOverhead
+	}
+	return len(e.wire) + eventOverhead
+}
 
 // wireSize returns the number of bytes that appendWire appends.
 func (e *event) wireSize() int {

@@ -69,7 +69,7 @@ func (r *Response) Events() ([]*kvpb.Event, error) {
 }
 
 // AppendWire appends the encoding of r as an rpcpb.WatchResponse, without the header, to parts: at most one part for all
-// other fields, and up to four for each event. Streams share the parts, so the caller must not change them.
+// other fields, and up to five for each event. Streams share the parts, so the caller must not change them.
 func (r *Response) AppendWire(parts [][]byte) [][]byte {
 	if id := r.ownFields(); len(id) > 0 {
 		parts = append(parts, id)
