@@ -27,8 +27,8 @@ const (
 	gcMaxPercent = 1600
 	// gcInterval is the time that a busy member would like to have between collections, and gcMaxHeadroom the most
 	// memory that it spends on that.
-	gcInterval    = 3 * time.Second
-	gcMaxHeadroom = 256 << 20
+	gcInterval    = 8 * time.Second
+	gcMaxHeadroom = 1 << 30
 	// gcCheapScan is the size of the objects with pointers up to which a collection is cheap. Each further byte
 	// justifies gcScanFactor bytes of room.
 	gcCheapScan  = 8 << 20

@@ -44,8 +44,9 @@ func TestGCRoomOfBusyMembers(t *testing.T) {
 		want int
 	}{
 		"idle":            {gcLoad{64 * mb, 50 * mb, mb, none, large}, 100},
-		"some writes":     {gcLoad{64 * mb, 50 * mb, 43 * mb, none, large}, 200},
-		"many writes":     {gcLoad{64 * mb, 50 * mb, 1000 * mb, none, large}, 400},
+		"some writes":     {gcLoad{64 * mb, 50 * mb, 16 * mb, none, large}, 200},
+		"many writes":     {gcLoad{64 * mb, 50 * mb, 1000 * mb, none, large}, 1050},
+		"a huge file":     {gcLoad{128 * mb, 100 * mb, 1000 * mb, none, 8 * large}, 800},
 		"a small index":   {gcLoad{7 * mb, 5 * mb, 1000 * mb, none, large}, 200},
 		"a huge index":    {gcLoad{2000 * mb, 1500 * mb, 1000 * mb, none, large}, 100},
 		"a limit of 1 GB": {gcLoad{64 * mb, 50 * mb, 1000 * mb, 1024 * mb, large}, 200},
