@@ -25,7 +25,7 @@ const (
 )
 
 // firstRemovals is the number of rows that the first batch of a compaction may remove.
-const firstRemovals = 256
+const firstRemovals = 64
 
 // removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the
 // committer works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop
