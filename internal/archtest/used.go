@@ -20,6 +20,7 @@ var exportedAnyway = map[string]string{
 	"pkg/interval":  "permissions for ranges of keys need it",
 	"pkg/transport": "TLS needs it",
 
+	"mvcc Store.Prev":                  "an earlier release has exported it",
 	"server/membership UnusedRevision": "an earlier release has exported it",
 
 	"api/codec MaxNesting":    "a limit that clients can run into",
