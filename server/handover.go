@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
@@ -137,6 +138,7 @@ func (h *handover) depose(ctx context.Context, id uint64) {
 // A new leader may not have heard from the others yet. Then successor waits for a round of
 // heartbeats.
 func (h *handover) successor(ctx context.Context) uint64 {
+	h.awaitPreferred(ctx)
 	if id := h.closestVoter(ctx); id != 0 || !h.members.QuorumConnected() {
 		return id
 	}
@@ -144,6 +146,32 @@ func (h *handover) successor(ctx context.Context) uint64 {
 		return 0
 	}
 	return h.closestVoter(ctx)
+}
+
+// awaitPreferred waits for a fifth of an election timeout at most, until a connected voter of the highest rank is
+// active. Raft forgets who is active once in each election timeout, and a lower rank may answer first.
+func (h *handover) awaitPreferred(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, h.electionTimeout/5)
+	defer cancel()
+	for {
+		st, err := h.raft.Progress(ctx)
+		if err != nil {
+			return
+		}
+		lowest, highest, active := int64(math.MaxInt64), int64(math.MinInt64), int64(math.MinInt64)
+		for other, p := range st.Progress {
+			if other == st.ID || p.IsLearner || !h.connectedTo(other) {
+				continue
+			}
+			rank := h.rank(other)
+			if lowest, highest = min(lowest, rank), max(highest, rank); p.RecentActive {
+				active = max(active, rank)
+			}
+		}
+		if highest == lowest || highest == active || backoff.Sleep(ctx, h.electionTimeout/100) != nil {
+			return
+		}
+	}
 }
 
 func (h *handover) closestVoter(ctx context.Context) (id uint64) {
