@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -60,6 +61,10 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 	}
 	if secure && o.tls == nil {
 		return nil, fmt.Errorf("transport: %s needs TLS but has no certificate: give a certificate and key file, or switch on auto-tls", rawURL)
+	}
+	// Package net chooses at random between a context that has ended and a look-up that has finished.
+	if err := ctx.Err(); err != nil && network == "tcp" && strings.HasPrefix(address, "localhost:") {
+		return nil, explain(rawURL, network, address, err)
 	}
 	lc := net.ListenConfig{Control: o.control()}
 	if o.silence > 0 {

@@ -214,8 +214,13 @@ func TestAcceptReportsFailure(t *testing.T) {
 func TestListenHeedsItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if ln, err := Listen(ctx, "http://localhost:0"); err == nil {
-		ln.Close()
-		t.Error("a cancelled context was not heeded")
+	for range 1000 { // a look-up seldom wins the race with the context
+		ln, err := Listen(ctx, "http://localhost:0")
+		if err == nil {
+			ln.Close()
+		}
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("with a cancelled context: %v", err)
+		}
 	}
 }
