@@ -149,8 +149,8 @@ func (h *Hub) Revision() int64 {
 
 // Publish delivers the events of the revisions after that of the last call, up to rev, to the watchers. Readers of the
 // store must see these revisions already. Publish keeps no memory of events, unless [Options].KeepRows is set.
-// Only the apply loop may call it. It never waits for the reader of a stream. It returns the number of events that it has
-// queued. An event counts once for each watcher.
+// Only the apply loop may call it. It never waits for the reader of a stream. It returns the number of events that it
+// has queued. An event counts once for each watcher.
 func (h *Hub) Publish(rev int64, events []mvcc.Event) (queued int) {
 	if h.skip(rev) {
 		return 0

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 
 	"go.etcd.io/bbolt"
@@ -71,6 +72,8 @@ type fileCopy struct {
 	last    []byte     // the last key that was copied from the first of them
 	ahead   lookahead  // of that bucket
 	pages   checker    // of the file during the current step
+	// looking counts the goroutine that has ahead and pages. With small leaves, it takes as long as the rest of a step.
+	looking sync.WaitGroup
 	done    chan error // receives the result of the committer
 	// room returns an error unless a step may take so many bytes of the disk.
 	room      func(bytes int64) error
@@ -129,6 +132,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 // step copies up to limit bytes of from, and repeats the changes in the log. complete reports whether all of
 // from was copied. It returns a panic of bbolt, which means a damaged file, as an error.
 func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
+	defer c.looking.Wait() // it reads the pages of from
 	defer func() {
 		if p := recover(); p != nil {
 			complete, err = false, fmt.Errorf("%w: %v", errDamaged, p)
@@ -144,6 +148,8 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		if err != nil {
 			return err
 		}
+		// Those of several compactions may share leaves, which only an estimate in the order of rows sees.
+		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) })
 		c.fetchRemovals(to, removed)
 		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
@@ -195,7 +201,7 @@ func (c *fileCopy) written() int64 {
 }
 
 // checkStep returns an error if the disk has no room for a step that adds so many bytes, and repeats these changes.
-// The removals of one compaction can rewrite each page of the copy.
+// The removals must be sorted. They can rewrite each page of the copy.
 func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes []change) error {
 	for _, ch := range changes {
 		added += len(ch.key) + len(ch.value)
@@ -207,10 +213,7 @@ func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes [
 	var copies int64
 	pages := txPages(newDataFile(c.to, c.file), to)
 	for r := range pages.removals(uint64(to.Bucket([]byte(BucketKey.String())).Root()), removed) {
-		if copies += r.copies; r.restarts {
-			copies = c.copied
-			break
-		}
+		copies += r.copies
 	}
 	return c.room(need + min(copies, c.copied))
 }
@@ -221,7 +224,8 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
 		source := from.Bucket(c.buckets[0])
-		c.ahead.advance(&c.pages, source, c.last)
+		root, last := uint64(source.Root()), bytes.Clone(c.last)
+		c.looking.Go(func() { c.ahead.advance(&c.pages, root, last) })
 		cursor := source.Cursor()
 		k, v := cursor.Seek(c.last)
 		if c.last != nil && bytes.Equal(k, c.last) {
@@ -241,6 +245,7 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 		if len(c.buckets) == 1 {
 			return added, true, nil
 		}
+		c.looking.Wait()
 		c.buckets, c.last, c.ahead = c.buckets[1:], nil, lookahead{}
 	}
 }

@@ -76,7 +76,7 @@ func TestLookahead(t *testing.T) {
 		steps, read := 0, copyStep
 		must(t, bucket.ForEach(func(k, v []byte) error {
 			if read >= copyStep {
-				a.advance(&c, bucket, k)
+				a.advance(&c, f.root, k)
 				steps, read = steps+1, 0
 				if n := requested(a.queue); n > 2*lookaheadBlocks+200 {
 					return fmt.Errorf("rows of %d bytes: %d blocks are requested", size, n)

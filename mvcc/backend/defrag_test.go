@@ -294,7 +294,8 @@ func TestDefragmentFails(t *testing.T) {
 	c.commit(t, true)
 }
 
-// A compaction during a defragmentation can rewrite the whole copy in one step. That step leaves the reserve, too.
+// Compactions during a defragmentation can rewrite the whole copy in one step. That step leaves the reserve, too. One
+// that removes few rows needs little room.
 func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 	for _, every := range []int64{2, 3000} {
 		free := int64(1 << 40)
@@ -311,8 +312,11 @@ func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 		b.defrag.log.Store(c.log)
 		_, err = b.copyStep(c, math.MaxInt)
 		must(t, err)
-		b.DeleteRows(doomed)
-		must(t, b.Commit(Position{Index: 2}, true))
+		half := len(doomed) / 2
+		for _, compaction := range [][]RowID{doomed[half:], doomed[:half]} {
+			b.DeleteRows(compaction)
+			must(t, advance(b))
+		}
 		_, used := b.Size()
 		free = vfs.Reserve(used) + 1<<20
 		if _, err := b.copyStep(c, math.MaxInt); errors.Is(err, syscall.ENOSPC) != (every == 2) {

@@ -19,8 +19,8 @@
 //
 // The writer is one goroutine, the apply loop. It calls AppendRow, Put, Delete, DeleteRows, EndWindow, Publish,
 // MarkIndex, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
-// starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine may call
-// the other methods.
+// starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine
+// may call the other methods.
 //
 // The writer waits for the disk in two cases only: when it calls Commit with wait set, and when the tail
 // has reached [Options].MaxTailBytes because the data file is slower than the WAL.
@@ -73,7 +73,7 @@
 //
 //  1. The goroutine of the caller copies the data in small steps, in the order of keys, and rows last. Each
 //     step has a short read transaction of the file, since a long one would keep pages from being reused.
-//     The leaves of the next steps are requested from the disk meanwhile (lookahead.go).
+//     Another goroutine, which ends with the step, requests the leaves of the next ones (lookahead.go).
 //  2. Meanwhile, the committer records what it removes and what it changes in small buckets (changeLog).
 //     After each step, these changes are repeated in the copy. New rows need no record, because they are
 //     appended, so the copying reaches them at the end. Further removals wait until the last ones were repeated

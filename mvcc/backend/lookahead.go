@@ -1,10 +1,6 @@
 package backend
 
-import (
-	"bytes"
-
-	"go.etcd.io/bbolt"
-)
+import "bytes"
 
 // lookaheadBlocks is the number of blocks that each stage of a lookahead requests ahead.
 const lookaheadBlocks = 4 << 20 / block
@@ -29,15 +25,14 @@ type aheadLeaf struct {
 	high       []byte // all its keys are less; nil for the last leaf
 }
 
-// advance requests the leaves of a bucket after the key last, as far as that has not been done.
-func (a *lookahead) advance(c *checker, bucket *bbolt.Bucket, last []byte) {
+// advance requests the leaves after the key last, as far as that has not been done. root is that of the bucket.
+func (a *lookahead) advance(c *checker, root uint64, last []byte) {
 	for len(a.queue) > 0 && a.queue[0].high != nil && bytes.Compare(a.queue[0].high, last) <= 0 {
 		a.queue, a.whole = a.queue[1:], max(a.whole-1, 0)
 	}
 	if len(a.queue) == 0 {
 		a.next = bytes.Clone(last)
 	}
-	root := uint64(bucket.Root())
 	_ = guard(func() error { // the cursor reports damage
 		if a.complete(c); root == 0 || a.listed {
 			return nil
