@@ -458,6 +458,10 @@ func TestWarnings(t *testing.T) {
 	if w := NewConfig().warnings(); len(w) > 0 {
 		t.Errorf("the defaults cause warnings: %v", w)
 	}
+	large := NewConfig()
+	if large.QuotaBytes = 16 << 30; len(large.warnings()) > 0 {
+		t.Errorf("the quota for 5,000 nodes of Kubernetes causes warnings: %v", large.warnings())
+	}
 }
 
 // The sample file, without the comment signs before its keys, must contain the default

@@ -191,6 +191,9 @@ func isSecure(u string) bool {
 	return strings.HasPrefix(u, "https:") || strings.HasPrefix(u, "unixs:")
 }
 
+// maxTestedQuota is the quota that docs/sizing.md plans for the most data that were measured under load, 20 GB.
+const maxTestedQuota = 40 << 30
+
 // warnings returns warnings about settings that are ignored or not recommended.
 func (c *Config) warnings() []Note {
 	var notes []Note
@@ -204,8 +207,8 @@ func (c *Config) warnings() []Note {
 	if c.MaxRequestBytes > 10<<20 {
 		notes = append(notes, Note{zapcore.WarnLevel, "--max-request-bytes is above the recommended limit", []zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)}})
 	}
-	if c.QuotaBytes > 8<<30 {
-		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: all data should fit in memory", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", 8<<30)}})
+	if c.QuotaBytes > maxTestedQuota {
+		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: all data should fit in memory", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})
 	}
 	for _, f := range idleGates(c.FeatureGates) {
 		warn("--feature-gates: " + string(f) + " has no effect, because coordd always has or never has this feature of etcd")
