@@ -15,12 +15,13 @@ import (
 
 // cluster is the members of one system on the loopback interface.
 type cluster struct {
-	system *system
-	top    string // directory of all members
-	nodes  []*member
-	marks  []io.Closer   // reserve the ports
-	cold   time.Duration // duration of the warm-up that is due
-	loaded int           // number of keys that preload has written
+	system    *system
+	top       string // directory of all members
+	elsewhere string // directory of a member outside of top, or ""
+	nodes     []*member
+	marks     []io.Closer   // reserve the ports
+	cold      time.Duration // duration of the warm-up that is due
+	loaded    int           // number of keys that preload has written
 }
 
 // startCluster starts a new cluster and waits until it has all its features.
@@ -110,6 +111,7 @@ func (c *cluster) remove() {
 		_ = mark.Close() // nothing was sent
 	}
 	_ = os.RemoveAll(c.top) // the run tries again at its end
+	_ = os.RemoveAll(c.elsewhere)
 }
 
 // leader waits until a member is the leader, and returns it.

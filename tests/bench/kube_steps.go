@@ -9,7 +9,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -20,6 +22,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 const (
@@ -80,6 +85,7 @@ func kubeJoin(ctx context.Context, t *trial) (figures, error) {
 		return nil, err
 	}
 	return o.underLoad(ctx, func() {
+		_ = o.idle(ctx) // a disk that is still busy with the fill would raise the p99 before, and flatter the ratio
 		o.do(ctx, "before", o.idle)
 		o.startCompactions()
 		o.do(ctx, "replacement", o.addVictim)
@@ -162,7 +168,7 @@ func (o *operator) underLoad(ctx context.Context, steps func()) (figures, error)
 	if len(o.caches) > 0 {
 		o.watchFigures(f, all, writes)
 	}
-	return f, nil
+	return f, o.keepSeconds(writes)
 }
 
 // header returns the header of a linearizable read.
@@ -303,7 +309,21 @@ func (o *operator) removeVictim(ctx context.Context) error {
 		}
 		return err
 	})
-	return errors.Join(err, os.RemoveAll(o.victim.dir))
+	return errors.Join(err, removeGently(ctx, o.victim.dir))
+}
+
+// removeGently deletes a directory, and frees the space of its files in pieces. A lost member has a disk of its own.
+// Here, freeing gigabytes at once would stop the flushes of the others for about a second.
+func removeGently(ctx context.Context, dir string) error {
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		space := pace.Pin(path)
+		defer space.Free(ctx.Done(), vfs.OS().Free)
+		return os.Remove(path)
+	})
+	return errors.Join(err, os.RemoveAll(dir))
 }
 
 // addVictim adds the victim as a learner without data. It waits until the victim is a voter, and has
@@ -326,6 +346,9 @@ func (o *operator) addVictim(ctx context.Context) error {
 		}
 	}
 	o.victim.args = append(o.victim.args, "--initial-cluster-state", "existing")
+	if err := o.setVictimApart(); err != nil {
+		return err
+	}
 	if err := o.victim.start(); err != nil {
 		return err
 	}
@@ -336,6 +359,19 @@ func (o *operator) addVictim(ctx context.Context) error {
 		}
 		return askRange(ctx, o.victim)
 	})
+}
+
+// setVictimApart makes the victim's next start resemble one on a machine of its own, if -apart is set.
+func (o *operator) setVictimApart() (err error) {
+	if o.apart == "" {
+		return nil
+	}
+	if o.elsewhere, err = os.MkdirTemp(o.apart, "coordd-bench-"); err != nil {
+		return err
+	}
+	m := o.victim
+	m.program, m.args = "nice", slices.Concat([]string{"-n", "19", m.program}, m.args, []string{"--data-dir", o.elsewhere})
+	return nil
 }
 
 var receivedSnapshots = regexp.MustCompile(`(?m)^etcd_network_snapshot_receive_success\S* (\d+)$`)

@@ -5,6 +5,8 @@ import (
 	"compress/flate"
 	"crypto/sha256"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -42,12 +44,23 @@ func TestKubeSteps(t *testing.T) {
 	for name, figure := range steps {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-workloads", name,
-				"-time", "100ms", "-mb", "1", "-puts", "50", "-outage", "50ms", "-limit", "2m")
+			logs, apart := t.TempDir(), map[string]string{"kube-join": t.TempDir()}[name]
+			_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-workloads", name, "-logs", logs,
+				"-apart", apart, "-time", "100ms", "-mb", "1", "-puts", "50", "-outage", "50ms", "-limit", "2m")
 			check(t, err)
 			f := results[0].Figures
 			if f[figure] <= 0 || f[snapshots] < 1 || f[failedSteps] != 0 || f[missedEvents] != 0 {
 				t.Errorf("got %v", f)
+			}
+			files, err := filepath.Glob(filepath.Join(logs, "*"))
+			check(t, err)
+			kept := ""
+			for _, file := range files {
+				kept += read(t, file)
+			}
+			contains(t, kept, "\tbefore\n", "\treplacement\n", "received a snapshot", apart)
+			if left, _ := os.ReadDir(apart); len(left) > 0 {
+				t.Errorf("the run has left %v", left)
 			}
 		})
 	}

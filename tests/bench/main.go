@@ -40,6 +40,7 @@ type options struct {
 	keys, valueBytes, kills   int
 	time, warm                time.Duration
 	dir, profiles, page, json string
+	logs, apart               string
 	command                   string // repeats the run
 
 	// Options of Kubernetes' workloads.
@@ -99,7 +100,10 @@ func parse(args []string, log io.Writer) (*options, error) {
 	f.DurationVar(&o.outage, "outage", 2*time.Minute, "time for which a follower is down in kube-day")
 	f.DurationVar(&o.stepLimit, "limit", 10*time.Minute, "time after which a step of kube-join or kube-day has failed")
 	f.StringVar(&o.dir, "dir", "", "directory for the members' data; by default the system's temporary directory")
+	f.StringVar(&o.apart, "apart", "",
+		"directory on another disk for the new member of kube-join and kube-day, which then also gets the lowest priority")
 	f.StringVar(&o.profiles, "profiles", "", "directory for profiles of the members and the load generator")
+	f.StringVar(&o.logs, "logs", "", "directory for the members' logs, and for the latencies of each second in kube-join and kube-day")
 	f.StringVar(&o.page, "page", "", "Markdown file whose marked part gets the summary; the plot is written beside it")
 	f.StringVar(&o.json, "json", "", "file for the figures of all trials")
 	if err := f.Parse(args); err != nil {
@@ -137,8 +141,8 @@ func execute(ctx context.Context, args []string, out, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if o.profiles != "" {
-		if err := os.MkdirAll(o.profiles, 0o755); err != nil {
+	for _, dir := range []string{o.profiles, o.logs} {
+		if err := os.MkdirAll(cmp.Or(dir, "."), 0o755); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"runtime/pprof"
 	"time"
@@ -21,7 +20,7 @@ var unsafeInName = regexp.MustCompile(`[^\w-]+`)
 func (t *trial) profile(ctx context.Context) error {
 	seconds := max(1, int(t.time/time.Second))
 	write := func(name string, profile []byte) error {
-		return os.WriteFile(filepath.Join(t.profiles, unsafeInName.ReplaceAllString(t.name, "_")+"_"+name), profile, 0o644)
+		return os.WriteFile(t.fileOf(t.profiles, name), profile, 0o644)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"runtime"
@@ -108,7 +109,8 @@ func (r *run) measure(ctx context.Context, w workload, s *system, round int) (f 
 	}
 	started := time.Since(begin)
 	runtime.GC()
-	if f, err = w.run(ctx, t); err != nil {
+	f, err = w.run(ctx, t)
+	if err = errors.Join(err, t.keepLogs()); err != nil {
 		return nil, err
 	}
 	if s.java {

@@ -30,13 +30,17 @@ func configureFlags(r *run, c *cluster) error {
 	if slices.ContainsFunc(r.workloads, func(w workload) bool { return w.kind&large != 0 }) {
 		quota = max(quota, 4*int64(r.megabytes)*1e6, 4*int64(max(r.kubeNodes, r.maxNodes))*busyMix.bytes())
 	}
+	level := "error"
+	if r.logs != "" {
+		level = "info"
+	}
 	for i, m := range c.nodes {
 		m.args = []string{
 			"--name", m.name, "--data-dir", m.dir,
 			"--listen-client-urls", "http://" + m.address, "--advertise-client-urls", "http://" + m.address,
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(initial, ","),
-			"--log-level", "error", "--quota-backend-bytes", fmt.Sprint(quota),
+			"--log-level", level, "--quota-backend-bytes", fmt.Sprint(quota),
 		}
 		if r.profiles != "" {
 			m.args = append(m.args, "--enable-pprof")
