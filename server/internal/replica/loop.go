@@ -225,6 +225,8 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		if more {
 			l.compactSteps.Add(1)
 			l.o.Pacer.Busy()
+		} else {
+			l.postponed.forget()
 		}
 		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
 	}

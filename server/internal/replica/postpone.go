@@ -28,8 +28,9 @@ type postponement struct {
 	lg      *zap.Logger
 	waiters atomic.Int32 // calls that wait for a compaction
 
-	// limit is that of the live data: 0 = not set, -1 = reached. It lasts until the removal is done, since one read
-	// may follow the other. It belongs to the loop's goroutine.
+	// limit is that of the live data: 0 = not set, -1 = reached. It lasts until all compactions are done. One read
+	// may follow the other, or a member may stay behind, and a new limit would let the data double again. It belongs
+	// to the loop's goroutine.
 	limit int64
 }
 
@@ -45,9 +46,6 @@ func (l *Loop) atStake(m *apply.Machine) int64 {
 // applies reports whether the removal of rows waits, if there is one. Readers keep held bytes from being used, and
 // the live data have used bytes.
 func (p *postponement) applies(removing bool, held, used int64) bool {
-	if !removing {
-		p.limit = 0
-	}
 	if !removing || held < manyHeld {
 		return false
 	}
@@ -65,3 +63,6 @@ func (p *postponement) applies(removing bool, held, used int64) bool {
 	}
 	return p.limit > 0 && p.waiters.Load() == 0
 }
+
+// forget drops the limit, when no compaction is left or the data were replaced.
+func (p *postponement) forget() { p.limit = 0 }

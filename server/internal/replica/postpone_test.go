@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -15,7 +16,7 @@ import (
 )
 
 func TestWhenRemovalsArePostponed(t *testing.T) {
-	const done = -1 // in place of held: no rows are being removed
+	const done = -1 // in place of held: no compaction is left
 	type step struct {
 		held, used int64
 		waiters    int32
@@ -36,6 +37,9 @@ func TestWhenRemovalsArePostponed(t *testing.T) {
 	} {
 		p := postponement{quota: x.quota, lg: zap.NewNop()}
 		for i, s := range x.steps {
+			if s.held == done {
+				p.forget()
+			}
 			if p.waiters.Store(s.waiters); p.applies(s.held != done, s.held, s.used) != s.want {
 				t.Errorf("%s, step %d: want %v", name, i, s.want)
 			}
@@ -166,5 +170,43 @@ func TestCompactionDuringCatchUp(t *testing.T) {
 		if err := errors.Join(l.upkeep(m), l.upkeep(m), m.Commit(true)); err != nil || m.KV.Removed() > before != x.removes {
 			t.Errorf("%+v: %d rows were removed; %v", x, m.KV.Removed()-before, err)
 		}
+	}
+}
+
+// A member that stays behind removes the rows of all waiting compactions once its data have doubled. They do not
+// double again for each.
+func TestCompactionsOfAMemberThatStaysBehind(t *testing.T) {
+	const rows = manyHeld>>20 + 10
+	m, value := open(t), make([]byte, 1<<20)
+	l := NewLoop(NewState(m, 1), Options{
+		Meter: noMeter{}, Behind: func() bool { return true }, CompactionBatch: 4, ReleaseEntries: 1000, Logger: zap.NewNop(),
+	})
+	if !m.Backend.RoomForIndex() {
+		t.Skip("the temporary directory is nearly full")
+	}
+	round := func(keys, versions int) int64 {
+		for i := range keys + versions {
+			txn := m.KV.Begin()
+			txn.Put(fmt.Append(nil, min(i, keys)), value, 0)
+			txn.End()
+		}
+		m.Publish()
+		err := errors.Join(m.Commit(true), m.KV.Compact(l.state.Revision()))
+		for range rows {
+			err = errors.Join(err, l.upkeep(m), m.Commit(true))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m.KV.Removed()
+	}
+	if n := round(rows, 2); n != 0 {
+		t.Errorf("%d rows were removed before the data had doubled", n)
+	}
+	if n := round(0, rows+10); n != 1+rows+10 {
+		t.Errorf("%d rows were removed after the data had doubled", n)
+	}
+	if n := round(0, 5); n != 1+rows+10 {
+		t.Errorf("%d rows were removed, although the next compaction has a new limit", n)
 	}
 }
