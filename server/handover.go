@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -138,59 +139,49 @@ func (h *handover) depose(ctx context.Context, id uint64) {
 // A new leader may not have heard from the others yet. Then successor waits for a round of
 // heartbeats.
 func (h *handover) successor(ctx context.Context) uint64 {
-	h.awaitPreferred(ctx)
-	if id := h.closestVoter(ctx); id != 0 || !h.members.QuorumConnected() {
-		return id
+	id, final := h.closestVoter(ctx)
+	if id == 0 && h.members.QuorumConnected() {
+		if err := h.reads.wait(ctx); err != nil {
+			return 0
+		}
+		id, final = h.closestVoter(ctx)
 	}
-	if err := h.reads.wait(ctx); err != nil {
-		return 0
+	// Raft forgets who is active once in each election timeout, and a lower rank may answer first.
+	for tries := 20; !final && tries > 0 && backoff.Sleep(ctx, h.electionTimeout/100) == nil; tries-- {
+		var next uint64
+		next, final = h.closestVoter(ctx)
+		id = cmp.Or(next, id)
 	}
-	return h.closestVoter(ctx)
+	return id
 }
 
-// awaitPreferred waits for a fifth of an election timeout at most, until a connected voter of the highest rank is
-// active. Raft forgets who is active once in each election timeout, and a lower rank may answer first.
-func (h *handover) awaitPreferred(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, h.electionTimeout/5)
-	defer cancel()
-	for {
-		st, err := h.raft.Progress(ctx)
-		if err != nil {
-			return
-		}
-		lowest, highest, active := int64(math.MaxInt64), int64(math.MinInt64), int64(math.MinInt64)
-		for other, p := range st.Progress {
-			if other == st.ID || p.IsLearner || !h.connectedTo(other) {
-				continue
-			}
-			rank := h.rank(other)
-			if lowest, highest = min(lowest, rank), max(highest, rank); p.RecentActive {
-				active = max(active, rank)
-			}
-		}
-		if highest == lowest || highest == active || backoff.Sleep(ctx, h.electionTimeout/100) != nil {
-			return
-		}
-	}
-}
-
-func (h *handover) closestVoter(ctx context.Context) (id uint64) {
+func (h *handover) closestVoter(ctx context.Context) (id uint64, final bool) {
 	st, err := h.raft.Progress(ctx)
 	if err != nil {
-		return 0
+		return 0, true
 	}
-	best, highest := uint64(0), int64(math.MinInt64)
+	return chooseSuccessor(st, h.connectedTo, h.rank)
+}
+
+// chooseSuccessor returns the best active voter, or 0. final is false if a connected voter that is not active might
+// have a higher rank.
+func chooseSuccessor(st raft.Status, connected func(id uint64) bool, rankOf func(id uint64) int64) (id uint64, final bool) {
+	best, highest, silent := uint64(0), int64(math.MinInt64), int64(math.MinInt64)
 	for other, p := range st.Progress {
-		if other == st.ID || p.IsLearner || !p.RecentActive || !h.connectedTo(other) || p.State == tracker.StateSnapshot {
+		if other == st.ID || p.IsLearner || !connected(other) || p.State == tracker.StateSnapshot {
 			continue
 		}
-		rank := int64(math.MinInt64)
-		if p.Match+closeLag >= st.GetCommit() {
-			rank = h.rank(other)
+		rank := rankOf(other)
+		if !p.RecentActive {
+			silent = max(silent, rank)
+			continue
+		}
+		if p.Match+closeLag < st.GetCommit() {
+			rank = math.MinInt64
 		}
 		if rank > highest || rank == highest && p.Match >= best {
 			id, best, highest = other, p.Match, rank
 		}
 	}
-	return id
+	return id, silent <= highest
 }
