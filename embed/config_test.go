@@ -449,7 +449,7 @@ func TestWarnings(t *testing.T) {
 	}
 	want := []string{
 		"--max-wals has no effect: a WAL file is deleted when no member needs it",
-		"--quota-backend-bytes is above the recommended limit: all data should fit in memory",
+		"--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data",
 		"--unsafe-no-fsync is set: a power failure loses acknowledged writes",
 	}
 	if !slices.Equal(got, want) {

@@ -208,7 +208,7 @@ func (c *Config) warnings() []Note {
 		notes = append(notes, Note{zapcore.WarnLevel, "--max-request-bytes is above the recommended limit", []zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)}})
 	}
 	if c.QuotaBytes > maxTestedQuota {
-		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: all data should fit in memory", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})
+		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})
 	}
 	for _, f := range idleGates(c.FeatureGates) {
 		warn("--feature-gates: " + string(f) + " has no effect, because coordd always has or never has this feature of etcd")
