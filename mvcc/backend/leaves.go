@@ -49,7 +49,7 @@ func (l *leaves) sortByPage(indexes []int) {
 func (l *leaves) check(indexes []int) error {
 	return guard(func() error {
 		l.fetch(indexes)
-		c := &checker{data: l.data, size: uint64(len(l.data)), pageSize: l.pageSize, unused: l.unused}
+		c := l.checker()
 		c.within = []byte(BucketKey.String())
 		for _, i := range indexes {
 			if err := l.checkOne(c, i); err != nil {
@@ -81,19 +81,50 @@ func (l *leaves) fetch(indexes []int) {
 	r.load()
 }
 
+// measure sets the sizes of the leaves with the given indexes. It reads and checks only their headers.
+func (l *leaves) measure(indexes []int) error {
+	return guard(func() error {
+		c, ids := l.checker(), make([]uint64, len(indexes))
+		for n, i := range indexes {
+			ids[n] = l.list[i].id
+		}
+		c.fetchHeaders(ids)
+		for _, i := range indexes {
+			p, err := l.span(c, i)
+			if err != nil {
+				return err
+			}
+			l.list[i].pages.Store(uint32(uint64(len(p)) / l.pageSize))
+		}
+		return nil
+	})
+}
+
+func (l *leaves) checker() *checker {
+	return &checker{data: l.data, size: uint64(len(l.data)), pageSize: l.pageSize, unused: l.unused}
+}
+
+// span checks the header of leaf i, and returns its pages without reading them.
+func (l *leaves) span(c *checker, i int) ([]byte, error) {
+	f := &l.list[i]
+	p, err := c.span(f.id)
+	switch {
+	case err != nil:
+		return nil, err
+	case uint64(len(p))/l.pageSize > uint64(f.room):
+		return nil, damaged("page %d is used twice", f.id+uint64(f.room))
+	case native.Uint16(p[8:]) != flagLeaf || native.Uint16(p[10:]) == 0:
+		return nil, damaged("page %d is not a leaf with rows", f.id)
+	}
+	return p, nil
+}
+
 // checkOne checks leaf i and its rows.
 func (l *leaves) checkOne(c *checker, i int) error {
 	f := &l.list[i]
-	p, err := c.span(f.id)
+	p, err := l.span(c, i)
 	if err != nil {
 		return err
-	}
-	pages := uint64(len(p)) / l.pageSize
-	switch {
-	case pages > uint64(f.room):
-		return damaged("page %d is used twice", f.id+uint64(f.room))
-	case native.Uint16(p[8:]) != flagLeaf || native.Uint16(p[10:]) == 0:
-		return damaged("page %d is not a leaf with rows", f.id)
 	}
 	c.visit = func(_, key, row []byte) error {
 		id, ok := DecodeRowKey(key)
@@ -116,7 +147,7 @@ func (l *leaves) checkOne(c *checker, i int) error {
 	if err := c.leaf(f.id, p, low.Bytes(), end); err != nil {
 		return err
 	}
-	f.pages.Store(uint32(pages))
+	f.pages.Store(uint32(uint64(len(p)) / l.pageSize))
 	return nil
 }
 

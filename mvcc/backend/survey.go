@@ -22,8 +22,8 @@ import (
 // check does.
 //
 // The survey for a saved index frees no page. It only collects sizes, and wrong ones do no harm (leafSizes).
-// So it also skips a leaf of a known size before free pages. If a defragmentation has just left hardly any free
-// pages, it assumes that the other leaves fill their room.
+// So it also skips a leaf of a known size before free pages, and reads only the headers of the others. If a
+// defragmentation has just left hardly any free pages, it assumes that these leaves fill their room.
 type survey struct {
 	checker
 	rows      leaves
@@ -65,11 +65,15 @@ func (s *survey) surveyRows(ctx context.Context, root uint64, known leafSizes, p
 		}
 	}
 	s.rows.sortByPage(unknown)
+	read := s.rows.check
+	if s.sizesOnly {
+		read = s.rows.measure
+	}
 	for ; len(unknown) > 0; unknown = unknown[min(leafBatch, len(unknown)):] {
 		if err := pause(ctx, pauses); err != nil {
 			return err
 		}
-		if err := s.rows.check(unknown[:min(leafBatch, len(unknown))]); err != nil {
+		if err := read(unknown[:min(leafBatch, len(unknown))]); err != nil {
 			return err
 		}
 	}

@@ -92,6 +92,23 @@ func TestRemovalsAreFetched(t *testing.T) {
 	}
 }
 
+// To save the index, only the headers of the changed leaves are read.
+func TestColdSaveReadsLittle(t *testing.T) {
+	const size = 16 << 20
+	b, _ := scattered(t, newRand(t), size, func() int { return 10_000 })
+	evict(t, b)
+	var before, after unix.Rusage
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	saveIndex(t, b, "index")
+	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	if after.Inblock == before.Inblock || os.Getpagesize() > block {
+		t.Skip("the system does not count what is read, or reads large pages")
+	}
+	if read := int(after.Inblock-before.Inblock) * 512; read > size/2 {
+		t.Errorf("%d bytes were read for %d bytes of rows", read, size)
+	}
+}
+
 // The small buckets can be read without the rows, and are checked.
 func TestOpenTablesOnly(t *testing.T) {
 	rng := newRand(t)
