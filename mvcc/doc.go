@@ -35,6 +35,9 @@
 // No index is saved during a removal. It would lack rows that are still in the file, and nothing would
 // remove them after a crash.
 //
+// A saved index ends with the revision up to which rows may have a flaw ([Store.Flaw]). Without it, each
+// compare after a start would read its row, and a member with a cold page cache would hardly catch up.
+//
 // # Who calls what
 //
 // The apply loop is the writer. It calls Begin, the methods of [Txn], Publish, Compact,

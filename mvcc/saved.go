@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"runtime"
 
 	"github.com/coordd/coordd/mvcc/backend"
@@ -46,7 +47,7 @@ func (s *Store) loadIndex(o Options) (last int64, err error) {
 		return last, nil
 	}
 	// If a newer row was the reason, one of these steps names it.
-	s.tree, s.saved = nil, savedIndex{compacted: s.compacted}
+	s.tree, s.saved, s.unproven = nil, savedIndex{compacted: s.compacted}, math.MaxInt64
 	if err := s.b.Check(context.Background(), nil); err != nil {
 		return 0, err
 	}
@@ -75,8 +76,13 @@ func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
 	for i := range newer {
 		last = max(last, newer[i].Main)
 	}
-	s.tree, s.saved.rows, err = index.Decode(r, rev, newer)
-	return last, err
+	if s.tree, s.saved.rows, err = index.Decode(r, rev, newer); err != nil {
+		return 0, err
+	}
+	if err := binary.Read(r, binary.BigEndian, &s.unproven); err != nil && err != io.EOF { // release 0.3 ends before it
+		return 0, err
+	}
+	return last, nil
 }
 
 // readAfter returns the rows after main revision rev, sorted by key, and their amount with negative
@@ -150,8 +156,10 @@ func (i *IndexImage) Write(ctx context.Context) (err error) {
 		if err := binary.Write(w, binary.BigEndian, []int64{i.rev, i.saved.compacted}); err != nil {
 			return err
 		}
-		i.saved.rows, err = i.index.Encode(w)
-		return err
+		if i.saved.rows, err = i.index.Encode(w); err != nil {
+			return err
+		}
+		return binary.Write(w, binary.BigEndian, i.s.unproven) // does not change after Open
 	})
 	return err
 }

@@ -30,7 +30,7 @@ type state struct {
 type Store struct {
 	b    *backend.Backend
 	flaw error // see Flaw
-	// unproven is the main revision up to which rows may have a flaw. Rows written since Open have none.
+	// unproven is the main revision up to which rows may have a flaw. Rows that a store has written have none.
 	unproven int64
 
 	maxPastHash int64 // maxPastHashBytes, except in tests
