@@ -16,7 +16,7 @@ func (t *trial) fileOf(dir, name string) string {
 	return filepath.Join(dir, unsafeInName.ReplaceAllString(t.name, "_")+"_"+name)
 }
 
-// keepLogs copies the output of the members since their last start, if -logs is set.
+// keepLogs copies the output of the members, if -logs is set.
 func (t *trial) keepLogs() (err error) {
 	if t.logs == "" {
 		return nil

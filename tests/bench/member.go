@@ -26,7 +26,7 @@ type member struct {
 
 // start starts the process, and does not wait until it serves.
 func (m *member) start() error {
-	log, err := os.Create(m.dir + ".log")
+	log, err := os.OpenFile(m.dir+".log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
