@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -139,18 +138,24 @@ func (h *handover) depose(ctx context.Context, id uint64) {
 // A new leader may not have heard from the others yet. Then successor waits for a round of
 // heartbeats.
 func (h *handover) successor(ctx context.Context) uint64 {
-	id, final := h.closestVoter(ctx)
-	if id == 0 && h.members.QuorumConnected() {
-		if err := h.reads.wait(ctx); err != nil {
-			return 0
-		}
-		id, final = h.closestVoter(ctx)
+	if id := h.awaitBest(ctx); id != 0 || !h.members.QuorumConnected() {
+		return id
 	}
-	// Raft forgets who is active once in each election timeout, and a lower rank may answer first.
+	if err := h.reads.wait(ctx); err != nil {
+		return 0
+	}
+	return h.awaitBest(ctx)
+}
+
+// awaitBest waits for a fifth of an election timeout at most until the choice of a successor is final. Raft forgets who
+// is active once in each election timeout, and a lower rank may answer first.
+func (h *handover) awaitBest(ctx context.Context) uint64 {
+	id, final := h.closestVoter(ctx)
 	for tries := 20; !final && tries > 0 && backoff.Sleep(ctx, h.electionTimeout/100) == nil; tries-- {
 		var next uint64
-		next, final = h.closestVoter(ctx)
-		id = cmp.Or(next, id)
+		if next, final = h.closestVoter(ctx); next != 0 && (final || id == 0 || h.rank(next) >= h.rank(id)) {
+			id = next
+		}
 	}
 	return id
 }
