@@ -41,7 +41,7 @@
 // # Who calls what
 //
 // The apply loop is the writer. It calls Begin, the methods of [Txn], Publish, Compact,
-// CompactStep and IndexToSave. Any goroutine may call the other methods. Close comes last.
+// CompactStep, IndexToSave and IndexOutdated. Any goroutine may call the other methods. Close comes last.
 //
 // Readers see what the last Publish published: an immutable state, which holds the revision, the
 // compacted revision and a snapshot of the index. An atomic pointer refers to it. Rows are

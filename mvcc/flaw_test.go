@@ -74,7 +74,7 @@ func TestSavedIndexVouchesForRows(t *testing.T) {
 		err := errors.Join(b.Commit(backend.Position{Index: 1, Term: 1}, true), image.Write(t.Context()))
 		if old && err == nil {
 			image.mark, err = b.WriteIndex(t.Context(), func(w io.Writer) error {
-				head := binary.Write(w, binary.BigEndian, []int64{image.rev, image.saved.compacted})
+				head := binary.Write(w, binary.BigEndian, []int64{image.saved.rev, image.saved.compacted})
 				_, err := image.index.Encode(w)
 				return errors.Join(head, err)
 			})

@@ -23,6 +23,7 @@ const (
 
 // savedIndex describes the last index that the store has saved or loaded.
 type savedIndex struct {
+	rev       int64
 	compacted int64
 	rows      int64
 	appended  backend.Amount // of the backend at that index; negative for rows that Open has read after it
@@ -68,7 +69,7 @@ func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
 	if s.compacted > rev { // a key may have been deleted since, and its tombstone removed
 		return 0, fmt.Errorf("it ends at revision %d, and the history was compacted at revision %d", rev, s.compacted)
 	}
-	last, s.saved.compacted = rev, head[1]
+	last, s.saved.rev, s.saved.compacted = rev, rev, head[1]
 	var newer []index.Change
 	if newer, s.saved.appended, err = s.readAfter(rev); err != nil {
 		return 0, err
@@ -124,11 +125,14 @@ func (s *Store) visitLeased(onLive func(key []byte, lease int64)) {
 	}
 }
 
+// IndexOutdated reports whether a compaction has passed the saved index, if there is one. It should be deleted then.
+// Otherwise the next start would read much of the data file for it, and then all rows again. Writer only.
+func (s *Store) IndexOutdated() bool { return s.compacted > s.saved.rev }
+
 // IndexImage is the index at one revision, to be saved.
 type IndexImage struct {
 	s     *Store
 	index index.Snapshot
-	rev   int64
 	saved savedIndex
 	mark  uint64
 }
@@ -147,13 +151,13 @@ func (s *Store) IndexToSave(least int64) *IndexImage {
 	if s.removal != nil || s.b.HasIndex() && s.saved.compacted == s.compacted && !grown {
 		return nil
 	}
-	return &IndexImage{s: s, index: s.tree.Snapshot(), rev: s.rev, saved: savedIndex{compacted: s.compacted, appended: now}}
+	return &IndexImage{s: s, index: s.tree.Snapshot(), saved: savedIndex{rev: s.rev, compacted: s.compacted, appended: now}}
 }
 
 // Write writes the image to a file, see [backend.Backend.WriteIndex]. Any goroutine.
 func (i *IndexImage) Write(ctx context.Context) (err error) {
 	i.mark, err = i.s.b.WriteIndex(ctx, func(w io.Writer) (err error) {
-		if err := binary.Write(w, binary.BigEndian, []int64{i.rev, i.saved.compacted}); err != nil {
+		if err := binary.Write(w, binary.BigEndian, []int64{i.saved.rev, i.saved.compacted}); err != nil {
 			return err
 		}
 		if i.saved.rows, err = i.index.Encode(w); err != nil {

@@ -256,8 +256,15 @@ func TestCompactionAfterTheSavedIndex(t *testing.T) {
 	x.open(newPath(t))
 	put(x.s, "deleted", "v")
 	x.save(1)
+	compact(t, x.s, x.s.Revision())
+	if x.restart(); x.s.IndexOutdated() || !x.b.HasIndex() {
+		t.Error("a compaction at the revision of the saved index has outdated it")
+	}
+	must(t, x.b.Check(t.Context(), nil))
 	del(x.s, "deleted")
-	compact(t, x.s, put(x.s, "kept", "v"))
+	if compact(t, x.s, put(x.s, "kept", "v")); !x.s.IndexOutdated() {
+		t.Error("the saved index is not outdated")
+	}
 	x.restart()
 	if err := x.s.Verify(nil); err != nil || x.b.HasIndex() {
 		t.Fatalf("the saved index is used: %v", err)

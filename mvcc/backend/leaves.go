@@ -20,7 +20,7 @@ type leaf struct {
 	low   RowID // its first row
 	id    uint64
 	room  uint32        // pages up to the next page in use
-	pages atomic.Uint32 // its size; 0 until it has been checked
+	pages atomic.Uint32 // its size; 0 until it has been checked, or in the survey for a saved index, until it is known
 }
 
 // leaves are all leaves of BucketKey in a mapped file. Any goroutine may check them.
@@ -192,7 +192,7 @@ func (l *leaves) recall(i int, known leafSizes) bool {
 	return false
 }
 
-// sizes returns the sizes of the leaves. An unchecked leaf fills its room.
+// sizes returns the sizes of the leaves. A leaf of unknown size fills its room.
 func (l *leaves) sizes() (s leafSizes) {
 	for i := range l.list {
 		if n := l.list[i].size(); n > 1 {

@@ -49,15 +49,16 @@ func (l *Loop) saveLoop(ctx context.Context) {
 	}
 }
 
-// saveIndex saves the index of m if that is due. It deletes the saved index of a small store, and on
-// a nearly full disk.
+// saveIndex saves the index of m if that is due. It deletes the saved index of a small store, on
+// a nearly full disk, and when it is outdated.
 func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
 	if _, used := m.Backend.Size(); used < l.o.SaveIndexBytes || !m.Backend.RoomForIndex() {
 		return m.Backend.RemoveIndex()
 	}
 	m.Backend.LookForIndex()
-	due := make(chan *mvcc.IndexImage, 1)
+	due, outdated := make(chan *mvcc.IndexImage, 1), false // the loop sets outdated before it uses due
 	err := l.Do(ctx, func(now *apply.Machine) error {
+		outdated = now == m && m.KV.IndexOutdated()
 		// Releases before this level would include the mark in the hash of the data file.
 		if now == m && m.Err() == nil && l.state.Trusted() == nil && m.Members.Level() >= member.FailoverLevel {
 			due <- m.KV.IndexToSave(l.o.SaveIndexBytes)
@@ -69,8 +70,11 @@ func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
 		return err
 	}
 	image := <-due
-	if image == nil {
-		return nil
+	if outdated {
+		err = m.Backend.RemoveIndex()
+	}
+	if image == nil || err != nil {
+		return err
 	}
 	begin := time.Now()
 	if err := image.Write(ctx); err != nil {

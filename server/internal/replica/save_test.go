@@ -44,6 +44,17 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 	expect("on a nearly full disk", false)
 	free = 1 << 40
 	expect("with room again", true)
+	txn := m.KV.Begin()
+	txn.Put([]byte("k"), nil, 0)
+	txn.End()
+	m.Publish()
+	if err := m.KV.Compact(m.KV.Revision()); err != nil {
+		t.Fatal(err)
+	}
+	expect("during a compaction that has passed it", false)
+	for m.CompactStep(100) {
+	}
+	expect("after that compaction", true)
 	l.o.SaveIndexBytes = 1 << 30
 	expect("in a small store", false)
 }
