@@ -4,6 +4,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"go.etcd.io/bbolt"
 )
@@ -20,6 +21,7 @@ type dataFile struct {
 	unused   chan struct{} // closed when retired is set and reads is 0
 
 	usualBlocks atomic.Uint64 // of the leaves that readers have fetched last
+	size        atomic.Int64  // of the data in a recent read transaction; the memory map is never smaller
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions
@@ -43,8 +45,10 @@ func (f *dataFile) begin() (*bbolt.Tx, error) {
 	tx, err := f.Begin(false)
 	if err != nil {
 		f.leave()
+		return nil, err
 	}
-	return tx, err
+	f.size.Store(tx.Size())
+	return tx, nil
 }
 
 // end ends a read transaction.
@@ -77,5 +81,15 @@ func (f *dataFile) close() error {
 	}
 	f.mu.Unlock()
 	<-f.unused
+	_ = guard(func() error { // bbolt has no map after it has failed to move it
+		adviseDone(f.mapped(f.size.Load()))
+		return nil
+	})
 	return f.Close()
+}
+
+// mapped returns the first bytes of bbolt's memory map. It does not move while a read transaction is open.
+func (f *dataFile) mapped(size int64) []byte {
+	address := f.Info().Data
+	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size)
 }

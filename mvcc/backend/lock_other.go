@@ -17,6 +17,7 @@ func mapFile(*os.File, int64) (data []byte, unmap func(), err error) {
 
 func adviseRandom([]byte) {}
 func adviseSoon([]byte)   {}
+func adviseDone([]byte)   {}
 
 // pageFaults returns 0, since these systems get no advice about pages.
 func pageFaults() int64 { return 0 }

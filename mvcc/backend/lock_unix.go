@@ -5,6 +5,7 @@ package backend
 import (
 	"errors"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,10 @@ func mapFile(f *os.File, size int64) (data []byte, unmap func(), err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return data, func() { _ = unix.Munmap(data) }, nil // fails for a wrong argument only
+	return data, func() {
+		adviseDone(data)
+		_ = unix.Munmap(data) // fails for a wrong argument only
+	}, nil
 }
 
 // These tell the system how a mapped file will be read. Only speed depends on them, so errors do not matter.
@@ -39,6 +43,17 @@ func adviseRandom(data []byte) { _ = unix.Madvise(data, unix.MADV_RANDOM) }
 
 // adviseSoon has the system begin to read data, which begins at a page.
 func adviseSoon(data []byte) { _ = unix.Madvise(data, unix.MADV_WILLNEED) }
+
+// unmapStep is the number of bytes that adviseDone handles at once.
+const unmapStep = 32 << 20
+
+// adviseDone takes the pages of a mapped file out of the map, in pieces. They stay in the page cache. Call it before a
+// large map ends: munmap would do this at once, and keep the process from getting memory meanwhile, for up to a second.
+func adviseDone(data []byte) {
+	for part := range slices.Chunk(data, unmapStep) {
+		_ = unix.Madvise(part, unix.MADV_DONTNEED)
+	}
+}
 
 // pageFaults returns how often this process has waited for the disk at a mapped page, or 0 if that is unknown.
 func pageFaults() int64 {

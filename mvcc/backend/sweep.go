@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"slices"
-	"unsafe"
 
 	"go.etcd.io/bbolt"
 
@@ -106,9 +105,9 @@ func txChecker(db *dataFile, tx *bbolt.Tx) checker {
 
 // txPages is like txChecker, but the result only reads pages. Its memory does not depend on the size of the file.
 func txPages(db *dataFile, tx *bbolt.Tx) checker {
-	size, address := uint64(tx.Size()), db.Info().Data
+	size := uint64(tx.Size())
 	c := checker{
-		from: db.file, size: size, data: unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size),
+		from: db.file, size: size, data: db.mapped(tx.Size()),
 		pageSize: uint64(db.pageSize), root: uint64(tx.Cursor().Bucket().Root()),
 	}
 	c.unused = size / c.pageSize

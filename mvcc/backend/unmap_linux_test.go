@@ -1,0 +1,34 @@
+package backend
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+// After adviseDone, munmap finds no page in the map, and the contents are unchanged.
+func TestAdviseDone(t *testing.T) {
+	path, want := newPath(t), bytes.Repeat([]byte("x"), unmapStep+5000)
+	must(t, os.WriteFile(path, want, 0o600))
+	f, err := os.Open(path)
+	must(t, err)
+	defer f.Close()
+	data, unmap, err := mapFile(f, int64(len(want)))
+	must(t, err)
+	defer unmap()
+	resident := func() (kB int) {
+		maps, _ := os.ReadFile("/proc/self/smaps")
+		_, rest, _ := strings.Cut(string(maps), path)
+		_, rest, _ = strings.Cut(rest, "Rss:")
+		_, _ = fmt.Sscan(rest, &kB)
+		return kB
+	}
+	if !bytes.Equal(data, want) || resident() == 0 {
+		t.Skip("the system does not tell which pages are mapped")
+	}
+	if adviseDone(data); resident() != 0 || !bytes.Equal(data, want) {
+		t.Error("pages are still mapped, or have changed")
+	}
+}
