@@ -101,7 +101,7 @@ func TestLookahead(t *testing.T) {
 }
 
 // BenchmarkDefragment compares a defragmentation with cp and sync, both with a cold page cache. A commit is written
-// every 20 ms meanwhile. Run it with -benchtime 1x.
+// every 20 ms meanwhile. It reports the medians of three rounds. Run it with -benchtime 1x.
 func BenchmarkDefragment(t *testing.B) {
 	for _, size := range []int{500, 10_000} {
 		t.Run(fmt.Sprint("rows=", size), func(t *testing.B) {
@@ -109,44 +109,54 @@ func BenchmarkDefragment(t *testing.B) {
 			b := open(t, path, Options{NoSync: true})
 			last := scatter(t, b, *defragMB*1e6, size)
 			must(t, b.Close())
-			b = open(t, path, Options{})
-			dropCache(t, b)
-			begin := time.Now()
-			must(t, exec.Command("sh", "-c", `cp --reflink=never "$0" "$0.cp" && sync "$0.cp"`, path).Run())
-			copying := time.Since(begin)
-			must(t, os.Remove(path+".cp"))
-			dropCache(t, b)
-			total, _ := b.Size()
-			runtime.GC()
-			done := make(chan error)
-			begin = time.Now()
-			go func() { done <- b.Defragment(t.Context()) }()
-			var took, longest time.Duration
-			var heap uint64
-			for closed := (<-chan struct{})(nil); ; {
-				select {
-				case err := <-done:
-					must(t, err)
-					took, closed = time.Since(begin), b.Replaced()
-					continue
-				case now := <-time.After(20 * time.Millisecond):
-					last++
-					b.AppendRow(rev(last), false, make([]byte, size))
-					must(t, b.Commit(Position{Index: uint64(last)}, true))
-					var m runtime.MemStats
-					runtime.ReadMemStats(&m)
-					longest, heap = max(longest, time.Since(now)), max(heap, m.HeapInuse)
-					continue
-				case <-closed:
+			figures := map[string][]float64{}
+			for range 3 {
+				for unit, value := range defragmentCold(t, path, last, size) {
+					figures[unit] = append(figures[unit], value)
 				}
-				break
 			}
+			t.Log(figures)
 			t.ReportMetric(0, "ns/op")
-			t.ReportMetric(float64(total)/1e6, "file-MB")
-			t.ReportMetric(took.Seconds(), "s")
-			t.ReportMetric(took.Seconds()/copying.Seconds(), "x-cp")
-			t.ReportMetric(float64(heap)/1e6, "heap-MB")
-			t.ReportMetric(float64(longest.Milliseconds()), "longest-commit-ms")
+			for unit, values := range figures {
+				t.ReportMetric(slices.Sorted(slices.Values(values))[1], unit)
+			}
 		})
+	}
+}
+
+// defragmentCold measures one round, and leaves the file as it was. last is its last revision.
+func defragmentCold(t *testing.B, path string, last int64, size int) map[string]float64 {
+	b := open(t, path, Options{})
+	dropCache(t, b)
+	begin := time.Now()
+	must(t, exec.Command("sh", "-c", `cp --reflink=never "$0" "$0.cp" && sync "$0.cp"`, path).Run())
+	copying := time.Since(begin)
+	dropCache(t, b)
+	total, _ := b.Size()
+	runtime.GC()
+	done := make(chan error)
+	begin = time.Now()
+	go func() { done <- b.Defragment(t.Context()) }()
+	var took, longest time.Duration
+	var heap uint64
+	for closed := (<-chan struct{})(nil); ; {
+		select {
+		case err := <-done:
+			must(t, err)
+			took, closed = time.Since(begin), b.Replaced()
+		case now := <-time.After(20 * time.Millisecond):
+			last++
+			b.AppendRow(rev(last), false, make([]byte, size))
+			must(t, b.Commit(Position{Index: uint64(last)}, true))
+			var m runtime.MemStats
+			runtime.ReadMemStats(&m)
+			longest, heap = max(longest, time.Since(now)), max(heap, m.HeapInuse)
+		case <-closed:
+			must(t, errors.Join(b.Close(), os.Rename(path+".cp", path)))
+			return map[string]float64{
+				"file-MB": float64(total) / 1e6, "s": took.Seconds(), "x-cp": took.Seconds() / copying.Seconds(),
+				"heap-MB": float64(heap) / 1e6, "longest-commit-ms": float64(longest.Milliseconds()),
+			}
+		}
 	}
 }
