@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	iofs "io/fs"
@@ -12,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/pace"
 	"github.com/coordd/coordd/internal/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -129,7 +131,7 @@ func (l *Log) hold(seq uint64) error {
 
 // deleteHeld deletes the stale segments, and the held ones before the segment needed. A file that cannot be deleted
 // becomes stale, so the next call tries again. The caller has releaseMu.
-func (l *Log) deleteHeld(needed uint64) (err error) {
+func (l *Log) deleteHeld(gently context.Context, needed uint64) (err error) {
 	x := &l.index
 	x.mu.Lock()
 	for x.held > 0 && x.files[0].Segment < needed {
@@ -140,20 +142,37 @@ func (l *Log) deleteHeld(needed uint64) (err error) {
 	if len(victims) == 0 {
 		return nil
 	}
-	victims = slices.DeleteFunc(victims, func(f finished) bool {
-		failed := ignoreMissing(l.fs.Remove(l.heldPath(f.Segment)))
-		if failed != nil {
-			err = fmt.Errorf("wal: remove %s, which is not needed any more: %w", l.heldPath(f.Segment), failed)
+	for _, f := range victims {
+		if failed := l.deleteStale(gently, f); failed != nil {
+			err = failed
 		}
-		return failed == nil
-	})
+	}
 	if all {
 		_ = l.fs.Remove(filepath.Join(l.dir, catalogName)) // without segments it has no effect
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.stale = victims
 	return err
+}
+
+// deleteStale deletes one stale segment. From then on, HeldBytes does not count it.
+func (l *Log) deleteStale(gently context.Context, f finished) error {
+	space := l.pin(gently, l.heldPath(f.Segment))
+	if err := l.remove(l.heldPath(f.Segment)); err != nil {
+		space.Drop()
+		return err
+	}
+	x := &l.index
+	x.mu.Lock()
+	x.stale = slices.DeleteFunc(x.stale, func(s finished) bool { return s.Segment == f.Segment })
+	x.mu.Unlock()
+	if space == (pace.Pinned{}) {
+		return nil
+	}
+	if err := l.syncDir(); err != nil { // a crash could bring the name back, with half of the file
+		space.Drop()
+		return fmt.Errorf("wal: make the removal of %s durable: %w", l.heldPath(f.Segment), err)
+	}
+	space.Free(gently.Done(), l.fs.Free)
+	return nil
 }
 
 // released records that the oldest segment of the log is now held or deleted.
@@ -176,7 +195,9 @@ func (l *Log) yieldSpace() {
 	if free, err := l.fs.Free(l.dir); err == nil && free < lowSpace {
 		l.opts.Logger.Warn("deleting the held WAL segments, because the disk is nearly full",
 			zap.Int64("held-bytes", l.HeldBytes()), zap.Int64("free-bytes", free))
-		_ = l.deleteHeld(math.MaxUint64) // the next release tries again
+		atOnce, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = l.deleteHeld(atOnce, math.MaxUint64) // the next release tries again
 	}
 }
 

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -327,80 +326,6 @@ func (l *Log) fail(format string, args ...any) error {
 }
 
 func (l *Log) path(seq uint64) string { return filepath.Join(l.dir, segmentName(seq)) }
-
-// Release deletes the segments that contain only entries up to index, also held ones. It may wait
-// for the file system, but Append does not wait for Release. After an error the
-// remaining segments are still there.
-func (l *Log) Release(index uint64) error { return l.ReleaseHolding(index, max(index, index+1)) }
-
-// ReleaseHolding is Release, but holds the segments that have entries from the index from on. They are
-// no longer part of the log, and ReadSpan can still read them. It deletes older held segments. The entries
-// up to index, and those before from, must be committed.
-func (l *Log) ReleaseHolding(index, from uint64) error {
-	l.releaseMu.Lock()
-	defer l.releaseMu.Unlock()
-	if l.closed {
-		return ErrClosed
-	}
-	needed := l.index.forget(from)
-	failed := l.deleteHeld(needed)
-	for {
-		victim, ok, err := l.releasable(index)
-		if !ok || err != nil {
-			return cmp.Or(err, failed)
-		}
-		if victim >= needed {
-			err = l.hold(victim)
-		} else if err = ignoreMissing(l.fs.Remove(l.path(victim))); err != nil {
-			err = fmt.Errorf("wal: remove %s, which is not needed any more: %w", l.path(victim), err)
-		}
-		if err != nil {
-			return err
-		}
-		if err := l.released(); err != nil {
-			return err
-		}
-		l.index.released(victim >= needed)
-	}
-}
-
-// releasable returns the oldest segment, and whether it has no entry above index.
-// That is so if a later segment began when the log's last index was at or below
-// index.
-func (l *Log) releasable(index uint64) (seq uint64, ok bool, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.err != nil || len(l.older) == 0 {
-		return 0, false, l.err
-	}
-	for _, s := range l.older[1:] {
-		ok = ok || s.start.Index <= index
-	}
-	if !ok && l.current.start.Index <= index {
-		ok = true
-		if l.durable < segmentHeader {
-			// The header that replaces the old segments must be durable before they go.
-			err = l.syncLocked()
-		}
-	}
-	return l.older[0].seq, ok, err
-}
-
-// released makes the removal of the oldest file durable before the next file
-// follows. Otherwise Open could find a gap.
-func (l *Log) released() error {
-	var err error
-	if !l.opts.UnsafeNoSync {
-		_, err = withDescriptor(func() (struct{}, error) { return struct{}{}, l.fs.SyncDir(l.dir) })
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err != nil {
-		return l.fail("make the removal of a segment in %s durable: %w", l.dir, err)
-	}
-	l.older = l.older[1:]
-	return nil
-}
 
 // Last returns the position of the last entry. Without entries, it is the
 // position that the next entry must follow.

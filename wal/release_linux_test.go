@@ -1,0 +1,108 @@
+package wal
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// slowDisk notes the steps of a release. The log asks for the free space after each piece that it has freed.
+type slowDisk struct {
+	vfs.FS
+	piece   time.Duration
+	syncErr error
+	steps   []string
+}
+
+func (d *slowDisk) Remove(name string) error {
+	if filepath.Base(name) != catalogName {
+		d.steps = append(d.steps, "remove")
+	}
+	return d.FS.Remove(name)
+}
+
+func (d *slowDisk) SyncDir(dir string) error {
+	if d.steps != nil {
+		d.steps = append(d.steps, "sync")
+	}
+	return d.syncErr
+}
+
+func (d *slowDisk) Free(string) (int64, error) {
+	if d.steps != nil {
+		d.steps = append(d.steps, "piece")
+		<-time.After(d.piece)
+	}
+	return 1 << 40, nil
+}
+
+// deletedFiles returns the deleted files of dir that this process has open.
+func deletedFiles(t *testing.T, dir string) []string {
+	links, err := filepath.Glob("/proc/self/fd/*")
+	must(t, err)
+	return slices.DeleteFunc(links, func(link string) bool {
+		to, _ := os.Readlink(link)
+		return !strings.HasPrefix(to, dir) || !strings.HasSuffix(to, "(deleted)")
+	})
+}
+
+// A segment returns its space in pieces once its removal is durable, and all of it before the release ends.
+func TestReleaseFreesInPieces(t *testing.T) {
+	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
+	must(t, err)
+	defer probe.Close()
+	if _, err := unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		t.Skip("the temporary directory has no leases:", err)
+	}
+	for name, x := range map[string]struct {
+		held    bool
+		piece   time.Duration
+		syncErr error
+		want    string
+	}{
+		"segments":                  {false, time.Millisecond, nil, "remove sync piece piece remove sync piece piece"},
+		"held segments":             {true, time.Millisecond, nil, "remove sync piece piece remove sync piece piece"},
+		"a slow disk":               {false, gentleFor * 2, nil, "remove sync piece remove sync"},
+		"held ones on a slow disk":  {true, gentleFor * 2, nil, "remove sync piece remove"},
+		"a failed flush":            {false, 0, syscall.EIO, "remove sync"},
+		"held ones, a failed flush": {true, 0, syscall.EIO, "remove sync remove sync"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "wal")
+			synctest.Test(t, func(t *testing.T) {
+				disk := &slowDisk{FS: vfs.OS(), piece: x.piece}
+				l, err := Create(disk, dir, Metadata{}, Options{SegmentBytes: minSegmentBytes})
+				must(t, err)
+				defer l.Close()
+				for i, size := range []int{17 << 20, 17 << 20, 1 << 20} { // each gets a segment of its own
+					must(t, l.Append(hard(1, 0, uint64(i)), []*raftpb.Entry{entry(uint64(i+1), 1, size)}, true))
+				}
+				must(t, l.Release(0)) // the first segment, which is empty
+				if x.held {
+					must(t, l.ReleaseHolding(2, 1))
+				}
+				synctest.Wait()
+				disk.steps, disk.syncErr = []string{}, x.syncErr
+				if err := l.Release(2); (err != nil) != (x.syncErr != nil) {
+					t.Errorf("the release returns %v", err)
+				}
+				if got := strings.Join(disk.steps, " "); got != x.want {
+					t.Errorf("steps: %s\nwant: %s", got, x.want)
+				}
+				if open := deletedFiles(t, dir); len(open) > 0 || l.HeldBytes() != 0 {
+					t.Errorf("%d deleted files are open, and %d bytes are held", len(open), l.HeldBytes())
+				}
+			})
+		})
+	}
+}
