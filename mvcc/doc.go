@@ -36,7 +36,7 @@
 // remove them after a crash.
 //
 // A saved index ends with the revision up to which rows may have a flaw ([Store.Flaw]). Without it, each
-// compare after a start would read its row, and a member with a cold page cache would hardly catch up.
+// compare after a start would read its row, which means a wait for the disk if the page cache is cold.
 //
 // # Who calls what
 //

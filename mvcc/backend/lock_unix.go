@@ -48,7 +48,7 @@ func adviseSoon(data []byte) { _ = unix.Madvise(data, unix.MADV_WILLNEED) }
 const unmapStep = 32 << 20
 
 // adviseDone takes the pages of a mapped file out of the map, in pieces. They stay in the page cache. Call it before a
-// large map ends: munmap would do this at once, and keep the process from getting memory meanwhile, for up to a second.
+// large map ends: munmap would do this at once, and keep the process from mapping other memory meanwhile.
 func adviseDone(data []byte) {
 	for part := range slices.Chunk(data, unmapStep) {
 		_ = unix.Madvise(part, unix.MADV_DONTNEED)

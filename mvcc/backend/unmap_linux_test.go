@@ -25,7 +25,10 @@ func TestAdviseDone(t *testing.T) {
 		_, _ = fmt.Sscan(rest, &kB)
 		return kB
 	}
-	if !bytes.Equal(data, want) || resident() == 0 {
+	if !bytes.Equal(data, want) {
+		t.Fatal("the map differs from the file")
+	}
+	if resident() == 0 {
 		t.Skip("the system does not tell which pages are mapped")
 	}
 	if adviseDone(data); resident() != 0 || !bytes.Equal(data, want) {

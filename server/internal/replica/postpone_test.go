@@ -135,17 +135,23 @@ func TestCompactionBesideLargeDefragmentation(t *testing.T) {
 	}
 }
 
-// A member with much data catches up first, unless its disk gets full.
-func TestCompactionDuringCatchUp(t *testing.T) {
-	var free atomic.Int64
-	free.Store(1 << 40)
+// openWithFree opens a state machine on a disk that seems to have the given free space.
+func openWithFree(t *testing.T, free func() int64) *apply.Machine {
 	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{
-		NoSync: true, FreeSpace: func(string) (int64, error) { return free.Load(), nil },
+		NoSync: true, FreeSpace: func(string) (int64, error) { return free(), nil },
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = m.Close() }()
+	t.Cleanup(func() { _ = m.Close() })
+	return m
+}
+
+// A member with much data catches up first, unless its disk gets full.
+func TestCompactionDuringCatchUp(t *testing.T) {
+	var free atomic.Int64
+	free.Store(1 << 40)
+	m := openWithFree(t, free.Load)
 	var behind bool
 	l := NewLoop(NewState(m, 1), Options{
 		Meter: noMeter{}, Behind: func() bool { return behind }, CompactionBatch: 1, ReleaseEntries: 1000, Logger: zap.NewNop(),
@@ -177,13 +183,10 @@ func TestCompactionDuringCatchUp(t *testing.T) {
 // double again for each.
 func TestCompactionsOfAMemberThatStaysBehind(t *testing.T) {
 	const rows = manyHeld>>20 + 10
-	m, value := open(t), make([]byte, 1<<20)
+	m, value := openWithFree(t, func() int64 { return 1 << 40 }), make([]byte, 1<<20)
 	l := NewLoop(NewState(m, 1), Options{
 		Meter: noMeter{}, Behind: func() bool { return true }, CompactionBatch: 4, ReleaseEntries: 1000, Logger: zap.NewNop(),
 	})
-	if !m.Backend.RoomForIndex() {
-		t.Skip("the temporary directory is nearly full")
-	}
 	round := func(keys, versions int) int64 {
 		for i := range keys + versions {
 			txn := m.KV.Begin()
