@@ -1,0 +1,44 @@
+package releases
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// This release uses the saved index of 0.3. That release refuses the new one, as docs/upgrade.md says, and loses nothing.
+func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
+	const keys = 80 // an index is saved from 64 MiB of data on
+	r := releases[4]
+	m := cluster.NewMember(t, "m")
+	value := strings.Repeat("v", 1<<20)
+	for round, x := range []struct {
+		program string
+		args    []string
+		logs    []string
+	}{
+		{r.program(t), nil, nil},
+		{cluster.Program(t), []string{r.hold()}, []string{"loaded the saved index"}},
+		{r.program(t), nil, []string{"cannot use the saved index", "its checksum is wrong"}},
+	} {
+		m.Use(x.program, x.args...)
+		m.Restart(t)
+		for _, text := range x.logs {
+			awaitLog(t, m, text)
+		}
+		c := connect(t, nil, "", m.ClientURL)
+		for i := range keys {
+			key := fmt.Sprint(i)
+			same := clientv3.Compare(clientv3.Version(key), "=", round)
+			if !must(c.Txn(t.Context()).If(same).Then(clientv3.OpPut(key, value)).Commit())(t).Succeeded {
+				t.Fatalf("key %s does not have version %d", key, round)
+			}
+		}
+		awaitLog(t, m, "saved the index")
+		m.Stop()
+	}
+}
