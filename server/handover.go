@@ -150,27 +150,27 @@ func (h *handover) successor(ctx context.Context) uint64 {
 // awaitBest waits for a fifth of an election timeout at most until the choice of a successor is final. Raft forgets who
 // is active once in each election timeout, and a lower rank may answer first.
 func (h *handover) awaitBest(ctx context.Context) uint64 {
-	id, final := h.closestVoter(ctx)
+	id, rank, final := h.closestVoter(ctx)
 	for tries := 20; !final && tries > 0 && backoff.Sleep(ctx, h.electionTimeout/100) == nil; tries-- {
-		var next uint64
-		if next, final = h.closestVoter(ctx); next != 0 && (final || id == 0 || h.rank(next) >= h.rank(id)) {
-			id = next
+		next, nextRank, sure := h.closestVoter(ctx)
+		if final = sure; next != 0 && (final || nextRank >= rank) {
+			id, rank = next, nextRank
 		}
 	}
 	return id
 }
 
-func (h *handover) closestVoter(ctx context.Context) (id uint64, final bool) {
+func (h *handover) closestVoter(ctx context.Context) (id uint64, rank int64, final bool) {
 	st, err := h.raft.Progress(ctx)
 	if err != nil {
-		return 0, true
+		return 0, math.MinInt64, true
 	}
 	return chooseSuccessor(st, h.connectedTo, h.rank)
 }
 
-// chooseSuccessor returns the best active voter, or 0. final is false if a connected voter that is not active might
-// have a higher rank.
-func chooseSuccessor(st raft.Status, connected func(id uint64) bool, rankOf func(id uint64) int64) (id uint64, final bool) {
+// chooseSuccessor returns the best active voter, or 0, and its rank, which is the lowest one if it lags. final is false
+// if a connected voter that is not active might have a higher rank.
+func chooseSuccessor(st raft.Status, connected func(id uint64) bool, rankOf func(id uint64) int64) (id uint64, _ int64, final bool) {
 	best, highest, silent := uint64(0), int64(math.MinInt64), int64(math.MinInt64)
 	for other, p := range st.Progress {
 		if other == st.ID || p.IsLearner || !connected(other) || p.State == tracker.StateSnapshot {
@@ -188,5 +188,5 @@ func chooseSuccessor(st raft.Status, connected func(id uint64) bool, rankOf func
 			id, best, highest = other, p.Match, rank
 		}
 	}
-	return id, silent <= highest
+	return id, highest, silent <= highest
 }

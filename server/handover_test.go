@@ -34,7 +34,7 @@ func TestSuccessorWaitsForHigherRank(t *testing.T) {
 		silent    = tracker.Progress{Match: 1000}
 		lagging   = tracker.Progress{Match: 10, RecentActive: true}
 		receiving = tracker.Progress{Match: 10, State: tracker.StateSnapshot}
-		ranks     = map[uint64]int64{1: -1, 2: 5, 3: 5, 4: 9}
+		ranks     = map[uint64]int64{1: -1, 2: 5, 3: 5, 4: 9, 5: 9}
 	)
 	for name, x := range map[string]struct {
 		answers []voters
@@ -47,6 +47,8 @@ func TestSuccessorWaitsForHigherRank(t *testing.T) {
 		"the arbiter is first": {[]voters{{1: active, 2: silent}, {1: active, 2: active}}, 2, 10 * time.Millisecond},
 		"one that lags is first": {[]voters{{1: active, 2: lagging, 3: silent}, {1: active, 2: lagging, 3: active}},
 			3, 10 * time.Millisecond},
+		"a high rank lags, another is silent": {[]voters{{2: silent, 4: lagging, 5: silent}, {2: active, 4: lagging, 5: silent}},
+			2, 200 * time.Millisecond},
 		"nobody is active at first": {[]voters{{2: silent}, {2: active}}, 2, 10 * time.Millisecond},
 		"only the arbiter at last": {[]voters{{1: active, 2: active, 4: silent}, {1: active, 2: silent, 4: silent}},
 			2, 200 * time.Millisecond},
