@@ -153,17 +153,19 @@ func (l *Log) deleteHeld(gently context.Context, needed uint64) (err error) {
 	return err
 }
 
-// deleteStale deletes one stale segment. From then on, HeldBytes does not count it.
+// deleteStale deletes one stale segment. HeldBytes counts it until its space is free.
 func (l *Log) deleteStale(gently context.Context, f finished) error {
 	space := l.pin(gently, l.heldPath(f.Segment))
 	if err := l.remove(l.heldPath(f.Segment)); err != nil {
 		space.Drop()
 		return err
 	}
-	x := &l.index
-	x.mu.Lock()
-	x.stale = slices.DeleteFunc(x.stale, func(s finished) bool { return s.Segment == f.Segment })
-	x.mu.Unlock()
+	defer func() {
+		x := &l.index
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.stale = slices.DeleteFunc(x.stale, func(s finished) bool { return s.Segment == f.Segment })
+	}()
 	if space == (pace.Pinned{}) {
 		return nil
 	}

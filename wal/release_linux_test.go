@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +22,7 @@ type slowDisk struct {
 	vfs.FS
 	piece   time.Duration
 	syncErr error
+	onPiece func()
 	steps   []string
 }
 
@@ -41,6 +43,7 @@ func (d *slowDisk) SyncDir(dir string) error {
 func (d *slowDisk) Free(string) (int64, error) {
 	if d.steps != nil {
 		d.steps = append(d.steps, "piece")
+		d.onPiece()
 		<-time.After(d.piece)
 	}
 	return 1 << 40, nil
@@ -61,8 +64,10 @@ func TestReleaseFreesInPieces(t *testing.T) {
 	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
 	must(t, err)
 	defer probe.Close()
-	if _, err := unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
-		t.Skip("the temporary directory has no leases:", err)
+	var st unix.Stat_t
+	must(t, errors.Join(os.Remove(probe.Name()), unix.Fstat(int(probe.Fd()), &st)))
+	if _, err := unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil || st.Nlink != 0 {
+		t.Skip("the temporary directory does not tell whether a deleted file is in use:", err)
 	}
 	for name, x := range map[string]struct {
 		held    bool
@@ -93,6 +98,11 @@ func TestReleaseFreesInPieces(t *testing.T) {
 				}
 				synctest.Wait()
 				disk.steps, disk.syncErr = []string{}, x.syncErr
+				disk.onPiece = func() {
+					if x.held && l.HeldBytes() == 0 {
+						t.Error("some space is neither held nor free")
+					}
+				}
 				if err := l.Release(2); (err != nil) != (x.syncErr != nil) {
 					t.Errorf("the release returns %v", err)
 				}
