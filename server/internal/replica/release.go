@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -25,6 +26,9 @@ type releaser struct {
 	lg    *zap.Logger
 	count uint64 // entries between two releases
 
+	// durable is the position for the next job. One that has waited in the queue need not leave work to those behind it.
+	durable atomic.Uint64
+
 	// The fields below belong to the apply loop.
 	released uint64 // position of the data file at the last release
 	bytes    int    // size of the entries applied since the last release
@@ -45,14 +49,15 @@ func (r *releaser) step(m *apply.Machine) error {
 		}
 		return nil
 	}
-	if r.jobs.TryAdd(func(ctx context.Context) { r.releaseWAL(ctx, durable) }) {
+	if r.durable.Store(durable); r.jobs.TryAdd(r.releaseWAL) {
 		r.released, r.bytes = durable, 0
 	}
 	return nil
 }
 
 // releaseWAL is the job that step adds.
-func (r *releaser) releaseWAL(ctx context.Context, durable uint64) {
+func (r *releaser) releaseWAL(ctx context.Context) {
+	durable := r.durable.Load()
 	if err := r.raft.Compact(durable); err != nil {
 		return // an error of the WAL also stops Raft, which reports it
 	}
