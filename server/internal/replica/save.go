@@ -26,32 +26,33 @@ const (
 // saveLoop completes the check of the data file after the start, and keeps its saved index current,
 // until ctx ends. Damage of the data file ends Run. Other failures only make the next start slower.
 func (l *Loop) saveLoop(ctx context.Context) {
-	for wait := saveTick; ; {
+	var rested time.Time // no save begins before it
+	for {
 		select {
-		case <-time.After(wait):
+		case <-time.After(saveTick):
 		case <-ctx.Done():
 			return
 		}
 		m := l.state.machine.Load()
-		wait = saveTick
 		if m.Backend.Check(ctx, new(schedule.Pauses)) != nil {
 			continue // damage ends Run
 		}
 		begin := time.Now()
-		err := l.saveIndex(ctx, m)
-		wait = max(saveTick, saveRest*time.Since(begin))
+		resting := begin.Before(rested)
+		err := l.saveIndex(ctx, m, resting)
+		if !resting {
+			rested = time.Now().Add(saveRest * time.Since(begin))
+		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errs.ErrStopped) && m.Backend.Err() == nil && l.state.machine.Load() == m {
 			l.o.Logger.Warn("failed to save the index, so the next start may take longer; will retry", zap.Error(err))
-			if m.Backend.RoomForIndex() { // otherwise the next turn deletes the old one
-				wait = max(wait, saveRetry)
-			}
+			rested = time.Now().Add(max(time.Until(rested), saveRetry))
 		}
 	}
 }
 
-// saveIndex saves the index of m if that is due. It deletes the saved index of a small store, on
-// a nearly full disk, and when it is outdated.
-func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
+// saveIndex saves the index of m if that is due, unless it is resting. In any case, it deletes the saved index of a
+// small store, on a nearly full disk, and when it is outdated.
+func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine, resting bool) error {
 	if _, used := m.Backend.Size(); used < l.o.SaveIndexBytes || !m.Backend.RoomForIndex() {
 		return m.Backend.RemoveIndex()
 	}
@@ -60,7 +61,7 @@ func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine) error {
 	err := l.Do(ctx, func(now *apply.Machine) error {
 		outdated = now == m && m.KV.IndexOutdated()
 		// Releases before this level would include the mark in the hash of the data file.
-		if now == m && m.Err() == nil && l.state.Trusted() == nil && m.Members.Level() >= member.FailoverLevel {
+		if now == m && !resting && m.Err() == nil && l.state.Trusted() == nil && m.Members.Level() >= member.FailoverLevel {
 			due <- m.KV.IndexToSave(l.o.SaveIndexBytes)
 		}
 		close(due)

@@ -23,9 +23,10 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 	t.Cleanup(func() { _ = m.Close() }) // the file is deleted
 	l := answering(t, m)
 	l.o.Logger, l.o.SaveIndexBytes = zap.NewNop(), 1
+	resting := false
 	expect := func(when string, want bool) {
 		t.Helper()
-		if err := l.saveIndex(t.Context(), m); err != nil {
+		if err := l.saveIndex(t.Context(), m, resting); err != nil {
 			t.Fatalf("%s: %v", when, err)
 		}
 		if _, err := os.Stat(path + ".index"); (err == nil) != want {
@@ -51,9 +52,12 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 	if err := m.KV.Compact(m.KV.Revision()); err != nil {
 		t.Fatal(err)
 	}
+	resting = true
 	expect("during a compaction that has passed it", false)
 	for m.CompactStep(100) {
 	}
+	expect("during the rest after a save", false)
+	resting = false
 	expect("after that compaction", true)
 	l.o.SaveIndexBytes = 1 << 30
 	expect("in a small store", false)
