@@ -172,7 +172,7 @@ func (d Dir) checkEmpty() error {
 			return fmt.Errorf("cannot read the data directory: %w", err)
 		}
 		if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(ignore, name) }); i >= 0 {
-			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or move its contents away", dir, names[i])
+			return fmt.Errorf("directory %s is not empty: it contains %s; choose another one, or stop the member that uses it and move its contents away", dir, names[i])
 		}
 	}
 	return nil

@@ -40,14 +40,22 @@ func Verify(path string, progress Progress) error {
 
 // VerifyContext is like [Verify], but fails when ctx ends.
 func VerifyContext(ctx context.Context, path string, progress Progress) error {
-	_, err := copyData(discard{ctx}, path, true, progress)
+	_, err := copyData(untilEnd{ctx, io.Discard}, path, true, progress)
 	return err
 }
 
-// discard is like io.Discard, but fails when ctx has ended.
-type discard struct{ ctx context.Context }
+// untilEnd is a writer that fails when ctx has ended.
+type untilEnd struct {
+	ctx context.Context
+	w   io.Writer
+}
 
-func (d discard) Write(p []byte) (int, error) { return len(p), d.ctx.Err() }
+func (u untilEnd) Write(p []byte) (int, error) {
+	if err := u.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return u.w.Write(p)
+}
 
 // source is an open snapshot or data file.
 type source struct {
@@ -163,7 +171,7 @@ func withoutSum(path string, size int64) error {
 }
 
 // sumOf returns the checksum in the file at path, or else computes it.
-func sumOf(path string, progress Progress) ([]byte, error) {
+func sumOf(ctx context.Context, path string, progress Progress) ([]byte, error) {
 	f, err := openSource(path)
 	if err != nil {
 		return nil, err
@@ -172,5 +180,5 @@ func sumOf(path string, progress Progress) ([]byte, error) {
 	if f.sum != nil {
 		return f.sum, nil
 	}
-	return copyData(io.Discard, path, false, progress)
+	return copyData(untilEnd{ctx, io.Discard}, path, false, progress)
 }

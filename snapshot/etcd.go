@@ -79,7 +79,12 @@ func prepareForEtcd(ctx context.Context, m *apply.Machine) error {
 
 // Copy checks the snapshot at path as [Restore] does, and copies its data to a new file.
 func Copy(to, path string, progress Progress) error {
-	err := Restoring{Path: path, Progress: progress}.fill(to)
+	return CopyContext(context.Background(), to, path, progress)
+}
+
+// CopyContext is like [Copy], but fails when ctx ends.
+func CopyContext(ctx context.Context, to, path string, progress Progress) error {
+	err := Restoring{Path: path, Progress: progress}.fill(ctx, to)
 	if err != nil && !errors.Is(err, os.ErrExist) {
 		_ = os.Remove(to) // the first error matters
 	}

@@ -39,7 +39,10 @@ type Restoring struct {
 // Restore creates a founding member of a new cluster that begins with the data of a snapshot, see
 // [datadir.Dir.Restore]. Each founder must be restored from the same snapshot. Restore returns what it
 // has created.
-func Restore(r Restoring) (_ datadir.New, err error) {
+func Restore(r Restoring) (datadir.New, error) { return RestoreContext(context.Background(), r) }
+
+// RestoreContext is like [Restore], but fails and leaves nothing if ctx ends while it reads the snapshot.
+func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error) {
 	if r.NoSum { // a member that writes to the file meanwhile would damage the copy, and nothing would show it
 		b, openErr := backend.Open(r.Path, backend.Options{ReadOnly: true, TablesOnly: true})
 		if openErr != nil {
@@ -47,7 +50,7 @@ func Restore(r Restoring) (_ datadir.New, err error) {
 		}
 		defer func() { err = errors.Join(err, b.Close()) }()
 	}
-	sum, err := sumOf(r.Path, r.Progress)
+	sum, err := sumOf(ctx, r.Path, r.Progress)
 	if err != nil {
 		return datadir.New{}, err
 	}
@@ -59,19 +62,19 @@ func Restore(r Restoring) (_ datadir.New, err error) {
 		return datadir.New{}, err
 	}
 	n.Successor = !r.KeepRevisions
-	n.Fill, n.Clock = r.fill, r.Clock
+	n.Fill, n.Clock = func(path string) error { return r.fill(ctx, path) }, r.Clock
 	return n, r.Dir.Restore(n, datadir.Options{})
 }
 
 // fill copies the data of the snapshot to path, and checks them in the same pass.
-func (r Restoring) fill(path string) error {
+func (r Restoring) fill(ctx context.Context, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	c, err := newCopier(f, r.Path, !r.NoSum, r.Progress)
+	c, err := newCopier(untilEnd{ctx, f}, r.Path, !r.NoSum, r.Progress)
 	if err == nil {
-		damage := check(context.Background(), r.Path, backend.Sweep{To: c})
+		damage := check(ctx, r.Path, backend.Sweep{To: c})
 		_, err = c.finish()
 		err = cmp.Or(err, damage)
 	}

@@ -203,6 +203,23 @@ func TestFailedRestoreLeavesNothing(t *testing.T) {
 	}
 }
 
+// An interrupted restore leaves nothing, also with Force, which must not take the interruption for damage.
+func TestInterruptedRestore(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	ctx, cancel := context.WithCancel(t.Context())
+	r := restoring(save(t, 30_000), dir)
+	r.Progress, r.Force = func(_, _ int64) { cancel() }, func(damage error) { t.Error(damage) }
+	if _, err := RestoreContext(ctx, r); !errors.Is(err, context.Canceled) {
+		t.Errorf("the restore returns %v", err)
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s is left", dir)
+	}
+	if _, err := Restore(r); err != nil {
+		t.Errorf("the next attempt: %v", err)
+	}
+}
+
 // The data file of a member that runs is not copied: the copy would be a mixture of old and new pages.
 func TestFileInUse(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")

@@ -22,6 +22,8 @@ var exportedAnyway = map[string]string{
 
 	"mvcc Store.Prev":                  "an earlier release has exported it",
 	"server/membership UnusedRevision": "an earlier release has exported it",
+	"snapshot Copy":                    "an earlier release has exported it",
+	"snapshot Verify":                  "an earlier release has exported it",
 
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",

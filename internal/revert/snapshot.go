@@ -29,7 +29,7 @@ type Snapshot struct{ m *apply.Machine }
 
 // OpenSnapshot verifies the checksum and the data of a snapshot file, and opens it. progress may be nil.
 func OpenSnapshot(ctx context.Context, path string, progress snapshot.Progress) (*Snapshot, error) {
-	if err := snapshot.Verify(path, progress); err != nil {
+	if err := snapshot.VerifyContext(ctx, path, progress); err != nil {
 		return nil, err
 	}
 	if err := snapshot.Check(ctx, path); err != nil {

@@ -155,7 +155,7 @@ func copySource(cmd *cobra.Command, from []datadir.Dir, path string) error {
 	err := unpacked(cmd, from[0].Root, func(plain string) error {
 		p := newProgress(cmd)
 		defer p.end()
-		return snapshot.Copy(path, plain, p.update)
+		return interrupted(cmd.Context(), snapshot.CopyContext(cmd.Context(), path, plain, p.update))
 	})
 	if errors.Is(err, snapshot.ErrNoChecksum) {
 		return fail(exitError, "%w; for a data file, name its data directory", err)

@@ -91,10 +91,10 @@ func newSnapshotVerify(s *settings) *cobra.Command {
 	s.registerLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, file, plain string) error {
 		p := newProgress(cmd)
-		err := snapshot.Verify(plain, p.update)
+		err := snapshot.VerifyContext(cmd.Context(), plain, p.update)
 		p.end()
 		if err != nil {
-			return fileError(err)
+			return interrupted(cmd.Context(), fileError(err))
 		}
 		return s.check(cmd, file, plain)
 	})
@@ -256,8 +256,8 @@ func restore(cmd *cobra.Command, force bool, r snapshot.Restoring) (made datadir
 				warnOfDamage(cmd, damage)
 			}
 		}
-		made, err = snapshot.Restore(r)
-		return restoreError(err)
+		made, err = snapshot.RestoreContext(cmd.Context(), r)
+		return interrupted(cmd.Context(), restoreError(err))
 	})
 	return made, err
 }
