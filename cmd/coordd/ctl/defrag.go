@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -45,7 +46,7 @@ func newDefrag(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), r.err, ")")
+				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err), ")")
 				failed = &ExitError{Code: exitError}
 				continue
 			}
@@ -56,6 +57,15 @@ func newDefrag(s *settings) *cobra.Command {
 		return failed
 	}
 	return c
+}
+
+// leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.
+func leftRunning(err error) error {
+	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
+		return err
+	}
+	text, _ := explain(err)
+	return &advised{errors.New(text), "a member that has begun continues: watch DB SIZE in `endpoint status -w table`, or wait longer with --command-timeout"}
 }
 
 // newDefragFiles returns the command defrag of etcdutl.

@@ -37,6 +37,17 @@ func TestReportOfWaitingMember(t *testing.T) {
 	}
 }
 
+// A defragmentation that outlasts its command gets no advice about keys.
+func TestReportOfLongDefragmentation(t *testing.T) {
+	for _, cause := range []error{context.DeadlineExceeded, context.Canceled} {
+		var out bytes.Buffer
+		Report(&out, leftRunning(&client.CallError{Endpoint: "a:1", Err: cause, MaybeApplied: true}))
+		if text := out.String(); !strings.Contains(text, cause.Error()) || !strings.Contains(text, "continues") || strings.Contains(text, "key") {
+			t.Errorf("got %s", text)
+		}
+	}
+}
+
 // All errors of servers have a next step for the user of a command, except those that no command causes.
 func TestErrorsOfServersHaveAdvice(t *testing.T) {
 	unexpected := []error{
