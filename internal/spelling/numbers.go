@@ -82,6 +82,14 @@ func byteCount(text string) (int64, error) {
 	return n.Num().Int64(), nil
 }
 
+// byteRate is byteCount for bytes per second, which may end in B/s. A small b there would mean bits.
+func byteRate(text string) (int64, error) {
+	if amount, ok := strings.CutSuffix(trim(text), "B/s"); ok {
+		text = amount + "B"
+	}
+	return byteCount(text)
+}
+
 // orUnit is Int for a number that could also have had a unit, as hint says.
 func orUnit(text, hint string) (int64, error) {
 	n, err := Int(text)
@@ -113,8 +121,10 @@ func Number(flag string) func(string) (int64, error) {
 		return Seconds
 	}
 	switch flag {
-	case "key-size", "value-size", "max-snapshot-rate", "max-client-request-rate": // other rates count no bytes
+	case "key-size", "value-size":
 		return byteCount
+	case "max-snapshot-rate", "max-client-request-rate": // other rates count no bytes
+		return byteRate
 	}
 	return Int
 }

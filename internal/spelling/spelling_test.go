@@ -37,6 +37,7 @@ func TestNumbers(t *testing.T) {
 	for _, flag := range []string{"max-snapshot-rate", "max-client-request-rate"} {
 		check(t, spelling.Number(flag), map[string]string{
 			"10": "10", "10MB": "10000000", "1MiB": "1048576", "10M": "!ambiguous", "10Mbit": "!size such as",
+			"1MiB/s": "1048576", "10Mbit/s": "!size such as", "10Mb/s": "!size such as",
 		})
 	}
 	check(t, spelling.Number("rate"), map[string]string{"10": "10", "10MB": "!whole"})
