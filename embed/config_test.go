@@ -462,6 +462,9 @@ func TestWarnings(t *testing.T) {
 	if large.QuotaBytes = 16 << 30; len(large.warnings()) > 0 {
 		t.Errorf("the quota for 5,000 nodes of Kubernetes causes warnings: %v", large.warnings())
 	}
+	if large.QuotaBytes = 6; len(large.warnings()) != 1 || !strings.Contains(large.warnings()[0].Text, "add a unit") {
+		t.Errorf("a quota without its unit causes the warnings %v", large.warnings())
+	}
 }
 
 // The sample file, without the comment signs before its keys, must contain the default

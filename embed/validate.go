@@ -194,6 +194,10 @@ func isSecure(u string) bool {
 // maxTestedQuota is the quota that docs/sizing.md plans for the most data that were measured under load, 20 GB.
 const maxTestedQuota = 40 << 30
 
+// tinyQuota is about the size of an empty data file. A lower quota has probably lost its unit. It is accepted, because
+// tests use it to raise the alarm.
+const tinyQuota = 16 << 10
+
 // warnings returns warnings about settings that are ignored or not recommended.
 func (c *Config) warnings() []Note {
 	var notes []Note
@@ -206,6 +210,9 @@ func (c *Config) warnings() []Note {
 	}
 	if c.MaxRequestBytes > 10<<20 {
 		notes = append(notes, Note{zapcore.WarnLevel, "--max-request-bytes is above the recommended limit", []zap.Field{zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint("recommended", 10<<20)}})
+	}
+	if 0 < c.QuotaBytes && c.QuotaBytes < tinyQuota {
+		warn(fmt.Sprintf("--quota-backend-bytes is only %d bytes, so the cluster will refuse writes: add a unit, as in 8GiB", c.QuotaBytes))
 	}
 	if c.QuotaBytes > maxTestedQuota {
 		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})

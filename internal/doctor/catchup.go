@@ -241,8 +241,8 @@ func (u *catchUp) tooSlow() *obstacle {
 		return nil
 	}
 	name, leader := u.m.name, u.c.leader.name
-	seen := fmt.Sprintf("The snapshot for %s arrives at %s/s, but clients write %s/s.", name, size(int64(speed)),
-		size(int64(writes)))
+	seen := fmt.Sprintf("%s cannot catch up like this: its snapshot arrives at %s/s, but clients write %s/s.",
+		name, size(int64(speed)), size(int64(writes)))
 	if u.limited() {
 		return &obstacle{"snapshot-rate-low",
 			fmt.Sprintf("%s %s has --max-snapshot-rate %d.", seen, leader, u.RateLimit), raiseLimit}

@@ -240,6 +240,44 @@ func TestWrongCertificate(t *testing.T) {
 	}
 }
 
+// The advice fits what was seen: it lowers no quota, names the room for the history, and needs no empty directory.
+func TestAdviceFits(t *testing.T) {
+	type described = *coorddpb.DescribeResponse
+	quotas := func(bytes ...int64) func(described) {
+		return func(d described) {
+			for i, m := range d.Members {
+				m.Report.Space.QuotaBytes = bytes[i]
+				for _, s := range m.Report.Samples {
+					s.UsedBytes = 1000
+				}
+			}
+		}
+	}
+	for _, c := range []struct {
+		has, lacks string
+		change     func(described)
+	}{
+		{"Restart m1, m2 and m3 with --quota-backend-bytes 2200 ", "differ", quotas(1100, 1100, 1100)},
+		{"Restart m1, m2 and m3 with --quota-backend-bytes 2000 ", "differ", quotas(6, 6, 6)},
+		{"Restart m3 with --quota-backend-bytes 1048576 ", "Restart m1", quotas(1<<20, 1<<20, 6)},
+		{"The quotas differ: m2 has 1.0 MiB.", "Restart m1", quotas(0, 1<<20, 6)},
+		{"at this rate, an hour takes 1.5 GiB", "longer time", func(d described) {
+			s := d.Members[0].Report.Samples[2]
+			s.Revision, s.UsedBytes = 60, 1536<<20
+		}},
+		{"coordd recover", "COPY_OF", func(d described) { // the replacement of one of two voters has no data yet
+			d.Members[0].Report.Leader, d.Members[0].Report.Links[0].Connected, d.Members[1].Report = 0, false, nil
+			d.Members[2].Member.IsLearner, d.Members[2].Report = true, &coorddpb.MemberReport{Samples: []*coorddpb.Sample{{}}}
+		}},
+	} {
+		d := healthy(3)
+		c.change(d)
+		if text := fmt.Sprint(Examine([]Answer{{Description: d}}, nil)); !strings.Contains(text, c.has) || strings.Contains(text, c.lacks) {
+			t.Errorf("want %q without %q, got %s", c.has, c.lacks, text)
+		}
+	}
+}
+
 func TestTextsStayText(t *testing.T) {
 	const name = "-x \x1b[2J'; rm\n\u202e"
 	d := healthy(3)

@@ -174,9 +174,14 @@ func (e *exam) silentEndpoints(answers []Answer) {
 		explains := func(m *member) bool {
 			return m.Report == nil && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
 		}
-		if a.Description == nil && !slices.ContainsFunc(e.members, explains) {
+		// A new member has not published its client URLs yet.
+		isNew := strings.Contains(fmt.Sprint(a.Err), "has not received the users")
+		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
+		if a.Description == nil && !catchesUp && !slices.ContainsFunc(e.members, explains) {
 			advice := "Start its member, or remove it from the endpoints of your clients."
-			if aboutTLS(fmt.Sprint(a.Err)) {
+			if isNew {
+				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
+			} else if aboutTLS(fmt.Sprint(a.Err)) {
 				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
 			}
 			e.add("endpoint-fails", Broken, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),

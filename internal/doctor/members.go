@@ -49,7 +49,10 @@ func (e *exam) leadership() {
 	next := []Step{
 		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
 	}
-	if whole := slices.DeleteFunc(answering, func(m *member) bool { return m.Report.Repairing || m.Report.Damage != "" }); len(whole) > 0 {
+	useless := func(m *member) bool {
+		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
+	}
+	if whole := slices.DeleteFunc(answering, useless); len(whole) > 0 {
 		next = append(next, recovery(whole))
 	}
 	e.add("quorum-lost", Broken, seen, means, next...)

@@ -71,6 +71,9 @@ func (e *exam) compact(alternative Step) []Step {
 	}
 }
 
+// quota returns the quota of m, or 0 if it has none, or if that is unknown.
+func (m *member) quota() int64 { return m.Report.GetSpace().GetQuotaBytes() }
+
 // space reports members that have no space left, or will have none soon.
 func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
@@ -79,8 +82,7 @@ func (e *exam) space() {
 			e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)
 	}
 	near := e.those(func(m *member) bool {
-		quota := m.Report.GetSpace().GetQuotaBytes()
-		return quota > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(quota)
+		return m.quota() > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(m.quota())
 	})
 	alarmed := slices.ContainsFunc(e.GetAlarms(), func(a *coorddpb.StoredAlarm) bool { return a.Type == "NOSPACE" })
 	switch {
@@ -90,8 +92,16 @@ func (e *exam) space() {
 		if alarmed {
 			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
 		}
-		e.add(check, severity, fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(near[0].now().UsedBytes), size(quota)), means,
-			e.compact(e.restart(e.members, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", 2*quota)))...)
+		used := near[0].now().UsedBytes
+		seen := fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(used), size(quota))
+		enough := 2 * max(quota, used)
+		if roomy := e.those(func(m *member) bool { return nearQuota*float64(m.quota()) > float64(used) }); len(roomy) > 0 {
+			enough = roomy[0].quota()
+			seen += fmt.Sprintf(" The quotas differ: %s has %s.", roomy[0].name, size(enough))
+		}
+		lower := e.those(func(m *member) bool { return m.Report.GetSpace() == nil || 0 < m.quota() && m.quota() < enough })
+		e.add(check, severity, seen, means,
+			e.compact(e.restart(lower, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", enough)))...)
 	case alarmed && len(full) == 0:
 		e.add("alarm-nospace", Broken, "The alarm NOSPACE is active, but no member that answers lacks space.", "The cluster refuses writes that need space.",
 			Step{"It ends by itself within seconds. Otherwise:", e.command("alarm", "disarm")})
@@ -134,10 +144,15 @@ func (e *exam) history() {
 	if left < day.Seconds() && (observed >= 10*time.Minute || room < now.UsedBytes) { // otherwise it may be a short burst
 		severity = Urgent
 	}
+	how := "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"
+	if left < time.Hour.Seconds() {
+		how = "with --auto-compaction-retention 1h, and a --quota-backend-bytes that has room for it: at this rate, an hour takes " +
+			size(int64(float64(growth)/observed.Hours())) + ". Or choose a shorter time, if your watchers and reverts allow it"
+	}
 	e.add("history-grows", severity,
 		fmt.Sprintf("Nobody compacts the history, and the data have grown by %s in %s. At this rate they reach the quota in %s.", size(growth), Span(observed), Span(time.Duration(left*float64(time.Second)))),
 		"Each write keeps the old value until a compaction. At the quota, the cluster refuses writes that need space.",
-		e.compact(e.restart(e.members, "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"))...)
+		e.compact(e.restart(e.members, how))...)
 }
 
 // integrity reports wrong data.
