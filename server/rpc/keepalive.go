@@ -16,6 +16,9 @@ const (
 	// keepAliveQueue is the number of requests of a stream that are received in advance. Then the
 	// client must wait for answers.
 	keepAliveQueue = 1024
+	// firstQueue is the size of the queue that a stream has until it is full. Most streams renew few leases, or one
+	// lease once, and the large queue would be most of their cost.
+	firstQueue = 8
 	// keepAliveBatch is the number of renewals of a stream that may wait for other members together.
 	keepAliveBatch = keepAliveQueue
 	// inTurn is the time for which the leader renews the leases of a batch one after another.
@@ -35,7 +38,7 @@ func (s *LeaseService) LeaseKeepAlive(stream services.Lease_LeaseKeepAliveServer
 	k := newKeepAlive(s, stream)
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	go k.receive(ctx)
+	go k.receive(ctx, k.ids)
 	err := k.answer(ctx)
 	if cause := context.Cause(stream.Context()); cause != nil {
 		return cause
@@ -47,7 +50,8 @@ func (s *LeaseService) LeaseKeepAlive(stream services.Lease_LeaseKeepAliveServer
 type keepAlive struct {
 	service *LeaseService
 	stream  services.Lease_LeaseKeepAliveServer
-	ids     chan int64 // leases to renew; closed when the client sends no more
+	ids     chan int64 // leases to renew; closed when the client sends no more, or when larger follows
+	larger  chan int64 // set by receive before it closes the first queue
 	failed  chan error // the error that ended receive
 	batch   []renewal
 	slow    int          // renewals that wait
@@ -59,7 +63,7 @@ type keepAlive struct {
 func newKeepAlive(s *LeaseService, stream services.Lease_LeaseKeepAliveServer) *keepAlive {
 	return &keepAlive{
 		service: s, stream: stream,
-		ids: make(chan int64, keepAliveQueue), failed: make(chan error, 1), late: make(chan renewal),
+		ids: make(chan int64, firstQueue), failed: make(chan error, 1), late: make(chan renewal),
 		response: rpcpb.LeaseKeepAliveResponse{Header: new(rpcpb.ResponseHeader)},
 	}
 }
@@ -71,8 +75,8 @@ type renewal struct {
 	err               error
 }
 
-// receive receives the client's requests until ctx ends or there are no more.
-func (k *keepAlive) receive(ctx context.Context) {
+// receive receives the client's requests into a queue until ctx ends or there are no more.
+func (k *keepAlive) receive(ctx context.Context, ids chan int64) {
 	var r rpcpb.LeaseKeepAliveRequest // used again for each request: RecvMsg resets it
 	for {
 		if err := k.stream.RecvMsg(&r); err != nil {
@@ -80,11 +84,16 @@ func (k *keepAlive) receive(ctx context.Context) {
 				k.failed <- err
 				return
 			}
-			close(k.ids)
+			close(ids)
 			return
 		}
+		if full := ids; cap(ids) == firstQueue && len(ids) == firstQueue {
+			ids = make(chan int64, keepAliveQueue)
+			k.larger = ids
+			close(full)
+		}
 		select {
-		case k.ids <- r.ID:
+		case ids <- r.ID:
 		case <-ctx.Done():
 			return
 		}
@@ -93,15 +102,15 @@ func (k *keepAlive) receive(ctx context.Context) {
 
 // answer renews leases and sends the answers until the client sends no more or an error occurs.
 func (k *keepAlive) answer(ctx context.Context) error {
-	for ids := k.ids; ids != nil || k.slow > 0; {
-		next := ids
+	for k.ids != nil || k.slow > 0 {
+		next := k.ids
 		if k.slow >= maxSlow {
 			next = nil
 		}
 		select {
 		case id, more := <-next:
 			if !more {
-				ids = nil
+				k.nextQueue()
 				continue
 			}
 			if err := k.renew(ctx, id); err != nil {
@@ -123,6 +132,9 @@ func (k *keepAlive) answer(ctx context.Context) error {
 	}
 	return nil
 }
+
+// nextQueue replaces a queue that is closed and empty by the one that follows it, or by nil.
+func (k *keepAlive) nextQueue() { k.ids, k.larger = k.larger, nil }
 
 // renew renews the lease id and those in the queue. It answers all renewals that need not wait.
 //
@@ -156,7 +168,8 @@ func (k *keepAlive) take(batch []renewal) []renewal {
 		select {
 		case id, more := <-k.ids:
 			if !more {
-				return batch
+				k.nextQueue()
+				continue
 			}
 			batch = append(batch, renewal{id: id})
 		default:

@@ -78,7 +78,17 @@ func TestKeepAliveOrder(t *testing.T) {
 // collected is a stream that keeps the messages that are sent on it.
 type collected struct {
 	services.Lease_LeaseKeepAliveServer
-	ids []int64
+	ids      []int64
+	received int64
+}
+
+// RecvMsg returns requests for the leases 1 to keepAliveBatch.
+func (c *collected) RecvMsg(m any) error {
+	if c.received++; c.received > keepAliveBatch {
+		return io.EOF
+	}
+	m.(*rpcpb.LeaseKeepAliveRequest).ID = c.received
+	return nil
 }
 
 func (c *collected) Send(r *rpcpb.LeaseKeepAliveResponse) error {
@@ -100,9 +110,7 @@ func TestKeepAliveTogether(t *testing.T) {
 	}
 	out := new(collected)
 	k := newKeepAlive(newLease(n, n, n, nil, nil), out)
-	for id := int64(1); id <= keepAliveBatch; id++ {
-		k.ids <- id
-	}
+	k.receive(t.Context(), k.ids) // fills both queues
 	if err := k.renew(with(t), 0); err != nil {
 		t.Fatal(err)
 	}
