@@ -241,7 +241,7 @@ func (u *catchUp) tooSlow() *obstacle {
 		return nil
 	}
 	name, leader := u.m.name, u.c.leader.name
-	seen := fmt.Sprintf("%s cannot catch up like this: its snapshot arrives at %s/s, but clients write %s/s.",
+	seen := fmt.Sprintf("%s falls further behind: its snapshot arrives at %s/s, but clients write %s/s.",
 		name, size(int64(speed)), size(int64(writes)))
 	if u.limited() {
 		return &obstacle{"snapshot-rate-low",
