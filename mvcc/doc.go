@@ -37,6 +37,7 @@
 //
 // A saved index ends with the revision up to which rows may have a flaw ([Store.Flaw]). Without it, each
 // compare after a start would read its row, which means a wait for the disk if the page cache is cold.
+// An index of release 0.3 lacks it, so its rows stay in doubt until a start reads all rows.
 //
 // # Who calls what
 //
