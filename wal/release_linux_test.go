@@ -23,11 +23,11 @@ type slowDisk struct {
 	piece   time.Duration
 	syncErr error
 	onPiece func()
-	steps   []string
+	steps   []string // nil while the log may be preparing a segment on another goroutine
 }
 
 func (d *slowDisk) Remove(name string) error {
-	if filepath.Base(name) != catalogName {
+	if d.steps != nil && filepath.Base(name) != catalogName {
 		d.steps = append(d.steps, "remove")
 	}
 	return d.FS.Remove(name)
