@@ -10,7 +10,8 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// This release uses the saved index of 0.3. That release refuses the new one, as docs/upgrade.md says, and loses nothing.
+// This release uses the saved index of 0.3. That release refuses the new one, and loses nothing.
+// See docs/upgrade.md.
 func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
 	const keys = 80 // an index is saved from 64 MiB of data on
 	r := releases[4]
