@@ -1,9 +1,12 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -70,6 +73,54 @@ func testTooLargeAnswers(t *testing.T, via func(grpc.ClientConnInterface) grpc.C
 			t.Error(err)
 		}
 	}
+}
+
+// A stream fits its messages to the limit, at its start and where large values follow small ones. It fails only
+// at a pair that does not fit alone.
+func TestStreamOfLargeValues(t *testing.T) {
+	s := serve(t, func(c *Config) { c.MaxResponseBytes = 2 << 20 })
+	var want []string
+	for i := range 300 {
+		size := 10
+		if i < 5 || i >= 290 {
+			size = 1_000_000
+		}
+		want = append(want, fmt.Sprintf("k%03d", i))
+		s.mustPut(t, want[i], string(make([]byte, size)))
+	}
+	for _, limit := range []int{0, 4, 295} {
+		r := allKeys()
+		r.Limit = int64(limit)
+		got, last, err := streamKeys(t, s.conn, r)
+		if n := cmp.Or(limit, len(want)); err != nil || !slices.Equal(got, want[:n]) || last.Count != 300 || last.More != (limit > 0) {
+			t.Errorf("limit %d: %d keys, count %d, more %v: %v", limit, len(got), last.GetCount(), last.GetMore(), err)
+		}
+	}
+
+	s = serve(t, func(c *Config) { c.MaxResponseBytes = 500_000 })
+	s.mustPut(t, "k0", "")
+	s.mustPut(t, "k1", string(make([]byte, 1_000_000)))
+	if _, _, err := streamKeys(t, s.conn, allKeys()); !errors.Is(grpcerr.FromStatus(err), errs.ErrResponseTooLarge) {
+		t.Errorf("a pair above the limit: %v", err)
+	}
+}
+
+// streamKeys returns the keys of a RangeStream, and its last message.
+func streamKeys(t *testing.T, conn grpc.ClientConnInterface, r *rpcpb.RangeRequest) (keys []string, last *rpcpb.RangeResponse, err error) {
+	stream, err := services.NewKVClient(conn).RangeStream(with(t), r)
+	for err == nil {
+		var m *rpcpb.RangeStreamResponse
+		if m, err = stream.Recv(); err == nil {
+			last = m.RangeResponse
+			for _, kv := range last.Kvs {
+				keys = append(keys, string(kv.Key))
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return keys, last, err
 }
 
 // A response keeps its memory until it is sent. Other calls wait until then, or until they end.

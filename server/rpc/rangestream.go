@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
@@ -134,6 +136,10 @@ func (p *portions) read(ctx context.Context) (message codec.Encoded, last bool, 
 	}
 	p.service.renew(p.rows)
 	res, err := p.service.read(ctx, p.next, p.rows)
+	if errors.Is(err, errs.ErrResponseTooLarge) && p.next.Limit > 1 { // the rows are larger than the earlier ones, if any
+		p.chunk = 1
+		return p.read(ctx)
+	}
 	if err != nil {
 		return nil, false, err
 	}
