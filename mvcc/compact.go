@@ -142,6 +142,9 @@ func (s *Store) CompactStep(maxRows int) (more bool) {
 // RemovesRows reports whether a compaction has finished the index, so that its next step removes rows. Writer only.
 func (s *Store) RemovesRows() bool { return s.removal != nil && s.removal.walked }
 
+// CompactionWaits reports whether a compaction waits for the end of an earlier one. Writer only.
+func (s *Store) CompactionWaits() bool { return s.next > 0 }
+
 // Removed returns the number of rows that CompactStep has removed since the store was opened.
 // Writer only.
 func (s *Store) Removed() int64 { return s.removed }

@@ -70,7 +70,7 @@ func (p *Pacer) Flushed(took time.Duration) {
 	}
 }
 
-// Busy records that bulk work runs which is no job, so that the flushes beside it do not count as usual. Such work may
+// Busy records that bulk work runs which does not yield, so that the flushes beside it do not count as usual. Such work may
 // never end, so Busy does nothing until the usual duration is known.
 func (p *Pacer) Busy() {
 	p.mu.Lock()
@@ -117,16 +117,23 @@ func (j *Job) Yield(ctx context.Context) error {
 	if worked < minStep {
 		return ctx.Err()
 	}
-	delayed := j.pacer.step(now)
-	j.owed, j.seen = min(j.owed+delayed-j.seen, maxOwed), delayed
-	j.saved = min(j.saved+worked, maxSaved)
-	if pause := min(j.owed, j.saved); pause > 0 {
+	if pause := j.Worked(worked); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
-		j.owed, j.saved = j.owed-pause, j.saved-pause
 	}
 	j.begin = time.Now()
 	return ctx.Err()
+}
+
+// Worked ends a step of the given duration, and returns the pause that the caller must make. It takes the place of
+// Yield for a caller that has other work meanwhile.
+func (j *Job) Worked(worked time.Duration) (pause time.Duration) {
+	delayed := j.pacer.step(time.Now())
+	j.owed, j.seen = min(j.owed+delayed-j.seen, maxOwed), delayed
+	j.saved = min(j.saved+worked, maxSaved)
+	pause = min(j.owed, j.saved)
+	j.owed, j.saved = j.owed-pause, j.saved-pause
+	return pause
 }

@@ -59,14 +59,15 @@ type Backend struct {
 	appended Amount
 	onSeal   func() // see OnSeal; may be nil
 
-	jobs     chan *batch   // to the committer; has room for one, and is used only while the committer is idle
-	stopped  chan struct{} // closed when the committer has ended
-	mapped   int64         // lower bound of the size of the memory map; belongs to the committer
-	sum      contentSum    // of the file; belongs to the committer
-	mark     uint64        // of the file, or 0; belongs to the committer
-	defrag   *defrag
-	trims    trimming
-	removals removalLimit
+	jobs        chan *batch   // to the committer; has room for one, and is used only while the committer is idle
+	stopped     chan struct{} // closed when the committer has ended
+	mapped      int64         // lower bound of the size of the memory map; belongs to the committer
+	sum         contentSum    // of the file; belongs to the committer
+	mark        uint64        // of the file, or 0; belongs to the committer
+	defrag      *defrag
+	trims       trimming
+	removals    removalLimit
+	removalTime atomic.Int64 // nanoseconds, see TakeRemovalTime
 
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
 	index     indexFile

@@ -94,6 +94,9 @@ func (b *Backend) Removable() int {
 	return b.removals.get() - b.Removing()
 }
 
+// TakeRemovalTime returns the duration of the commits that have removed rows, and have ended since the last call.
+func (b *Backend) TakeRemovalTime() time.Duration { return time.Duration(b.removalTime.Swap(0)) }
+
 // Publish makes the rows appended so far visible to readers.
 func (b *Backend) Publish() {
 	rows := b.active.rows

@@ -38,7 +38,7 @@ func (b *Backend) commitLoop() {
 				_ = b.Check(context.Background(), nil) // damage sets Err
 			}
 			b.awaitReplaced(t)
-			parts := 0
+			parts, begin := 0, time.Now()
 			for rest := t; rest != nil && b.Err() == nil; parts++ {
 				b.makeRoom(rest)
 				var part *batch
@@ -48,6 +48,9 @@ func (b *Backend) commitLoop() {
 				}
 			}
 			b.removals.adapt(len(t.removed), parts)
+			if len(t.removed) > 0 {
+				b.removalTime.Add(int64(time.Since(begin)))
+			}
 			close(t.done)
 		case c := <-b.defrag.copies:
 			c.done <- b.replaceFile(c)

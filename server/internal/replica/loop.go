@@ -35,6 +35,7 @@ type Loop struct {
 	ended chan struct{} // closed when Run applies no more entries
 
 	postponed    postponement
+	paced        removalPace
 	compactSteps atomic.Int64 // that have left more to do
 
 	// The fields below belong to the loop's goroutine.
@@ -56,6 +57,7 @@ func NewLoop(s *State, o Options) *Loop {
 	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
 		postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
+		paced:     removalPace{quota: o.QuotaBytes, pacer: o.Pacer},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 			count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -214,7 +216,8 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 		return nil
 	}
 	step := l.o.CompactionBatch
-	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) {
+	pauses := l.paced.pauses(m)
+	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) || pauses {
 		step = 0
 	} else if m.KV.RemovesRows() {
 		step = min(step, m.Backend.Removable())
