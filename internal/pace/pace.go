@@ -80,6 +80,14 @@ func (p *Pacer) Busy() {
 	}
 }
 
+// Settled reports whether the usual duration is known. Until then, a job that may never end should not begin, or it
+// would stay unknown.
+func (p *Pacer) Settled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.flushes == memory
+}
+
 // step records that a job runs, and returns the sum of all delays.
 func (p *Pacer) step(now time.Time) time.Duration {
 	p.mu.Lock()

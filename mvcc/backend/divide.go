@@ -3,6 +3,7 @@ package backend
 import (
 	"cmp"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,16 +35,22 @@ type removalLimit struct{ rows atomic.Int64 } // 0 = firstRemovals
 
 func (l *removalLimit) get() int { return int(cmp.Or(l.rows.Load(), firstRemovals)) }
 
-// adapt records that a batch has needed some commits to remove its rows. Only the committer calls it.
-func (l *removalLimit) adapt(removed, parts int) {
-	switch limit := l.get(); {
-	case removed == 0: // the next compaction may have other rows
+// adapt records that t has needed some commits to remove its rows. A batch without removals, as in a pause of a
+// compaction, leaves the limit as it is. Only the committer calls it.
+func (l *removalLimit) adapt(t *batch, parts int) {
+	switch limit, removed := l.get(), len(t.removed); {
+	case slices.ContainsFunc(t.changes, change.endsCompaction): // the next one may have other rows
 		l.rows.Store(int64(min(limit, firstRemovals)))
 	case parts > 1:
 		l.rows.Store(int64(max(removed/parts, 1)))
 	default:
 		l.rows.Store(int64(max(limit, 2*removed)))
 	}
+}
+
+// endsCompaction reports whether c records that a compaction has removed all its rows.
+func (c change) endsCompaction() bool {
+	return c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev
 }
 
 // readerPatience is the longest wait of a commit for readers.
@@ -76,7 +83,7 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window}
 	rest = &batch{removed: t.removed[n:], mark: t.mark, pos: t.pos, window: t.window}
 	for _, c := range t.changes {
-		if c.bucket == BucketMeta && string(c.key) == MetaFinishedCompactRev {
+		if c.endsCompaction() {
 			rest.changes = append(rest.changes, c)
 		} else {
 			first.changes = append(first.changes, c)

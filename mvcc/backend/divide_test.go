@@ -95,3 +95,29 @@ func TestFullRemovalsAreDue(t *testing.T) {
 		}
 	}
 }
+
+// A compaction resumes after a pause at the speed that it had reached. The next one starts slowly again.
+func TestRemovalsAfterPause(t *testing.T) {
+	b := open(t, newPath(t), Options{NoSync: true})
+	var index uint64
+	commit := func(removes bool, want int) {
+		t.Helper()
+		index++
+		must(t, b.Commit(Position{Index: index}, true))
+		if took := b.TakeRemovalTime(); b.Removable() != want || took > 0 != removes {
+			t.Errorf("after commit %d, %d rows are removable, want %d; removals took %v", index, b.Removable(), want, took)
+		}
+	}
+	var doomed []RowID
+	for i := range int64(firstRemovals) {
+		b.AppendRow(rev(i+1), false, []byte("row"))
+		doomed = append(doomed, RowID{Revision: rev(i + 1)})
+	}
+	commit(false, firstRemovals)
+	b.DeleteRows(doomed)
+	commit(true, 2*firstRemovals)
+	b.AppendRow(rev(firstRemovals+1), false, []byte("row"))
+	commit(false, 2*firstRemovals)
+	b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
+	commit(false, firstRemovals)
+}

@@ -36,7 +36,7 @@ type Loop struct {
 
 	postponed    postponement
 	paced        removalPace
-	compactSteps atomic.Int64 // that have left more to do
+	compactSteps atomic.Int64 // that have left more to do, or were skipped in a pause
 
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
@@ -217,8 +217,11 @@ func (l *Loop) upkeep(m *apply.Machine) error {
 	}
 	step := l.o.CompactionBatch
 	pauses := l.paced.pauses(m)
-	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) || pauses {
+	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) {
 		step = 0
+	} else if pauses {
+		step = 0
+		l.compactSteps.Add(1) // the removal has not stopped
 	} else if m.KV.RemovesRows() {
 		step = min(step, m.Backend.Removable())
 	}

@@ -43,16 +43,18 @@ func TestShareOfRemovals(t *testing.T) {
 func TestWhenRemovalsYield(t *testing.T) {
 	const large = manyHeld>>20 + 20 // values of 1 MiB
 	for name, x := range map[string]struct {
-		rows          int
-		quota, free   int64
-		flush         time.Duration
-		next, pausing bool // next: another compaction waits
+		rows        int
+		quota, free int64
+		flush       time.Duration
+		next, fresh bool // another compaction waits; the usual time of a flush is unknown
+		pausing     bool
 	}{
 		"delayed WAL":       {rows: large, quota: 2 * large << 20, free: 1 << 40, flush: time.Second, pausing: true},
 		"no delay":          {rows: large, free: 1 << 40},
 		"small store":       {rows: 20, free: 1 << 40, flush: time.Second},
 		"near the quota":    {rows: large, quota: 5 * large << 20 / 4, free: 1 << 40, flush: time.Second},
 		"nearly full disk":  {rows: large, free: 16 << 20, flush: time.Second},
+		"after a start":     {rows: large, free: 1 << 40, flush: time.Second, fresh: true},
 		"a compaction more": {rows: large, free: 1 << 40, flush: time.Second, next: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -62,6 +64,9 @@ func TestWhenRemovalsYield(t *testing.T) {
 			l := NewLoop(NewState(m, 1), Options{
 				Meter: noMeter{}, Pacer: pacer, QuotaBytes: x.quota, CompactionBatch: 1, ReleaseEntries: 1000, Logger: zap.NewNop(),
 			})
+			for !x.fresh && !pacer.Settled() {
+				pacer.Flushed(time.Millisecond)
+			}
 			for range x.rows {
 				txn := m.KV.Begin()
 				txn.Put([]byte("k"), value, 0)
@@ -89,9 +94,12 @@ func TestWhenRemovalsYield(t *testing.T) {
 				}
 				m.Backend.TakeRemovalTime()
 				l.paced.until = time.Now().Add(left)
-				before := m.KV.Removed()
+				before, steps := m.KV.Removed(), l.compactSteps.Load()
 				if err := l.upkeep(m); err != nil || (m.KV.Removed() == before) != (left > 0) {
 					t.Errorf("with a pause of %v, %d rows were removed; %v", left, m.KV.Removed()-before, err)
+				}
+				if l.compactSteps.Load() == steps {
+					t.Errorf("with a pause of %v, a defragmentation would not wait for the removal", left)
 				}
 			}
 		})
