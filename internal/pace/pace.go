@@ -70,8 +70,8 @@ func (p *Pacer) Flushed(took time.Duration) {
 	}
 }
 
-// Busy records that bulk work runs which does not yield, so that the flushes beside it do not count as usual. Such work may
-// never end, so Busy does nothing until the usual duration is known.
+// Busy records that bulk work runs which does not yield, so that the flushes beside it do not count as usual. Such
+// work may never end, so Busy does nothing until the usual duration is known.
 func (p *Pacer) Busy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

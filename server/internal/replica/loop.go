@@ -35,13 +35,13 @@ type Loop struct {
 	ended chan struct{} // closed when Run applies no more entries
 
 	postponed    postponement
-	paced        removalPace
 	compactSteps atomic.Int64 // that have left more to do, or were skipped in a pause
 
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
 	users    *auth.State // the state of the last call of UsersChanged
 	releaser *releaser
+	paced    removalPace
 	closing  sync.WaitGroup // data files that snapshots have replaced
 	held     bool           // no entries are applied, see hold
 	distrust bool           // the result of the last call of publishTrust
