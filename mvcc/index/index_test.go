@@ -318,6 +318,24 @@ func TestTreeShrinks(t *testing.T) {
 	}
 }
 
+// A step ends early if its keys have many versions, and the next one goes on there.
+func TestCompactManyVersions(t *testing.T) {
+	const keys, versions, most = 100, 10 * dropsPerEntry, 50
+	tree, main := new(Tree), int64(1)
+	for i := range keys * (versions + 1) {
+		main++
+		tree.Put(fmt.Appendf(nil, "%03d", i%keys), backend.Revision{Main: main}, 0)
+	}
+	var from []byte
+	for left := keys * versions; left > 0; {
+		dropped := 0
+		from = tree.Compact(from, main, most, func(backend.RowID) { dropped++ })
+		if left -= dropped; dropped != most*dropsPerEntry || (from == nil) != (left == 0) {
+			t.Fatalf("a step dropped %d rows, %d are left, and the next key is %q", dropped, left, from)
+		}
+	}
+}
+
 // Compaction leaves what was changed at its revision or later, and what the key was at it.
 func TestCompactEntry(t *testing.T) {
 	var tree Tree

@@ -214,9 +214,13 @@ func (t *Tree) Snapshot() Snapshot {
 // Current returns the tree for reading. Only the writer may use it, and only until the next change.
 func (t *Tree) Current() Snapshot { return Snapshot{root: t.root} }
 
+// dropsPerEntry is the average number of removed rows of an entry above which [Tree.Compact] takes fewer entries. Writes
+// wait for it, and a key may have thousands of versions.
+const dropsPerEntry = 16
+
 // Compact compacts at most most entries that have something to remove, from the key from on, at
-// main revision at. It calls drop for each row that the compaction removes. next is the key to
-// continue from, or nil if the compaction is complete.
+// main revision at. It takes fewer if they have many rows. It calls drop for each row that the compaction removes.
+// next is the key to continue from, or nil if the compaction is complete.
 func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)) (next []byte) {
 	// Collect the entries first, since changes invalidate the iterator.
 	todo := make([]*Entry, 0, most)
@@ -229,8 +233,14 @@ func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)
 		todo = append(todo, e)
 	}
 	var changed *node // the last leaf; it is gathered only once for all its entries
+	dropped := 0
+	counted := func(id backend.RowID) { dropped++; drop(id) }
 	for _, e := range todo {
-		left := e.compact(at, drop)
+		if dropped >= dropsPerEntry*most {
+			next = []byte(e.key)
+			break
+		}
+		left := e.compact(at, counted)
 		if left == e {
 			continue
 		}
