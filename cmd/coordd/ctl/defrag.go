@@ -46,7 +46,7 @@ func newDefrag(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err), ")")
+				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, "DB SIZE"), ")")
 				failed = &ExitError{Code: exitError}
 				continue
 			}
@@ -60,12 +60,13 @@ func newDefrag(s *settings) *cobra.Command {
 }
 
 // leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.
-func leftRunning(err error) error {
+// The result shows in a column of the status.
+func leftRunning(err error, column string) error {
 	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	text, _ := explain(err)
-	return &advised{errors.New(text), "a member that has begun continues: watch DB SIZE in `endpoint status -w table`, or wait longer with --command-timeout"}
+	return &advised{errors.New(text), "a member that has begun continues: watch " + column + " in `endpoint status -w table`, or wait longer with --command-timeout"}
 }
 
 // newDefragFiles returns the command defrag of etcdutl.

@@ -243,7 +243,7 @@ var hints = []struct {
 	{errs.ErrEmptyKey, "a key has at least one character: check the quotes and variables on the command line"},
 	{errs.ErrKeyNotFound, "--ignore-value and --ignore-lease need a key that exists: write it with a value first"},
 	{errs.ErrRequestTooLarge, tooLargeStep},
-	{errs.ErrResponseTooLarge, "`get` has the flags --limit and --stream; if they do not help, raise --max-response-bytes of the members"},
+	{errs.ErrResponseTooLarge, "`get` has the flags --limit and --stream, but does not stream with an order or a filter; if they do not help, raise --max-response-bytes of the members"},
 	{errs.ErrTooManyOps, "split the transaction, or raise the flag --max-txn-ops of the members, which is 128 by default"},
 	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
 	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},

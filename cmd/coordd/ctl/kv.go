@@ -365,7 +365,7 @@ func newCompaction(s *settings) *cobra.Command {
 		Use:     "compaction <revision>",
 		Aliases: []string{"compact"},
 		Short:   "Delete the history before a revision",
-		Example: "  coordd compaction 12345\n  coordd compaction 12345 --physical",
+		Example: "  coordd compaction 12345\n  coordd compaction 12345 --physical --command-timeout 10m",
 		Args:    arguments(1, 1, "a revision"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			rev, err := decimalOr(spelling.Int, args[0])
@@ -379,6 +379,9 @@ func newCompaction(s *settings) *cobra.Command {
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				resp, err := c.Compact(ctx, rev, opts...)
+				if err != nil && physical {
+					return leftRunning(err, "IN USE")
+				}
 				if err != nil {
 					return err
 				}
