@@ -214,8 +214,8 @@ func (t *Tree) Snapshot() Snapshot {
 // Current returns the tree for reading. Only the writer may use it, and only until the next change.
 func (t *Tree) Current() Snapshot { return Snapshot{root: t.root} }
 
-// dropsPerEntry is the average number of removed rows of an entry above which [Tree.Compact] takes fewer entries. Writes
-// wait for it, and a key may have thousands of versions.
+// dropsPerEntry is the average number of removed rows of an entry above which [Tree.Compact] takes fewer entries.
+// Writes wait for each call, and a key may have thousands of versions.
 const dropsPerEntry = 16
 
 // Compact compacts at most most entries that have something to remove, from the key from on, at
