@@ -109,11 +109,15 @@ check:
 	$(GO) test -vet=off ./internal/archtest
 
 # In Go 1.26, all timers of a synctest bubble share one context of the race detector, which can crash if two threads
-# use it at once. So whole clusters in virtual time get one processor. The detector does not need parallel threads.
+# use it at once. So each package with tests in virtual time gets one processor. The detector does not need parallel
+# threads.
+test_imports = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(core)
+test_race    = CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 20m
+
 race: race-build
 	$(call beside,\
-		CGO_ENABLED=1 $(GO) test -vet=off -race $$($(GO) list $(core) | grep -vE '/server(/lock)?$$'),\
-		CGO_ENABLED=1 $(GO) test -vet=off -race -timeout 20m -cpu 1 ./server ./server/lock)
+		$(test_race) -cpu 1 $$($(test_imports) | grep testing/synctest | cut -d ' ' -f 1),\
+		$(test_race) $$($(test_imports) | grep -v testing/synctest | cut -d ' ' -f 1))
 
 # Compiles the tests of make race into the build cache, so that .ci/run can do that while other tests wait.
 race-build:
