@@ -46,7 +46,7 @@ func newDefrag(s *settings) *cobra.Command {
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
-				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, "DB SIZE"), ")")
+				report(p.errOut, fmt.Sprintf("Failed to defragment etcd member[%s]. took %v. (", r.endpoint, r.took), leftRunning(r.err, defragStep), ")")
 				failed = &ExitError{Code: exitError}
 				continue
 			}
@@ -59,14 +59,20 @@ func newDefrag(s *settings) *cobra.Command {
 	return c
 }
 
+// The next steps after a command has stopped waiting. Only a compaction needs a majority.
+const (
+	defragStep     = "a member that has begun continues: watch DB SIZE in `endpoint status -w table`, or wait longer with --command-timeout"
+	compactionStep = "a compaction that has begun continues: watch IN USE in `endpoint status -w table`, or wait longer with --command-timeout; " +
+		"it begins only if a majority runs, which `endpoint health --cluster` shows"
+)
+
 // leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.
-// The result shows in a column of the status.
-func leftRunning(err error, column string) error {
+func leftRunning(err error, step string) error {
 	if !errors.Is(err, client.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	text, _ := explain(err)
-	return &advised{errors.New(text), "a member that has begun continues: watch " + column + " in `endpoint status -w table`, or wait longer with --command-timeout"}
+	return &advised{errors.New(text), step}
 }
 
 // newDefragFiles returns the command defrag of etcdutl.

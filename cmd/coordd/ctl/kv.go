@@ -180,7 +180,7 @@ func newGet(s *settings) *cobra.Command {
 					return err
 				}
 				key, opts, _ := f.options(args) // checked above
-				if f.stream && f.inKeyOrder() {
+				if f.stream && f.inKeyOrder() && !f.countOnly {
 					return scan(ctx, c, p, key, opts, f.valueOnly)
 				}
 				resp, err := c.Get(ctx, key, opts...)
@@ -380,7 +380,7 @@ func newCompaction(s *settings) *cobra.Command {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				resp, err := c.Compact(ctx, rev, opts...)
 				if err != nil && physical {
-					return leftRunning(err, "IN USE")
+					return leftRunning(err, compactionStep)
 				}
 				if err != nil {
 					return err
