@@ -2,7 +2,9 @@
 //
 // A fixed rate is too low for a fast disk and too high for a slow one. So a member has one [Pacer], which learns
 // the duration of each flush of the WAL. Each piece of bulk work is a [Job], which calls [Job.Yield] between its
-// steps. A job that writes a file also uses a [Flusher], since a flush of the WAL waits for what the disk is
+// steps. A job that must not block calls [Job.Worked] instead, and makes the pause itself.
+//
+// A job that writes a file also uses a [Flusher], since a flush of the WAL waits for what the disk is
 // writing already. A large file that is replaced is [Pinned], so that its space is freed in pieces, too.
 //
 // # Terms

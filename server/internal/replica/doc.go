@@ -6,6 +6,9 @@
 // The machine is the apply.Machine of the current data file. A snapshot that Raft has accepted is installed. Data
 // that are wrong are replaced, without Raft, see [Loop.Replace]. Both put a new machine in the place of the old one.
 //
+// Between entries, the loop compacts in steps. It may postpone the removal of the compacted rows (postpone.go), or
+// pause it while the WAL is delayed (yield.go). Neither changes what clients read.
+//
 // # Invariants
 //
 //   - Only the goroutine of [Loop.Run] writes the machine, or puts another one in its place.
