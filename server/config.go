@@ -98,6 +98,9 @@ type Config struct {
 	AutoCompaction retention.Policy // history to keep when this member is the leader
 	Backup         backup.Policy    // snapshots that this member saves at intervals
 	Archive        ArchiveConfig    // continuous archive that this member writes when it is the leader
+	// Mistakes describe settings that evidently miss their purpose, each with its cure. They stop only a member that
+	// would found an empty cluster. Any other member serves, and reports them.
+	Mistakes []error
 
 	AuthToken    string        // kind of tokens, see access.Options
 	AuthTokenTTL time.Duration // idle time after which a simple token expires; 0 = 300 s
