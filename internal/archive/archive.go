@@ -1,0 +1,52 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Archive is a store with what is needed to read and write its objects.
+type Archive struct {
+	Store
+	Location string  // for messages
+	Encrypt  Encrypt // nil = objects are not encrypted
+	// Recipients is a checksum of those for whom Encrypt encrypts, or 0.
+	Recipients uint32
+	Decrypt    Decrypt // nil = encrypted objects can only be listed
+}
+
+// Access describes how to reach an archive.
+type Access struct {
+	URL          string
+	Recipients   []string // for whom to encrypt
+	IdentityFile string   // with which to decrypt
+}
+
+// Open returns an archive, without a request to its store. d may be nil for a directory without encryption.
+func (x Access) Open(d Driver) (*Archive, error) {
+	l, err := ParseLocation(x.URL)
+	if err != nil {
+		return nil, err
+	}
+	if d == nil && (l.Dir == "" || len(x.Recipients) > 0 || x.IdentityFile != "") {
+		return nil, errors.New("buckets and encryption need a driver: set Config.Archive.Driver to offsite.Driver()")
+	}
+	a := &Archive{Location: l.String()}
+	if l.Dir != "" {
+		a.Store = newDir(l.Dir)
+	} else if a.Store, err = d.Bucket(l); err != nil {
+		return nil, fmt.Errorf("%s: %w", l, err)
+	}
+	if len(x.Recipients) > 0 {
+		if a.Encrypt, err = d.Encrypter(x.Recipients); err != nil {
+			return nil, err
+		}
+		a.Recipients = max(checksum([]byte(strings.Join(slices.Sorted(slices.Values(x.Recipients)), ","))), 1)
+	}
+	if x.IdentityFile != "" {
+		a.Decrypt, err = d.Decrypter(x.IdentityFile)
+	}
+	return a, err
+}
