@@ -24,6 +24,8 @@ type ArchiveOptions struct {
 	// IdentityFile for that.
 	Restore      bool
 	IdentityFile string
+	// RestoreRequired implies Restore. The members never begin empty: they wait until the archive has a state.
+	RestoreRequired bool
 	// Driver is needed for a bucket and for encryption. Set it to Driver() of package offsite.
 	Driver ArchiveDriver
 }
@@ -31,11 +33,14 @@ type ArchiveOptions struct {
 // ArchiveDriver reaches buckets and encrypts. Only package offsite implements it.
 type ArchiveDriver = archive.Driver
 
+// restores reports whether founders begin with the state in the archive.
+func (o ArchiveOptions) restores() bool { return o.Restore || o.RestoreRequired }
+
 // checkArchive checks the settings of the archive. They may contain a secret by mistake, so no error repeats them.
 func (c *Config) checkArchive() error {
 	o := c.Archive
 	if o.URL == "" {
-		if o.Restore || len(o.Recipients) > 0 || o.IdentityFile != "" {
+		if o.restores() || len(o.Recipients) > 0 || o.IdentityFile != "" {
 			return errors.New("--backup-restore, --backup-recipients and --backup-identity-file need --backup-url; they have no effect on --backup-dir")
 		}
 		return nil
@@ -59,7 +64,7 @@ func (c *Config) checkArchive() error {
 			"`age-keygen -y FILE` prints that of an identity file")
 	case strings.Contains(strings.ToUpper(o.IdentityFile), "AGE-SECRET-KEY-"):
 		return errors.New("--backup-identity-file must name a file, not the key")
-	case o.Restore && len(c.Join) == 0 && len(listed) > 1:
+	case o.restores() && len(c.Join) == 0 && len(listed) > 1:
 		return errors.New("--backup-restore needs --join and --expect, which prove that no member has data: use them instead of --initial-cluster")
 	}
 	return nil
@@ -70,7 +75,7 @@ func (o ArchiveOptions) open() (c server.ArchiveConfig, err error) {
 	if o.URL == "" {
 		return c, nil
 	}
-	c.Interval, c.Retention, c.Restore = o.Interval, o.Retention, o.Restore
+	c.Interval, c.Retention, c.Restore, c.RestoreRequired = o.Interval, o.Retention, o.restores(), o.RestoreRequired
 	access := archive.Access{URL: o.URL, Recipients: o.Recipients, IdentityFile: o.IdentityFile}
 	if c.Archive, err = access.Open(o.Driver); err != nil {
 		return c, fmt.Errorf("cannot use the archive of --backup-url: %w", err)

@@ -167,6 +167,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("backup-upload-interval", duration(&c.Archive.Interval), "time between two uploads to the archive")
 	t.add("backup-recipients", list(&c.Archive.Recipients), "public keys of age for which the archive is encrypted")
 	t.add("backup-restore", boolean(&c.Archive.Restore), "found a new cluster with the newest state in the archive, if no member has data")
+	t.add("backup-restore-required", boolean(&c.Archive.RestoreRequired), "like backup-restore, but never begin empty; set it after the first start")
 	t.add("backup-identity-file", text(&c.Archive.IdentityFile), "file with the identities of age with which backup-restore decrypts the archive")
 	t.add("backup-dir", text(&c.Backup.Dir), "directory in which this member saves snapshots of its data; empty disables this")
 	t.add("backup-interval", duration(&c.Backup.Interval), "time between two snapshots in backup-dir, at least 1s")

@@ -30,6 +30,8 @@ type ArchiveConfig struct {
 	archiver.Policy
 	// Restore makes members that found a cluster begin with the newest state in the archive.
 	Restore bool
+	// RestoreRequired keeps such members from beginning empty. It needs Restore.
+	RestoreRequired bool
 	// Withhold is why this member must upload nothing, with the cure, or nil.
 	Withhold error
 }
