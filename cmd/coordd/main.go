@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	_ "time/tzdata" // the image has no files of zones
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/embed"

@@ -1,4 +1,4 @@
-// Package spelling reads numbers, durations, paths and endpoints as people type them. The member, the proxies and the
+// Package spelling reads numbers, times, paths and endpoints as people type them. The member, the proxies and the
 // commands share it, so that a value means the same for all of them.
 //
 // A text with one sensible meaning is accepted. An ambiguous one is refused, and the error names the cause and a
@@ -57,9 +57,10 @@ func Int(text string) (int64, error) {
 	return 0, errors.New(want)
 }
 
-var size = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([KMGT])?(I)?(B)?$`)
+var size = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([KMGTPE])?(I)?(B)?$`)
 
-// byteCount returns a number of bytes. It may have a unit such as MB, MiB or Mi.
+// byteCount returns a number of bytes. It may have a unit such as MB, MiB or Mi. Sizes are printed rounded, so
+// a fraction of a byte is dropped.
 func byteCount(text string) (int64, error) {
 	m := size.FindStringSubmatch(strings.ToUpper(trim(text)))
 	if m == nil || m[2] == "" && (m[3] != "" || m[4] == "") {
@@ -73,13 +74,14 @@ func byteCount(text string) (int64, error) {
 		return 0, fmt.Errorf("the unit %[1]s is ambiguous: write %[1]siB (powers of 1024) or %[1]sB (of 1000)", prefix)
 	}
 	n, _ := new(big.Rat).SetString(number) // the pattern has checked it
-	for range strings.IndexAny("KMGT", prefix) + 1 {
+	for range strings.IndexAny("KMGTPE", prefix) + 1 {
 		n.Mul(n, big.NewRat(base, 1))
 	}
-	if !n.IsInt() || !n.Num().IsInt64() {
+	whole := new(big.Int).Quo(n.Num(), n.Denom())
+	if !whole.IsInt64() || !n.IsInt() && (prefix == "" || whole.Sign() == 0) { // 0 often means no limit
 		return 0, errors.New("it must be a whole number of bytes below 8 EiB")
 	}
-	return n.Num().Int64(), nil
+	return whole.Int64(), nil
 }
 
 // byteRate is byteCount for bytes per second, which may end in B/s. A small b there would mean bits.
@@ -100,16 +102,20 @@ func orUnit(text, hint string) (int64, error) {
 }
 
 // Seconds returns a number of seconds. It may be written as a duration.
-func Seconds(text string) (int64, error) { return count(text, time.Second, "seconds") }
+func Seconds(text string) (int64, error) { return count(text, time.Second, "seconds", "5s") }
 
 // Milliseconds returns a number of milliseconds. It may be written as a duration.
-func Milliseconds(text string) (int64, error) { return count(text, time.Millisecond, "milliseconds") }
+func Milliseconds(text string) (int64, error) {
+	return count(text, time.Millisecond, "milliseconds", "5s")
+}
 
-func count(text string, unit time.Duration, name string) (int64, error) {
+func days(text string) (int64, error) { return count(text, day, "days", "2w") }
+
+func count(text string, unit time.Duration, name, example string) (int64, error) {
 	if d, err := Duration(text); err == nil && d%unit == 0 {
 		return int64(d / unit), nil
 	}
-	return orUnit(text, "of "+name+", or a duration such as 5s")
+	return orUnit(text, "of "+name+", or a duration such as "+example)
 }
 
 // Number returns the function that reads the whole number of a flag. The end of the name shows the unit.
@@ -119,6 +125,8 @@ func Number(flag string) func(string) (int64, error) {
 		return byteCount
 	case "ttl":
 		return Seconds
+	case "maxage":
+		return days
 	}
 	switch flag {
 	case "key-size", "value-size":
@@ -127,42 +135,4 @@ func Number(flag string) func(string) (int64, error) {
 		return byteRate
 	}
 	return Int
-}
-
-var (
-	timePart  = regexp.MustCompile(`^(\d+(?:\.\d+)?)\p{Zs}*([a-z]+)\p{Zs}*`)
-	timeUnits = map[string]time.Duration{
-		"ms": time.Millisecond,
-		"s":  time.Second, "sec": time.Second, "secs": time.Second, "second": time.Second, "seconds": time.Second,
-		"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
-		"h": time.Hour, "hour": time.Hour, "hours": time.Hour,
-		"d": 24 * time.Hour, "day": 24 * time.Hour, "days": 24 * time.Hour,
-	}
-)
-
-// Duration returns a duration. Beside the forms of [time.ParseDuration], it accepts days, words such as min, and
-// spaces.
-func Duration(text string) (time.Duration, error) {
-	const want = "it must be a duration such as 100ms, 5s or 1h30m"
-	text = trim(text)
-	if d, err := time.ParseDuration(text); err == nil {
-		return d, nil
-	}
-	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
-		return 0, fmt.Errorf("%s: add the unit, as in %ss", want, text)
-	}
-	var sum float64
-	for rest := text; ; {
-		m := timePart.FindStringSubmatch(rest)
-		if m == nil || timeUnits[m[2]] == 0 {
-			return 0, errors.New(want)
-		}
-		n, _ := strconv.ParseFloat(m[1], 64) // infinite if it is too large
-		if sum += n * float64(timeUnits[m[2]]); sum >= math.MaxInt64 {
-			return 0, errors.New(want + ", of less than 292 years")
-		}
-		if rest = rest[len(m[0]):]; rest == "" {
-			return time.Duration(math.Round(sum)), nil
-		}
-	}
 }

@@ -40,11 +40,14 @@ func Home(path string) string {
 	return expanded
 }
 
-// Path is like [Home], but also returns a warning if a path has [Stray] characters and does not exist.
+// Path is like [Home], but also returns a warning if a path does not exist, and has [Stray] characters or is
+// [NotLocal].
 func Path(text string) (path, warning string) {
 	path = Home(text)
 	if found := Stray(text); found != "" && missing(path) {
 		warning = fmt.Sprintf("the path %q begins or ends with %+q, which is taken as a part of it", path, found)
+	} else if looks := NotLocal(text); looks != "" && missing(path) {
+		warning = "a path looks like " + looks + ", but is taken as a local file or directory"
 	}
 	return path, warning
 }

@@ -32,7 +32,8 @@ func TestNumbers(t *testing.T) {
 	check(t, spelling.Number("quota-backend-bytes"), map[string]string{
 		"1024": "1024", "-1": "-1", "0x1b": "27", "12B": "12", "8GiB": "8589934592", "8Gi": "8589934592",
 		"8 gb": "8000000000", "1.5MiB": "1572864", "010kB": "10000", "8G": "!ambiguous", "1,5GB": "!size such as",
-		"1.5": "!whole", "0.3KiB": "!whole", "9999999TiB": "!below 8 EiB", "8iB": "!size such as", "8e+09": "!rounded",
+		"1.5": "!whole", "1.5B": "!whole", "0.0001KiB": "!whole", "1.4 GiB": "1503238553", "1.0 PB": "1000000000000000",
+		"0.3KiB": "307", "9999999TiB": "!below 8 EiB", "8iB": "!size such as", "8e+09": "!rounded",
 	})
 	for _, flag := range []string{"max-snapshot-rate", "max-client-request-rate"} {
 		check(t, spelling.Number(flag), map[string]string{
@@ -48,7 +49,11 @@ func TestNumbers(t *testing.T) {
 	check(t, spelling.Duration, map[string]string{
 		"5s\r": "5s", "-1s": "-1s", "0": "0s", "5 s": "5s", "1h 30min": "1h30m0s", "7d": "168h0m0s", "0.1 sec": "100ms",
 		"5": "!as in 5s", "1,5s": "!duration", "1 month": "!duration", "": "!duration", "999999d": "!292 years",
+		"2w": "336h0m0s", "7D": "168h0m0s", "1 d 2 h": "26h0m0s", "0.3 ms": "300µs", "5 µs": "5µs", "3 hrs": "3h0m0s", "1H30M": "1h30m0s",
+		"6M": "!months or minutes", "1y": "!write days",
 	})
+	check(t, spelling.LongDuration, map[string]string{"7": "!as in 7d", "20s": "20s"})
+	check(t, spelling.Number("audit-log-maxage"), map[string]string{"7": "7", "2w": "14", "1h": "!of days"})
 }
 
 func TestPaths(t *testing.T) {
@@ -73,7 +78,7 @@ func TestPaths(t *testing.T) {
 	check(t, warned, map[string]string{
 		"": "", "-": "-", "a b/~/c": "a b/~/c", "~/old": "~/old", "~/old/new": "~/old/new", "odd ": "odd ",
 		"~/data": filepath.Join(home, "data"), "~/a/new": filepath.Join(home, "a/new"),
-		"new\r": `!"\r"`, `"new"`: "!begins or ends", "--force": `!"--"`,
+		"new\r": `!"\r"`, `"new"`: "!begins or ends", "--force": `!"--"`, "me@nas:b.db": "!another machine", "b-14:05:00.db": "b-14:05:00.db",
 	})
 }
 

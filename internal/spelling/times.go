@@ -1,9 +1,9 @@
 package spelling
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
@@ -16,100 +16,34 @@ const TimeLayout = "2006-01-02 15:04:05 -07:00"
 var errTime = errors.New(`it must be a time such as "2026-12-26 14:05", "14:05", "2026-12-26T14:05:00Z" or "10m ago"`)
 
 var (
-	clockTime = regexp.MustCompile(`^(?:(\d{4}-\d\d-\d\d|today|yesterday)(?:[t ] *|$))?` + // the day
-		`(?:(\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?)?` + // the time of day
-		`(?: *(z|utc|gmt)|(?: *([+-])| )(\d\d):?(\d\d)?)?$`) // the zone; in a URL, + becomes a space
-	amount = regexp.MustCompile(`^(\d+(?:\.\d+)?) *([a-z]+) *`)
-	units  = map[string]time.Duration{
-		"s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute, "minute": time.Minute,
-		"h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour,
-		"w": 7 * 24 * time.Hour, "week": 7 * 24 * time.Hour,
-	}
+	decimal = regexp.MustCompile(`^\d{1,20}(\.\d{1,20})?(e\+\d\d)?$`) // metrics have an exponent
+	fromNow = regexp.MustCompile(`(?i)^now(?: ?- ?([^/]+))?(/d)?$`)   // as in Grafana
+	pastOf  = regexp.MustCompile(`(?i)^-| ?ago$`)
+	// calendarStep matches the steps that Grafana takes in the calendar. They keep the time of day.
+	calendarStep = regexp.MustCompile(`^(\d{1,3})([dwMy])$`)
 )
 
-// Time returns a moment. Without a zone, it is in that of now. Without a date, it is on the day of now. A duration
-// counts back from now, with or without "ago".
+// Time returns a moment. It reads the forms of coordd, date, journalctl and Grafana. Without a zone, the moment is in
+// that of now. Without a date, it is on the day of now. A duration counts back from now, with or without "ago".
 func Time(text string, now time.Time) (time.Time, error) {
-	text = strings.ToLower(trim(text))
-	if text == "now" {
-		return now, nil
-	}
-	if d, ok := ago(text); ok {
-		return now.Add(-d), nil
-	}
-	m := clockTime.FindStringSubmatch(text)
-	if m == nil || m[2] == "" && (m[1] == "" || m[6] != "") {
-		if _, err := strconv.Atoi(text); err == nil {
-			return time.Time{}, fmt.Errorf("%w; a number could be a revision or a duration", errTime)
+	text = singleSpaced(text)
+	if number, marked := strings.CutPrefix(text, "@"); decimal.MatchString(number) {
+		if !marked {
+			return time.Time{}, fmt.Errorf("%w; a number could be a revision or a duration, and a Unix time begins with @", errTime)
 		}
-		return time.Time{}, errTime
+		return unixTime(number, now.Location())
 	}
-	day, clock, seconds, zone := m[1], m[2], m[3], now.Location()
-	switch {
-	case m[4] != "":
-		zone = time.UTC
-	case m[6] != "":
-		if m[5] == "" && m[7] == "" { // "14:05 30"
-			return time.Time{}, errTime
+	if m := fromNow.FindStringSubmatch(text); m != nil {
+		t, err := stepBack(m[1], now)
+		if err != nil || m[2] == "" {
+			return t, err
 		}
-		offset, err := time.Parse("-0700", cmp.Or(m[5], "+")+m[6]+cmp.Or(m[7], "00"))
-		if err != nil {
-			return time.Time{}, errors.New("its zone does not exist")
-		}
-		_, east := offset.Zone()
-		zone = time.FixedZone("", east)
+		return Time("today", t)
 	}
-	switch day {
-	case "", "today":
-		day = now.In(zone).Format(time.DateOnly)
-	case "yesterday":
-		day = now.In(zone).AddDate(0, 0, -1).Format(time.DateOnly)
+	if d, ok := splitDate(text); ok {
+		return d.moment(now)
 	}
-	wall, err := time.Parse(time.DateTime, day+" "+cmp.Or(clock, "00:00")+cmp.Or(seconds, ":00"))
-	if err != nil {
-		return time.Time{}, errors.New("that date or time of day does not exist")
-	}
-	return inZone(wall, zone)
-}
-
-// ago returns the duration in a text such as "1h30m" or "2 days ago".
-func ago(text string) (d time.Duration, ok bool) {
-	text = strings.TrimPrefix(strings.TrimSuffix(text, "ago"), "-")
-	for text != "" {
-		m := amount.FindStringSubmatch(text)
-		if m == nil {
-			return 0, false
-		}
-		unit, known := units[m[2]]
-		if !known && len(m[2]) > 2 { // "ms" is no plural
-			unit, known = units[strings.TrimSuffix(m[2], "s")]
-		}
-		n, _ := strconv.ParseFloat(m[1], 64) // infinite if it is too large
-		if !known || float64(d)+n*float64(unit) > 1<<62 {
-			return 0, false
-		}
-		d, text, ok = d+time.Duration(n*float64(unit)), text[len(m[0]):], true
-	}
-	return d, ok
-}
-
-// inZone returns the moment at which the clocks of a zone showed what wall shows in UTC.
-func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
-	var found []time.Time
-	for _, near := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
-		_, offset := wall.Add(near).In(zone).Zone()
-		t := wall.Add(-time.Duration(offset) * time.Second).In(zone)
-		if _, actual := t.Zone(); actual == offset && (found == nil || !t.Equal(found[0])) {
-			found = append(found, t)
-		}
-	}
-	switch len(found) {
-	case 0:
-		return time.Time{}, errors.New("the clocks have skipped that time, when summer time began")
-	case 1:
-		return found[0], nil
-	}
-	return time.Time{}, fmt.Errorf("that time occurs twice, because summer time ends: write %q or %q", found[0].Format(TimeLayout), found[1].Format(TimeLayout))
+	return ago(pastOf.ReplaceAllString(text, ""), now)
 }
 
 // PastTime is like [Time], but refuses the future. It permits a minute for clocks that differ.
@@ -119,4 +53,73 @@ func PastTime(text string, now time.Time) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("%s is in the future: check the zone, or add a date or the word yesterday", t.Format(TimeLayout))
 	}
 	return t, err
+}
+
+// IsDay reports whether a text for [Time] names a day, without a time of day.
+func IsDay(text string) bool {
+	text = singleSpaced(text)
+	d, ok := splitDate(text)
+	return ok && d["hour"] == "" || strings.HasSuffix(text, "/d")
+}
+
+// ContinuesTime reports whether a word belongs to the time before it, as a zone does.
+func ContinuesTime(text, word string, now time.Time) bool {
+	whole := singleSpaced(text + " " + word)
+	if d, _ := splitDate(whole); d["zone"] == word {
+		return d["offset"] == "" && isZone(word, now)
+	}
+	_, err := Time(whole, now)
+	return err == nil && word != ""
+}
+
+func singleSpaced(text string) string { return strings.Join(strings.Fields(trim(text)), " ") }
+
+// ago returns the time that is a duration before now.
+func ago(text string, now time.Time) (time.Time, error) {
+	d, err := Duration(text)
+	switch {
+	case errors.Is(err, errMonthOrMinute), errors.Is(err, errCalendarUnit):
+		return time.Time{}, errors.Unwrap(err)
+	case err != nil, strings.ContainsAny(text, "+-"):
+		return time.Time{}, errTime
+	}
+	return now.Add(-d), nil
+}
+
+// stepBack returns the time for Grafana's now-STEP. The step may be empty.
+func stepBack(step string, now time.Time) (time.Time, error) {
+	if step == "" {
+		return now, nil
+	}
+	m := calendarStep.FindStringSubmatch(step)
+	if m == nil {
+		return ago(step, now)
+	}
+	n, _ := strconv.Atoi(m[1]) // the pattern has checked it
+	switch m[2] {
+	case "d":
+		return now.AddDate(0, 0, -n), nil
+	case "w":
+		return now.AddDate(0, 0, -7*n), nil
+	case "y":
+		n *= 12
+	}
+	t := now.AddDate(0, -n, 0)
+	if t.Day() != now.Day() { // that month is shorter
+		t = t.AddDate(0, 0, -t.Day())
+	}
+	return t, nil
+}
+
+// unixTime returns the time for a number of seconds, milliseconds, microseconds or nanoseconds since 1970. Only one of
+// these units results in a year from 1973 to 2262.
+func unixTime(number string, zone *time.Location) (time.Time, error) {
+	n, _ := new(big.Rat).SetString(number) // the caller has checked it
+	for range 4 {
+		if ns := new(big.Int).Quo(n.Num(), n.Denom()); ns.IsInt64() && ns.Int64() >= 1e17 {
+			return time.Unix(0, ns.Int64()).In(zone), nil
+		}
+		n.Mul(n, big.NewRat(1000, 1))
+	}
+	return time.Time{}, errors.New("that is no Unix time from 1973 to 2262: write its seconds or milliseconds, as in @1798293900")
 }

@@ -37,7 +37,7 @@ removes old versions, and the output says where.
 			if q.Limit < 0 || q.To < 0 {
 				return fail(exitArguments, "--limit and --to-rev must not be negative")
 			}
-			if err := cmp.Or(s.textOrJSON(), until.excludes("to-rev", q.To), inOrder(since, until)); err != nil {
+			if err := cmp.Or(s.textOrJSON(), until.excludes("to-rev", q.To), settlePeriod(&since, &until)); err != nil {
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {

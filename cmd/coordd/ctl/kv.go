@@ -165,7 +165,7 @@ func newGet(s *settings) *cobra.Command {
 		Args:       arguments(0, 2, "a key and optionally the end of a range"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, _, err := f.options(args)
-			if err := cmp.Or(err, at.excludes("rev", f.rev), since.excludes("min-mod-rev", f.minMod), until.excludes("max-mod-rev", f.maxMod), inOrder(since, until)); err != nil {
+			if err := cmp.Or(err, at.excludes("rev", f.rev), since.excludes("min-mod-rev", f.minMod), until.excludes("max-mod-rev", f.maxMod), settlePeriod(&since, &until)); err != nil {
 				return err
 			}
 			if f.countOnly && s.format == "simple" {

@@ -64,7 +64,7 @@ func refuseSplitTimes(c *cobra.Command, flags ...*timeFlag) {
 		}
 		for _, f := range flags {
 			for _, arg := range keys {
-				if _, err := spelling.Time(f.text+" "+arg, time.Now()); err == nil && f.set && len(keys) > 1 && arg != "" {
+				if f.set && len(keys) > 1 && spelling.ContinuesTime(f.text, arg, time.Now()) {
 					return fail(exitArguments, "put the whole time in quotes: --%s %s", f.name, keytext.Command(f.text+" "+arg))
 				}
 			}
@@ -95,9 +95,16 @@ func (f *timeFlag) excludes(other string, revision int64) error {
 	return nil
 }
 
-// inOrder returns an error if a period ends before it begins.
-func inOrder(since, until timeFlag) error {
-	if since.set && until.set && until.time.Before(since.time) {
+// settlePeriod returns an error if a period ends before it begins. If until names the day on which the period begins,
+// settlePeriod moves it to the last second of that day.
+func settlePeriod(since, until *timeFlag) error {
+	if !since.set || !until.set {
+		return nil
+	}
+	if spelling.IsDay(until.text) && !until.time.After(since.time) {
+		until.time = until.time.AddDate(0, 0, 1).Add(-time.Second)
+	}
+	if until.time.Before(since.time) {
 		return fail(exitArguments, "--until is before --since: exchange them, or add the dates")
 	}
 	return nil

@@ -37,6 +37,8 @@ func TestCommandsByTime(t *testing.T) {
 		if out := l.want("history k/a --since "+after(time.Minute)+" --until "+after(time.Minute), 0, "revision 3 "); strings.Count(out, "k/a") != 1 {
 			l.t.Error(out)
 		}
+		day := first.Format(time.DateOnly)
+		l.want("history k/a --since "+day+" --until "+day, 0, day+" 23:59:59", "revision 4 ")
 		l.want("history k/a --since now", 0, "No versions in that period")
 		l.want("get k/a --at "+after(90*time.Second), 0, "is revision 3. k/a 2")
 		l.want("get k/a --at "+after(time.Minute), 0, "is revision 2. k/a 1") // the time that history shows is before the change
@@ -60,6 +62,7 @@ func TestCommandsByTime(t *testing.T) {
 		for line, want := range map[string]string{
 			"get k --at 1h --rev 2": "exclude each other", "revert k --yes --at 1h --rev 2": "exclude each other", "watch k --since 1h --rev 2": "exclude each other",
 			"history k --since 1h --until 2h": "is before --since", "get k --at 2100-01-01": "in the future", "get k --at 4711": "could be a revision",
+			"get k --at 1999-12-30T14:05 EST": "in quotes", "history k --since 1999-12-30 --until 1999-12-29": "is before --since",
 			"get k --at 20s ago": "in quotes", "history --since 1999-12-31 14:05 k": "in quotes", "watch k --since yesterday 14:05 -- true": "in quotes",
 		} {
 			l.want(line, exitArguments, want)
