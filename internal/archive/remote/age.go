@@ -39,13 +39,9 @@ func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the identity file: %w", err)
 	}
-	var lines []string // as they come out of an editor or a password manager
-	for line := range strings.FieldsFuncSeq(string(usertext.Decode(text)), func(r rune) bool { return r == '\n' || r == '\r' }) {
-		lines = append(lines, strings.TrimSpace(line))
-	}
-	identities, err := age.ParseIdentities(strings.NewReader(strings.Join(lines, "\n")))
+	identities, err := parseIdentities(string(usertext.Decode(text)))
 	if err != nil {
-		return nil, fmt.Errorf("%s is no identity file: name a file that age-keygen has written, without a passphrase", identityFile)
+		return nil, fmt.Errorf("%s is no identity file: name a file that age-keygen has written, without a passphrase; %w", identityFile, err)
 	}
 	return func(r io.Reader) (io.Reader, error) {
 		plain, err := age.Decrypt(r, identities...)
@@ -54,4 +50,27 @@ func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
 		}
 		return plain, err
 	}, nil
+}
+
+// parseIdentities reads an identity file as it comes out of an editor or a password manager. No error repeats a line.
+func parseIdentities(text string) (all []age.Identity, _ error) {
+	// Each of several joined files may have had a byte order mark, and no final line end.
+	for i, line := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(text), "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		parsed, err := age.ParseIdentities(strings.NewReader(line))
+		switch {
+		case strings.HasPrefix(line, "age1"):
+			return nil, fmt.Errorf("line %d is a public key, which cannot decrypt", i+1)
+		case err != nil:
+			return nil, fmt.Errorf("line %d is not exactly one secret key", i+1)
+		}
+		all = append(all, parsed...)
+	}
+	if len(all) == 0 {
+		return nil, errors.New("this one is empty, or has only comments")
+	}
+	return all, nil
 }
