@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/server/retention"
 )
 
@@ -13,7 +14,7 @@ import (
 const maxHours = uint64((1<<63 - 1) / time.Hour)
 
 // autoCompaction returns the policy of automatic compaction, or an error if its settings are not
-// valid. The rules for the values are those of etcd.
+// valid. A value that etcd accepts has the same meaning.
 func (c *Config) autoCompaction() (retention.Policy, error) {
 	value := strings.TrimPrefix(c.AutoCompactionRetention, "+")
 	invalid := func(expected string) (retention.Policy, error) {
@@ -24,7 +25,7 @@ func (c *Config) autoCompaction() (retention.Policy, error) {
 		if hours, err := strconv.ParseUint(value, 10, 64); err == nil && hours <= maxHours {
 			return retention.Policy{Period: time.Duration(hours) * time.Hour}, nil
 		}
-		d, err := time.ParseDuration(value)
+		d, err := spelling.Duration(value)
 		if err != nil || d < 0 {
 			return invalid("hours or a duration such as 30m")
 		}

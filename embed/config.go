@@ -189,7 +189,8 @@ type Config struct {
 	// Deprecated: Use the fields of Config with the same names.
 	UnsafeOptions UnsafeOptions
 
-	filled optionGroups // the groups before the program has changed them
+	filled optionGroups  // the groups before the program has changed them
+	unused []unusedInput // what Load has ignored about backups
 
 	derivedPeerURLs   []string // AdvertisePeerURLs if they follow from the listen URLs, see address.go
 	derivedClientURLs []string // the same for AdvertiseClientURLs

@@ -24,6 +24,12 @@ import (
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
+// These are reasons for an [unusedInput].
+const (
+	besideFile = "is ignored beside a configuration file"
+	setTwice   = "is set twice, and only one value can count"
+)
+
 // readFile reads all settings from the configuration file. It adds a note for each flag and
 // variable that is ignored.
 func (l *loader) readFile(vars []variable) error {
@@ -32,8 +38,14 @@ func (l *loader) readFile(vars []variable) error {
 			l.note(zap.WarnLevel, "ignored command-line flag in favor of config file", zap.String("flag", "--"+name), zap.String("config-file", l.file))
 		}
 	}
+	for _, s := range l.all {
+		if l.given[s.flag] {
+			l.skip(s.name(), s.value.String(), besideFile)
+		}
+	}
 	for _, v := range vars {
 		if v.name != "ETCD_CONFIG_FILE" && v.name != "COORDD_CONFIG_FILE" && !slices.Contains(envKnown, v.name) {
+			l.skip(v.name, v.text, besideFile)
 			l.note(zap.WarnLevel, "ignored environment variable in favor of config file", zap.String("environment-variable", v.name), zap.String("config-file", l.file))
 		}
 	}
@@ -118,7 +130,7 @@ func (l *loader) checkDropped(data []byte) error {
 	} else if err != nil {
 		return err
 	}
-	dropped := repeatedKeys("", first)
+	dropped := l.repeatedKeys("", first)
 	for {
 		var later yamlv2.MapSlice
 		if err := d.Decode(&later); errors.Is(err, io.EOF) {
@@ -127,6 +139,7 @@ func (l *loader) checkDropped(data []byte) error {
 			return fmt.Errorf("%w: check the indentation", err)
 		}
 		for _, item := range later {
+			l.skip(fmt.Sprint(item.Key), item.Value, "is below a line --- in the configuration file")
 			dropped = append(dropped, fmt.Sprintf("%v is in a second document, which is not read: remove the line --- above it", item.Key))
 		}
 	}
@@ -140,16 +153,17 @@ func (l *loader) checkDropped(data []byte) error {
 }
 
 // repeatedKeys describes the keys of a block whose value is replaced by a different one further down.
-func repeatedKeys(prefix string, block yamlv2.MapSlice) (problems []string) {
+func (l *loader) repeatedKeys(prefix string, block yamlv2.MapSlice) (problems []string) {
 	seen := map[string]any{}
 	for _, item := range block {
 		key := prefix + strings.ToLower(fmt.Sprint(item.Key))
 		if old := seen[key]; !isOff(old) && !reflect.DeepEqual(old, item.Value) {
-			problems = append(problems, key+" is set twice, and only one value can count: merge the two")
+			l.skip(key, old, setTwice)
+			problems = append(problems, key+" "+setTwice+": merge the two")
 		}
 		seen[key] = item.Value
 		if inner, ok := item.Value.(yamlv2.MapSlice); ok {
-			problems = append(problems, repeatedKeys(key+".", inner)...)
+			problems = append(problems, l.repeatedKeys(key+".", inner)...)
 		}
 	}
 	return problems
@@ -174,6 +188,9 @@ func (l *loader) walk(prefix string, block, unknown map[string]any) error {
 		case s == nil:
 			unknown[key] = data
 		case data == nil, data == "" && !s.emptyCounts: // as a template leaves it
+			if key == recipientsFlag {
+				l.warnOfEmptyRecipients(key)
+			}
 		default:
 			if err := s.value.setFile(data); err != nil {
 				return fmt.Errorf("%s: %w", key, err)

@@ -15,7 +15,7 @@ func loadText(t *testing.T, text string) (*Loaded, error) {
 	switch {
 	case strings.HasPrefix(text, "--"):
 		return load(t, strings.Split(text, " "), nil)
-	case strings.Contains(text, "ETCD_"):
+	case strings.Contains(text, "ETCD_"), strings.Contains(text, "COORDD_"):
 		return load(t, nil, strings.Split(text, " "))
 	}
 	file := filepath.Join(t.TempDir(), "c.yaml")
@@ -72,6 +72,8 @@ func TestMisleadingSettings(t *testing.T) {
 	for text, want := range map[string]string{
 		"--experimental-memory-mlock --memory-mlock=false": "its successor --memory-mlock is false",
 		"--experimental-corrupt-check-time=soon":           "--experimental-corrupt-check-time is \"soon\"",
+		"--backup-retention=7":                             "as in 7d",
+		"--backup-retention=6M":                            "months or minutes",
 		"--proxy=on":                                       "v2 proxy",
 		"--discovery=https://d.test/1":                     "v2 discovery",
 		"--wal-dir --client-cert-auth":                     `begins or ends with "--"`,

@@ -90,6 +90,8 @@ func Load(args, environ []string) (*Loaded, error) {
 			return nil, err
 		}
 	}
+	l.watchEnvironment(environ)
+	l.Config.unused = l.unused
 	l.Config.fillGroups()
 	return &l.Loaded, nil
 }
@@ -110,9 +112,10 @@ func Flags() *flag.FlagSet {
 // loader collects the settings for Load.
 type loader struct {
 	Loaded
-	all   []*setting
-	file  string
-	given map[string]bool // names of the flags that were set by the command line, a variable or the file
+	all    []*setting
+	file   string
+	given  map[string]bool // names of the flags that were set by the command line, a variable or the file
+	unused []unusedInput
 }
 
 // reset sets all settings to their defaults.
@@ -120,6 +123,7 @@ func (l *loader) reset() {
 	l.Config, l.given = newServerConfig(), map[string]bool{}
 	l.all = settings(l.Config)
 	readAsTyped(l.all)
+	l.watchRecipients()
 	for _, f := range formerFlags(l.all) {
 		l.all = append(l.all, f.setting())
 	}
@@ -212,6 +216,7 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 	s := l.named(v.name)
 	if s == nil {
 		l.note(zap.WarnLevel, "unrecognized environment variable", zap.String("environment-variable", v.name))
+		l.skip(v.name, v.text, "is an unknown variable")
 		return nil
 	}
 	if used, ok := from[s.flag]; ok && used.text != v.text {

@@ -192,6 +192,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if member.Archive, err = c.Archive.open(); err != nil {
 		return err
 	}
+	member.Mistakes, member.Archive.Withhold = c.mistakes(member.Archive.Archive)
 	if err := tls.registerExpiry(c.Registerer); err != nil {
 		return err
 	}

@@ -29,8 +29,12 @@ func readAsTyped(all []*setting) {
 				return exact(strconv.FormatInt(n, 10))
 			}
 		case kindDuration:
+			read := spelling.Duration
+			if s.flag == "backup-retention" || s.flag == "backup-interval" { // with seconds, old backups would be deleted
+				read = spelling.LongDuration
+			}
 			v.set = func(text string) error {
-				d, err := spelling.Duration(text)
+				d, err := read(text)
 				if err != nil {
 					return err
 				}

@@ -35,6 +35,7 @@ func (l *loader) ignore(key string, data any) error {
 			return fmt.Errorf("%s %s: write it as %s, or remove it", key, problem, s.place())
 		}
 	}
+	l.skip(key, data, "is an unknown key in the configuration file")
 	l.note(zap.WarnLevel, "ignored unknown key in config file", zap.String("key", key), zap.String("config-file", l.file))
 	return nil
 }

@@ -214,6 +214,9 @@ func (c *Config) warnings() []Note {
 	if 0 < c.QuotaBytes && c.QuotaBytes < tinyQuota {
 		warn(fmt.Sprintf("--quota-backend-bytes is only %d bytes, so the cluster will refuse writes: add a unit, as in 8GiB", c.QuotaBytes))
 	}
+	if r := c.Archive.Retention; c.Archive.URL != "" && 0 < r && r < time.Hour {
+		warn(fmt.Sprintf("--backup-retention is only %v, and older states are deleted: m stands for minutes, so write months as days, as in 90d", r))
+	}
 	if c.QuotaBytes > maxTestedQuota {
 		notes = append(notes, Note{zapcore.WarnLevel, "--quota-backend-bytes is above the recommended limit: coordd was measured with up to 20 GB of data", []zap.Field{zap.Int64("quota-backend-bytes", c.QuotaBytes), zap.Int64("recommended", maxTestedQuota)}})
 	}

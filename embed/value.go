@@ -102,6 +102,7 @@ func (v *value) setList(data []any) error {
 	for _, d := range data {
 		switch d := d.(type) {
 		case nil:
+			texts = append(texts, "")
 		case string:
 			texts = append(texts, d)
 		default:

@@ -1,0 +1,83 @@
+package embed
+
+// This file finds settings that are valid, but evidently miss their purpose. Validate accepts them, because an upgrade
+// must not stop a member that has served. The values may contain secrets, so no error repeats one.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+// mistakes returns the values for server.Config.Mistakes and server.ArchiveConfig.Withhold. a is the member's archive,
+// or nil.
+func (c *Config) mistakes(a *archive.Archive) (all []error, withhold error) {
+	all = append(c.lostSettings(), placeMistake("--backup-dir", c.Backup.Dir, true))
+	if a != nil {
+		encryption := c.encryptionMistake()
+		if a.Encrypt == nil {
+			withhold = encryption
+		}
+		scheme, _, _ := strings.Cut(strings.ToLower(c.Archive.URL), ":")
+		all = append(all, encryption, c.Archive.identityMistake(a), placeMistake("--backup-url", c.Archive.URL, scheme != "s3" && scheme != "file"))
+	}
+	return slices.DeleteFunc(all, func(err error) bool { return err == nil }), withhold
+}
+
+// encryptionMistake returns an error if the archive is not encrypted, or not for all keys, as the user has meant it.
+func (c *Config) encryptionMistake() error {
+	const cure = "set backup-recipients once, to all public keys, separated by commas"
+	plain := len(c.Archive.Recipients) == 0
+	switch u, lost := c.lostRecipients(); {
+	case lost && plain:
+		return fmt.Errorf("%s %s, so the archive would not be encrypted: %s; for a readable archive, remove the setting", u.name, u.why, cure)
+	case lost:
+		return fmt.Errorf("%s %s, so one of its keys cannot decrypt the archive: %s, and remove the other setting", u.name, u.why, cure)
+	case plain && c.Archive.IdentityFile != "":
+		return errors.New("--backup-identity-file only decrypts, so the archive would not be encrypted: " +
+			"set --backup-recipients to the output of `age-keygen -y FILE`; for a readable archive, remove --backup-identity-file")
+	}
+	return nil
+}
+
+// identityMistake returns an error if the member is to restore an archive that it cannot decrypt.
+func (o ArchiveOptions) identityMistake(a *archive.Archive) error {
+	const problem = "--backup-restore cannot decrypt what this member archives"
+	switch {
+	case !o.restores() || a.Encrypt == nil:
+		return nil
+	case a.Decrypt == nil:
+		return errors.New(problem + ": set --backup-identity-file to a file with the identity of one of the --backup-recipients")
+	case !decryptsItself(a):
+		return errors.New(problem + ": add the identity of one of the --backup-recipients to the file of --backup-identity-file")
+	}
+	return nil
+}
+
+// decryptsItself reports whether an identity of a fits one of its recipients.
+func decryptsItself(a *archive.Archive) bool {
+	var sealed bytes.Buffer
+	w, err := a.Encrypt(&sealed)
+	if err != nil || w.Close() != nil {
+		return false
+	}
+	_, err = a.Decrypt(&sealed)
+	return err == nil
+}
+
+// placeMistake returns an error if backups would go to another place than the user has meant.
+func placeMistake(flag, place string, isPath bool) error {
+	if spelling.HasPlaceholder(place) {
+		return fmt.Errorf("%s has a variable that nothing has replaced: write its value", flag)
+	}
+	if looks := spelling.NotLocal(place); looks != "" && isPath {
+		return fmt.Errorf("%s looks like %s, but is taken as a local directory: write the path of a mounted volume, "+
+			"or use --backup-url s3://BUCKET/PREFIX; if you mean that directory, begin it with ./", flag, looks)
+	}
+	return nil
+}

@@ -1,0 +1,139 @@
+package embed
+
+// This file finds the flags, variables and keys without an effect that were evidently meant for backups.
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+const recipientsFlag = "backup-recipients"
+
+var (
+	// ageKey matches a public or secret key of age that is no part of a path.
+	ageKey = regexp.MustCompile(`(?i)(?:^|[^/\w-])((?:age1|age-secret-key-)[a-z0-9-]{50,})`)
+	// aboutEncryption matches other names than recipientsFlag that ask for an encrypted archive.
+	aboutEncryption = regexp.MustCompile(`(?i)^((backup|archive).*(crypt|pub(lic)?.?key)|((backup|archive)s?.?)?(age.?)?(recipient|encrypt(ion|ed)?$))`)
+)
+
+// unusedInput is a flag, variable or key of the file whose value Load has not used.
+type unusedInput struct {
+	name string // as written
+	text string // the value, which may be a secret
+	why  string // continues a sentence that begins with the name
+}
+
+// skip records an input that has no effect, if it asks for something about backups.
+func (l *loader) skip(name string, data any, why string) {
+	u := unusedInput{name, fmt.Sprint(data), why}
+	if isOff(data) || u.text == "false" || u.text == "[]" {
+		return
+	}
+	if u.asksForEncryption() || slices.ContainsFunc(l.all, u.means) {
+		l.unused = append(l.unused, u)
+	}
+}
+
+// watchEnvironment finds the variables for recipients that are empty, or whose prefix is misspelled.
+func (l *loader) watchEnvironment(environ []string) {
+	for _, e := range environ {
+		name, text, _ := strings.Cut(e, "=")
+		resembles := func(prefix string) bool { return spelling.Resembles(name, prefix+recipientsFlag) }
+		switch {
+		case !slices.ContainsFunc(envPrefixes, resembles):
+		case text == "":
+			l.warnOfEmptyRecipients(name)
+		case len(variables([]string{e})) == 0:
+			l.skip(recipientsFlag, text, "is in a variable with a misspelled prefix")
+		}
+	}
+}
+
+// warnOfEmptyRecipients adds a warning about an empty variable or key. It is no mistake, because templates write the
+// default that way.
+func (l *loader) warnOfEmptyRecipients(name string) {
+	l.note(zap.WarnLevel, name+" is empty, and so encrypts nothing: set it to public keys of age, or remove it")
+}
+
+// watchRecipients records a list of recipients that is empty, or that a later one replaces.
+func (l *loader) watchRecipients() {
+	v := byFlag(l.all, recipientsFlag).value
+	set := v.set
+	v.setItems = func(items []string) {
+		if len(items) > 0 { // [] asks for nothing
+			_ = v.set(strings.Join(items, ",")) // each text is a list
+		}
+	}
+	v.set = func(text string) error {
+		l.skip(recipientsFlag, v.String(), setTwice)
+		if len(split(text)) == 0 {
+			l.unused = append(l.unused, unusedInput{name: recipientsFlag, why: "is set, but has no key"})
+		}
+		return set(text)
+	}
+}
+
+// bareName returns the name without the dashes of a flag or the prefix of a variable.
+func (u unusedInput) bareName() string {
+	name := strings.TrimPrefix(u.name, "--")
+	for _, prefix := range envPrefixes {
+		name = strings.TrimPrefix(name, prefix)
+	}
+	return name
+}
+
+// asksForEncryption reports whether the name or the value concerns the encryption of the archive.
+func (u unusedInput) asksForEncryption() bool {
+	return ageKey.MatchString(u.text) || aboutEncryption.MatchString(u.bareName()) || spelling.Resembles(u.bareName(), recipientsFlag)
+}
+
+// means reports whether s is a setting of backups, and u was meant for it. Variables such as ETCD_BACKUP_DIR do not
+// count, because scripts around etcd have them for themselves.
+func (u unusedInput) means(s *setting) bool {
+	return strings.HasPrefix(s.flag, "backup-") && !strings.HasPrefix(u.name, "ETCD_") && spelling.Resembles(u.bareName(), s.flag)
+}
+
+// lostRecipients returns the first input that asks for an encryption that the archive lacks.
+func (c *Config) lostRecipients() (_ unusedInput, found bool) {
+	inputs := slices.Clone(c.unused)
+	for _, s := range settings(c) { // a flag without a value takes the next flag as one
+		if text := s.value.String(); s.flag != recipientsFlag && ageKey.MatchString(text) {
+			inputs = append(inputs, unusedInput{s.name(), text, "has a key of age in its value"})
+		}
+	}
+	for _, u := range inputs {
+		keys := ageKey.FindAllStringSubmatch(u.text, -1)
+		dropsKey := slices.ContainsFunc(keys, func(m []string) bool {
+			return strings.HasPrefix(m[1], "age1") && !slices.Contains(c.Archive.Recipients, m[1])
+		})
+		if dropsKey || u.asksForEncryption() && len(c.Archive.Recipients) == 0 {
+			return u, true
+		}
+	}
+	return unusedInput{}, false
+}
+
+// lostSettings returns an error for each other setting of backups that has its default, although an input asks for
+// another value.
+func (c *Config) lostSettings() (mistakes []error) {
+	actual, scratch := settings(c), settings(newServerConfig())
+	readAsTyped(scratch)
+	for i, s := range scratch {
+		standard := s.value.String()
+		if s.flag == recipientsFlag || actual[i].value.String() != standard {
+			continue
+		}
+		for _, u := range c.unused {
+			if u.means(s) && (s.value.Set(u.text) != nil || s.value.String() != standard) {
+				mistakes = append(mistakes, fmt.Errorf("%s %s, so %s has its default: correct or remove it", u.name, u.why, s.flag))
+			}
+		}
+	}
+	return mistakes
+}
