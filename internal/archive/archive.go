@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +16,10 @@ type Archive struct {
 	// Recipients is a checksum of those for whom Encrypt encrypts, or 0.
 	Recipients uint32
 	Decrypt    Decrypt // nil = encrypted objects can only be listed
+	// URL and IdentityFile are those of [Access], for commands in messages. A valid URL has no secret.
+	URL, IdentityFile string
+
+	volume *volume // nil unless it is in a directory
 }
 
 // Access describes how to reach an archive.
@@ -33,9 +38,10 @@ func (x Access) Open(d Driver) (*Archive, error) {
 	if d == nil && (l.Dir == "" || len(x.Recipients) > 0 || x.IdentityFile != "") {
 		return nil, errors.New("buckets and encryption need a driver: set Config.Archive.Driver to offsite.Driver()")
 	}
-	a := &Archive{Location: l.String()}
+	a := &Archive{Location: l.String(), URL: cmp.Or(l.Dir, x.URL), IdentityFile: x.IdentityFile}
 	if l.Dir != "" {
-		a.Store = newDir(l.Dir)
+		a.volume = &volume{dir: newDir(l.Dir)}
+		a.Store = a.volume.dir
 	} else if a.Store, err = d.Bucket(l); err != nil {
 		return nil, fmt.Errorf("%s: %w", l, err)
 	}

@@ -32,6 +32,7 @@ func (c *Cluster) last() *Period { return c.Periods[len(c.Periods)-1] }
 type Catalog struct {
 	*Archive
 	Clusters []*Cluster // ordered by the beginning of their first periods
+	notes    []note
 }
 
 // Load lists the archive. The result takes about 100 bytes for each object.
@@ -45,29 +46,37 @@ func (a *Archive) Load(ctx context.Context) (c *Catalog, err error) {
 }
 
 func (a *Archive) load(ctx context.Context) (*Catalog, error) {
-	origins, err := a.Origins(ctx)
+	t, err := a.listTop(ctx)
 	if err != nil {
 		return nil, err
 	}
-	catalog := &Catalog{Archive: a}
-	for _, origin := range origins {
-		bases, err := a.Bases(ctx, origin)
-		if err != nil {
+	clusters := make([]*Cluster, len(t.origins))
+	for i, origin := range t.origins {
+		if clusters[i], err = a.loadCluster(ctx, origin); err != nil {
 			return nil, err
-		}
-		c := &Cluster{Origin: origin}
-		if c.Periods, err = a.Periods(ctx, Range{Origin: origin}, bases); err != nil {
-			return nil, err
-		}
-		for _, b := range bases {
-			c.Parent = cmp.Or(c.Parent, b.Parent)
-		}
-		if len(c.Periods) > 0 {
-			catalog.Clusters = append(catalog.Clusters, c)
 		}
 	}
-	slices.SortFunc(catalog.Clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
-	return catalog, nil
+	return newCatalog(a, clusters, t.notes), nil
+}
+
+// loadCluster lists an origin. The result may have no periods.
+func (a *Archive) loadCluster(ctx context.Context, origin uint64) (*Cluster, error) {
+	bases, err := a.Bases(ctx, origin)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{Origin: origin}
+	for _, b := range bases {
+		c.Parent = cmp.Or(c.Parent, b.Parent)
+	}
+	c.Periods, err = a.Periods(ctx, Range{Origin: origin}, bases)
+	return c, err
+}
+
+func newCatalog(a *Archive, clusters []*Cluster, notes []note) *Catalog {
+	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return len(c.Periods) == 0 })
+	slices.SortFunc(clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
+	return &Catalog{a, clusters, notes}
 }
 
 // Target selects the state to restore. The zero value stands for the newest one.
@@ -131,10 +140,7 @@ func (c *Catalog) baseless(p *Period) error {
 
 // period returns the period for a target.
 func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
-	var all []*Period
-	for _, cluster := range c.Clusters {
-		all = append(all, cluster.Periods...)
-	}
+	all := c.periods()
 	switch {
 	case t.Position != Position{}:
 		for _, p := range all {
@@ -153,42 +159,11 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 			return p.Bases[0].Revision <= t.Revision && (t.Revision <= p.mostRevision() || len(all) == 1)
 		})
 	}
-	var ends []*Period
-	for _, p := range all {
-		if c.next(p) == nil {
-			ends = append(ends, p)
-		}
-	}
+	ends := c.ends()
 	if len(ends) != 1 {
 		return nil, fmt.Errorf("%w; `coordd backup delete` removes a period that nobody needs", refusal(several("a newest state", ends), ends))
 	}
 	return ends[0], nil
-}
-
-// next returns the period that follows p: the next one of its cluster, or the first one of a cluster that has taken
-// its place. It returns nil for a side of a fork, and if the cluster went on after a copy was made of it.
-//
-// A restored cluster takes the place of its parent, and of those that have run only between the two: a restore to a
-// wrong time, or an empty start by mistake.
-func (c *Catalog) next(p *Period) *Period {
-	for _, cluster := range c.Clusters {
-		if i := slices.Index(cluster.Periods, p); i >= 0 && i+1 < len(cluster.Periods) && !p.Fork {
-			return cluster.Periods[i+1]
-		}
-	}
-	for _, cluster := range c.Clusters {
-		own, parent := c.cluster(p.End().Origin), c.cluster(cluster.Parent)
-		between := parent != nil && own != cluster && parent.last().endsBefore(own.Periods[0]) &&
-			!cluster.Periods[0].begun().Before(own.Periods[0].begun())
-		if (own == parent || between) && p.endsBefore(cluster.Periods[0]) {
-			return cluster.Periods[0]
-		}
-	}
-	return nil
-}
-
-func (p *Period) endsBefore(next *Period) bool {
-	return next.begun().IsZero() || !p.Until().After(next.begun().Add(clockSlack))
 }
 
 // cluster returns the cluster of an origin, or nil.
@@ -226,11 +201,8 @@ func (c *Catalog) only(what string, fits func(p, next *Period) bool) (*Period, e
 	return nil, refusal(several(what, found), found)
 }
 
-func (c *Catalog) restorable() (periods []*Period) {
-	for _, cluster := range c.Clusters {
-		periods = append(periods, cluster.Periods...)
-	}
-	return slices.DeleteFunc(periods, func(p *Period) bool { return len(p.Bases) == 0 })
+func (c *Catalog) restorable() []*Period {
+	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return len(p.Bases) == 0 })
 }
 
 func several(what string, periods []*Period) string {

@@ -13,6 +13,9 @@
 //   - Period: logs that continue each other, and the bases among them. It can be restored from its first base on.
 //   - Gap: entries between two periods of an origin, which the archive lacks.
 //   - Fork: periods of an origin that contradict each other. Two sides of a split cluster have written them.
+//   - Note: an object whose name states what bases and logs do not show, such as that a cluster has outlived its
+//     successor. Release 0.4 ignores notes.
+//   - Verdict: whether a restore without options would reach a position. A [Survey] finds it with [Catalog.Choose].
 //
 // # Invariants
 //
@@ -28,8 +31,9 @@
 //
 //	ORIGIN/base/INDEX-PRINT-REVISION-TIME-PARENT-RECIPIENTS
 //	ORIGIN/log/INDEX-PRINT-INDEX-PRINT-EARLIEST-LATEST
+//	note-ORIGIN-OTHER-INDEX-KIND
 //
-// [Base] and [Log] describe the fields. A log's name begins with its last position, so a listing can skip the older
+// [Base], [Log] and note describe the fields. A log's name begins with its last position, so a listing can skip the older
 // ones. Other names are ignored.
 //
 // # Contents
@@ -47,5 +51,6 @@
 //
 // # Goroutines and locks
 //
-// A directory has a goroutine for each operation, for which nobody waits if the disk hangs. There are no locks.
+// A directory has a goroutine for each operation, for which nobody waits if the disk hangs. A survey has at most one,
+// for a long listing. There are no locks.
 package archive

@@ -8,8 +8,6 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/coordd/coordd/internal/timeline"
@@ -41,6 +39,8 @@ func (p *Period) End() Position {
 	}
 	return p.Logs[len(p.Logs)-1].To
 }
+
+func (p *Period) lastBase() Base { return p.Bases[len(p.Bases)-1] }
 
 // Since returns the time from which the period can be restored. It is zero if the period has no base.
 func (p *Period) Since() time.Time {
@@ -130,25 +130,6 @@ func presumed(has bool, err error) (bool, error) {
 		return true, nil
 	}
 	return has, err
-}
-
-// Origins returns the origins that have a folder in the archive.
-func (a *Archive) Origins(ctx context.Context) (origins []uint64, err error) {
-	inside := 0
-	err = a.list(ctx, "", "", func(o Object) bool {
-		if o.Name == "base/" || o.Name == "log/" {
-			inside++
-		}
-		origin, err := strconv.ParseUint(strings.TrimSuffix(o.Name, "/"), 16, 64)
-		if err == nil && o.Name == fmt.Sprintf("%016x/", origin) {
-			origins = append(origins, origin)
-		}
-		return true
-	})
-	if inside == 2 && len(origins) == 0 {
-		return nil, fmt.Errorf("%s is a folder within an archive: name the one above it", a.Location)
-	}
-	return origins, err
 }
 
 // Bases returns the bases of an origin, in ascending order.

@@ -132,6 +132,15 @@ func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff ti
 	if err := a.ReadBase(ctx, keep, nil); err != nil {
 		return fmt.Errorf("older objects are kept: %w", err)
 	}
+	t, err := a.listTop(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range t.notes {
+		if n.kind == encrypts && n.origin == keep.At.Origin && n.index < keep.At.Index {
+			names = append(names, n.name())
+		}
+	}
 	return a.removeAll(ctx, names)
 }
 
@@ -139,7 +148,8 @@ func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff ti
 // of the write is the wrong one, and must not stop the retention for ever.
 const maxClockError = 30 * 24 * time.Hour
 
-// Discard deletes the objects that belong only to one period. It returns their number.
+// Discard deletes the objects that belong only to one period. It returns their number. The other clusters keep their
+// order.
 func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 	shared, others := map[string]bool{}, slices.DeleteFunc(slices.Clone(c.cluster(p.End().Origin).Periods), func(o *Period) bool { return o == p })
 	if len(p.Bases) > 0 && len(others) > 0 && !slices.ContainsFunc(others, func(o *Period) bool { return len(o.Bases) > 0 }) {
@@ -151,6 +161,16 @@ func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 		}
 	}
 	names := slices.DeleteFunc(p.names(), func(name string) bool { return shared[name] })
+	for _, n := range c.bridges(p) {
+		if err := c.writeNote(ctx, n); err != nil {
+			return 0, err
+		}
+	}
+	for _, n := range c.notes {
+		if len(others) == 0 && n.origin == p.End().Origin {
+			names = append(names, n.name())
+		}
+	}
 	return len(names), c.removeAll(ctx, names)
 }
 

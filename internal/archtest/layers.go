@@ -23,6 +23,7 @@ var layers = []layer{
 	{"internal/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/pace", 0, "bulk work yields to the WAL"},
 	{"internal/statefile", 1, "small files with a checksum, which are replaced as a whole"},
+	{"internal/fstab", 1, "whether the volume of a directory is mounted"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/doctor", 2, "conclusions from descriptions of a cluster"},

@@ -1,0 +1,98 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// noteKind is what a note states.
+type noteKind string
+
+const (
+	// outlives: the cluster still had a leader when the cluster note.other had begun.
+	outlives noteKind = "outlives"
+	// precedes: the cluster note.other has taken its place. The period that showed this was deleted.
+	precedes noteKind = "precedes"
+	// encrypts: logs up to the entry note.index, and later ones, may be for the recipients note.other.
+	encrypts noteKind = "encrypts"
+)
+
+// note is a fact about a cluster that its bases and logs do not show. Its name has all of it.
+type note struct {
+	origin       uint64
+	kind         noteKind
+	other, index uint64
+}
+
+const noteFormat = "note-%016x-%x-%d-%s"
+
+func (n note) name() string { return fmt.Sprintf(noteFormat, n.origin, n.other, n.index, n.kind) }
+
+func parseNote(name string) (n note, ok bool) {
+	_, err := fmt.Sscanf(name, noteFormat, &n.origin, &n.other, &n.index, &n.kind)
+	return n, err == nil && n.name() == name
+}
+
+func (a *Archive) writeNote(ctx context.Context, n note) error {
+	return a.Write(ctx, n.name(), []byte("coordd needs the name of this file to choose what it restores\n"))
+}
+
+// top is the listing of the top folder of an archive.
+type top struct {
+	origins []uint64
+	notes   []note
+}
+
+func (a *Archive) listTop(ctx context.Context) (t top, err error) {
+	inside := 0
+	err = a.list(ctx, "", "", func(o Object) bool {
+		if o.Name == "base/" || o.Name == "log/" {
+			inside++
+		}
+		origin, err := strconv.ParseUint(strings.TrimSuffix(o.Name, "/"), 16, 64)
+		if err == nil && o.Name == fmt.Sprintf("%016x/", origin) {
+			t.origins = append(t.origins, origin)
+		} else if n, ok := parseNote(o.Name); ok {
+			t.notes = append(t.notes, n)
+		}
+		return true
+	})
+	if inside == 2 && len(t.origins) == 0 {
+		return top{}, fmt.Errorf("%s is a folder within an archive: name the one above it", a.Location)
+	}
+	return t, err
+}
+
+// Origins returns the origins that have a folder in the archive.
+func (a *Archive) Origins(ctx context.Context) ([]uint64, error) {
+	t, err := a.listTop(ctx)
+	return t.origins, err
+}
+
+// NoteAlive records that a cluster still runs, so that no restore takes its successor in its place.
+func (a *Archive) NoteAlive(ctx context.Context, origin, successor uint64) error {
+	return a.writeNote(ctx, note{origin: origin, kind: outlives, other: successor})
+}
+
+// NoteRecipients must be called before a leader adds logs to the period of the base b. If its recipients are not the
+// only ones since that base, it records them. applied is an entry of the leader's term.
+//
+// A leader may end before it has written a base for its recipients. The next one then learns from the note that its own
+// identity could not read all logs.
+func (a *Archive) NoteRecipients(ctx context.Context, b Base, applied uint64) error {
+	t, err := a.listTop(ctx)
+	if err != nil || onlyFor(a.Recipients, b, t.notes) {
+		return err
+	}
+	return a.writeNote(ctx, note{b.At.Origin, encrypts, uint64(a.Recipients), applied})
+}
+
+// onlyFor reports whether a base and all logs after it were written for the given recipients.
+func onlyFor(recipients uint32, b Base, notes []note) bool {
+	return b.Recipients == recipients && !slices.ContainsFunc(notes, func(n note) bool {
+		return n.kind == encrypts && n.origin == b.At.Origin && n.index >= b.At.Index && n.other != uint64(recipients)
+	})
+}

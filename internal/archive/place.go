@@ -1,0 +1,113 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"github.com/coordd/coordd/internal/fstab"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// ProbePrefix begins the names of objects with which members try a store.
+const ProbePrefix = "probe-"
+
+var (
+	// harmless matches what members, file systems and file managers put into a place that is otherwise empty.
+	harmless = regexp.MustCompile(`^(|` + ProbePrefix + `.*|\.parts|lost\+found|\.snapshots?|\.zfs|#recycle|@eaDir|\.DS_Store|\.(git)?keep)/?$`)
+	// objectLike matches the name of a base or a log, also within the temporary name that a copy gives it.
+	objectLike = regexp.MustCompile(`\d{20}-[0-9a-f]{8}-`)
+)
+
+// LoadWhole is like Load, but fails if the place evidently does not show all of an archive: its volume is missing, a copy
+// is under way, or it has other files and no cluster.
+func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
+	if err := a.CheckVolume(ctx); err != nil {
+		return nil, err
+	}
+	var foreign, partial string
+	watched := *a
+	watched.Store = observed{a.Store, func() {}, func(o Object) {
+		if foreign == "" && !harmless.MatchString(o.Name) {
+			foreign = o.Name
+		}
+		if isPartial(o) {
+			partial = o.Name
+		}
+	}}
+	c, err := watched.Load(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case partial != "":
+		return nil, fmt.Errorf("%s has the unfinished file %q: complete the copy of the archive, and then delete such files", a.Location, partial)
+	case len(c.Clusters) == 0 && foreign != "":
+		return nil, fmt.Errorf("%s has no backups, but is not empty either, since it has %q: correct --backup-url, or complete the copy "+
+			"of the archive; for a new cluster, name an empty folder", a.Location, foreign)
+	}
+	c.Archive = a
+	return c, nil
+}
+
+// isPartial reports whether an item is a base or a log under a temporary name. macOS keeps attributes in files with "._".
+func isPartial(o Object) bool {
+	if _, ok := parseLog(o); ok {
+		return false
+	}
+	_, ok := parseBase(o)
+	return !ok && objectLike.MatchString(o.Name) && !strings.HasPrefix(path.Base(o.Name), "._")
+}
+
+// volume is the file system of an archive in a directory.
+type volume struct {
+	dir   *dir
+	point atomic.Pointer[string] // where it was last seen to be mounted; "" for the root, and nil before the first look
+}
+
+// CheckVolume returns an error if the archive is in a directory whose volume is not mounted: /etc/fstab lists that, or
+// an earlier call has seen it.
+func (a *Archive) CheckVolume(ctx context.Context) error {
+	if a.volume == nil {
+		return nil
+	}
+	dog := newWatchdog(ctx)
+	missing, err := do(dog.ctx, a.volume.dir, func() (string, error) { return a.volume.missing(), nil })
+	if err := dog.end(err); err != nil {
+		return fmt.Errorf("%s: %w", a.Location, err)
+	}
+	if missing != "" {
+		return fmt.Errorf("%s is on the volume of %s, which is not mounted: mount it; if it is not needed any more, "+
+			"remove it from /etc/fstab, and restart this member", a.Location, missing)
+	}
+	return nil
+}
+
+// missing returns the mount point that lacks its volume, or "".
+func (v *volume) missing() string {
+	switch seen := v.point.Load(); {
+	case seen == nil:
+		if point := fstab.Unmounted(v.dir.root); point != "" {
+			return point
+		}
+	case *seen != "" && vfs.SameFileSystem(*seen, filepath.Dir(*seen)):
+		return *seen
+	}
+	if point := fstab.MountPoint(v.dir.root); v.point.Load() == nil || len(point) > len(*v.point.Load()) {
+		v.point.Store(&point)
+	}
+	return ""
+}
+
+// SharesDisk reports whether the archive is known to be in the file system of a directory.
+func (a *Archive) SharesDisk(ctx context.Context, with string) bool {
+	if a.volume == nil {
+		return false
+	}
+	dog := newWatchdog(ctx)
+	same, err := do(dog.ctx, a.volume.dir, func() (bool, error) { return vfs.SameFileSystem(a.volume.dir.root, with), nil })
+	return dog.end(err) == nil && same
+}

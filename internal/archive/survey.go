@@ -1,0 +1,218 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// spareRequests is what a check may spend, on average, on the parts of the archive that hardly change.
+	spareRequests = 4
+	// leastListing is the number of requests for a small cluster: one for its bases, and one for its logs.
+	leastListing = 2
+	// pageNames is the number of names that a bucket returns for one request.
+	pageNames = 1000
+)
+
+// Survey checks an archive again and again, with few requests. One goroutine may use it, and must call Close.
+//
+// It lists the whole archive once. Then each check lists the top folder, the member's own cluster from its newest base
+// on, and clusters that change or compete with it. The rest is listed again in turns, within spareRequests.
+type Survey struct {
+	Archive *Archive
+	// Wait is the time for which a check waits for a listing in turn. A longer one goes on beside later checks.
+	Wait time.Duration
+
+	known    map[uint64]listed // by origin
+	checks   int               // since the start
+	credit   int               // requests that turns may make; negative after a large listing
+	pending  chan listed       // receives the listing in turn; nil if there is none
+	requests int               // of the current check
+	base     Base              // the newest one, as it was first seen
+	read     uint64            // end of the last log that was read in turn
+}
+
+// listed is the result of listing a cluster.
+type listed struct {
+	*Cluster // may have no periods
+	err      error
+	requests int
+	check    int  // in which the listing began
+	restless bool // the next check lists it again
+}
+
+// Close waits for the listing that may still run. The context of the checks must have ended.
+func (s *Survey) Close() {
+	if s.pending != nil {
+		<-s.pending
+	}
+}
+
+// catalog returns the catalog for a check of a position. Its periods may lack the logs before their last bases.
+func (s *Survey) catalog(ctx context.Context, a *Archive, own Position) (*Catalog, error) {
+	t, err := a.listTop(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.checks++; s.known == nil {
+		s.known = map[uint64]listed{}
+	}
+	maps.DeleteFunc(s.known, func(origin uint64, _ listed) bool { return !slices.Contains(t.origins, origin) })
+	s.credit = min(s.credit+spareRequests, spareRequests)
+	for _, origin := range t.origins {
+		if l, ok := s.known[origin]; origin != own.Origin && (!ok || l.restless) {
+			if err := s.store(s.Archive.listWhole(ctx, origin, s.checks)); err != nil {
+				return nil, err
+			}
+			s.credit = max(s.credit-leastListing, min(s.credit, 0))
+		}
+	}
+	if err := s.takeTurns(ctx, own.Origin); err != nil {
+		return nil, err
+	}
+	if s.known[own.Origin].check != s.checks && slices.Contains(t.origins, own.Origin) {
+		if err := s.extend(ctx, a, own); err != nil {
+			return nil, err
+		}
+	}
+	var clusters []*Cluster
+	for _, origin := range t.origins {
+		clusters = append(clusters, s.known[origin].Cluster)
+	}
+	return newCatalog(a, clusters, t.notes), nil
+}
+
+func (a *Archive) listWhole(ctx context.Context, origin uint64, check int) listed {
+	l := listed{check: check}
+	l.Cluster, l.err = a.counting(&l.requests).loadCluster(ctx, origin)
+	return l
+}
+
+// store keeps a listing, or returns its error.
+func (s *Survey) store(l listed) error {
+	if s.requests += l.requests; l.err != nil {
+		return l.err
+	}
+	old, ok := s.known[l.Origin]
+	l.restless = !ok && s.checks > 1 || ok && !slices.EqualFunc(old.Periods, l.Periods, func(a, b *Period) bool { return a.End() == b.End() })
+	s.known[l.Origin] = l
+	return nil
+}
+
+// takeTurns repeats the oldest listings, as far as the credit reaches.
+func (s *Survey) takeTurns(ctx context.Context, own uint64) error {
+	limit := time.NewTimer(s.Wait)
+	defer limit.Stop()
+	for s.pending != nil || s.credit > 0 && s.beginTurn(ctx) {
+		select {
+		case l := <-s.pending:
+			s.pending = nil
+			if err := s.store(l); err != nil {
+				return err
+			}
+			if s.credit -= l.requests; l.Origin == own {
+				s.credit += leastListing // it replaces extend
+			}
+		case <-limit.C:
+			return nil
+		}
+	}
+	return nil
+}
+
+// beginTurn begins to repeat the oldest listing. It returns false if all are of this check.
+func (s *Survey) beginTurn(ctx context.Context) bool {
+	all := slices.SortedFunc(maps.Values(s.known), func(a, b listed) int {
+		return cmp.Or(cmp.Compare(a.check, b.check), cmp.Compare(a.Origin, b.Origin))
+	})
+	if len(all) == 0 || all[0].check == s.checks {
+		return false
+	}
+	result, check := make(chan listed, 1), s.checks
+	s.pending = result
+	go func() { result <- s.Archive.listWhole(ctx, all[0].Origin, check) }() // Close waits for it
+	return true
+}
+
+// extend lists the cluster of a position from its newest known base on. If that shows anything but one period that
+// continues this base, it lists the whole cluster.
+func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
+	if l, ok := s.known[own.Origin]; ok && len(l.Periods) > 0 && len(l.last().Bases) > 0 && !l.last().Fork {
+		old := l.last()
+		bases, err := a.Bases(ctx, own.Origin)
+		if err != nil {
+			return err
+		}
+		periods, err := a.Periods(ctx, Range{Origin: own.Origin, First: old.lastBase().At.Index}, bases)
+		if err != nil {
+			return err
+		}
+		if len(periods) == 1 && slices.Contains(periods[0].Bases, old.lastBase()) && (own.Print == 0 || own.Index >= old.lastBase().At.Index) {
+			periods[0].Bases = slices.DeleteFunc(bases, func(b Base) bool { return b.At.Index < old.Bases[0].At.Index })
+			l.Periods[len(l.Periods)-1] = periods[0]
+			return nil
+		}
+	}
+	l := s.Archive.listWhole(ctx, own.Origin, s.checks)
+	s.credit = min(s.credit, spareRequests+leastListing-l.requests)
+	return s.store(l)
+}
+
+// keep marks the clusters that compete for the newest state, and drops the logs that no choice depends on.
+func (s *Survey) keep(c *Catalog) {
+	for _, p := range c.ends() {
+		l := s.known[p.End().Origin]
+		l.restless = true
+		s.known[l.Origin] = l
+	}
+	for _, cluster := range c.Clusters {
+		for i, p := range cluster.Periods {
+			dated := max(len(p.Logs)-1, 0)
+			for dated > 0 && p.Logs[dated].Latest == 0 {
+				dated--
+			}
+			cluster.Periods[i] = &Period{Bases: p.Bases, Logs: slices.Clone(p.Logs[dated:]), Fork: p.Fork}
+		}
+	}
+}
+
+// observed is a [Store] that reports what is read of it.
+type observed struct {
+	Store
+	request func()
+	item    func(Object)
+}
+
+// counting returns an archive like a that adds its reading requests to *n.
+func (a *Archive) counting(n *int) *Archive {
+	counted := *a
+	counted.Store = observed{a.Store, func() { *n++ }, func(Object) {}}
+	return &counted
+}
+
+// Get implements [Store].
+func (s observed) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	s.request()
+	return s.Store.Get(ctx, name)
+}
+
+// List implements [Store].
+func (s observed) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		s.request()
+		n := 0
+		for o, err := range s.Store.List(ctx, folder, after) {
+			if n++; n%pageNames == 0 {
+				s.request()
+			}
+			if s.item(o); !yield(o, err) {
+				return
+			}
+		}
+	}
+}

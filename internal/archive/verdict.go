@@ -1,0 +1,138 @@
+package archive
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+const (
+	// CheckRequests is the number of requests that a check aims at, besides the further pages of its listing.
+	CheckRequests = 10
+	// smallBase is the size up to which a check reads a whole base, and not only its header.
+	smallBase = 1 << 20
+)
+
+// Verdict says whether a restore without options would reach a position.
+type Verdict struct {
+	Problem error // why it would not, or nil
+
+	// Period has the position, or is nil. It may lack the logs before its last base.
+	Period *Period
+	// Lost is set if objects that lead to the position are missing or damaged. OtherKey is set if some are for other
+	// recipients. A new base cures both.
+	Lost     error
+	OtherKey bool
+	Fork     bool // the cluster of the position has one
+	Shared   bool // another cluster has a newest state
+	Plain    bool // a base of any cluster is not encrypted
+	// Successors are the clusters that seem to take the place of that of the position, see [Archive.NoteAlive].
+	Successors []uint64
+	Requests   int // that the check has made
+}
+
+// Check makes the choice of a restore without options, and reads some of the objects that it needs. A position without
+// a print stands for any state of its origin.
+func (s *Survey) Check(ctx context.Context, want Position) (v Verdict) {
+	if err := s.Archive.CheckVolume(ctx); err != nil {
+		return Verdict{Problem: err}
+	}
+	s.requests = 0
+	for range 3 { // a leader may merge logs meanwhile
+		c, err := s.catalog(ctx, s.Archive.counting(&s.requests), want)
+		if v = (Verdict{Problem: err}); err == nil {
+			v = s.judge(ctx, c, want)
+			s.keep(c)
+		}
+		if !Vanished(v.Problem) {
+			break
+		}
+	}
+	v.Requests = s.requests
+	return v
+}
+
+func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdict) {
+	own := c.cluster(want.Origin)
+	v.Shared = slices.ContainsFunc(c.ends(), func(p *Period) bool { return p.End().Origin != want.Origin })
+	for _, p := range c.periods() {
+		v.Plain = v.Plain || slices.ContainsFunc(p.Bases, func(b Base) bool { return b.Recipients == 0 })
+	}
+	if own == nil {
+		v.Lost = fmt.Errorf("%s has nothing of this cluster", c.Location)
+		v.Problem = v.Lost
+		return v
+	}
+	for _, later := range c.Clusters {
+		if c.replaces(later, own) {
+			v.Successors = append(v.Successors, later.Origin)
+		}
+	}
+	for _, p := range own.Periods {
+		has, err := presumed(c.Has(ctx, p, want))
+		if err != nil {
+			return Verdict{Problem: err}
+		}
+		if v.Fork = v.Fork || p.Fork; has || want.Print == 0 {
+			v.Period = p
+		}
+	}
+	var unusable error
+	switch {
+	case v.Period == nil:
+		v.Lost = fmt.Errorf("%s lacks the newest writes, up to the position %v", c.Location, want)
+	case len(v.Period.Bases) == 0:
+		v.Lost = fmt.Errorf("%s lacks the snapshot or some entries before the position %v", c.Location, want)
+	case !onlyFor(c.Recipients, v.Period.lastBase(), c.notes):
+		v.OtherKey, unusable = true, errors.New("the newest state was not written for the --backup-recipients of this member")
+	default:
+		if unusable = s.sample(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
+			v.Lost = unusable
+		}
+	}
+	plan, err := c.Choose(ctx, Target{})
+	if err == nil && plan.Period != v.Period {
+		err = fmt.Errorf("a restore would choose the position %v, which another cluster has written", plan.Period.End())
+	}
+	v.Problem = cmp.Or(v.Lost, err, unusable)
+	return v
+}
+
+// sample reads the last base of a period or its header, the last log, and in turns one of the logs between them.
+func (s *Survey) sample(ctx context.Context, a *Archive, p *Period) error {
+	b := p.lastBase()
+	if b.Name() != s.base.Name() || b.Size > s.base.Size {
+		s.base = b
+	}
+	err := a.read(ctx, b.Name(), func(in *bufio.Reader) error {
+		switch c, err := openChunk(in); {
+		case err != nil:
+			return err
+		case c.Base == nil || c.Base.Name() != b.Name():
+			return damaged("it has the contents of another object")
+		case b.Size < s.base.Size:
+			return damaged("its end is missing")
+		case b.Size <= smallBase:
+			return c.skip()
+		}
+		return nil
+	})
+	logs := p.LogsFrom(b.At.Index + 1)
+	if err != nil || len(logs) == 0 {
+		return err
+	}
+	if _, err := a.ReadLog(ctx, logs[len(logs)-1], nil); err != nil || len(logs) == 1 {
+		return err
+	}
+	if unread := p.LogsFrom(max(s.read, b.At.Index) + 1); len(unread) > 1 {
+		logs = unread
+	}
+	if _, err := a.ReadLog(ctx, logs[0], nil); err != nil {
+		return err // the next check reads the same log
+	}
+	s.read = logs[0].To.Index
+	return nil
+}
