@@ -1404,7 +1404,9 @@ type Backups struct {
 	// since the start.
 	SentUnixMs int64 `protobuf:"varint,5,opt,name=sent_unix_ms,json=sentUnixMs,proto3" json:"sent_unix_ms,omitempty"`
 	// archive is set if the member has a continuous archive.
-	Archive       *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive *Archive `protobuf:"bytes,6,opt,name=archive,proto3" json:"archive,omitempty"`
+	// mistakes describes the settings of the member that evidently miss their purpose.
+	Mistakes      []string `protobuf:"bytes,7,rep,name=mistakes,proto3" json:"mistakes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1481,6 +1483,13 @@ func (x *Backups) GetArchive() *Archive {
 	return nil
 }
 
+func (x *Backups) GetMistakes() []string {
+	if x != nil {
+		return x.Mistakes
+	}
+	return nil
+}
+
 // Archive describes the continuous archive of a cluster, as one member sees it.
 type Archive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1502,10 +1511,18 @@ type Archive struct {
 	Fork bool `protobuf:"varint,8,opt,name=fork,proto3" json:"fork,omitempty"`
 	// gap_unix_ms is the time at which this member has last found a gap, or 0.
 	GapUnixMs int64 `protobuf:"varint,9,opt,name=gap_unix_ms,json=gapUnixMs,proto3" json:"gap_unix_ms,omitempty"`
-	// shared is true if the archive also has another cluster, and this one has begun without data.
+	// shared is true if the archive also has the newest state of another cluster.
 	Shared bool `protobuf:"varint,10,opt,name=shared,proto3" json:"shared,omitempty"`
 	// recipients is a checksum of those for whom this member encrypts, or 0.
-	Recipients    uint32 `protobuf:"varint,11,opt,name=recipients,proto3" json:"recipients,omitempty"`
+	Recipients uint32 `protobuf:"varint,11,opt,name=recipients,proto3" json:"recipients,omitempty"`
+	// verdict is not set by members without a vote, nor by release 0.4.
+	Verdict *ArchiveVerdict `protobuf:"bytes,12,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// position is where the archive ends, if this member writes it and it has a snapshot.
+	Position string `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"`
+	// on_data_disk is true if the archive is in the file system of the data file.
+	OnDataDisk bool `protobuf:"varint,14,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
+	// may_begin_empty is true if the member has --backup-restore without --backup-restore-required.
+	MayBeginEmpty bool `protobuf:"varint,15,opt,name=may_begin_empty,json=mayBeginEmpty,proto3" json:"may_begin_empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1617,6 +1634,126 @@ func (x *Archive) GetRecipients() uint32 {
 	return 0
 }
 
+func (x *Archive) GetVerdict() *ArchiveVerdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+func (x *Archive) GetPosition() string {
+	if x != nil {
+		return x.Position
+	}
+	return ""
+}
+
+func (x *Archive) GetOnDataDisk() bool {
+	if x != nil {
+		return x.OnDataDisk
+	}
+	return false
+}
+
+func (x *Archive) GetMayBeginEmpty() bool {
+	if x != nil {
+		return x.MayBeginEmpty
+	}
+	return false
+}
+
+// ArchiveVerdict says whether a restore without options, from the place that a member sees, would
+// return the recent state of its cluster.
+type ArchiveVerdict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// problem is the reason why it would not, or why that is unknown. It is empty if it would.
+	Problem string `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
+	// checked is true if the member has checked the archive since its start.
+	Checked bool `protobuf:"varint,2,opt,name=checked,proto3" json:"checked,omitempty"`
+	// age_ms is the time since the last check began.
+	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// since_unix_ms is the earliest time from which all later ones can be restored, or 0.
+	SinceUnixMs int64 `protobuf:"varint,4,opt,name=since_unix_ms,json=sinceUnixMs,proto3" json:"since_unix_ms,omitempty"`
+	// encrypted is true if the newest snapshot is encrypted.
+	Encrypted bool `protobuf:"varint,5,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	// plain_parts is true if any snapshot in the archive is not encrypted.
+	PlainParts    bool `protobuf:"varint,6,opt,name=plain_parts,json=plainParts,proto3" json:"plain_parts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveVerdict) Reset() {
+	*x = ArchiveVerdict{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveVerdict) ProtoMessage() {}
+
+func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
+func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ArchiveVerdict) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *ArchiveVerdict) GetChecked() bool {
+	if x != nil {
+		return x.Checked
+	}
+	return false
+}
+
+func (x *ArchiveVerdict) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *ArchiveVerdict) GetSinceUnixMs() int64 {
+	if x != nil {
+		return x.SinceUnixMs
+	}
+	return 0
+}
+
+func (x *ArchiveVerdict) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
+}
+
+func (x *ArchiveVerdict) GetPlainParts() bool {
+	if x != nil {
+		return x.PlainParts
+	}
+	return false
+}
+
 // Refusal is a client that has reached a limit.
 type Refusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1630,7 +1767,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1779,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1792,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1704,7 +1841,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1853,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1866,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1821,7 +1958,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1970,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1983,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Certificate) GetFile() string {
@@ -1898,7 +2035,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2047,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2060,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -1970,7 +2107,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2119,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2132,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -2080,7 +2217,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2092,7 +2229,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2105,7 +2242,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -2156,7 +2293,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2305,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2318,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2327,7 +2464,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"free_bytes\x18\x03 \x01(\x03R\tfreeBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x04 \x01(\x03R\tdiskBytes\x12'\n" +
-	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\"\xda\x01\n" +
+	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\"\xf6\x01\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +
@@ -2337,7 +2474,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"onDataDisk\x12 \n" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
-	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\"\xc4\x02\n" +
+	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xe3\x03\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -2354,7 +2492,20 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	" \x01(\bR\x06shared\x12\x1e\n" +
 	"\n" +
 	"recipients\x18\v \x01(\rR\n" +
-	"recipients\"5\n" +
+	"recipients\x127\n" +
+	"\averdict\x18\f \x01(\v2\x1d.coordd.native.ArchiveVerdictR\averdict\x12\x1a\n" +
+	"\bposition\x18\r \x01(\tR\bposition\x12 \n" +
+	"\fon_data_disk\x18\x0e \x01(\bR\n" +
+	"onDataDisk\x12&\n" +
+	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\"\xbe\x01\n" +
+	"\x0eArchiveVerdict\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
+	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\"\n" +
+	"\rsince_unix_ms\x18\x04 \x01(\x03R\vsinceUnixMs\x12\x1c\n" +
+	"\tencrypted\x18\x05 \x01(\bR\tencrypted\x12\x1f\n" +
+	"\vplain_parts\x18\x06 \x01(\bR\n" +
+	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xe7\x02\n" +
@@ -2415,7 +2566,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(CatchUp_Phase)(0),           // 0: coordd.native.CatchUp.Phase
 	(*DescribeRequest)(nil),      // 1: coordd.native.DescribeRequest
@@ -2432,51 +2583,53 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*Space)(nil),                // 12: coordd.native.Space
 	(*Backups)(nil),              // 13: coordd.native.Backups
 	(*Archive)(nil),              // 14: coordd.native.Archive
-	(*Refusal)(nil),              // 15: coordd.native.Refusal
-	(*Setup)(nil),                // 16: coordd.native.Setup
-	(*Certificate)(nil),          // 17: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 18: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 19: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 20: coordd.native.MethodActivity
-	(*Tally)(nil),                // 21: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 22: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 23: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 24: coordd.rpc.Member
+	(*ArchiveVerdict)(nil),       // 15: coordd.native.ArchiveVerdict
+	(*Refusal)(nil),              // 16: coordd.native.Refusal
+	(*Setup)(nil),                // 17: coordd.native.Setup
+	(*Certificate)(nil),          // 18: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 19: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 20: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 21: coordd.native.MethodActivity
+	(*Tally)(nil),                // 22: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 23: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 24: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 25: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	22, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	23, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	23, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	24, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	24, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	25, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	5,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	10, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
 	9,  // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
 	11, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
 	12, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
 	13, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	15, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	16, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	21, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	16, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	17, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	22, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
 	8,  // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
 	7,  // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
 	6,  // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
 	0,  // 17: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
 	14, // 18: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	17, // 19: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	22, // 20: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	20, // 21: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	21, // 22: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	21, // 23: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	21, // 24: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	21, // 25: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	21, // 26: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	21, // 27: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	15, // 19: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	18, // 20: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	23, // 21: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	21, // 22: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	22, // 23: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	22, // 24: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	22, // 25: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	22, // 26: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	22, // 27: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	22, // 28: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -2491,7 +2644,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

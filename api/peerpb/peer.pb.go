@@ -1183,7 +1183,10 @@ func (x *Side) GetFork() uint64 {
 type WindowsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// after asks only for windows that end after this index.
-	After         uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	After uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	// entry_bytes asks for the applied entries after that index instead, of about this size at most.
+	// A leader needs those that neither it nor the archive has.
+	EntryBytes    uint64 `protobuf:"varint,2,opt,name=entry_bytes,json=entryBytes,proto3" json:"entry_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1225,6 +1228,13 @@ func (x *WindowsRequest) GetAfter() uint64 {
 	return 0
 }
 
+func (x *WindowsRequest) GetEntryBytes() uint64 {
+	if x != nil {
+		return x.EntryBytes
+	}
+	return 0
+}
+
 // WindowsResponse is the response to a WindowsRequest.
 type WindowsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1234,7 +1244,9 @@ type WindowsResponse struct {
 	Ended uint64 `protobuf:"varint,2,opt,name=ended,proto3" json:"ended,omitempty"`
 	// windows contains the checksums, in order. Windows of which the member has not applied all entries
 	// are missing.
-	Windows       []*Window `protobuf:"bytes,3,rep,name=windows,proto3" json:"windows,omitempty"`
+	Windows []*Window `protobuf:"bytes,3,rep,name=windows,proto3" json:"windows,omitempty"`
+	// entries contains the encoded entries for entry_bytes, if the member has the first one.
+	Entries       [][]byte `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1286,6 +1298,13 @@ func (x *WindowsResponse) GetEnded() uint64 {
 func (x *WindowsResponse) GetWindows() []*Window {
 	if x != nil {
 		return x.Windows
+	}
+	return nil
+}
+
+func (x *WindowsResponse) GetEntries() [][]byte {
+	if x != nil {
+		return x.Entries
 	}
 	return nil
 }
@@ -1668,7 +1687,9 @@ type FoundResponse struct {
 	// seeded is true if the member founds a cluster only from the archive.
 	Seeded bool `protobuf:"varint,12,opt,name=seeded,proto3" json:"seeded,omitempty"`
 	// cluster_level is the format level of its cluster. It is 0 for a release without replicas.
-	ClusterLevel  uint32 `protobuf:"varint,13,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
+	ClusterLevel uint32 `protobuf:"varint,13,opt,name=cluster_level,json=clusterLevel,proto3" json:"cluster_level,omitempty"`
+	// seed is what a seeded member would begin with. Release 0.4 does not set it.
+	Seed          *FoundingSeed `protobuf:"bytes,14,opt,name=seed,proto3" json:"seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1794,6 +1815,68 @@ func (x *FoundResponse) GetClusterLevel() uint32 {
 	return 0
 }
 
+func (x *FoundResponse) GetSeed() *FoundingSeed {
+	if x != nil {
+		return x.Seed
+	}
+	return nil
+}
+
+// FoundingSeed is what a member without data sees in the archive.
+type FoundingSeed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is as FoundingRecord.seed.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// doubt is the reason why the member would not begin now, or empty.
+	Doubt         string `protobuf:"bytes,2,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundingSeed) Reset() {
+	*x = FoundingSeed{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundingSeed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundingSeed) ProtoMessage() {}
+
+func (x *FoundingSeed) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundingSeed.ProtoReflect.Descriptor instead.
+func (*FoundingSeed) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *FoundingSeed) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FoundingSeed) GetDoubt() string {
+	if x != nil {
+		return x.Doubt
+	}
+	return ""
+}
+
 // JoinRequest asks the leader to add a member without data to the cluster. The member must answer
 // a FoundRequest at its peer URLs.
 type JoinRequest struct {
@@ -1813,7 +1896,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1908,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[20]
+	mi := &file_coordd_peer_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1921,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{20}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinRequest) GetId() uint64 {
@@ -1882,7 +1965,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +1977,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_peer_peer_proto_msgTypes[21]
+	mi := &file_coordd_peer_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +1990,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{21}
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinResponse) GetClusterId() uint64 {
@@ -2010,13 +2093,16 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x16\n" +
 	"\x06origin\x18\x02 \x01(\x06R\x06origin\x12\x12\n" +
-	"\x04fork\x18\x03 \x01(\x04R\x04fork\"&\n" +
+	"\x04fork\x18\x03 \x01(\x04R\x04fork\"G\n" +
 	"\x0eWindowsRequest\x12\x14\n" +
-	"\x05after\x18\x01 \x01(\x04R\x05after\"p\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x1f\n" +
+	"\ventry_bytes\x18\x02 \x01(\x04R\n" +
+	"entryBytes\"\x8a\x01\n" +
 	"\x0fWindowsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05ended\x18\x02 \x01(\x04R\x05ended\x12-\n" +
-	"\awindows\x18\x03 \x03(\v2\x13.coordd.peer.WindowR\awindows\"b\n" +
+	"\awindows\x18\x03 \x03(\v2\x13.coordd.peer.WindowR\awindows\x12\x18\n" +
+	"\aentries\x18\x04 \x03(\fR\aentries\"b\n" +
 	"\x06Window\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x04R\x05until\x12\x10\n" +
@@ -2050,7 +2136,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\aVerdict\x12\b\n" +
 	"\x04NONE\x10\x00\x12\t\n" +
 	"\x05VALID\x10\x01\x12\b\n" +
-	"\x04VOID\x10\x02\"\x98\x03\n" +
+	"\x04VOID\x10\x02\"\xc7\x03\n" +
 	"\rFoundResponse\x123\n" +
 	"\x06member\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingMemberR\x06member\x12\x16\n" +
 	"\x06expect\x18\x02 \x01(\x04R\x06expect\x12\x12\n" +
@@ -2067,7 +2153,11 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	" \x01(\x04R\x05voted\x125\n" +
 	"\x04vote\x18\v \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\x04vote\x12\x16\n" +
 	"\x06seeded\x18\f \x01(\bR\x06seeded\x12#\n" +
-	"\rcluster_level\x18\r \x01(\rR\fclusterLevel\"j\n" +
+	"\rcluster_level\x18\r \x01(\rR\fclusterLevel\x12-\n" +
+	"\x04seed\x18\x0e \x01(\v2\x19.coordd.peer.FoundingSeedR\x04seed\"8\n" +
+	"\fFoundingSeed\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05doubt\x18\x02 \x01(\tR\x05doubt\"j\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
@@ -2091,7 +2181,7 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_coordd_peer_peer_proto_goTypes = []any{
 	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
 	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
@@ -2115,20 +2205,21 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*FoundingRecord)(nil),         // 19: coordd.peer.FoundingRecord
 	(*FoundRequest)(nil),           // 20: coordd.peer.FoundRequest
 	(*FoundResponse)(nil),          // 21: coordd.peer.FoundResponse
-	(*JoinRequest)(nil),            // 22: coordd.peer.JoinRequest
-	(*JoinResponse)(nil),           // 23: coordd.peer.JoinResponse
-	(*rpcpb.Member)(nil),           // 24: coordd.rpc.Member
-	(*coorddpb.MemberReport)(nil),  // 25: coordd.native.MemberReport
+	(*FoundingSeed)(nil),           // 22: coordd.peer.FoundingSeed
+	(*JoinRequest)(nil),            // 23: coordd.peer.JoinRequest
+	(*JoinResponse)(nil),           // 24: coordd.peer.JoinResponse
+	(*rpcpb.Member)(nil),           // 25: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),  // 26: coordd.native.MemberReport
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
-	24, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
-	24, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
+	25, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
+	25, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
 	11, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
 	12, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
 	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
-	25, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
-	24, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	26, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
+	25, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
 	16, // 8: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
 	18, // 9: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
 	19, // 10: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
@@ -2136,12 +2227,13 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	1,  // 12: coordd.peer.FoundRequest.verdict:type_name -> coordd.peer.FoundRequest.Verdict
 	18, // 13: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
 	1,  // 14: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
-	24, // 15: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	22, // 15: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
+	25, // 16: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }
@@ -2160,7 +2252,7 @@ func file_coordd_peer_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_peer_peer_proto_rawDesc), len(file_coordd_peer_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
