@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -22,6 +23,13 @@ type Lobby struct {
 	calls   *grpc.Server
 	streams *http.Server
 	serving errgroup.Group
+	caller  atomic.Pointer[lobbyCaller]
+}
+
+// lobbyCaller is a member that has tried to open a stream for Raft.
+type lobbyCaller struct {
+	urls []string
+	at   time.Time
 }
 
 // lobbyHandler is the service of a Lobby.
@@ -50,13 +58,25 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 			}
 			return next(ctx, req)
 		})...),
-		streams: &http.Server{
-			Handler:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, reason, http.StatusServiceUnavailable) }),
-			ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10,
-		},
+		streams: &http.Server{ReadTimeout: requestTimeout, IdleTimeout: requestTimeout, MaxHeaderBytes: 8 << 10},
 	}
+	l.streams.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if urls := callerURLs(r.Header.Values); len(urls) > 0 {
+			l.caller.Store(&lobbyCaller{urls, time.Now()})
+		}
+		http.Error(w, reason, http.StatusServiceUnavailable)
+	})
 	services.RegisterPeerServer(l.calls, service)
 	return l
+}
+
+// LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, or nil, and
+// the time of that call.
+func (l *Lobby) LastCaller() (urls []string, at time.Time) {
+	if c := l.caller.Load(); c != nil {
+		return c.urls, c.at
+	}
+	return nil, time.Time{}
 }
 
 // Serve serves ln on goroutines of its own until Close, which closes ln.

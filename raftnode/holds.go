@@ -47,7 +47,7 @@ type holds struct {
 	members map[uint64]*hold // of the other members, in that term
 	// shared is the oldest hold of the leader. The leader announces it, and each follower has it as its only hold.
 	shared hold
-	reader hold // of a leader, see Config.ReaderBytes
+	reader hold // of a leader, see Config.ReaderBytes; it lasts below the floor, and ends with math.MaxUint64
 }
 
 // budget is what the holds may use at one moment.
@@ -84,7 +84,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 	if term != h.term {
 		backlog = h.log.BytesAfter(floor)                          // the last leader may have sent a snapshot
 		h.term, h.members, first = term, map[uint64]*hold{}, floor // until a member answers, it may need everything
-		h.reader = hold{need: floor}
+		h.reader = hold{need: 1}                                   // the followers may have entries for it that this member lacks
 	}
 	for id := range h.members {
 		if _, ok := progress[id]; !ok {
@@ -92,7 +92,7 @@ func (h *holds) observe(term, floor uint64, progress map[uint64]tracker.Progress
 		}
 	}
 	h.shared.need = math.MaxUint64
-	if h.cfg.ReaderBytes > 0 && h.reader.need >= floor {
+	if h.cfg.ReaderBytes > 0 {
 		h.shared.need = h.reader.need
 	}
 	for id, pr := range progress {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -13,7 +14,7 @@ import (
 var ErrGone = errors.New("the entries are gone")
 
 // Hold moves the hold for the reader of Config.ReaderBytes to the entries after an index. It has an effect while this
-// member leads.
+// member leads. The followers also keep those of these entries that the leader lacks.
 func (n *Node) Hold(ctx context.Context, after uint64) error {
 	return n.wait(ctx, func() {
 		if n.role.Load().state == raft.StateLeader {
@@ -73,13 +74,14 @@ func (n *Node) ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftp
 
 // holdForReader returns the floor that the reader's hold permits, where the other holds permit the given one.
 func (h *holds) holdForReader(b budget, floor uint64) uint64 {
-	m := &h.reader
-	if h.cfg.ReaderBytes == 0 || m.need < b.floor || m.need >= floor {
+	m := &hold{need: max(h.reader.need, b.floor)}
+	if h.cfg.ReaderBytes == 0 || m.need >= floor {
 		return floor
 	}
 	cost := h.log.BytesAfter(m.need) - h.log.BytesAfter(b.cut)
 	if cost > max(h.cfg.ReaderBytes, b.data) || h.exceedsDisk(m, b) && cost > int64(h.cfg.CatchUpBytes) {
 		h.cfg.Logger.Warn("stopped holding entries for the archive, because they take too much of the disk; it will have a gap")
+		h.reader.need = math.MaxUint64
 		return floor
 	}
 	return m.need

@@ -6,13 +6,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/archive"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/internal/archiver"
 )
 
@@ -50,7 +47,9 @@ func (n *Node) newArchiver() *archiver.Archiver {
 	if c.Archive == nil {
 		return nil
 	}
-	return &archiver.Archiver{Archive: c.Archive, Member: archivedMember{n}, ID: n.id, Policy: c.Policy, Logger: n.lg}
+	return archiver.New(archiver.Options{
+		Archive: c.Archive, Member: archivedMember{n}, ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Withhold: c.Withhold, Logger: n.lg,
+	})
 }
 
 // runArchiver archives the cluster, if that is configured, until ctx ends.
@@ -70,75 +69,18 @@ func (n *Node) flushArchive() {
 	}
 }
 
-// archivedMember implements [archiver.Member].
-type archivedMember struct{ n *Node }
-
-func (m archivedMember) Leadership() (term uint64, vacant bool) {
-	st := m.n.raft.Status()
-	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < member.LeaseLevel || m.n.data.Members().Version() == "" {
-		return 0, st.Leader == 0
-	}
-	return st.Term, false
-}
-
-func (m archivedMember) Origins() (own, parent uint64) {
-	return m.n.Origin(), m.n.place.Keeper.Card().GetPredecessor().GetOrigin()
-}
-
-func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.wait(ctx) }
-
-func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
-
-func (m archivedMember) Hold(ctx context.Context, after uint64) error {
-	return m.n.raft.Hold(ctx, after)
-}
-
-func (m archivedMember) ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error) {
-	return m.n.raft.ReadApplied(ctx, from, maxBytes)
-}
-
-func (m archivedMember) Windows(after uint64) (list []archive.Window) {
-	for _, w := range m.n.checker.Windows.Answer(&peerpb.WindowsRequest{After: after}).Windows {
-		list = append(list, archive.Window{Since: w.Since, Until: w.Until, Sum: w.Sum})
-	}
-	return list
-}
-
-func (m archivedMember) Snapshot(ctx context.Context) (*backend.Snapshot, int64, error) {
-	image, err := m.n.GuardedSnapshot(ctx)
-	return image, m.n.Revision(), err
-}
-
-func (m archivedMember) DataBytes() int64 { return m.n.dataBytes() }
-
-func (m archivedMember) Now() time.Time { return m.n.cfg.WallClock() }
-
-// TrustsClock is true for the only voter, which has nobody to ask. Its archive would otherwise grow for ever.
-func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {
-	return len(m.n.data.Members().ConfState().GetVoters()) == 1 || retentionMember(m).TrustsClock(ctx, within)
-}
-
 // archiveReport describes the archive, or returns nil if this member has none.
 func (n *Node) archiveReport() *coorddpb.Archive {
 	if n.archiver == nil {
 		return nil
 	}
-	st := n.archiver.Status()
-	r := &coorddpb.Archive{
-		Location: n.cfg.Archive.Archive.Location, Writing: st.Leading, BehindMs: st.Behind.Milliseconds(),
-		IntervalMs: or(n.cfg.Archive.Interval, time.Second).Milliseconds(), Error: st.Error, TidyError: st.TidyError, Fork: st.Fork,
-		Shared: st.Shared, Recipients: n.cfg.Archive.Archive.Recipients,
-	}
-	if !st.Newest.IsZero() {
-		r.NewestUnixMs = st.Newest.UnixMilli()
-	}
-	if !st.Gap.IsZero() {
-		r.GapUnixMs = st.Gap.UnixMilli()
-	}
+	r := n.archiver.Report()
+	r.MayBeginEmpty = n.cfg.Archive.Restore && !n.cfg.Archive.RestoreRequired
 	if level := n.FormatLevel(); level < member.LeaseLevel && r.Error == "" && n.Leader() == n.id {
 		r.BehindMs = time.Since(n.started).Milliseconds()
 		r.Error = fmt.Sprintf("the archive waits for format level %d, and the cluster has level %d: upgrade all members, "+
 			"and remove --max-format-level", member.LeaseLevel, level)
+		r.Verdict = &coorddpb.ArchiveVerdict{Problem: r.Error}
 	}
 	return r
 }
@@ -148,6 +90,12 @@ func (n *Node) registerArchive(r *registry) {
 	gauge := func(name, help string, value func(*coorddpb.Archive) float64) {
 		r.gaugeFunc("coordd_archive_"+name, help, func() float64 { return value(n.archiveReport()) })
 	}
+	gauge("problem", "Whether this voter cannot confirm that a restore from its archive would return the recent state of the cluster.",
+		func(a *coorddpb.Archive) float64 { return bit(a.GetVerdict().GetProblem() != "") })
+	gauge("restorable_since_timestamp_seconds", "Earliest time from which all later ones can be restored, as of the last check, or 0.",
+		func(a *coorddpb.Archive) float64 { return float64(a.GetVerdict().GetSinceUnixMs()) / 1000 })
+	gauge("encrypted", "Whether the last check has found a state that can be restored and is encrypted.",
+		func(a *coorddpb.Archive) float64 { return bit(a.GetVerdict().GetEncrypted()) })
 	gauge("writing", "Whether this member writes the archive.", func(a *coorddpb.Archive) float64 { return bit(a.GetWriting()) })
 	gauge("behind_seconds", "Time since which the archive may lack writes. It is 0 if it has all, and on followers.",
 		func(a *coorddpb.Archive) float64 { return float64(a.GetBehindMs()) / 1000 })
@@ -162,6 +110,6 @@ func (n *Node) registerArchive(r *registry) {
 		if n.archiver == nil {
 			return 0
 		}
-		return float64(n.archiver.Status().Failures)
+		return float64(n.archiver.Failures())
 	}))
 }

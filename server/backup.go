@@ -53,6 +53,9 @@ type backupAttempt struct {
 // backups describes the backups of this member.
 func (n *Node) backups() *coorddpb.Backups {
 	b := &coorddpb.Backups{Archive: n.archiveReport()}
+	for _, mistake := range n.cfg.Mistakes {
+		b.Mistakes = append(b.Mistakes, mistake.Error())
+	}
 	if n.cfg.Backup.Dir == "" {
 		return b
 	}
@@ -63,6 +66,14 @@ func (n *Node) backups() *coorddpb.Backups {
 		}
 	}
 	return b
+}
+
+// registerBackups registers the metrics that follow from the settings for backups.
+func (n *Node) registerBackups(r *registry) {
+	r.gaugeFunc("coordd_backup_interval_seconds", "Time between two scheduled backups of this member; 0 = it saves none.",
+		func() float64 { return float64(n.backups().IntervalMs) / 1000 })
+	r.gaugeFunc("coordd_backup_wrong_settings", "Number of settings for backups that evidently miss their purpose.",
+		func() float64 { return float64(len(n.cfg.Mistakes)) })
 }
 
 // VerifiedSnapshot is like Snapshot, but first compares the data with their checksum. If they are damaged and no

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/archive"
@@ -31,19 +33,23 @@ func openStorage(ctx context.Context, cfg Config, m *metrics) (*boot.Storage, er
 	if err != nil {
 		return nil, err
 	}
+	for _, mistake := range cfg.Mistakes {
+		cfg.Logger.Error("a setting misses its purpose", zap.Error(mistake))
+	}
 	return boot.Run(ctx, start, plan)
 }
 
 // bootConfig returns the configuration for the start of the member.
 func (c Config) bootConfig(m *metrics) boot.Config {
 	var restore *archive.Archive
-	if c.Archive.Restore {
+	if c.Archive.Restore || c.Archive.RestoreRequired {
 		restore = c.Archive.Archive
 	}
 	return boot.Config{
 		Dir: c.dir(), Name: c.Name, PeerURLs: c.PeerURLs,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.NewCluster, Join: c.Join, Expect: c.Expect,
 		ForceNewCluster: c.ForceNewCluster, TakeoverWithout: c.TakeoverWithout, Restore: restore, Replica: c.Replica,
+		RestoreRequired: c.Archive.RestoreRequired, Mistakes: c.Mistakes,
 		Version: c.Version, Release: c.release().Release(),
 		Network: c.network.Network, Dialing: c.dialing(), Listeners: c.network.relays, LookupHost: c.LookupHost,
 		Tick: c.Tick, ElectionTimeout: c.electionTimeout(), RequestTimeout: c.requestTimeout(),

@@ -130,6 +130,7 @@ func (n *Node) registerNode(r *registry) error {
 	n.registerQueues(r)
 	n.registerHolds(r)
 	n.registerArchive(r)
+	n.registerBackups(r)
 	n.registerHealth(r)
 	registerProcess(r)
 	registerUnused(r)

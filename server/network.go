@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/ask"
@@ -78,3 +79,5 @@ func (n replacedForming) Found(ctx context.Context, to ask.Address, r *peerpb.Fo
 func (n replacedForming) Info(ctx context.Context, to ask.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 	return n.rest.Info(ctx, to, r)
 }
+
+func (n replacedForming) LastCaller() ([]string, time.Time) { return n.rest.LastCaller() }

@@ -130,8 +130,11 @@ func (s peerService) HashKV(ctx context.Context, r *rpcpb.HashKVRequest) (*rpcpb
 	return resp, peerError(err)
 }
 
-// Windows returns the checksums of this member's changes.
-func (s peerService) Windows(_ context.Context, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error) {
+// Windows returns the checksums of this member's changes, or its entries.
+func (s peerService) Windows(ctx context.Context, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error) {
+	if r.EntryBytes > 0 {
+		return archivedMember(s).lend(ctx, r)
+	}
 	return s.n.checker.Windows.Answer(r), nil
 }
 

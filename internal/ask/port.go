@@ -3,6 +3,7 @@ package ask
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/peer"
@@ -15,6 +16,7 @@ type Port struct {
 	Listeners []*transport.Relay // on which Answer serves
 
 	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
+	lobby     atomic.Pointer[peer.Lobby]
 }
 
 func (p *Port) dialing(to Address) peer.Dialing {
@@ -49,9 +51,18 @@ func (p *Port) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb
 	}
 	questions := new(peer.Questions)
 	p.questions.Store(questions)
+	p.lobby.Store(lobby)
 	return func() error {
 		p.questions.Store(nil)
 		questions.Close()
 		return lobby.Close()
 	}
+}
+
+// LastCaller implements [Network].
+func (p *Port) LastCaller() (urls []string, at time.Time) {
+	if lobby := p.lobby.Load(); lobby != nil {
+		return lobby.LastCaller()
+	}
+	return nil, time.Time{}
 }

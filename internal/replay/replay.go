@@ -66,6 +66,7 @@ type State struct {
 	Position archive.Position
 	Revision int64
 	Voters   int
+	PeerURLs []string // of all members
 	// Time is that of the last write, or zero if it is unknown.
 	Time time.Time
 	// Entries is the number of entries that were applied, and Sums that of the leader's checksums that were compared.
@@ -173,6 +174,9 @@ func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
 		return fmt.Errorf("the archive does not have revision %d: its period ends with revision %d", plan.Revision, rev)
 	}
 	r.state.Revision, r.state.Voters = r.m.KV.Revision(), len(r.m.Members.ConfState().GetVoters())
+	for _, m := range r.m.Members.Members() {
+		r.state.PeerURLs = append(r.state.PeerURLs, m.PeerURLs...)
+	}
 	if ms, before := r.m.Times.View(0, r.state.Revision).Time(r.state.Revision); !before {
 		r.state.Time = time.UnixMilli(ms)
 	}

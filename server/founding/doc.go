@@ -29,7 +29,8 @@
 //     on it answers that it belongs to the cluster of the record. The other members learn the outcome
 //     from it.
 //
-// A record may have a seed: the position in an archive with which all founders begin. Only the proposer chooses it.
+// A record may have a seed: the position in an archive with which all founders begin. Each founder reads the archive
+// itself, and accepts only the seed that it sees. So a machine that lacks the archive makes all wait.
 //
 // The proposer can give up its record before it has voted. All other members are bound until they learn
 // the outcome.

@@ -29,9 +29,10 @@ type question struct {
 // answer is the answer of a member to a question.
 type answer struct {
 	Member candidate
-	Expect int  // number of founding members in its settings
-	Busy   bool // the member holds a record, or may only join
-	Seeded bool // its settings ask for a seed
+	Expect int   // number of founding members in its settings
+	Busy   bool  // the member holds a record, or may only join
+	Seeded bool  // its settings ask for a seed
+	Seed   *seed // nil unless Seeded, and for release 0.4
 
 	Cluster member.ID    // the cluster of the member, or 0
 	Leader  []string     // peer URLs of the leader of Cluster, if the member knows one
@@ -80,20 +81,14 @@ type founder struct {
 	options
 	state   state
 	problem string // what this member waits for, or ""
-	// A founder that would propose a record sets wantsSeed. The caller then sets seed, which lasts for one round.
+	// wantsSeed is set while all founders are there, and this one is not bound. The caller then keeps seed up to date.
 	wantsSeed bool
-	seed      *seed
+	seed      seed
 
 	sights []sight // answers of the last complete round to the question who is there
 	seeing []sight // the same of the current round
 
 	bond
-}
-
-// seed is the result of Config.Seed.
-type seed struct {
-	name string
-	err  error
 }
 
 // sight is the answer of the member at a URL.
@@ -105,7 +100,7 @@ type sight struct {
 
 // newFounder returns a founder with the stored state, or with a new identity if the state is zero.
 func newFounder(stored state, o options) (*founder, error) {
-	f := &founder{options: o, state: stored}
+	f := &founder{options: o, state: stored, seed: unread}
 	if stored.ID != 0 {
 		return f, nil
 	}
@@ -149,6 +144,9 @@ func (f *founder) answer(q question) (answer, error) {
 	}
 	s := &f.state
 	a := answer{Member: f.self(), Expect: f.Expect, Seeded: f.Seeded, Busy: s.Record != nil || s.OnlyJoin}
+	if f.Seeded {
+		a.Seed = new(f.seed)
+	}
 	if s.Founded {
 		a.Cluster = s.Record.Cluster
 	}
@@ -214,6 +212,8 @@ func (f *founder) refusal(r *record) string {
 		return fmt.Sprintf("it expects %d members", f.Expect)
 	case !slices.Equal(me.PeerURLs, f.PeerURLs):
 		return "its peer URLs have changed"
+	case f.Seeded && f.seed != seed{name: r.Seed}:
+		return "it does not see the same in the archive"
 	}
 	return f.obstacle(r.Members)
 }
@@ -263,7 +263,11 @@ func (f *founder) hear(c call, a answer, err error) error {
 
 // end ends a round and acts on its answers.
 func (f *founder) end() error {
-	defer func() { f.seed = nil }()
+	defer func() {
+		if !f.wantsSeed { // it would get old
+			f.seed = unread
+		}
+	}()
 	f.wantsSeed = false
 	own := answer{Member: f.self(), Expect: f.Expect, Seeded: f.Seeded}
 	for _, url := range f.PeerURLs {

@@ -36,8 +36,9 @@ type Config struct {
 	AskToJoin func(ctx context.Context, url string, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
 	// LookupHost returns the IP addresses of a DNS name.
 	LookupHost func(ctx context.Context, host string) ([]string, error)
-	// Seed names the data with which a new cluster begins, or returns "" for none. The proposer calls it when all
-	// founders are there. While it fails, no cluster is founded. It must be set for all founders, or for none.
+	// Seed names the data with which a new cluster begins, or returns "" for none. Each founder calls it again and
+	// again while all are there. No cluster is founded until it returns the same for all. It must be set for all
+	// founders, or for none.
 	Seed func(ctx context.Context) (string, error)
 
 	Pause       time.Duration       // between two rounds
@@ -55,6 +56,7 @@ type Formation struct {
 	ended   chan struct{}     // closed when Run returns
 	places  []place           // of the current round
 	leader  int               // index of the leader's URL to ask next
+	seedDue time.Time         // of the next call of Seed
 
 	began    time.Time
 	logged   string // the last problem in the log
@@ -117,7 +119,7 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 		if !over(ctx) { // otherwise the problem may be the end of ctx itself
 			f.log()
 		}
-		if f.founder.wantsSeed {
+		if f.founder.wantsSeed && (f.founder.seed == unread || time.Now().After(f.seedDue)) {
 			if err := f.do(ctx, &wg, f.askSeed); err != nil {
 				return nil, err
 			}
@@ -185,15 +187,16 @@ func (f *Formation) pause(ctx context.Context) func() error {
 	return func() error { return nil }
 }
 
-// seedPause is the number of pauses after Config.Seed has failed.
+// seedPause is the number of pauses between two calls of Config.Seed.
 const seedPause = 10
 
 func (f *Formation) askSeed(ctx context.Context) func() error {
 	name, err := f.Seed(ctx)
-	for i := 0; err != nil && i < seedPause; i++ {
-		f.pause(ctx)
+	next := seed{name: name}
+	if err != nil {
+		next = seed{doubt: "cannot restore the data from the archive: " + err.Error()}
 	}
-	return func() error { f.founder.seed = &seed{name, err}; return nil }
+	return func() error { f.founder.seed, f.seedDue = next, time.Now().Add(seedPause*f.Pause); return nil }
 }
 
 // round asks all others once.

@@ -112,6 +112,9 @@ func (f *founder) propose() error {
 		return nil
 	}
 	f.problem = f.obstacle(members)
+	if f.wantsSeed = f.Seeded && f.problem == ""; f.wantsSeed && busy == "" {
+		f.problem = f.disagreement()
+	}
 	switch {
 	case f.problem != "":
 		return nil
@@ -120,22 +123,10 @@ func (f *founder) propose() error {
 		return nil
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for a record of the member at " + urlsOf(members[:1])
-		if f.Seeded {
-			f.problem = "the member at " + urlsOf(members[:1]) + " reads the archive; if that takes long, its log has the reason"
-		}
 		return nil
 	}
-	r := &record{Members: members}
-	if f.Seeded {
-		if f.wantsSeed = f.seed == nil || f.seed.err != nil; f.wantsSeed {
-			if f.problem = "it reads the archive"; f.seed != nil {
-				f.problem = "it cannot restore the data from the archive: " + f.seed.err.Error()
-			}
-			return nil
-		}
-		r.Seed = f.seed.name
-	}
-	r.Cluster = f.NewID()
+	f.wantsSeed = false
+	r := &record{Cluster: f.NewID(), Members: members, Seed: f.seed.name}
 	return f.become(state{ID: f.state.ID, Turn: f.state.Turn, Record: r})
 }
 

@@ -2,6 +2,7 @@ package founding
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
@@ -64,7 +65,7 @@ func (a answer) toWire() *peerpb.FoundResponse {
 	return &peerpb.FoundResponse{
 		Member: a.Member.toWire(), Expect: uint64(a.Expect), Busy: a.Busy, Seeded: a.Seeded, ClusterId: uint64(a.Cluster), LeaderUrls: a.Leader,
 		Void: a.Void, Holds: a.Holds, Reason: a.Reason, Promised: a.Promised, Voted: a.Voted, Vote: peerpb.FoundRequest_Verdict(a.Vote),
-		ClusterLevel: uint32(a.Level),
+		ClusterLevel: uint32(a.Level), Seed: a.Seed.toWire(),
 	}
 }
 
@@ -73,6 +74,20 @@ func answerFrom(r *peerpb.FoundResponse) (answer, error) {
 	return answer{
 		Member: m, Expect: int(r.Expect), Busy: r.Busy, Seeded: r.Seeded, Cluster: member.ID(r.ClusterId), Leader: r.LeaderUrls,
 		Void: r.Void, Holds: r.Holds, Reason: r.Reason, Promised: r.Promised, Voted: r.Voted, Vote: verdict(r.Vote),
-		Level: member.Level(r.ClusterLevel),
+		Level: member.Level(r.ClusterLevel), Seed: seedFrom(r.Seed),
 	}, err
+}
+
+func (s *seed) toWire() *peerpb.FoundingSeed {
+	if s == nil {
+		return nil
+	}
+	return &peerpb.FoundingSeed{Name: s.name, Doubt: strings.ToValidUTF8(s.doubt, "?")}
+}
+
+func seedFrom(s *peerpb.FoundingSeed) *seed {
+	if s == nil {
+		return nil
+	}
+	return &seed{s.Name, s.Doubt}
 }

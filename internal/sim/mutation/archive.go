@@ -16,7 +16,7 @@ func archiveMutations() []Mutation {
 		{"drill-archive-upload-late", session,
 			"s.Policy.Interval-time.Since(began)",
 			"3*s.Policy.Interval-time.Since(began)"},
-		{"drill-archive-overlook-lost-objects", "server/internal/archiver/tidy.go",
+		{"drill-archive-overlook-lost-objects", "server/internal/archiver/bases.go",
 			"s.based, s.restorable = nil, time.Time{}",
 			"s.restorable = time.Time{}"},
 		{"drill-archive-take-an-overlap-for-a-fork", "internal/archive/period.go",

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/archive"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -27,12 +28,16 @@ const (
 type Member interface {
 	// Leadership returns the term in which this member leads and may archive, or 0. vacant is set if it knows no leader.
 	Leadership() (term uint64, vacant bool)
+	// Votes reports whether this member could lead.
+	Votes() bool
+	// LeaderArchive asks the leader for its report. That is nil if it has no archive.
+	LeaderArchive(ctx context.Context) (*coorddpb.Archive, error)
 	// Origins returns the origin of the data, and that of the cluster with whose data they have begun, or 0.
 	Origins() (own, parent uint64)
 	// CatchUp returns when this member has applied all that was committed before the call.
 	CatchUp(ctx context.Context) error
 	AppliedIndex() uint64
-	// Hold and ReadApplied are those of raftnode.Node.
+	// Hold and ReadApplied are those of raftnode.Node. The entries may come from another member.
 	Hold(ctx context.Context, after uint64) error
 	ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error)
 	// Windows returns the checksums of the windows that end after an index, as far as they are known.
@@ -41,6 +46,9 @@ type Member interface {
 	Snapshot(ctx context.Context) (*backend.Snapshot, int64, error)
 	// DataBytes returns the size of the live data.
 	DataBytes() int64
+	// Space returns the size of the free pages that open images keep from being used, and the room for a file beside the
+	// data file.
+	Space() (pinned, room int64)
 	// Now returns the time of the wall clock.
 	Now() time.Time
 	// TrustsClock reports whether the clocks of most voters are that close to this one.
@@ -53,23 +61,8 @@ type Policy struct {
 	Retention time.Duration // how far back a restore must be possible; 0 = for ever
 	// BaseBytes is the least size of the logs that make a base due; 0 = 64 MiB.
 	BaseBytes int64
-	// Review is the time between two listings while there are new logs; 0 = 1 min.
+	// Review is the time between two checks; 0 = 1 min.
 	Review time.Duration
-}
-
-// Status describes the archive as this member sees it.
-type Status struct {
-	Leading bool // the fields below are set only then, apart from Error and Failures
-	// Newest is the time of the newest write that can be restored, or zero.
-	Newest time.Time
-	// Behind is the time since which the archive may lack writes, or 0 if it has all.
-	Behind time.Duration
-	// Error is why writes are not archived, and TidyError why objects are not merged or deleted.
-	Error, TidyError string
-	Fork             bool
-	Shared           bool      // the archive has another cluster, and this one was not restored from any
-	Gap              time.Time // at which this member has last found a gap, or zero
-	Failures         uint64    // since the start
 }
 
 // job is a kind of work that can fail by itself.
@@ -90,27 +83,44 @@ type failure struct {
 	pause  time.Duration
 }
 
+// Options are those of an [Archiver]. All but Withhold are required.
+type Options struct {
+	Archive  *archive.Archive
+	Member   Member
+	ID       uint64 // of the member
+	DataDir  string // directory of its data file
+	Policy   Policy
+	Withhold error // why nothing may be uploaded
+	Logger   *zap.Logger
+}
+
 // Archiver archives a cluster. Any goroutine may call its methods.
 type Archiver struct {
-	Archive *archive.Archive
-	Member  Member
-	ID      uint64 // of the member
-	Policy  Policy
-	Logger  *zap.Logger
+	Options
+	probeName string        // differs for each start, since some stores never replace an object
+	recheck   chan struct{} // a check may be due
+	spools    bool          // see session.upload, which alone uses it
 
 	mu       sync.Mutex // guards the fields below, and some of the session
 	failures [jobs]failure
 	failed   uint64
 	gap      time.Time
+	verdict  verdict
 	session  *session // nil while this member does not lead
 }
 
-// Run tries the store, and then archives whenever this member leads, until ctx ends.
+// New returns an archiver. It makes no request.
+func New(o Options) *Archiver {
+	o.Policy.Interval, o.Policy.BaseBytes = cmp.Or(o.Policy.Interval, time.Second), cmp.Or(o.Policy.BaseBytes, 64<<20)
+	o.Policy.Review = cmp.Or(o.Policy.Review, time.Minute)
+	return &Archiver{Options: o, probeName: fmt.Sprintf("%s%x-%d", archive.ProbePrefix, o.ID, time.Now().UnixMilli()), recheck: make(chan struct{}, 1)}
+}
+
+// Run tries the store, checks the archive, and writes it whenever this member leads, until ctx ends.
 func (a *Archiver) Run(ctx context.Context) error {
-	a.Policy.Interval, a.Policy.BaseBytes = cmp.Or(a.Policy.Interval, time.Second), cmp.Or(a.Policy.BaseBytes, 64<<20)
-	a.Policy.Review = cmp.Or(a.Policy.Review, time.Minute)
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() { a.judge(ctx) })
 	wg.Go(func() {
 		for !a.attempt(ctx, probing, a.probe) && ctx.Err() == nil {
 		}
@@ -125,37 +135,43 @@ func (a *Archiver) Run(ctx context.Context) error {
 	}
 }
 
-// probe finds out whether this member could write and list. So a follower names a wrong key before it has to lead.
+// probe finds out whether this member could write. So a follower names a wrong key before it has to lead.
 func (a *Archiver) probe(ctx context.Context) error {
-	name := fmt.Sprintf("probe-%x", a.ID)
-	if err := a.Archive.Write(ctx, name, []byte("coordd checks whether it can write here\n")); err != nil {
+	if err := a.mayWrite(ctx); err != nil {
 		return err
 	}
-	_ = a.Archive.Remove(ctx, name) // a store that never deletes can still archive
-	_, err := a.survey(ctx)
-	return err
+	if err := a.Archive.Write(ctx, a.probeName, []byte("coordd checks whether it can write here\n")); err != nil {
+		return err
+	}
+	_ = a.Archive.Remove(ctx, a.probeName) // a store that never deletes can still archive
+	return a.refusePlain(ctx)
 }
 
-// survey returns the origins that have a base. It fails if this member would add plain data to an encrypted archive.
-func (a *Archiver) survey(ctx context.Context) (used []uint64, _ error) {
+// mayWrite returns an error if objects would be readable by mistake, or land beneath a missing volume.
+func (a *Archiver) mayWrite(ctx context.Context) error {
+	return cmp.Or(a.Withhold, a.Archive.CheckVolume(ctx))
+}
+
+// refusePlain returns an error if this member would add plain data to an encrypted archive.
+func (a *Archiver) refusePlain(ctx context.Context) error {
+	if a.Archive.Recipients != 0 {
+		return nil
+	}
 	origins, err := a.Archive.Origins(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, origin := range origins {
 		bases, err := a.Archive.Bases(ctx, origin)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if len(bases) == 0 {
-			continue
-		}
-		if used = append(used, origin); bases[len(bases)-1].Recipients != 0 && a.Archive.Recipients == 0 {
-			return nil, fmt.Errorf("%s is encrypted, and this member would write plain data: set --backup-recipients, or another --backup-url",
+		if len(bases) > 0 && bases[len(bases)-1].Recipients != 0 {
+			return fmt.Errorf("%s is encrypted, and this member would write plain data: set --backup-recipients, or another --backup-url",
 				a.Archive.Location)
 		}
 	}
-	return used, nil
+	return nil
 }
 
 // attempt runs a job, records the result, and reports whether it has succeeded. After a failure it pauses.
@@ -190,27 +206,10 @@ func (a *Archiver) attempt(ctx context.Context, j job, do func(context.Context) 
 	return err == nil
 }
 
-// Status returns the current status.
-func (a *Archiver) Status() Status {
-	applied := a.Member.AppliedIndex()
+func (a *Archiver) locked(f func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	st := Status{Failures: a.failed, Gap: a.gap}
-	if err := cmp.Or(a.failures[logging].err, a.failures[basing].err, a.failures[probing].err); err != nil {
-		st.Error = err.Error()
-	}
-	if err := a.failures[tidying].err; err != nil {
-		st.TidyError = err.Error()
-	}
-	s := a.session
-	if s == nil {
-		return st
-	}
-	st.Leading, st.Fork, st.Shared, st.Newest = true, s.fork, s.shared, s.restorable
-	if s.based == nil || s.seen < applied {
-		st.Behind = time.Since(s.complete)
-	}
-	return st
+	f()
 }
 
 // Flush waits until the archive has all that is applied now, or until ctx ends. It does not wait if this member does
@@ -221,7 +220,7 @@ func (a *Archiver) Flush(ctx context.Context) {
 		term, _ := a.Member.Leadership()
 		a.mu.Lock()
 		s := a.session
-		done := s != nil && s.based != nil && s.seen >= applied || a.failures[logging].err != nil || a.failures[basing].err != nil
+		done := s != nil && !s.lacks(applied) || a.failures[logging].err != nil || a.failures[basing].err != nil
 		a.mu.Unlock()
 		if s != nil {
 			signal(s.hurry)

@@ -51,8 +51,29 @@ func (s *session) baseDue() bool {
 	return old || p.bytes >= max(s.Policy.BaseBytes, logsPerBase*s.Member.DataBytes())
 }
 
+// renew makes a base due, because the last one does not lead to the newest state. loss is the reason, or nil if nothing
+// is lost.
+func (s *session) renew(was progress, loss error) {
+	now, due := s.Member.Now(), false
+	s.locked(func() {
+		if due = was.based != nil && s.based == was.based; due {
+			s.based, s.restorable = nil, time.Time{}
+		}
+		if due && loss != nil {
+			s.gap = now
+		}
+	})
+	if due && loss != nil {
+		s.Logger.Error("the archive has a gap; writing a new snapshot", zap.String("backup-url", s.Archive.Location), zap.Error(loss))
+	}
+	signal(s.changed)
+}
+
 // writeBase writes a base. It returns nil without one if it must begin again.
 func (s *session) writeBase(ctx context.Context) error {
+	if err := s.mayWrite(ctx); err != nil {
+		return err
+	}
 	before := s.current()
 	image, revision, err := s.Member.Snapshot(ctx)
 	if err != nil {
@@ -81,12 +102,15 @@ func (s *session) writeBase(ctx context.Context) error {
 		return nil
 	}
 	s.locked(func() { b.Parent = s.parent })
-	began := time.Now()
-	if err := s.Archive.WriteBase(ctx, b, image.Size(), image); err != nil {
+	began, size := time.Now(), image.Size()
+	if err := s.upload(ctx, b, image); errors.Is(err, errPinned) {
+		s.Logger.Info("beginning a snapshot for the archive again, with a copy on the disk", zap.Error(err))
+		return nil
+	} else if err != nil {
 		return err
 	}
 	s.Logger.Info("wrote a snapshot to the archive", zap.String("backup-url", s.Archive.Location),
-		zap.Int64("revision", revision), zap.Int64("bytes", image.Size()), zap.Duration("took", time.Since(began)))
+		zap.Int64("revision", revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
 	s.locked(func() {
 		if s.period == before.period {
 			s.based, s.bytes, s.dated = &b, s.bytes-before.bytes, 0
@@ -94,6 +118,6 @@ func (s *session) writeBase(ctx context.Context) error {
 		}
 	})
 	signal(s.hurry)
-	signal(s.untidy)
+	signal(s.recheck)
 	return nil
 }

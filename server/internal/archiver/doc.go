@@ -1,4 +1,5 @@
-// Package archiver writes the archive of a cluster while this member leads it. Package internal/archive has the terms.
+// Package archiver checks the archive of a cluster, and writes it while this member leads. Package internal/archive has
+// the terms.
 //
 // # Sessions
 //
@@ -9,8 +10,12 @@
 // A period without a base gets one. So does a period whose logs since the last base are several times as large as the
 // data, or a day old. The base is written beside the logs, and only when they have its position.
 //
-// While there are new logs, a review lists the archive once a minute. It merges small logs, and finds forks, other
-// clusters, and objects that are lost.
+// # The verdict
+//
+// Once a minute, also when idle, each voter checks that a restore from its own URL would reach the position that the
+// leader has written ([archive.Survey]). The verdict is bad if that check has failed, is old or absent, or if uploads
+// fail or lag since. After its check, the leader replaces lost objects by a new base, notes that it has outlived a
+// seeming successor, and merges small logs.
 //
 // # Invariants
 //
@@ -18,10 +23,12 @@
 //   - Writes never wait for the archive. Raft holds the entries that it lacks, within limits. Beyond them it has a gap.
 //   - The hold includes the last archived entry, so that the next leader can compare it.
 //   - Nothing is merged or deleted in other origins.
-//   - A cluster without writes causes no requests, apart from listings for the retention, or during a fault.
+//   - A slow upload takes neither the free pages of the data file nor the reserve of its disk (spool.go).
+//   - A cluster without writes only reads the archive, apart from the retention, or after a fault.
 //
 // # Goroutines and locks
 //
-// [Archiver.Run] writes the logs. A session has one more goroutine for bases, and one that merges and deletes. All have
-// ended when Run returns. Archiver.mu guards the status and what they tell each other, and is never held during a call.
+// [Archiver.Run] has a goroutine that probes, and one for the verdict. A session has one each for logs, for bases, for the
+// disk during an upload, and one that merges and deletes. All have ended when Run returns. Archiver.mu guards the status
+// and what they tell each other, and is never held during a call.
 package archiver

@@ -32,15 +32,15 @@ type session struct {
 	origin, parent uint64
 	hurry          chan struct{} // makes the next log due
 	changed        chan struct{} // a base may be due
-	untidy         chan struct{} // a review is due
+	untidy         chan struct{} // a check has listed the logs
+	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
 
 	// The fields below are guarded by Archiver.mu.
 
 	progress
-	unreviewed   uint64 // index from which the next review lists
-	fork, shared bool
-	complete     time.Time // at which the archive last had all that was applied, by the monotonic clock
-	restorable   time.Time // of the newest write that can be restored
+	unmerged   *archive.Period // what the last check has listed, until tidy takes it
+	complete   time.Time       // at which the archive last had all that was applied, by the monotonic clock
+	restorable time.Time       // of the newest write that can be restored
 }
 
 // progress describes the period that a session writes.
@@ -76,17 +76,14 @@ func (a *Archiver) lead(ctx context.Context, term uint64) {
 		now, vacant := a.Member.Leadership()
 		if now == term {
 			led = time.Now()
-		} else if !vacant || time.Since(led) > lastWords || a.Status().Behind == 0 {
+		} else if !vacant || time.Since(led) > lastWords || a.Report().BehindMs == 0 {
 			return
 		}
 	}
 }
 
-func (s *session) locked(f func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	f()
-}
+// lacks reports whether a restore could not reach an applied index. The caller has the lock.
+func (s *session) lacks(applied uint64) bool { return s.based == nil || s.seen < applied }
 
 func (s *session) current() (p progress) {
 	s.locked(func() { p = s.progress })
@@ -117,10 +114,11 @@ func (s *session) writeLogs(ctx context.Context) {
 
 // resume continues the period whose end is in this member's log, or begins a new one.
 func (s *session) resume(ctx context.Context) error {
-	if s.Archive.Recipients == 0 {
-		if _, err := s.survey(ctx); err != nil {
-			return err
-		}
+	if err := s.mayWrite(ctx); err != nil {
+		return err
+	}
+	if err := s.refusePlain(ctx); err != nil {
+		return err
 	}
 	periods, bases, err := s.recent(ctx)
 	if err != nil {
@@ -146,12 +144,10 @@ func (s *session) resume(ctx context.Context) error {
 			return err
 		}
 		if len(entries) > 0 && archive.PositionOf(s.origin, entries[0]) == p.End() {
-			s.noteFork(fork)
 			return s.take(ctx, p)
 		}
 		fork, from = true, min(from, p.End().Index) // the periods then overlap, so that a listing shows the fork
 	}
-	s.noteFork(fork)
 	if len(periods) > 0 && !fork {
 		s.noteGap(periods[len(periods)-1].End().Index)
 	}
@@ -161,22 +157,18 @@ func (s *session) resume(ctx context.Context) error {
 	return s.begin(ctx, s.Member.AppliedIndex())
 }
 
-// recent lists the periods that no review has found without a fork: at first those from the last base on that this
-// member has reached. It also returns all bases.
+// recent lists the periods from the last base on that this member has reached. It also returns all bases.
 func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base, error) {
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
 		return nil, nil, err
 	}
 	r, applied := archive.Range{Origin: s.origin}, s.Member.AppliedIndex()
-	s.locked(func() {
-		for _, b := range bases {
-			if s.period == 0 && b.At.Index <= applied {
-				s.unreviewed = b.At.Index
-			}
+	for _, b := range bases {
+		if b.At.Index <= applied {
+			r.First = b.At.Index
 		}
-		r.First = s.unreviewed
-	})
+	}
 	periods, err := s.Archive.Periods(ctx, r, bases)
 	return periods, bases, err
 }
@@ -190,6 +182,9 @@ func (s *session) take(ctx context.Context, p *archive.Period) error {
 	from := uint64(0)
 	if n := len(p.Bases); n > 0 {
 		next.based, from = &p.Bases[n-1], p.Bases[n-1].At.Index
+		if err := s.Archive.NoteRecipients(ctx, *next.based, s.Member.AppliedIndex()); err != nil {
+			return err
+		}
 	}
 	for _, l := range p.LogsFrom(from + 1) {
 		next.add(l)
@@ -218,7 +213,7 @@ func (s *session) enter(ctx context.Context, next progress) error {
 		s.progress = next
 		s.noteRestorable()
 	})
-	signal(s.untidy) // also in a program that runs only for a moment
+	signal(s.recheck) // also in a program that runs only for a moment
 	return s.hold(ctx, next.end)
 }
 
@@ -244,15 +239,6 @@ func (s *session) noteGap(after uint64) {
 		zap.String("backup-url", s.Archive.Location), zap.Uint64("last-archived-index", after))
 	now := s.Member.Now()
 	s.locked(func() { s.gap = now })
-}
-
-func (s *session) noteFork(fork bool) {
-	was := false
-	s.locked(func() { was, s.fork = s.fork, fork })
-	if fork && !was {
-		s.Logger.Error("the archive has a fork: another side of this cluster, or a copy of a member, has written to it; "+
-			"see `coordd backup list`", zap.String("backup-url", s.Archive.Location))
-	}
 }
 
 // add counts a log after the last base.
@@ -285,6 +271,9 @@ func (s *session) writeLog(ctx context.Context) error {
 	}
 	l, object, err := s.Archive.EncodeLog(s.header(p.end, entries), entries)
 	if err != nil {
+		return err
+	}
+	if err := s.mayWrite(ctx); err != nil {
 		return err
 	}
 	if err := s.Archive.Write(ctx, l.Name(), object); err != nil {

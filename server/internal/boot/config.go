@@ -32,6 +32,8 @@ type Config struct {
 	ForceNewCluster bool
 	TakeoverWithout []string
 	Restore         *archive.Archive // with whose newest state a new cluster begins; nil = none
+	RestoreRequired bool             // a new cluster never begins empty
+	Mistakes        []error
 
 	Version string
 	Release string // the version of a cluster that this member begins

@@ -18,18 +18,23 @@ import (
 // create creates a new member: a founder of a new cluster, or one that joins a running cluster. If
 // this start is interrupted, the next one calls create again.
 func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error) {
+	if err := endRestore(cfg.Dir, false); err != nil {
+		return err
+	}
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
 	if err := cfg.Dir.CheckUnused(); err != nil {
 		return err
 	}
+	seeds := newSeeder(cfg)
+	defer seeds.discard()
 	var n datadir.New
 	switch how {
 	case form:
-		n, err = former(ctx, cfg)
+		n, err = former(ctx, cfg, seeds)
 	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
 		if err == nil && cfg.Restore != nil {
-			err = cfg.restoreAlone(ctx, &n)
+			err = seeds.restoreAlone(ctx, &n)
 		}
 	case join:
 		n, err = joiner(ctx, cfg)
@@ -38,6 +43,9 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	}
 	if err != nil {
 		return err
+	}
+	if foundsEmpty := n.Start.Index != 0 && n.Fill == nil; foundsEmpty && len(cfg.Mistakes) > 0 {
+		return errors.Join(cfg.Mistakes...)
 	}
 	s.Start, s.Meta = n.Start, wal.Metadata{MemberID: uint64(n.Self), ClusterID: uint64(n.Cluster)}
 	if s.Log, err = cfg.Dir.Create(n, datadir.Options{Data: cfg.Data(uint64(n.Self)), WAL: cfg.WAL}); err != nil {
@@ -75,7 +83,7 @@ func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, err
 
 // former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
 // members on the peer listeners.
-func former(ctx context.Context, cfg Config) (datadir.New, error) {
+func former(ctx context.Context, cfg Config, seeds *seeder) (datadir.New, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err
@@ -83,7 +91,7 @@ func former(ctx context.Context, cfg Config) (datadir.New, error) {
 	network := cfg.Network
 	var seed func(context.Context) (string, error)
 	if cfg.Restore != nil {
-		seed = cfg.newest
+		seed = seeds.seed
 	}
 	f, err := founding.New(founding.Config{
 		PeerURLs: urls, Join: cfg.Join, Expect: cfg.Expect, Replica: cfg.Replica, FS: cfg.Dir.FS, Dir: cfg.Dir.WALDir(), Seed: seed,
@@ -104,8 +112,8 @@ func former(ctx context.Context, cfg Config) (datadir.New, error) {
 	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
 	if cluster.Founder {
 		n = datadir.Founder(cluster.Self, cluster.Members)
+		err = seeds.restore(ctx, &n, cluster.Seed)
 	}
 	n.Cluster = cluster.Cluster
-	err = cfg.restore(ctx, &n, cluster.Seed)
 	return n, err
 }

@@ -18,6 +18,9 @@
 //   - What a start finds is durable before the member acts on it. A killed process may have left a
 //     new name or content only in the cache of the kernel. A power cut would undo it later.
 //   - Each step can be interrupted. The next start then continues, or begins again.
+//   - A founder begins with the archive only without doubt: the place shows a whole archive with one
+//     newest state, this member has replayed it, none of its members has survived, and all founders
+//     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
 //
 // Whether the opened member may take part in its cluster is decided later, see internal/standing.
 //

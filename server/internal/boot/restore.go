@@ -4,49 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/replay"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/raftnode"
 )
 
 const (
-	// The pause between two attempts to read the archive doubles from restorePause on, up to ten times their duration.
-	restorePause = 2 * time.Second
-	// progressPause is the time between two lines about a long restore.
-	progressPause = 10 * time.Second
+	// restorePause is the time between two attempts to read the archive.
+	restorePause = time.Second
+	// restoringFile is a file in the member's directory. While it exists, the data file has only what the archive has,
+	// and no Raft has run on it.
+	restoringFile = "restoring"
 )
-
-// newest returns the position of the newest state in the archive, or "" if the archive is empty.
-func (c Config) newest(ctx context.Context) (string, error) {
-	catalog, err := c.Restore.Load(ctx)
-	if err != nil {
-		return "", err
-	}
-	plan, err := catalog.Choose(ctx, archive.Target{})
-	switch {
-	case errors.Is(err, archive.ErrEmpty):
-		c.Logger.Info("the archive is empty, so the new cluster begins without data", zap.String("backup-url", c.Restore.Location))
-		return "", nil
-	case err != nil:
-		return "", fmt.Errorf("%w; only `coordd backup restore` takes a position", err)
-	case plan.Base.Recipients != 0 && c.Restore.Decrypt == nil:
-		return "", fmt.Errorf("%s is encrypted: set --backup-identity-file", c.Restore.Location)
-	}
-	return plan.Period.End().String(), nil
-}
 
 // insist calls try until it succeeds or ctx ends. A member must not begin empty because it cannot read the archive.
 func (c Config) insist(ctx context.Context, try func() error) error {
 	var logged string
-	for pause := restorePause / 2; ; {
-		began := time.Now()
+	for {
 		err := try()
-		pause = min(2*pause, max(restorePause, 10*time.Since(began)))
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -57,87 +45,91 @@ func (c Config) insist(ctx context.Context, try func() error) error {
 			logged = err.Error()
 			c.Logger.Error("this member has no data, and cannot restore them from the archive; will retry", zap.Error(err))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return fmt.Errorf("stopped before this member was restored: %w", ctx.Err())
+		if !sleep(ctx, restorePause) {
+			return fmt.Errorf("stopped before this member was restored: %w; it has waited because %s", ctx.Err(), logged)
 		}
 	}
 }
 
+// sleep waits for a time, and reports whether ctx lasts.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 // restoreAlone lets the only founder of a cluster begin with the newest state in the archive.
-func (c Config) restoreAlone(ctx context.Context, n *datadir.New) error {
+func (c *seeder) restoreAlone(ctx context.Context, n *datadir.New) error {
 	if len(n.Members) > 1 {
 		return errors.New("--backup-restore needs --join and --expect, which prove that no member has data: " +
 			"use them instead of --initial-cluster")
 	}
+	stop := c.Network.Answer(func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) { // to hear callers
+		return nil, status.Error(codes.Unavailable, "it has no data yet, and reads its archive")
+	})
 	var seed string
-	if err := c.insist(ctx, func() (err error) { seed, err = c.newest(ctx); return err }); err != nil {
+	err := c.insist(ctx, func() (err error) { seed, err = c.seed(ctx); return err })
+	if err := errors.Join(err, stop()); err != nil {
 		return err
 	}
 	if seed != "" { // members of the lost cluster must not take this one for theirs
-		renewed, err := datadir.ParseFounder(c.Name, c.InitialCluster, c.ClusterToken+"/"+seed, c.PeerURLs)
-		if err != nil {
+		if *n, err = datadir.ParseFounder(c.Name, c.InitialCluster, c.ClusterToken+"/"+seed, c.PeerURLs); err != nil {
 			return err
 		}
-		*n = renewed
 	}
 	return c.restore(ctx, n, seed)
 }
 
 // restore lets a founder begin with a position in the archive, unless seed is "".
-func (c Config) restore(ctx context.Context, n *datadir.New, seed string) error {
-	if seed == "" {
+func (c *seeder) restore(ctx context.Context, n *datadir.New, seed string) error {
+	switch {
+	case seed == "" && c.Restore == nil:
 		return nil
-	}
-	if c.Restore == nil {
+	case seed == "":
+		c.Logger.Info("the archive is empty, so the new cluster begins without data", zap.String("backup-url", c.Restore.Location))
+		return nil
+	case c.Restore == nil:
 		return errors.New("the members have agreed to found their cluster from the archive: set --backup-restore again")
 	}
 	position, err := archive.ParsePosition(seed)
 	if err != nil {
 		return err
 	}
-	n.Successor = true
-	n.Fill = func(path string) error {
-		c.Logger.Warn("no founder has data, so this member restores them from the archive",
-			zap.String("backup-url", c.Restore.Location), zap.Stringer("position", position))
-		var state replay.State
-		if err := c.insist(ctx, func() (err error) { state, err = c.replay(ctx, position, path); return err }); err != nil {
-			return err
-		}
-		if state.Voters > len(n.Members) {
-			return errors.Join(fmt.Errorf("the cluster in the archive has %d voters, but only %d have shown that they have no data, so "+
-				"--backup-restore could displace the others: delete this data directory, and start with --join and --expect for all members, "+
-				"or use `coordd backup restore`", state.Voters, len(n.Members)), os.Remove(path))
-		}
-		c.Logger.Info("restored the data from the archive", zap.Int64("revision", state.Revision), zap.Time("last-write", state.Time))
-		return nil
+	c.Logger.Warn("no founder has data, so this member restores them from the archive",
+		zap.String("backup-url", c.Restore.Location), zap.Stringer("position", position))
+	if err := c.insist(ctx, func() error { return c.replayAgreed(ctx, position) }); err != nil {
+		return err
 	}
-	return nil
+	if c.state.Voters > len(n.Members) {
+		return fmt.Errorf("the cluster in the archive has %d voters, but only %d have shown that they have no data, so "+
+			"--backup-restore could displace the others: delete this data directory, and start with --join and --expect for all members, "+
+			"or use `coordd backup restore`", c.state.Voters, len(n.Members))
+	}
+	c.Logger.Info("restored the data from the archive", zap.Int64("revision", c.state.Revision), zap.Time("last-write", c.state.Time))
+	n.Successor, n.Fill = true, func(path string) error { return os.Rename(c.path(), path) }
+	mark, err := c.Dir.FS.Create(filepath.Join(c.Dir.Member(), restoringFile))
+	if err != nil {
+		return err
+	}
+	return errors.Join(mark.Close(), c.Dir.FS.SyncDir(c.Dir.Member()))
 }
 
-// replay writes the data file for a position to path.
-func (c Config) replay(ctx context.Context, position archive.Position, path string) (replay.State, error) {
-	catalog, err := c.Restore.Load(ctx)
-	if err != nil {
-		return replay.State{}, err
+// endRestore removes restoringFile, if it exists. If the member has no WAL, it first removes the data file of that
+// interrupted restore.
+func endRestore(d datadir.Dir, hasWAL bool) error {
+	if names, err := d.List(d.Member()); err != nil || !slices.Contains(names, restoringFile) {
+		return err
 	}
-	plan, err := catalog.Choose(ctx, archive.Target{Position: position})
-	if err != nil {
-		return replay.State{}, err
-	}
-	logged := time.Now()
-	progress := func(s replay.Stage, done, size int64) {
-		text := fmt.Sprintf("%s, %d %%", s, 100*done/max(size, 1))
-		if c.OnWait != nil {
-			c.OnWait("it restores its data from the archive: " + text)
+	if !hasWAL {
+		pos, err := backend.PositionOf(d.Data())
+		if err == nil && pos.Index <= raftnode.FoundingIndex { // release 0.4 may have run here without removing the mark
+			err = errors.Join(os.Remove(d.Data()), vfs.OS().SyncDir(d.Snap()))
 		}
-		if time.Since(logged) >= progressPause {
-			logged = time.Now()
-			c.Logger.Info("restoring from the archive: " + text)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
-	return replay.Build(ctx, c.Restore, plan, path, replay.Options{Progress: progress, Skipped: func(err error) {
-		c.Logger.Warn("cannot use a snapshot of the archive; trying the one before it", zap.Error(err))
-	}})
+	return errors.Join(d.FS.Remove(filepath.Join(d.Member(), restoringFile)), d.FS.SyncDir(d.Member()))
 }

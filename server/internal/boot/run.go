@@ -69,6 +69,9 @@ func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := endRestore(cfg.Dir, true); err != nil {
+		return err
+	}
 	if err := s.force(ctx, cfg, p.Force); err != nil {
 		return err
 	}

@@ -94,6 +94,7 @@ type File interface {
 	Position() backend.Position
 	Size() (total, inUse int64)
 	Holes() int64
+	Held() int64
 	Trim(ctx context.Context) error
 	OpenReads() int
 	Copied() uint64

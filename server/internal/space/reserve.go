@@ -255,6 +255,16 @@ func (r *Reserve) Spare() int64 {
 	return free - tightWAL
 }
 
+// Scratch returns the space that a temporary file beside the data file may still take. It leaves half a reserve more than
+// writes need, so that the owner of the file can delete it in time.
+func (r *Reserve) Scratch() int64 {
+	free, capacity, err := vfs.DiskSize(r.dir)
+	if err != nil || capacity <= 0 {
+		return unknown
+	}
+	return free - r.last.Load().reserve()*3/2
+}
+
 // Disk returns the free and the whole space of the disk at the last measurement, or zeros if they are unknown.
 func (r *Reserve) Disk() (free, capacity int64) {
 	if u := r.last.Load(); u.capacity != unknown {

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/raftnode"
+)
+
+// lentBytes is the size of the entries that a member sends in one answer for the archive.
+const lentBytes = 1 << 20
+
+// archivedMember implements [archiver.Member].
+type archivedMember struct{ n *Node }
+
+func (m archivedMember) Leadership() (term uint64, vacant bool) {
+	st := m.n.raft.Status()
+	if m.n.Leader() != m.n.id || st.Leader != m.n.id || m.n.FormatLevel() < member.LeaseLevel || m.n.data.Members().Version() == "" {
+		return 0, st.Leader == 0
+	}
+	return st.Term, false
+}
+
+func (m archivedMember) Origins() (own, parent uint64) {
+	return m.n.Origin(), m.n.place.Keeper.Card().GetPredecessor().GetOrigin()
+}
+
+func (m archivedMember) CatchUp(ctx context.Context) error { return m.n.reads.wait(ctx) }
+
+func (m archivedMember) AppliedIndex() uint64 { return m.n.data.AppliedIndex() }
+
+func (m archivedMember) Hold(ctx context.Context, after uint64) error {
+	return m.n.raft.Hold(ctx, after)
+}
+
+// ReadApplied asks the other members for entries that this one lacks, because it has joined later or got a snapshot.
+func (m archivedMember) ReadApplied(ctx context.Context, from, maxBytes uint64) ([]*raftpb.Entry, error) {
+	entries, err := m.n.raft.ReadApplied(ctx, from, maxBytes)
+	if !errors.Is(err, raftnode.ErrGone) {
+		return entries, err
+	}
+	for _, other := range m.n.data.Members().Members() {
+		if id := uint64(other.ID); id != m.n.id && m.n.place.Connected(id) {
+			if entries = m.borrow(ctx, id, from, maxBytes); len(entries) > 0 {
+				return entries, nil
+			}
+		}
+	}
+	return nil, cmp.Or(ctx.Err(), err)
+}
+
+// borrow returns the entries from an index on that another member sends, if any.
+func (m archivedMember) borrow(ctx context.Context, id, from, maxBytes uint64) (entries []*raftpb.Entry) {
+	ctx, cancel := context.WithTimeout(ctx, m.n.cfg.requestTimeout())
+	defer cancel()
+	resp, _ := m.n.transport.Windows(ctx, id, &peerpb.WindowsRequest{After: from - 1, EntryBytes: max(maxBytes, 1)}) // the caller asks the next
+	for i, data := range resp.GetEntries() {
+		e := new(raftpb.Entry)
+		if proto.Unmarshal(data, e) != nil || e.GetIndex() != from+uint64(i) {
+			break
+		}
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// lend answers borrow.
+func (m archivedMember) lend(ctx context.Context, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error) {
+	entries, err := m.n.raft.ReadApplied(ctx, r.After+1, min(r.EntryBytes, lentBytes))
+	resp := &peerpb.WindowsResponse{Entries: make([][]byte, len(entries))}
+	for i := 0; i < len(entries) && err == nil; i++ {
+		resp.Entries[i], err = proto.Marshal(entries[i])
+	}
+	return resp, peerError(err)
+}
+
+func (m archivedMember) Votes() bool { return !m.n.IsLearner() }
+
+func (m archivedMember) LeaderArchive(ctx context.Context) (*coorddpb.Archive, error) {
+	leader := m.n.Leader()
+	if leader == 0 || leader == m.n.id || m.n.Origin() == 0 {
+		return nil, errs.ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.n.cfg.electionTimeout())
+	defer cancel()
+	card, err := m.n.transport.Info(ctx, leader, &peerpb.InfoRequest{Report: true})
+	return card.GetReport().GetBackups().GetArchive(), err
+}
+
+func (m archivedMember) Space() (pinned, room int64) {
+	return m.n.data.File().Held(), m.n.space.Reserve.Scratch()
+}
+
+func (m archivedMember) Windows(after uint64) (list []archive.Window) {
+	for _, w := range m.n.checker.Windows.Answer(&peerpb.WindowsRequest{After: after}).Windows {
+		list = append(list, archive.Window{Since: w.Since, Until: w.Until, Sum: w.Sum})
+	}
+	return list
+}
+
+func (m archivedMember) Snapshot(ctx context.Context) (*backend.Snapshot, int64, error) {
+	image, err := m.n.GuardedSnapshot(ctx)
+	return image, m.n.Revision(), err
+}
+
+func (m archivedMember) DataBytes() int64 { return m.n.dataBytes() }
+
+func (m archivedMember) Now() time.Time { return m.n.cfg.WallClock() }
+
+// TrustsClock is true for the only voter, which has nobody to ask. Its archive would otherwise grow for ever.
+func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {
+	return len(m.n.data.Members().ConfState().GetVoters()) == 1 || retentionMember(m).TrustsClock(ctx, within)
+}

@@ -1,0 +1,76 @@
+package archiver
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+// Report describes the archive as this member sees it.
+func (a *Archiver) Report() *coorddpb.Archive {
+	applied, votes := a.Member.AppliedIndex(), a.Member.Votes()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	v := a.verdict
+	r := &coorddpb.Archive{
+		Location: a.Archive.Location, Recipients: a.Archive.Recipients, IntervalMs: a.Policy.Interval.Milliseconds(),
+		Error:     message(cmp.Or(a.Withhold, a.failures[logging].err, a.failures[basing].err, a.failures[probing].err)),
+		TidyError: message(a.failures[tidying].err), GapUnixMs: unixMs(a.gap), OnDataDisk: v.onDataDisk,
+	}
+	if s := a.session; s != nil {
+		r.Writing, r.Fork, r.Shared, r.NewestUnixMs = true, v.fork, v.shared, unixMs(s.restorable)
+		if s.lacks(applied) {
+			r.BehindMs = max(time.Since(s.complete).Milliseconds(), 1)
+		}
+		if s.based != nil {
+			r.Position = s.end.String()
+		}
+	}
+	if votes {
+		r.Verdict = &coorddpb.ArchiveVerdict{Problem: a.problem(r), SinceUnixMs: unixMs(v.since), Encrypted: v.encrypted, PlainParts: v.plain}
+		if !v.began.IsZero() {
+			r.Verdict.Checked, r.Verdict.AgeMs = true, time.Since(v.began).Milliseconds()
+		}
+	}
+	return r
+}
+
+// problem adds to the last check what has happened since. The caller has the lock.
+func (a *Archiver) problem(r *coorddpb.Archive) string {
+	v, s := a.verdict, a.session
+	switch behind := time.Duration(r.BehindMs) * time.Millisecond; {
+	case r.Error != "":
+		return r.Error
+	case s != nil && s.period != 0 && s.based == nil:
+		return "the leader is writing the snapshot that a restore needs"
+	case behind > a.Policy.Review+2*a.Policy.Interval:
+		return fmt.Sprintf("the archive lacks the writes of the last %v", behind.Round(time.Second))
+	case v.began.IsZero():
+		return "this member has not checked the archive yet"
+	case v.problem == nil && time.Since(v.began) >= 2*a.Policy.Review:
+		return fmt.Sprintf("the last check of the archive is %v old", time.Since(v.began).Round(time.Second))
+	}
+	return message(v.problem)
+}
+
+// Failures returns the number of failed attempts to use the archive.
+func (a *Archiver) Failures() (n uint64) {
+	a.locked(func() { n = a.failed })
+	return n
+}
+
+func message(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func unixMs(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixMilli()
+}

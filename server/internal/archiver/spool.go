@@ -1,0 +1,104 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+const (
+	// spoolName is the compressed copy of an image, beside the data file. A start deletes files with this suffix.
+	spoolName = "archive.tmp"
+	// An open image may always keep minPinned bytes of free pages from being used. If the disk has room, it may keep
+	// the size of the data, or smallData.
+	minPinned, smallData = 4 << 20, 64 << 20
+)
+
+var (
+	errPinned = errors.New("the upload is so slow that the open snapshot makes the data file grow")
+	errNoRoom = errors.New("the disk of the data has no room for a snapshot that waits for its slow upload: " +
+		"make room for the size of the data, or use a faster link to the archive")
+)
+
+// upload stores an image as a base. While an image is open, the data file cannot use its free pages again. If that takes
+// too much of the disk, upload returns errPinned. The next calls then copy the image to the disk, and close it early.
+func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Snapshot) (err error) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	spools := s.spools
+	wg.Go(func() {
+		for sleep(ctx, poll) {
+			switch pinned, room := s.Member.Space(); {
+			case spools && room < 0:
+				cancel(errNoRoom)
+			case !spools && pinned > max(min(room/4, max(s.Member.DataBytes(), smallData)), minPinned):
+				cancel(errPinned)
+			}
+		}
+	})
+	if spools {
+		err = s.uploadCopy(ctx, b, image)
+	} else {
+		err = s.Archive.WriteBase(ctx, b, image.Size(), image)
+	}
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	s.spools = errors.Is(err, errPinned) || spools && !errors.Is(err, errNoRoom)
+	return err
+}
+
+// uploadCopy copies an image to the disk, closes it, and stores the copy as a base.
+func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend.Snapshot) error {
+	f, err := os.OpenFile(filepath.Join(s.DataDir, spoolName), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // or the next start does
+	defer f.Close()           //nolint:errcheck // the file is not needed any more
+	size, copied := image.Size(), &spool{f, pace.Flusher{Sync: f.Sync}, s.Member}
+	packed := s2.NewWriter(copied, s2.WriterConcurrency(1))
+	if _, err = image.WriteTo(packed); err == nil {
+		err = packed.Close()
+	}
+	if err := errors.Join(err, copied.flusher.Wait(), image.Close()); err != nil {
+		return fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	return s.Archive.WriteBase(ctx, b, size, copied)
+}
+
+// spool is a file with a compressed image. The checksums of s2 protect it.
+type spool struct {
+	file    *os.File
+	flusher pace.Flusher
+	member  Member
+}
+
+// Write appends compressed data, if they fit.
+func (s *spool) Write(p []byte) (int, error) {
+	if _, room := s.member.Space(); room < int64(len(p)) {
+		return 0, errNoRoom
+	}
+	n, err := s.file.Write(p)
+	return n, errors.Join(err, s.flusher.Wrote(int64(n)))
+}
+
+// WriteTo writes the image.
+func (s *spool) WriteTo(w io.Writer) (int64, error) {
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return 0, err
+	}
+	return io.Copy(w, s2.NewReader(s.file))
+}

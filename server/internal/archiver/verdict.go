@@ -1,0 +1,151 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/raftnode"
+)
+
+// verdict is the result of a check. The zero value stands for none.
+type verdict struct {
+	began   time.Time // by the monotonic clock
+	due     time.Time // of the next check
+	problem error
+
+	since                                      time.Time
+	encrypted, plain, fork, shared, onDataDisk bool
+}
+
+// judge keeps the verdict of a voter up to date, until ctx ends.
+func (a *Archiver) judge(ctx context.Context) {
+	survey := &archive.Survey{Archive: a.Archive, Wait: a.Policy.Review / 4}
+	defer survey.Close()
+	for pause := poll; await(ctx, pause, a.recheck); pause = min(pause+pause/4, a.Policy.Review/30) {
+		var s *session
+		var last verdict
+		a.locked(func() { s, last = a.session, a.verdict })
+		due := !time.Now().Before(last.due)
+		switch {
+		case s != nil:
+			if p := s.current(); p.based != nil && (due || p.based != s.judged) {
+				s.judged = p.based
+				s.check(ctx, survey, p)
+			}
+		case a.Member.Votes() && (due || last.problem != nil):
+			a.checkAsFollower(ctx, survey, last)
+		}
+	}
+}
+
+// checkAsFollower checks that this member sees the position that the leader has written. It repeats a bad verdict early
+// if the leader has a newer and better one.
+func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, last verdict) {
+	began := time.Now()
+	leader, err := a.Member.LeaderArchive(ctx)
+	switch {
+	case err != nil: // the verdict gets old
+		return
+	case leader == nil:
+		a.conclude(ctx, began, archive.Verdict{Problem: errors.New("the leader has no --backup-url, so nothing is archived")})
+		return
+	case leader.NewestUnixMs == 0, began.Before(last.due) && !goodSince(leader.Verdict, last.began):
+		return
+	}
+	want, err := archive.ParsePosition(leader.Position)
+	if err != nil && leader.Verdict != nil { // its period has no base yet
+		return
+	}
+	want.Origin, _ = a.Member.Origins() // release 0.4 names no position
+	v := survey.Check(ctx, want)
+	if v.Lost != nil && !errors.Is(v.Lost, archive.ErrDamaged) {
+		v.Problem = fmt.Errorf("%w; do all members see the same place at --backup-url?", v.Problem)
+	}
+	a.conclude(ctx, began, v)
+}
+
+// goodSince reports whether a verdict is good, and its check has begun after a time.
+func goodSince(v *coorddpb.ArchiveVerdict, t time.Time) bool {
+	return v != nil && v.Problem == "" && v.AgeMs < time.Since(t).Milliseconds()
+}
+
+// check checks the position that this leader has written, and begins the cures that need no operator.
+func (s *session) check(ctx context.Context, survey *archive.Survey, was progress) {
+	began := time.Now()
+	v := survey.Check(ctx, was.end)
+	if v.Problem == nil && v.Period.End().Index > s.current().end.Index {
+		v.Fork, v.Problem = s.checkEnd(ctx, v.Period.End())
+	}
+	if err := s.noteAlive(ctx, v.Successors); err != nil {
+		v.Problem = errors.Join(v.Problem, err)
+	}
+	switch {
+	case v.OtherKey, v.Lost != nil && v.Fork: // the other side may have merged the logs that both share
+		s.renew(was, nil)
+	case v.Lost != nil:
+		s.renew(was, v.Lost)
+	case v.Period != nil:
+		s.locked(func() { s.unmerged = v.Period })
+		signal(s.untidy)
+	}
+	s.conclude(ctx, began, v)
+}
+
+// checkEnd checks that an end of the archive, which this leader may not have written, belongs to its history.
+func (s *session) checkEnd(ctx context.Context, end archive.Position) (fork bool, _ error) {
+	if err := s.Member.CatchUp(ctx); err != nil {
+		return false, fmt.Errorf("cannot compare the archive with the cluster: %w", err)
+	}
+	entries, err := s.Member.ReadApplied(ctx, end.Index, 0)
+	switch {
+	case errors.Is(err, raftnode.ErrGone), err == nil && len(entries) == 0 && end.Index <= s.Member.AppliedIndex():
+		return false, nil // this leader's own logs have that index by the next check
+	case err == nil && (len(entries) == 0 || archive.PositionOf(s.origin, entries[0]) != end):
+		return true, fmt.Errorf("a restore would choose the position %v, which a copy of this cluster has written", end)
+	}
+	return false, err
+}
+
+// noteAlive records that this cluster has outlived its seeming successors, if it still has a quorum.
+func (s *session) noteAlive(ctx context.Context, successors []uint64) error {
+	for _, successor := range successors {
+		err := s.Member.CatchUp(ctx)
+		if err == nil {
+			err = s.Archive.NoteAlive(ctx, s.origin, successor)
+		}
+		if err != nil {
+			return fmt.Errorf("cannot record in the archive that this cluster still runs: %w", err)
+		}
+	}
+	return nil
+}
+
+// conclude stores the result of a check. A bad one is repeated as soon as its number of requests allows.
+func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verdict) {
+	next := verdict{
+		began: began, due: began.Add(a.Policy.Review), problem: v.Problem,
+		plain: v.Plain, fork: v.Fork, shared: v.Shared, onDataDisk: a.Archive.SharesDisk(ctx, a.DataDir),
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if v.Problem == nil {
+		next.since, next.encrypted = v.Period.Since(), a.Archive.Recipients != 0
+	} else {
+		next.due = began.Add(a.Policy.Review / archive.CheckRequests * time.Duration(min(v.Requests+1, archive.CheckRequests)))
+	}
+	var last verdict
+	a.locked(func() { last, a.verdict = a.verdict, next })
+	switch url := zap.String("backup-url", a.Archive.Location); {
+	case next.problem != nil && (last.problem == nil || next.fork != last.fork || next.shared != last.shared):
+		a.Logger.Error("a restore from the archive would not return the state of this cluster; see `coordd doctor`", url, zap.Error(next.problem))
+	case next.problem == nil && last.problem != nil:
+		a.Logger.Info("the archive can be restored again", url)
+	}
+}

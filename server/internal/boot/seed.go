@@ -1,0 +1,164 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/replay"
+)
+
+const (
+	// progressPause is the time between two lines about a long restore.
+	progressPause = 10 * time.Second
+	// replayBackoff is the longest pause after a failed replay, as a multiple of its duration.
+	replayBackoff = 10
+)
+
+// seeder finds the state in the archive with which a new cluster may begin. It replays that state before the founders
+// agree on it: only the data name the members that may have survived. One goroutine at a time may use it.
+type seeder struct {
+	Config
+	began time.Time
+
+	state replay.State // of the file at path; zero if there is none
+	// The last replay has failed with failure, and the next one waits until retry.
+	failure error
+	retry   time.Time
+	pause   time.Duration
+	silent  map[string]time.Time // since when the member at a peer URL has not answered
+	end     archive.Position     // of the archive, at the last look
+	moved   time.Time            // at which that has last changed
+}
+
+func newSeeder(c Config) *seeder {
+	return &seeder{Config: c, began: time.Now(), silent: map[string]time.Time{}}
+}
+
+// path returns the name of the replayed data file. A start deletes files with this suffix.
+func (c *seeder) path() string { return c.Dir.Data() + ".replayed.tmp" }
+
+// discard deletes the replayed data file.
+func (c *seeder) discard() {
+	_ = os.Remove(c.path()) // may be missing
+	c.state = replay.State{}
+}
+
+// seed returns the position of the newest state in the archive, or "" if the archive is empty. It returns an error as
+// long as there is any doubt.
+func (c *seeder) seed(ctx context.Context) (string, error) {
+	for {
+		if err := c.awaitGone(ctx); err != nil { // first, or a cluster that runs would be replayed again and again
+			return "", err
+		}
+		plan, err := c.newest(ctx)
+		switch {
+		case errors.Is(err, archive.ErrEmpty) && !c.RestoreRequired && c.state.Voters == 0 && c.failure == nil:
+			return "", nil
+		case errors.Is(err, archive.ErrEmpty):
+			return "", fmt.Errorf("%s is empty, although it should have backups: mount its volume, or correct --backup-url; "+
+				"to begin without data, restart all members without --backup-restore-required", c.Restore.Location)
+		case err != nil:
+			return "", err
+		case c.moves(plan.Period.End()):
+			return "", fmt.Errorf("%s still changes, so a cluster writes it, or a copy is under way: wait for the copy, "+
+				"or give this cluster another --backup-url", c.Restore.Location)
+		case plan.Period.End() == c.state.Position:
+			return c.state.Position.String(), nil
+		}
+		if err := c.replay(ctx, plan); err != nil {
+			return "", err
+		}
+	}
+}
+
+// moves records the end of the archive, and reports whether that has changed lately.
+func (c *seeder) moves(end archive.Position) bool {
+	if c.end != end && c.end != (archive.Position{}) {
+		c.moved = time.Now()
+	}
+	c.end = end
+	return time.Since(c.moved) < goneAfter
+}
+
+// newest returns the plan for the newest state in the archive.
+func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
+	catalog, err := c.Restore.LoadWhole(ctx)
+	if err != nil {
+		return archive.Plan{}, err
+	}
+	plan, err := catalog.Choose(ctx, archive.Target{})
+	switch {
+	case err != nil:
+		return plan, fmt.Errorf("%w; %s", err, c.byHand())
+	case plan.Base.Recipients != 0 && c.Restore.Decrypt == nil:
+		return plan, fmt.Errorf("%s is encrypted: set --backup-identity-file", c.Restore.Location)
+	}
+	return plan, nil
+}
+
+// byHand returns the advice to restore one of several positions with the command.
+func (c *seeder) byHand() string {
+	quoted := func(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+	command := "coordd backup restore " + quoted(c.Restore.URL) + " --position POSITION"
+	for _, flag := range [][2]string{
+		{"data-dir", c.Dir.Root}, {"wal-dir", c.Dir.WAL}, {"identity-file", c.Restore.IdentityFile},
+		{"name", c.Name}, {"initial-advertise-peer-urls", strings.Join(c.PeerURLs, ",")},
+	} {
+		if flag[1] != "" {
+			command += " --" + flag[0] + " " + quoted(flag[1])
+		}
+	}
+	if c.Expect > 1 {
+		command += " --initial-cluster NAME=URL,NAME=URL,..."
+	}
+	return fmt.Sprintf("to restore by hand, stop each waiting member, move %s away, and run `%s`", c.Dir.Member(), command)
+}
+
+// replayAgreed replays the position on which the founders have agreed, unless seed has done so since the start.
+func (c *seeder) replayAgreed(ctx context.Context, position archive.Position) error {
+	if c.state.Position == position {
+		return nil
+	}
+	catalog, err := c.Restore.Load(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := catalog.Choose(ctx, archive.Target{Position: position})
+	if err != nil {
+		return err
+	}
+	return c.replay(ctx, plan)
+}
+
+// replay writes the data file for a plan.
+func (c *seeder) replay(ctx context.Context, plan archive.Plan) error {
+	if c.failure != nil && time.Now().Before(c.retry) {
+		return c.failure
+	}
+	c.discard()
+	began := time.Now()
+	logged := began
+	progress := func(s replay.Stage, done, size int64) {
+		text := fmt.Sprintf("%s, %d %%", s, 100*done/max(size, 1))
+		if c.OnWait != nil {
+			c.OnWait("it restores its data from the archive: " + text)
+		}
+		if time.Since(logged) >= progressPause {
+			logged = time.Now()
+			c.Logger.Info("restoring from the archive: " + text)
+		}
+	}
+	c.state, c.failure = replay.Build(ctx, c.Restore, plan, c.path(), replay.Options{Progress: progress, Skipped: func(err error) {
+		c.Logger.Warn("cannot use a snapshot of the archive; trying the one before it", zap.Error(err))
+	}})
+	c.pause = min(2*max(c.pause, restorePause), replayBackoff*time.Since(began))
+	c.retry = time.Now().Add(c.pause)
+	return c.failure
+}

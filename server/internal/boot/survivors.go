@@ -1,0 +1,84 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/member"
+)
+
+const (
+	// goneAfter is the silence after which a member of the archived cluster counts as lost.
+	goneAfter = 10 * time.Second
+	// callerWait is the time for which a founder listens for members that the archive does not name. A member that knows
+	// its address calls it ten times a second.
+	callerWait = time.Second
+)
+
+// awaitGone returns nil when no member of the replayed state has data any more, and no other member calls. It returns an
+// error as soon as it finds one. Then the founders are a copy of a cluster that runs, or the archive may be behind.
+func (c *seeder) awaitGone(ctx context.Context) error {
+	if c.state.Voters > max(c.Expect, 1) {
+		return nil // restore refuses that state anyway
+	}
+	own, err := member.ParsePeerURLs(c.PeerURLs)
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(slices.Clone(c.state.PeerURLs), func(url string) bool { return slices.Contains(own, url) })
+	for {
+		began, gone, survivor := time.Now(), time.Since(c.began) >= callerWait, ""
+		for _, a := range ask.All(ctx, goneAfter/2, others, c.survives) {
+			if a.Err == nil {
+				delete(c.silent, a.To)
+				survivor = cmp.Or(survivor, a.Value)
+				continue
+			}
+			if c.silent[a.To].IsZero() {
+				c.silent[a.To] = began
+				c.Logger.Info("a member of the cluster in the archive does not answer; waiting whether it has survived",
+					zap.String("peer-url", a.To), zap.Duration("for", goneAfter))
+			}
+			gone = gone && time.Since(c.silent[a.To]) >= goneAfter
+		}
+		if urls, at := c.Network.LastCaller(); survivor == "" && len(urls) > 0 && time.Since(at) < goneAfter {
+			survivor = fmt.Sprintf("the member at %s still has data, and calls this one", urls[0])
+		}
+		if survivor != "" {
+			return fmt.Errorf("%s. If its cluster still serves, give this one another --backup-url. If its voters are lost, it may have newer "+
+				"writes than the archive: stop all members, and run `coordd recover --data-dir DIR` on its directory. "+
+				"To give up those writes, stop only that member", survivor)
+		}
+		if gone || !sleep(ctx, callerWait/4) {
+			return ctx.Err()
+		}
+	}
+}
+
+// survives describes the member at a peer URL if it may have data, or returns "". It returns an error if nobody answers.
+func (c *seeder) survives(ctx context.Context, url string) (string, error) {
+	card, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
+	switch {
+	case err == nil:
+		return hasData(url, card.ClusterId), nil
+	case strings.Contains(err.Error(), "certificate"): // gRPC keeps only the text
+		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v)", url, err), nil
+	}
+	founder, err := c.Network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{}) // a member without data answers only that
+	if founder.GetClusterId() != 0 {
+		return hasData(url, founder.ClusterId), nil
+	}
+	return "", err
+}
+
+func hasData(url string, cluster uint64) string {
+	return fmt.Sprintf("the archive names the member at %s, which still has data of cluster %v", url, member.ID(cluster))
+}
