@@ -148,6 +148,23 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not save a backup for an hour."
+      - alert: CoorddBackupMissing
+        expr: time() - coordd_backup_last_success_timestamp_seconds > 2 * (coordd_backup_interval_seconds > 0) + 600
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved no backup for two of its intervals."
+      - alert: CoorddBackupSettingWrong
+        expr: coordd_backup_wrong_settings > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a setting for backups that misses its purpose."
+      - alert: CoorddArchiveNotRestorable
+        expr: max by (job) (coordd_archive_problem) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a restore from the archive may not return the recent state of the cluster."
       - alert: CoorddArchiveBehind
         expr: coordd_archive_behind_seconds > 300
         labels: {severity: warning}

@@ -65,6 +65,9 @@ tests:
       - {alertname: CoorddReplicaLags, eval_time: 59m}
       - {alertname: CoorddPrefixQuotaLow, eval_time: 59m}
       - {alertname: CoorddBackupFails, eval_time: 59m}
+      - {alertname: CoorddBackupMissing, eval_time: 59m}
+      - {alertname: CoorddBackupSettingWrong, eval_time: 59m}
+      - {alertname: CoorddArchiveNotRestorable, eval_time: 59m}
       - {alertname: CoorddArchiveBehind, eval_time: 59m}
       - {alertname: CoorddArchiveFails, eval_time: 59m}
       - {alertname: CoorddCertificateExpires, eval_time: 59m}
@@ -350,6 +353,48 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
             exp_annotations: {summary: "a could not save a backup for an hour."}
+
+  - name: CoorddBackupMissing
+    interval: 1m
+    input_series:
+      - {series: 'coordd_backup_interval_seconds{job="coordd", instance="a"}', values: '600x90'}
+      - {series: 'coordd_backup_last_success_timestamp_seconds{job="coordd", instance="a"}', values: '0x90'}
+      - {series: 'coordd_backup_interval_seconds{job="coordd", instance="saves"}', values: '600x90'}
+      - {series: 'coordd_backup_last_success_timestamp_seconds{job="coordd", instance="saves"}', values: '0+60x90'}
+      - {series: 'coordd_backup_interval_seconds{job="coordd", instance="none"}', values: '0x90'}
+      - {series: 'coordd_backup_last_success_timestamp_seconds{job="coordd", instance="none"}', values: '0x90'}
+    alert_rule_test:
+      - {alertname: CoorddBackupMissing, eval_time: 55m}
+      - alertname: CoorddBackupMissing
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "a has saved no backup for two of its intervals."}
+
+  - name: CoorddBackupSettingWrong
+    interval: 1m
+    input_series:
+      - {series: 'coordd_backup_wrong_settings{job="coordd", instance="a"}', values: '0x3 1x3'}
+    alert_rule_test:
+      - {alertname: CoorddBackupSettingWrong, eval_time: 2m}
+      - alertname: CoorddBackupSettingWrong
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, instance: a}
+            exp_annotations: {summary: "a has a setting for backups that misses its purpose."}
+
+  - name: CoorddArchiveNotRestorable
+    interval: 1m
+    input_series:
+      - {series: 'coordd_archive_problem{job="coordd", instance="a"}', values: '1x6 0x10'}
+      - {series: 'coordd_archive_problem{job="coordd", instance="b"}', values: '0x5 1x10'}
+    alert_rule_test:
+      - {alertname: CoorddArchiveNotRestorable, eval_time: 9m}
+      - alertname: CoorddArchiveNotRestorable
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: a restore from the archive may not return the recent state of the cluster."}
 
   - name: CoorddArchiveBehind
     interval: 1m

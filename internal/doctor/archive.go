@@ -4,78 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/keytext"
 )
-
-// archiveLate is the time, besides two intervals, after which missing writes in the archive need attention.
-const archiveLate = time.Minute
-
-// Archive is the state of the continuous archive.
-type Archive struct {
-	Location string `json:"location"`
-	// NewestAge is the age of the newest write that can be restored, or nil if none is known.
-	NewestAge *int64 `json:"newest_write_age_seconds"`
-	Behind    int64  `json:"behind_seconds"` // time since which it may lack writes
-	Trouble   string `json:"trouble"`        // "" if it works
-}
-
-// String describes the archive in one line.
-func (a *Archive) String() string {
-	text := "nothing is known to be archived"
-	if a.NewestAge != nil {
-		text = "newest write " + Span(time.Duration(max(*a.NewestAge, 2))*time.Second) + " old"
-	}
-	if a.Trouble != "" {
-		return a.Trouble + "; " + text
-	}
-	if a.Behind >= 10 {
-		return "catches up; " + text
-	}
-	return "works; " + text
-}
-
-func (m *member) archive() *coorddpb.Archive { return m.Report.GetBackups().GetArchive() }
-
-// archiving returns the members that have an archive.
-func (c *cluster) archiving() []*member {
-	return c.those(func(m *member) bool { return m.archive() != nil })
-}
-
-func late(a *coorddpb.Archive) bool {
-	return a.GetBehindMs() > archiveLate.Milliseconds()+2*a.GetIntervalMs()
-}
-
-// summarizeArchive returns the state of the archive, or nil if no member has one.
-func (c *cluster) summarizeArchive() *Archive {
-	all := c.archiving()
-	if len(all) == 0 {
-		return nil
-	}
-	s := &Archive{Location: keytext.Printable(all[0].archive().Location)}
-	if !c.serves() {
-		s.Trouble = "waits for a leader"
-		return s
-	}
-	a := c.leader.archive()
-	if a.GetNewestUnixMs() != 0 {
-		s.NewestAge = new(int64(max(c.leader.since(a.NewestUnixMs), 0).Seconds()))
-	}
-	switch s.Behind = a.GetBehindMs() / 1000; {
-	case a == nil:
-		s.Trouble = "the leader has no --backup-url"
-		return s
-	case a.Error != "":
-		s.Trouble = "fails"
-	case late(a):
-		s.Trouble = "is " + Span(time.Duration(a.BehindMs)*time.Millisecond) + " behind"
-	case a.Fork:
-		s.Trouble = "has a fork"
-	}
-	s.Location = keytext.Printable(a.Location)
-	return s
-}
 
 // archive reports an archive that lacks writes, or will lack them after the next election.
 func (e *exam) archive() {
@@ -87,6 +16,8 @@ func (e *exam) archive() {
 	list := Step{Text: "See the periods that can be restored with `coordd backup list`, and the value of --backup-url."}
 	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
 	e.archiveDiffers(all[0])
+	e.archiveVerdict(list, save)
+	e.archiveSettings()
 	for _, m := range all {
 		a := m.archive()
 		cause := strings.ReplaceAll(a.Error, "\n", "; ") // of several errors
@@ -107,9 +38,11 @@ func (e *exam) archive() {
 				list, Step{Text: "Stop the other side, and delete its period with `coordd backup delete` when you are sure that you do not need it."})
 		}
 		if a.Shared {
-			e.add("archive-shared", Urgent, "The archive also has another cluster, and this one has not begun with its data.",
-				"This cluster may have started empty by mistake. A restore must choose a cluster, and an automatic one waits.",
-				list, Step{Text: "Restore the other cluster, or give each its own --backup-url, or delete its periods with `coordd backup delete`."})
+			e.add("archive-shared", Urgent, "The archive also has the newest state of another cluster.",
+				"This cluster may have started empty by mistake, or one of the two is a copy with the flags of the other. "+
+					"A restore must choose a cluster, and an automatic one waits.",
+				list, Step{Text: fmt.Sprintf("The positions of this cluster begin with %016x. If it lacks its data, restore the other one. Otherwise give "+
+					"the other one its own --backup-url, and then delete its periods here with `coordd backup delete`.", e.GetOrigin())})
 		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
@@ -118,6 +51,49 @@ func (e *exam) archive() {
 		if a.TidyError != "" && !a.Fork {
 			e.add("archive-grows", Advice, fmt.Sprintf("%s cannot merge or delete objects of the archive: %s.", m.name, a.TidyError),
 				"The archive keeps growing.", Step{Text: "Correct that error. If an object is damaged, check what can be restored with `coordd backup verify`."})
+		}
+	}
+}
+
+// archiveVerdict reports the bad verdicts whose reasons have no finding of their own.
+func (e *exam) archiveVerdict(list, save Step) {
+	for _, m := range e.doubters() {
+		if a := m.archive(); a.Error != "" || late(a) || a.Fork || a.Shared {
+			continue
+		}
+		cure := "The leader replaces missing and damaged objects by a new snapshot. Correct any other cause."
+		if m != e.leader {
+			cure = "The leader can restore its own. All voters must see the same directory or bucket at --backup-url, and be allowed to read it."
+		}
+		e.add("archive-not-restorable", Urgent, fmt.Sprintf("%s cannot confirm that the archive can be restored: %s", m.name, sentence(m.problem())),
+			"A restore on that machine may fail, or return an old state or another cluster.",
+			Step{Text: cure + " Each voter checks again within a minute."}, list, save)
+	}
+}
+
+// archiveSettings gives advice about an archive that works.
+func (e *exam) archiveSettings() {
+	if near := e.those(func(m *member) bool { return m.archive().GetOnDataDisk() }); len(near) > 0 {
+		e.add("archive-on-data-disk", Advice,
+			fmt.Sprintf("The archive %s is in the same file system as the data of %s.", near[0].archive().Location, names(near)),
+			"A lost disk takes the archive with it. Its volume may not be mounted, or a bucket may lack its s3://.",
+			e.restart(near, "with a --backup-url on another disk"))
+	}
+	if lax := e.those(func(m *member) bool {
+		return m.archive().GetMayBeginEmpty() && m.archive().GetVerdict().GetSinceUnixMs() != 0
+	}); len(lax) > 0 {
+		e.add("archive-may-begin-empty", Advice, fmt.Sprintf("The archive has data, but --backup-restore lets %s begin empty.", names(lax)),
+			"After the loss of all disks, a missing volume or a wrong prefix can look like a new archive.",
+			e.restart(lax, "with --backup-restore-required"))
+	}
+}
+
+// backupSettings reports settings that would stop the first start of a member.
+func (e *exam) backupSettings() {
+	for _, m := range e.members {
+		for _, mistake := range m.Report.GetBackups().GetMistakes() {
+			e.add("backup-setting", Urgent, fmt.Sprintf("A setting of %s misses its purpose: %s", m.name, sentence(mistake)),
+				"Backups may be missing, in another place than intended, or of no use for a restore.", e.restart([]*member{m}, "with the corrected setting"))
 		}
 	}
 }

@@ -35,6 +35,8 @@ type Summary struct {
 	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
 	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member  `json:"members"`
+	// WrongSettings are the members with a setting for backups that misses its purpose.
+	WrongSettings []string `json:"wrong_settings,omitempty"`
 	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
 	FullPrefixes []string `json:"full_prefixes,omitempty"`
 }
@@ -73,6 +75,9 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 		row.MayRestart = c.serves() && m.Member.GetName() != "" && hasQuorum(without(working, m), c.quorum())
 		if m.Report.GetBackups().GetError() != "" {
 			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
+		}
+		if len(m.Report.GetBackups().GetMistakes()) > 0 {
+			s.WrongSettings, impaired = append(s.WrongSettings, row.Name), true
 		}
 		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
 		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)

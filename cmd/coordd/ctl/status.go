@@ -98,6 +98,10 @@ func writeStatus(w *lines, s doctor.Summary) {
 	}
 	if s.Archive != nil {
 		w.line("Archive:      %v (%s)", s.Archive, s.Archive.Location)
+		w.line("Restorable:   %s", s.Archive.Verdict())
+	}
+	if len(s.WrongSettings) > 0 {
+		w.line("Settings:     wrong on %s (see coordd doctor)", strings.Join(s.WrongSettings, ", "))
 	}
 	if s.Condition != doctor.Healthy {
 		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)

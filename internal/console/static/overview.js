@@ -99,7 +99,17 @@ const Unknown = () => html`
     <div class="verdict"><${Icon} name="warning" /><div><h2>Unknown</h2><p class="muted">Open the console of another member, or run <code>coordd status</code>.</p></div></div>
   </section>`;
 
-/** @typedef {{location: string, newest_write_age_seconds: number | null, trouble: string}} Archive */
+/**
+ * @typedef {{location: string, newest_write_age_seconds: number | null, trouble: string, reason?: string,
+ *   restorable: {since: string, encryption: string} | null}} Archive
+ */
+
+/** @param {{archive: Archive}} props */
+function Restorable({ archive: { restorable, reason } }) {
+  return html`<div><dt>Restorable</dt><dd title=${reason}>
+    ${restorable ? html`<span title=${restorable.since}>Since ${new Date(restorable.since).toLocaleString()}</span>, ${restorable.encryption}` : "Not confirmed"}
+  </dd></div>`;
+}
 
 /** @param {{archive: Archive}} props */
 function NewestArchived({ archive }) {
@@ -125,7 +135,7 @@ function Condition({ summary, revision }) {
         ${(!summary.archive || backup !== null || summary.backup_fails) && html`<div><dt>Last backup</dt><dd>
           ${backup === null ? "None known" : `${duration(backup)} ago`}${summary.backup_fails && html` <span class="badge chip bad">fails</span>`}
         </dd></div>`}
-        ${summary.archive && html`<${NewestArchived} archive=${summary.archive} />`}
+        ${summary.archive && html`<${NewestArchived} archive=${summary.archive} /><${Restorable} archive=${summary.archive} />`}
         <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
       </dl>
     </section>`;
