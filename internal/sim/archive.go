@@ -23,6 +23,9 @@ import (
 // retained is the retention of the archive in the runs that have one.
 const retained = 8 * time.Second
 
+// review is the period of the verdict.
+const review = 3 * time.Second
+
 // archiving is a cluster with an archive. One client changes it, and reads all after each change. So each state is
 // known.
 type archiving struct {
@@ -89,7 +92,7 @@ func (u *archiving) configure(m *member, cfg *server.Config) {
 	}
 	cfg.HoldWhileDown, cfg.CompactCheck, cfg.CorruptCheck, cfg.WallClock = true, 0, 0, u.wall
 	cfg.Archive.Archive = &archive.Archive{Store: bucketLink{u.bucket, alive}, Location: "bucket"}
-	cfg.Archive.Retention, cfg.Archive.Review = u.retention, 3*time.Second
+	cfg.Archive.Retention, cfg.Archive.Review = u.retention, review
 }
 
 func (u *archiving) wall() time.Time { return time.Now().Add(time.Duration(u.ahead.Load())) }
@@ -259,16 +262,17 @@ func (u *archiving) loseObjects(folder string) func() {
 	}
 }
 
-// finish checks that an idle cluster leaves the bucket alone, and restores after the loss of all members.
+// finish checks that an idle cluster only checks the bucket, and restores after the loss of all members.
 func (u *archiving) finish() {
 	u.changeFor(3 * time.Second)
 	if u.retention == 0 && u.rng.IntN(2) == 0 {
-		var before, after int
+		var requests, writes int
 		time.Sleep(8 * time.Second)
-		u.bucket.set(func() { before = u.bucket.requests })
-		time.Sleep(3 * time.Second)
-		if u.bucket.set(func() { after = u.bucket.requests }); after != before {
-			u.violate("an idle cluster has made %d requests to the bucket", after-before)
+		u.bucket.set(func() { u.bucket.requests, u.bucket.writes = 0, 0 })
+		time.Sleep(review)
+		u.bucket.set(func() { requests, writes = u.bucket.requests, u.bucket.writes })
+		if writes > 0 || requests > archive.CheckRequests*len(u.all()) {
+			u.violate("an idle cluster has made %d requests to the bucket in one period, with %d writes", requests, writes)
 		}
 		u.changeFor(time.Second)
 	}

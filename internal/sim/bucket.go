@@ -30,11 +30,14 @@ type bucketWeather struct {
 type bucket struct {
 	c *cluster
 
-	mu       sync.Mutex // guards the fields below
-	rng      *rand.Rand
-	objects  map[string][]byte
-	weather  bucketWeather
-	requests int
+	mu         sync.Mutex // guards the fields below
+	rng        *rand.Rand
+	objects    map[string][]byte
+	weather    bucketWeather
+	unreadable bool // objects can be listed and written, but not read
+	noBases    bool // uploads of bases fail
+	requests   int
+	writes     int
 }
 
 func (b *bucket) set(f func()) {
@@ -92,14 +95,22 @@ func (l bucketLink) Put(ctx context.Context, name string, data io.Reader, _ int6
 	if err != nil {
 		return err
 	}
-	return l.request(ctx, func() { l.objects[name] = object })
+	refused := false
+	if l.set(func() { refused = l.noBases && strings.Contains(name, "/base/") }); refused {
+		return errBucket
+	}
+	return l.request(ctx, func() { l.objects[name], l.writes = object, l.writes+1 })
 }
 
 // Get implements [archive.Store].
 func (l bucketLink) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	var object []byte
-	if err := l.request(ctx, func() { object = l.objects[name] }); err != nil {
+	var refused bool
+	if err := l.request(ctx, func() { object, refused = l.objects[name], l.unreadable }); err != nil {
 		return nil, err
+	}
+	if refused {
+		return nil, fs.ErrPermission
 	}
 	if object == nil {
 		return nil, fs.ErrNotExist

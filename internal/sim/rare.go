@@ -37,6 +37,9 @@ const (
 	archiveGap
 	archiveExpired
 	archiveAmbiguous
+	verdictBad
+	comebackWaits
+	replicaSurvives
 	quotaReached
 	replicaInstalls
 	leaderPreferred
@@ -75,6 +78,9 @@ var combinationNames = [combinations]string{
 	archiveGap:       "archive goes on after a gap",
 	archiveExpired:   "retention deletes a base",
 	archiveAmbiguous: "time that fits two states of the archive",
+	verdictBad:       "bad verdict on the archive",
+	comebackWaits:    "founders doubt their archive",
+	replicaSurvives:  "replica is ahead of the archive",
 }
 
 // Rare counts how often each rare combination was reached.
