@@ -25,7 +25,7 @@ var (
 	calendarUnit = regexp.MustCompile(`^(mo|month|y|yr|year)s?$`)
 	capitalM     = regexp.MustCompile(`\d\p{Zs}*M(\PL|$)`)
 
-	errMonthOrMinute = errors.New("M could mean months or minutes: write days or minutes, as in 30d or 30min")
+	errMonthOrMinute = errors.New("the unit M could mean months or minutes: write days or minutes, as in 30d or 30min")
 	errCalendarUnit  = errors.New("months and years differ in length: write days, as in 30d")
 )
 

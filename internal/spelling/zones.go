@@ -18,6 +18,8 @@ var abbreviations = map[string]string{
 	"PKT": "Asia/Karachi", "WIB": "Asia/Jakarta", "HKT": "Asia/Hong_Kong", "JST": "Asia/Tokyo", "KST": "Asia/Seoul",
 	"AWST": "Australia/Perth", "ACST": "Australia/Adelaide", "ACDT": "Australia/Adelaide",
 	"AEST": "Australia/Sydney", "AEDT": "Australia/Sydney", "NZST": "Pacific/Auckland", "NZDT": "Pacific/Auckland",
+	"ChST": "Pacific/Guam",
+
 	"AST": "", "CDT": "", "CST": "", "IST": "", "PST": "",
 }
 
