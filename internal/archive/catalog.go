@@ -33,6 +33,7 @@ type Catalog struct {
 	*Archive
 	Clusters []*Cluster // ordered by the beginning of their first periods
 	notes    []note
+	hollow   []uint64 // origins that have a folder in a directory, but no object
 }
 
 // Load lists the archive. The result takes about 100 bytes for each object.
@@ -74,9 +75,16 @@ func (a *Archive) loadCluster(ctx context.Context, origin uint64) (*Cluster, err
 }
 
 func newCatalog(a *Archive, clusters []*Cluster, notes []note) *Catalog {
-	clusters = slices.DeleteFunc(clusters, func(c *Cluster) bool { return len(c.Periods) == 0 })
-	slices.SortFunc(clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
-	return &Catalog{a, clusters, notes}
+	c := &Catalog{Archive: a, notes: notes}
+	for _, cluster := range clusters {
+		if len(cluster.Periods) > 0 {
+			c.Clusters = append(c.Clusters, cluster)
+		} else if a.volume != nil {
+			c.hollow = append(c.hollow, cluster.Origin)
+		}
+	}
+	slices.SortFunc(c.Clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
+	return c
 }
 
 // Target selects the state to restore. The zero value stands for the newest one.

@@ -151,7 +151,11 @@ type Range struct{ Origin, First, Last uint64 }
 func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period, error) {
 	folder, last := fmt.Sprintf("%016x/log/", r.Origin), cmp.Or(r.Last, math.MaxUint64)
 	var logs []Log
-	err := a.list(ctx, folder, fmt.Sprintf("%s%020d", folder, r.First), func(o Object) bool {
+	after := "" // LoadWhole also looks at hidden files
+	if r.First > 0 {
+		after = fmt.Sprintf("%s%020d", folder, r.First)
+	}
+	err := a.list(ctx, folder, after, func(o Object) bool {
 		l, ok := parseLog(o)
 		if ok && l.From.Index < last {
 			logs = append(logs, l)

@@ -45,12 +45,28 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 		return nil, err
 	case partial != "":
 		return nil, fmt.Errorf("%s has the unfinished file %q: complete the copy of the archive, and then delete such files", a.Location, partial)
+	case len(c.hollow) > 0:
+		return nil, fmt.Errorf("%s has no backups in the folder %016x: complete the copy of the archive, or delete that folder if "+
+			"its cluster is not needed", a.Location, c.hollow[0])
 	case len(c.Clusters) == 0 && foreign != "":
 		return nil, fmt.Errorf("%s has no backups, but is not empty either, since it has %q: correct --backup-url, or complete the copy "+
 			"of the archive; for a new cluster, name an empty folder", a.Location, foreign)
 	}
 	c.Archive = a
 	return c, nil
+}
+
+// Prune removes the empty folders of origins in a directory. [Archive.LoadWhole] would take them for a copy that has
+// just begun.
+func (a *Archive) Prune(ctx context.Context, origins ...uint64) {
+	if a.volume == nil {
+		return
+	}
+	for _, origin := range origins {
+		for _, folder := range []string{"/base", "/log", ""} {
+			_ = a.Remove(ctx, fmt.Sprintf("%016x%s", origin, folder)) // fails unless it is empty
+		}
+	}
 }
 
 // isPartial reports whether an item is a base or a log under a temporary name. macOS keeps attributes in files with "._".

@@ -171,6 +171,9 @@ func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 			names = append(names, n.name())
 		}
 	}
+	if len(others) == 0 {
+		defer c.Prune(ctx, p.End().Origin)
+	}
 	return len(names), c.removeAll(ctx, names)
 }
 

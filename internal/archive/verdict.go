@@ -31,7 +31,8 @@ type Verdict struct {
 	Plain    bool // a base of any cluster is not encrypted
 	// Successors are the clusters that seem to take the place of that of the position, see [Archive.NoteAlive].
 	Successors []uint64
-	Requests   int // that the check has made
+	Hollow     []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
+	Requests   int      // that the check has made
 }
 
 // Check makes the choice of a restore without options, and reads some of the objects that it needs. A position without
@@ -97,7 +98,9 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 	if err == nil && plan.Period != v.Period {
 		err = fmt.Errorf("a restore would choose the position %v, which another cluster has written", plan.Period.End())
 	}
-	v.Problem = cmp.Or(v.Lost, err, unusable)
+	if v.Problem = cmp.Or(v.Lost, err, unusable); v.Problem == nil {
+		v.Hollow = c.hollow
+	}
 	return v
 }
 

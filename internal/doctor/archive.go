@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,6 +23,7 @@ func (e *exam) archive() {
 		a := m.archive()
 		cause := strings.ReplaceAll(a.Error, "\n", "; ") // of several errors
 		switch behind := Span(time.Duration(a.BehindMs) * time.Millisecond); {
+		case slices.ContainsFunc(m.Report.Backups.Mistakes, func(mistake string) bool { return strings.Contains(a.Error, mistake) }):
 		case a.Error != "" && m == e.leader:
 			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot write the archive: %s.", m.name, cause), risk,
 				Step{Text: "Correct that error. The member keeps trying, and holds the missing writes while its disk has room."}, save)

@@ -9,6 +9,10 @@ import (
 )
 
 func TestArchive(t *testing.T) {
+	good := func() *coorddpb.ArchiveVerdict {
+		return &coorddpb.ArchiveVerdict{Checked: true, AgeMs: 9000, SinceUnixMs: 1e12, PlainParts: true}
+	}
+	bad := &coorddpb.ArchiveVerdict{Checked: true, Problem: "x"}
 	for _, c := range []struct {
 		check, line string
 		change      func(leader, follower *coorddpb.Backups, now int64)
@@ -22,6 +26,15 @@ func TestArchive(t *testing.T) {
 		{"archive-differs", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Recipients = 1 }},
 		{"archive-fork", "has a fork", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Fork, l.Archive.TidyError = true, "x" }},
 		{"archive-shared", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Shared = true }},
+		{"", "not encrypted (checked 9 s ago)", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = good(), good() }},
+		{"", "partly encrypted", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict = good(); l.Archive.Verdict.Encrypted = true }},
+		{"", "release of the leader", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Verdict = good() }},
+		{"archive-not-restorable", "cannot be restored;", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = bad, bad }},
+		{"archive-not-restorable", "cannot be restored on", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = good(), bad }},
+		{"archive-not-restorable", "is not checked yet", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict = &coorddpb.ArchiveVerdict{Problem: "x"} }},
+		{"archive-shared", "cannot be restored", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict, l.Archive.Shared = bad, true }},
+		{"archive-on-data-disk", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.OnDataDisk = true }},
+		{"archive-may-begin-empty", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict, l.Archive.MayBeginEmpty = good(), true }},
 		{"archive-gap", "works", func(_, f *coorddpb.Backups, now int64) { f.Archive.GapUnixMs = now - 1000 }},
 		{"archive-grows", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.TidyError = "x" }},
 	} {
@@ -38,7 +51,7 @@ func TestArchive(t *testing.T) {
 			}
 		}
 		s := Summarize(d.DescribeResponse)
-		if !slices.Equal(checks, strings.Fields(c.check)) || !strings.Contains(s.Archive.String(), c.line) || s.Archive.Trouble != "" && s.Condition != Degraded {
+		if !slices.Equal(checks, strings.Fields(c.check)) || !strings.Contains(s.Archive.String()+s.Archive.Verdict(), c.line) || s.Archive.Trouble != "" && s.Condition != Degraded {
 			t.Errorf("want %q and %q, got %q and %q in a cluster that is %s", c.check, c.line, checks, s.Archive, s.Condition)
 		}
 	}

@@ -128,6 +128,11 @@
 // and clocks that jump. After the loss of all members, each restore must have a state that the cluster had in the
 // second before its time. The newest one lacks nothing that is two seconds old. Gaps and refusals need a reason.
 //
+// In a fifth drill, [Careless], the operator unmounts, empties, shares and half copies the archive, changes keys and URLs,
+// and starts staging with the same flags. If the verdict is good two of its periods later, a plain restore must give the
+// cluster's state. Then all voters are lost. They must not return with less than a founder or a replica can see, and
+// they must return after a good verdict.
+//
 // [Rare] counts the combinations that these checks depend on.
 //
 // # What a seed determines

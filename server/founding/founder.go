@@ -212,7 +212,7 @@ func (f *founder) refusal(r *record) string {
 		return fmt.Sprintf("it expects %d members", f.Expect)
 	case !slices.Equal(me.PeerURLs, f.PeerURLs):
 		return "its peer URLs have changed"
-	case f.Seeded && f.seed != seed{name: r.Seed}:
+	case f.differs(seed{name: r.Seed}):
 		return "it does not see the same in the archive"
 	}
 	return f.obstacle(r.Members)

@@ -19,6 +19,9 @@ func (s seed) String() string {
 	return "the position " + s.name
 }
 
+// differs reports whether this member would not begin with a seed.
+func (f *founder) differs(s seed) bool { return f.Seeded && s != f.seed }
+
 // disagreement returns the reason why the members may not begin with the seed of this one, or "".
 func (f *founder) disagreement() string {
 	if f.seed.doubt != "" {
@@ -28,7 +31,7 @@ func (f *founder) disagreement() string {
 	for _, s := range f.sights {
 		text := ""
 		switch other := s.answer.Seed; {
-		case other == nil || *other == f.seed:
+		case other == nil || !f.differs(*other):
 			continue
 		case other.doubt != "":
 			text = s.url + " " + other.doubt

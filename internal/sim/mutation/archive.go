@@ -3,6 +3,7 @@ package mutation
 // archiveMutations returns bugs of the archive. The drills must find each of them.
 func archiveMutations() []Mutation {
 	const session, catalog = "server/internal/archiver/session.go", "internal/archive/catalog.go"
+	const judge, verdict = "server/internal/archiver/verdict.go", "internal/archive/verdict.go"
 	return []Mutation{
 		{"drill-archive-hold-nothing", "raftnode/reader.go",
 			"	return m.need\n",
@@ -37,5 +38,32 @@ func archiveMutations() []Mutation {
 		{"drill-archive-delete-the-log-of-the-first-base", "internal/archive/tidy.go",
 			"if l.To.Index >= keep.At.Index {",
 			"if l.From.Index >= keep.At.Index {"},
+		{"drill-careless-check-only-after-a-base", judge,
+			"(due || p.based != s.judged)",
+			"p.based != s.judged"},
+		{"drill-careless-ask-only-the-leader", "internal/doctor/archive_summary.go",
+			`return m.problem() != "" })`,
+			`return false })`},
+		{"drill-careless-ignore-the-choice", verdict,
+			"cmp.Or(v.Lost, err, unusable)",
+			"cmp.Or(v.Lost, unusable)"},
+		{"drill-careless-read-nothing-back", verdict,
+			"cmp.Or(v.Lost, err, unusable)",
+			"cmp.Or(v.Lost, err)"},
+		{"drill-careless-forget-another-key", "internal/archive/notes.go",
+			"n.index >= b.At.Index &&",
+			"n.index == 0 &&"},
+		{"drill-careless-yield-to-staging", judge,
+			"s.noteAlive(ctx, v.Successors)",
+			"s.noteAlive(ctx, nil)"},
+		{"drill-careless-one-founder-decides", "server/founding/seed.go",
+			"return f.Seeded && s != f.seed",
+			"return false"},
+		{"drill-careless-displace-a-survivor", "server/internal/boot/survivors.go",
+			`		if survivor != "" {`,
+			`		if survivor == "nobody" {`},
+		{"drill-careless-refuse-an-interrupted-restore", "server/internal/boot/create.go",
+			"endRestore(cfg.Dir, false)",
+			"endRestore(cfg.Dir, true)"},
 	}
 }

@@ -149,7 +149,10 @@ func (a *Archiver) probe(ctx context.Context) error {
 
 // mayWrite returns an error if objects would be readable by mistake, or land beneath a missing volume.
 func (a *Archiver) mayWrite(ctx context.Context) error {
-	return cmp.Or(a.Withhold, a.Archive.CheckVolume(ctx))
+	if a.Withhold != nil {
+		return a.Withhold
+	}
+	return a.Archive.CheckVolume(ctx)
 }
 
 // refusePlain returns an error if this member would add plain data to an encrypted archive.

@@ -22,7 +22,7 @@
 //   - Only applied entries are archived. They are committed, so a leader that was replaced writes nothing wrong.
 //   - Writes never wait for the archive. Raft holds the entries that it lacks, within limits. Beyond them it has a gap.
 //   - The hold includes the last archived entry, so that the next leader can compare it.
-//   - Nothing is merged or deleted in other origins.
+//   - No object is merged or deleted in other origins.
 //   - A slow upload takes neither the free pages of the data file nor the reserve of its disk (spool.go).
 //   - A cluster without writes only reads the archive, apart from the retention, or after a fault.
 //

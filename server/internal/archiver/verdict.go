@@ -94,6 +94,7 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, was progres
 		s.locked(func() { s.unmerged = v.Period })
 		signal(s.untidy)
 	}
+	s.Archive.Prune(ctx, v.Hollow...)
 	s.conclude(ctx, began, v)
 }
 

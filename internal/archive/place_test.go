@@ -1,0 +1,58 @@
+//go:build linux
+
+package archive
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/testmount"
+)
+
+func TestPlaceThatIsNotWhole(t *testing.T) {
+	const log = "0000000000000008/log/"
+	for _, c := range []struct {
+		file, want string
+		used       bool
+	}{
+		{"lost+found/a", "", false}, {"probe-1f", "", false}, {".parts/1", "", false},
+		{"README", "", true}, {log + "._00000000000000000009-0000000a-5-0000000b-0-0", "", true},
+		{"README", "not empty", false}, {"archive/" + log + "a", "not empty", false},
+		{"0000000000000099/base/.DS_Store", "no backups in the folder 0000000000000099", true},
+		{log + ".00000000000000000009-0000000a-5-0000000b-0-0.Xy12ab", "unfinished", true},
+	} {
+		s := newSide(t)
+		if c.used {
+			s.successor()
+		}
+		must(t, os.MkdirAll(filepath.Dir(s.path(c.file)), 0o700))
+		must(t, os.WriteFile(s.path(c.file), nil, 0o600))
+		if _, err := s.a.LoadWhole(t.Context()); c.want == "" {
+			must(t, err)
+		} else {
+			wantError(t, err, c.want)
+		}
+	}
+}
+
+func TestMissingVolume(t *testing.T) {
+	if !testmount.Inside(t) {
+		return
+	}
+	point, etc := t.TempDir(), t.TempDir()
+	must(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("LABEL=b "+point+" ext4 nofail 0 0\n"), 0o600))
+	testmount.Bind(t, etc, "/etc", false)
+	a, err := Access{URL: point + "/prod"}.Open(nil)
+	must(t, err)
+	_, err = a.LoadWhole(t.Context())
+	wantError(t, err, "not mounted")
+	must(t, os.Remove(filepath.Join(etc, "fstab"))) // a volume that was seen needs no line there
+	for range 2 {
+		must(t, syscall.Mount("tmpfs", point, "tmpfs", 0, ""))
+		must(t, a.CheckVolume(t.Context()))
+		must(t, syscall.Unmount(point, 0))
+		wantError(t, (&Survey{Archive: a}).Check(t.Context(), Position{}).Problem, point, "not mounted")
+	}
+}
