@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,6 +57,9 @@ func do[T any](ctx context.Context, d *dir, f func() (T, error)) (none T, _ erro
 	}()
 	select {
 	case err := <-done:
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w; give user %d access to all of %s, through its group if several users share it", err, os.Geteuid(), d.root)
+		}
 		return value, err
 	case <-ctx.Done():
 		return none, context.Cause(ctx)
@@ -66,7 +70,8 @@ func do[T any](ctx context.Context, d *dir, f func() (T, error)) (none T, _ erro
 func (d *dir) Put(ctx context.Context, name string, data io.Reader, size int64) error {
 	_, err := do(ctx, d, func() (struct{}, error) {
 		path, parts := d.path(name), d.path(partFolder)
-		if err := errors.Join(makeDir(parts), makeDir(filepath.Dir(path))); err != nil {
+		group := groupOf(d.root)
+		if err := cmp.Or(makeDir(parts, group), makeDir(filepath.Dir(path), group)); err != nil {
 			return struct{}{}, err
 		}
 		if size < 0 {
@@ -76,6 +81,7 @@ func (d *dir) Put(ctx context.Context, name string, data io.Reader, size int64) 
 		if err != nil {
 			return struct{}{}, err
 		}
+		group.shareFile(f)
 		if err = errors.Join(fill(f, data), f.Close()); err == nil {
 			err = os.Rename(f.Name(), path)
 		}
@@ -110,14 +116,16 @@ func fill(f *os.File, data io.Reader) error {
 }
 
 // makeDir creates a directory and those above it durably.
-func makeDir(path string) error {
+func makeDir(path string, group dirGroup) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
 		return err
 	}
-	if err := makeDir(filepath.Dir(path)); err != nil {
+	if err := makeDir(filepath.Dir(path), group); err != nil {
 		return err
 	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := os.Mkdir(path, 0o700); err == nil {
+		group.shareFolder(path)
+	} else if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return vfs.OS().SyncDir(filepath.Dir(path))
