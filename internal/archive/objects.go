@@ -10,76 +10,35 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-const (
-	// Patience is the time for which a store may make no progress with a request.
-	Patience = 30 * time.Second
-	// maxEntry is the size of the largest entry. No request is larger.
-	maxEntry = 1<<31 - 1
-)
+// maxEntry is the size of the largest entry. No request is larger.
+const maxEntry = 1<<31 - 1
 
-var errSilent = fmt.Errorf("the store has made no progress for %v", Patience)
-
-// watchdog ends a request that makes no progress.
-type watchdog struct {
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	timer  *time.Timer
-}
-
-func newWatchdog(ctx context.Context) *watchdog {
-	w := new(watchdog)
-	w.ctx, w.cancel = context.WithCancelCause(ctx)
-	w.timer = time.AfterFunc(Patience, func() { w.cancel(errSilent) })
-	return w
-}
-
-func (w *watchdog) feed() { w.timer.Reset(Patience) }
-
-// end stops the watchdog, and returns the error of its request.
-func (w *watchdog) end(err error) error {
-	if w.timer.Stop(); err != nil && context.Cause(w.ctx) == errSilent {
-		err = errSilent
-	}
-	w.cancel(nil)
-	return err
-}
-
-// upload is data for the store. The time that their source takes does not count.
-type upload struct {
-	io.Reader
-	dog *watchdog
-}
-
-func (u upload) Read(p []byte) (int, error) {
-	u.dog.timer.Stop()
-	defer u.dog.feed()
-	return u.Reader.Read(p)
-}
-
-// Sent implements [Sending].
-func (u upload) Sent() { u.dog.feed() }
-
-// download is data from the store. The time that their user takes does not count.
-type download struct {
-	io.Reader
-	dog *watchdog
-}
-
-func (d download) Read(p []byte) (int, error) {
-	d.dog.feed()
-	defer d.dog.timer.Stop()
-	return d.Reader.Read(p)
-}
-
-// Write stores an object.
+// Write stores an object. It also succeeds if the store refuses to replace an intact copy.
 func (a *Archive) Write(ctx context.Context, name string, data []byte) error {
 	dog := newWatchdog(ctx)
-	return a.named(name, dog.end(a.Put(dog.ctx, name, upload{bytes.NewReader(data), dog}, int64(len(data)))))
+	err := dog.end(a.Put(dog.ctx, name, upload{bytes.NewReader(data), dog}, int64(len(data))))
+	if errors.Is(err, fs.ErrPermission) && a.hasCopy(ctx, name, data) {
+		return nil
+	}
+	return a.named(name, err)
+}
+
+// hasCopy reports whether the store has an intact object that is equivalent to data.
+func (a *Archive) hasCopy(ctx context.Context, name string, data []byte) bool {
+	if l, ok := parseLog(Object{Name: name}); ok { // the same entries can have other bytes
+		_, err := a.ReadLog(ctx, l, nil)
+		return err == nil
+	}
+	var stored []byte
+	err := a.read(ctx, name, func(in *bufio.Reader) (err error) {
+		stored, err = io.ReadAll(io.LimitReader(in, int64(len(data))+1))
+		return err
+	})
+	return err == nil && bytes.Equal(stored, data)
 }
 
 // Remove deletes an object.
@@ -88,29 +47,51 @@ func (a *Archive) Remove(ctx context.Context, name string) error {
 	return a.named(name, dog.end(a.Delete(dog.ctx, name)))
 }
 
-// read calls f with the contents of an object.
+// read calls f with the contents of an object. If f returns early, the rest is not downloaded.
 func (a *Archive) read(ctx context.Context, name string, f func(*bufio.Reader) error) error {
-	dog := newWatchdog(ctx)
-	r, err := a.Get(dog.ctx, name)
+	d := &download{ctx: ctx, store: a.Store, name: name, retries: retriesOf(ctx)}
+	err := d.open()
 	if err == nil {
-		err = f(bufio.NewReaderSize(download{r, dog}, 64<<10))
-		_ = r.Close() // only read
+		err = f(bufio.NewReaderSize(d, 64<<10))
+		d.close()
 	}
-	return a.named(name, dog.end(err))
+	return a.named(name, err)
 }
 
-// list calls f for the items of a folder, until it returns false.
+// list calls f for the items of a folder, until it returns false. After a temporary error, it
+// continues behind the items that f has received.
 func (a *Archive) list(ctx context.Context, folder, after string, f func(Object) bool) error {
+	retries := retriesOf(ctx)
+	for {
+		last, err := a.listOnce(ctx, folder, after, f)
+		if err == nil {
+			return nil
+		}
+		if last > after {
+			after = last
+			retries.reset()
+		}
+		if err = retries.wait(ctx, err); err != nil {
+			return fmt.Errorf("cannot list %s: %w", a.Location, err)
+		}
+	}
+}
+
+// listOnce is one attempt of list. It returns the highest name that f has received.
+func (a *Archive) listOnce(ctx context.Context, folder, after string, f func(Object) bool) (last string, _ error) {
 	dog := newWatchdog(ctx)
 	for o, err := range a.List(dog.ctx, folder, after) {
 		if dog.feed(); err != nil {
-			return fmt.Errorf("cannot list %s: %w", a.Location, dog.end(err))
+			return last, dog.end(err)
 		}
-		if !f(o) {
-			break
+		if o.Name == after { // a folder, whose objects are above its name
+			continue
+		}
+		if last = max(last, o.Name); !f(o) {
+			return last, dog.end(nil)
 		}
 	}
-	return dog.end(context.Cause(dog.ctx)) // a listing may end silently
+	return last, dog.end(context.Cause(dog.ctx)) // a listing may end silently
 }
 
 // named adds the name of an object to an error.
@@ -127,7 +108,8 @@ func (a *Archive) named(name string, err error) error {
 // Vanished reports whether an error is about an object that was deleted after it was listed.
 func Vanished(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
-// WriteBase stores a data file. It stores nothing if image fails.
+// WriteBase stores a data file. It stores nothing if image fails. It also succeeds if the store
+// refuses to replace an intact copy.
 func (a *Archive) WriteBase(ctx context.Context, b Base, size int64, image io.WriterTo) error {
 	r, w := io.Pipe()
 	written := make(chan error, 1)
@@ -146,6 +128,8 @@ func (a *Archive) WriteBase(ctx context.Context, b Base, size int64, image io.Wr
 	_ = r.Close() // returns nil
 	if failed := <-written; failed != nil && (err == nil || !errors.Is(failed, io.ErrClosedPipe)) {
 		err = failed
+	} else if errors.Is(err, fs.ErrPermission) && a.ReadBase(ctx, b, nil) == nil {
+		err = nil
 	}
 	return a.named(b.Name(), err)
 }

@@ -6,9 +6,11 @@ import (
 	"crypto/md5"
 	"encoding/base64"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/coordd/coordd/internal/archive"
 )
@@ -16,6 +18,8 @@ import (
 const (
 	// partBytes is the size of the parts of a large object. One is in memory, and S3 accepts 10,000.
 	partBytes = 16 << 20
+	// partRetries is the time for which a part is repeated. Its failure wastes all earlier parts.
+	partRetries = 20 * time.Second
 	// abortTime is the time for which a failed upload tries to delete its parts. A member that stops waits for it.
 	abortTime = 2 * time.Second
 )
@@ -32,30 +36,39 @@ func (b *bucket) Put(ctx context.Context, name string, data io.Reader, size int6
 	if err := p.next(); err != nil {
 		return err
 	}
-	core := minio.Core{Client: b.client}
+	key, options := b.prefix+name, minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: b.encryption}
 	if p.last {
-		_, err := core.PutObject(ctx, b.name, b.prefix+name, p.body(), p.size(), p.md5(), "", minio.PutObjectOptions{DisableContentSha256: true})
-		return b.explain(err)
+		return b.retry(ctx, archive.BriefRetries, func(c minio.Core) error {
+			_, err := c.PutObject(ctx, b.name, key, p.body(), p.size(), p.md5(), "", options)
+			return err
+		})
 	}
-	id, err := core.NewMultipartUpload(ctx, b.name, b.prefix+name, minio.PutObjectOptions{})
+	var id string
+	err := b.retry(ctx, archive.BriefRetries, func(c minio.Core) (err error) {
+		id, err = c.NewMultipartUpload(ctx, b.name, key, options)
+		return err
+	})
 	if err != nil {
-		return b.explain(err)
+		return err
 	}
-	if err = b.putParts(ctx, b.prefix+name, id, p); err != nil {
+	if err = b.putParts(ctx, key, id, p); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 		defer cancel()
-		_ = core.AbortMultipartUpload(ctx, b.name, b.prefix+name, id) // or a rule of the bucket does
+		_ = b.core().AbortMultipartUpload(ctx, b.name, key, id) // or a rule of the bucket does
 	}
-	return b.explain(err)
+	return err
 }
 
 // putParts sends the current part and all further ones, and completes the upload.
 func (b *bucket) putParts(ctx context.Context, key, id string, p *parts) error {
-	core := minio.Core{Client: b.client}
 	var sent []minio.CompletePart
 	for p.size() > 0 {
-		part, err := core.PutObjectPart(ctx, b.name, key, id, len(sent)+1, p.body(), p.size(),
-			minio.PutObjectPartOptions{Md5Base64: p.md5(), DisableContentSha256: true})
+		var part minio.ObjectPart
+		err := b.retry(ctx, partRetries, func(c minio.Core) (err error) {
+			part, err = c.PutObjectPart(ctx, b.name, key, id, len(sent)+1, p.body(), p.size(),
+				minio.PutObjectPartOptions{Md5Base64: p.md5(), DisableContentSha256: true})
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -66,8 +79,26 @@ func (b *bucket) putParts(ctx context.Context, key, id string, p *parts) error {
 			return err
 		}
 	}
-	_, err := core.CompleteMultipartUpload(ctx, b.name, key, id, sent, minio.PutObjectOptions{})
-	return err
+	return b.retry(ctx, partRetries, func(c minio.Core) error {
+		_, err := c.CompleteMultipartUpload(ctx, b.name, key, id, sent, minio.PutObjectOptions{})
+		return err
+	})
+}
+
+// encryption asks the server to encrypt an object. The zero value leaves that to the bucket.
+type encryption struct{ kind, key string }
+
+// Type implements [encrypt.ServerSide]. The library only needs to know that the server has the key.
+func (encryption) Type() encrypt.Type { return encrypt.KMS }
+
+// Marshal implements [encrypt.ServerSide].
+func (e encryption) Marshal(h http.Header) {
+	if e.kind != "" {
+		h.Set(encrypt.SseGenericHeader, e.kind)
+	}
+	if e.key != "" {
+		h.Set(encrypt.SseKmsKeyID, e.key)
+	}
 }
 
 // parts reads data in pieces.
@@ -97,21 +128,4 @@ func (p *parts) md5() string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// body returns the current piece. The library seeks in it to repeat a request.
-func (p *parts) body() io.ReadSeeker {
-	piece := bytes.NewReader(p.buffer[:p.n])
-	if s, ok := p.from.(archive.Sending); ok {
-		return reporting{piece, s}
-	}
-	return piece
-}
-
-type reporting struct {
-	io.ReadSeeker
-	to archive.Sending
-}
-
-func (r reporting) Read(p []byte) (int, error) {
-	r.to.Sent()
-	return r.ReadSeeker.Read(p)
-}
+func (p *parts) body() io.Reader { return bytes.NewReader(p.buffer[:p.n]) }

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	// BriefRetries is the time for which a request is repeated by default. It is short, so that the
+	// status of a member shows a fault soon.
+	BriefRetries = 5 * time.Second
+	// The pause between two attempts doubles from firstRetryPause to maxRetryPause.
+	firstRetryPause, maxRetryPause = 250 * time.Millisecond, 8 * time.Second
+)
+
+// Temporary marks an error of a [Store] after which the same request may succeed.
+func Temporary(err error) error { return temporaryError{err} }
+
+type temporaryError struct{ error }
+
+func (e temporaryError) Unwrap() error { return e.error }
+
+type retriesKey struct{}
+
+// WithRetries returns a context with which listings, downloads and [Retry] repeat requests until they
+// have made no progress for limit. Unless report is nil, it receives the error before each pause.
+// Several goroutines may call it at once.
+func WithRetries(ctx context.Context, limit time.Duration, report func(error)) context.Context {
+	return context.WithValue(ctx, retriesKey{}, retries{limit: limit, report: report})
+}
+
+// Retry calls f until its error is not [Temporary], or until the time for retries has passed.
+func Retry(ctx context.Context, f func() error) error {
+	r := retriesOf(ctx)
+	for {
+		err := f()
+		if err == nil {
+			return nil
+		}
+		if err = r.wait(ctx, err); err != nil {
+			return err
+		}
+	}
+}
+
+// retries paces the attempts of one operation.
+type retries struct {
+	limit  time.Duration
+	report func(error)
+	since  time.Time     // beginning of the fault
+	pause  time.Duration // 0 = no attempt has failed since the last progress
+}
+
+func retriesOf(ctx context.Context) retries {
+	if r, ok := ctx.Value(retriesKey{}).(retries); ok {
+		return r
+	}
+	return retries{limit: BriefRetries}
+}
+
+// reset records progress, after which the limit begins again.
+func (r *retries) reset() { r.pause = 0 }
+
+// wait pauses and returns nil if another attempt should follow err. Otherwise it returns the final error.
+func (r *retries) wait(ctx context.Context, err error) error {
+	if ctx.Err() != nil || err != errSilent && !errors.As(err, new(temporaryError)) {
+		return err
+	}
+	if r.pause == 0 {
+		if r.since = time.Now(); err == errSilent {
+			r.since = r.since.Add(-Patience)
+		}
+	}
+	r.pause = min(max(2*r.pause, firstRetryPause), maxRetryPause)
+	if time.Since(r.since)+r.pause > r.limit {
+		return err
+	}
+	if r.report != nil {
+		r.report(err)
+	}
+	select {
+	case <-time.After(r.pause):
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("%w (%w)", err, context.Cause(ctx))
+	}
+}
