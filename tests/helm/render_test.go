@@ -175,6 +175,27 @@ func TestArchive(t *testing.T) {
 	}
 }
 
+func TestOnlyRestoresGetThePrivateKey(t *testing.T) {
+	const values = "--set=archive.url=s3://b/p,archive.secret=keys,archive.recipients={age1a},archive.identitySecret=id,"
+	for _, c := range []struct {
+		more, object  string
+		key, required bool
+	}{
+		{"archive.restore=false", "StatefulSet/store", false, false},
+		{"archive.restore=true", "StatefulSet/store", true, false},
+		{"archive.restoreRequired=true", "StatefulSet/store", true, true},
+		{"extraArgs={--backup-restore,--backup-identity-file=/etc/coordd/archive/identity}", "StatefulSet/store", true, false},
+		{"offline.args={backup}", "Job/store-offline", true, false},
+	} {
+		pod := fmt.Sprint(render(t, "store", values+c.more)[c.object])
+		for text, want := range map[string]bool{"secretName:id": c.key, "mountPath:/etc/coordd/archive": c.key, "--backup-restore-required": c.required} {
+			if strings.Contains(pod, text) != want {
+				t.Errorf("%s: %s has %q: %v", c.more, c.object, text, !want)
+			}
+		}
+	}
+}
+
 // kubectl apply cannot change a Job.
 func TestJobsOfOtherValuesHaveOtherNames(t *testing.T) {
 	name := func(values string) any { return at(render(t, "store", values)["Job/store-setup"], "metadata", "name") }

@@ -49,7 +49,7 @@ backups:
   storageClass: ""
 
 archive:
-  # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/backup.md for its parameters.
+  # s3://BUCKET/PREFIX for a continuous archive of all writes. See docs/buckets.md for its parameters.
   url: ""
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without it, the URL needs credentials=iam.
   secret: ""
@@ -58,7 +58,10 @@ archive:
   recipients: []
   # Members that have all lost their volumes begin with the newest state in the archive.
   restore: false
+  # Like restore, but the members never begin empty. Set it after the first start.
+  restoreRequired: false
   # Secret with the key "identity": the identity file of age, for restores from an encrypted archive.
+  # The offline Job mounts it. Members do so only with restore or restoreRequired.
   identitySecret: ""
 
 compaction:

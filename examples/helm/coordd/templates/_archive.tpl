@@ -3,6 +3,7 @@
 {{/* The flags for the archive. */}}
 {{- define "coordd.archiveArgs" -}}
 {{- $archive := .Values.archive | default dict }}
+{{- $restore := or $archive.restore $archive.restoreRequired }}
 {{- if $archive.url }}
 {{- if contains "@" $archive.url }}{{ fail "archive.url must not contain credentials: set archive.secret" }}{{ end }}
 {{- if and (hasPrefix "s3:" $archive.url) (not $archive.secret) (not (contains "credentials=iam" $archive.url)) }}
@@ -12,7 +13,7 @@
 {{- range .Values.extraVolumeMounts }}
 {{- $usable = or $usable (hasPrefix (print (trimSuffix "/" (toString .mountPath)) "/") (print (trimPrefix "file://" $archive.url) "/")) }}
 {{- end }}
-{{- if and $archive.restore $archive.recipients (not $archive.identitySecret) }}
+{{- if and $restore $archive.recipients (not $archive.identitySecret) }}
 {{- fail "set archive.identitySecret, with which archive.restore decrypts the archive" }}
 {{- end }}
 - {{ include "coordd.literal" (print "--backup-url=" $archive.url) }}
@@ -24,13 +25,13 @@
 - {{ include "coordd.literal" (print "--backup-recipients=" (join "," .)) }}
 {{- end }}
 {{- if not $usable }}{{ fail "archive.url must be s3://BUCKET/PREFIX, or a directory that all members have in extraVolumeMounts" }}{{ end }}
-{{- if $archive.restore }}
-- --backup-restore
+{{- if $restore }}
+- --backup-restore{{ if $archive.restoreRequired }}-required{{ end }}
 {{- if $archive.identitySecret }}
 - --backup-identity-file=/etc/coordd/archive/identity
 {{- end }}
 {{- end }}
-{{- else if or $archive.restore $archive.secret $archive.recipients }}
+{{- else if or $restore $archive.secret $archive.recipients }}
 {{- fail "set archive.url, without which the other values of archive have no effect" }}
 {{- end }}
 {{- end }}
@@ -41,6 +42,21 @@
 {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
 - {name: {{ . }}, valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if members need the identity file, which decrypts the whole archive. */}}
+{{- define "coordd.membersDecrypt" -}}
+{{- $byHand := contains "/etc/coordd/archive/" (toJson (list .Values.extraArgs .Values.extraEnv)) }}
+{{- if or (.Values.archive).restore (.Values.archive).restoreRequired $byHand }}
+true
+{{- end }}
+{{- end }}
+
+{{/* The mount of coordd.archiveVolume. */}}
+{{- define "coordd.archiveMount" -}}
+{{- if (.Values.archive).identitySecret }}
+- {name: archive-identity, mountPath: /etc/coordd/archive, readOnly: true}
 {{- end }}
 {{- end }}
 

@@ -70,7 +70,4 @@ securityContext:
 {{- if .Values.backups.enabled }}
 - {name: backups, mountPath: /var/backups/coordd}
 {{- end }}
-{{- if (.Values.archive).identitySecret }}
-- {name: archive-identity, mountPath: /etc/coordd/archive, readOnly: true}
-{{- end }}
 {{- end }}

@@ -37,6 +37,7 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             {{- include "coordd.dataMounts" . | nindent 12 }}
+            {{- include "coordd.archiveMount" . | trim | nindent 12 }}
             {{- range .Values.offline.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}

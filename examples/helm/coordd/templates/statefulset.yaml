@@ -124,6 +124,9 @@ spec:
           resources: {{ .Values.resources | toJson }}
           volumeMounts:
             {{- include "coordd.dataMounts" . | nindent 12 }}
+            {{- if include "coordd.membersDecrypt" . }}
+            {{- include "coordd.archiveMount" . | trim | nindent 12 }}
+            {{- end }}
             - {name: tmp, mountPath: /tmp}
             {{- range $use := list "clients" "peers" }}
             {{- if (index $.Values.tls $use).enabled }}
@@ -141,7 +144,9 @@ spec:
         {{- include "coordd.tlsVolume" (list $ $use) | nindent 8 }}
         {{- end }}
         {{- end }}
+        {{- if include "coordd.membersDecrypt" . }}
         {{- include "coordd.archiveVolume" . | trim | nindent 8 }}
+        {{- end }}
         {{- range .Values.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
