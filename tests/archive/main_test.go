@@ -38,6 +38,7 @@ func TestMain(m *testing.M) {
 	}
 	os.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1") // so that no mistake reaches AWS
 	os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
+	os.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	os.Setenv("AWS_ACCESS_KEY_ID", accessKey)
 	os.Setenv("AWS_SECRET_ACCESS_KEY", secretKey)
 	cluster.Main(m)
@@ -148,15 +149,46 @@ func wipe(t *testing.T, members ...*cluster.Member) {
 // bucket is a bucket of SeaweedFS behind a proxy with TLS.
 type bucket struct {
 	url      string // of an archive
+	admin    *minio.Client
+	cut      atomic.Int64 // if not 0, each answer breaks after that many bytes
 	down     atomic.Bool
 	requests atomic.Int64
+}
+
+// seaweedSockets is the directory in which SeaweedFS opens sockets on every machine, whatever TMPDIR is.
+const seaweedSockets = "/tmp"
+
+// seaweedPorts returns free ports that no other SeaweedFS on this machine has. It names its sockets
+// after its ports, and a port is free in each network namespace at once.
+func seaweedPorts(t *testing.T, n int) (ports []int) {
+	for len(ports) < n {
+		port := cluster.FreePorts(t, 1)[0]
+		claim := filepath.Join(seaweedSockets, fmt.Sprintf("seaweedfs-%d.claim", port))
+		pattern := filepath.Join(seaweedSockets, fmt.Sprintf("seaweedfs-*-%d.sock", port))
+		if sockets, _ := filepath.Glob(pattern); len(sockets) > 0 {
+			continue
+		}
+		err := os.Mkdir(claim, 0o700)
+		if errors.Is(err, os.ErrExist) {
+			continue
+		}
+		must(t, err)
+		t.Cleanup(func() {
+			sockets, _ := filepath.Glob(pattern)
+			for _, path := range append(sockets, claim) {
+				must(t, os.Remove(path))
+			}
+		})
+		ports = append(ports, port)
+	}
+	return ports
 }
 
 func newBucket(t *testing.T) *bucket {
 	if testing.Short() {
 		t.Skip("needs SeaweedFS; make interop runs it")
 	}
-	weed, dir, ports := testprog.SeaweedFS(t), t.TempDir(), cluster.FreePorts(t, 8)
+	weed, dir, ports := testprog.SeaweedFS(t), t.TempDir(), seaweedPorts(t, 8)
 	must(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
 		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, accessKey, secretKey), 0o600))
 	cmd := exec.Command(weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3", "-s3.config=s3.json",
@@ -179,8 +211,14 @@ func newBucket(t *testing.T) *bucket {
 		return err
 	})
 
-	b, proxy := new(bucket), httputil.NewSingleHostReverseProxy(target)
+	b, proxy := &bucket{admin: admin}, httputil.NewSingleHostReverseProxy(target)
 	proxy.Transport = transport
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if n := b.cut.Load(); n > 0 {
+			r.Body = http.MaxBytesReader(nil, r.Body, n)
+		}
+		return nil
+	}
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if b.requests.Add(1); b.down.Load() {
 			panic(http.ErrAbortHandler)
