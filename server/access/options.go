@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/coordd/coordd/internal/spelling"
 )
 
 // signMethods are the supported algorithms of JSON Web Tokens.
@@ -59,7 +61,7 @@ func parseJWT(list string) (o jwtOptions, err error) {
 		return o, fmt.Errorf("auth: invalid auth signature method: set sign-method to one of %s", strings.Join(signMethods, ", "))
 	}
 	o = jwtOptions{method: jwt.GetSigningMethod(values["sign-method"]), publicKey: values["pub-key"], privateKey: values["priv-key"]}
-	if o.ttl, err = time.ParseDuration(values["ttl"]); err != nil || o.ttl < time.Second {
+	if o.ttl, err = spelling.Duration(values["ttl"]); err != nil || o.ttl < time.Second {
 		return o, fmt.Errorf("auth: invalid auth options: ttl is %q: set it to a duration of at least 1s, such as 5m", values["ttl"])
 	}
 	switch {

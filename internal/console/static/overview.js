@@ -4,7 +4,7 @@ import { useRef } from "./lib/hooks.js";
 import { call } from "./api.js";
 import { Plot, keep } from "./plot.js";
 import { Quotas } from "./quotas.js";
-import { count, duration, number, size } from "./text.js";
+import { count, duration, moment, number, size } from "./text.js";
 import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./ui.js";
 
 /** @import { Series } from "./plot.js" */
@@ -107,7 +107,7 @@ const Unknown = () => html`
 /** @param {{archive: Archive}} props */
 function Restorable({ archive: { restorable, reason } }) {
   return html`<div><dt>Restorable</dt><dd title=${reason}>
-    ${restorable ? html`<span title=${restorable.since}>Since ${new Date(restorable.since).toLocaleString()}</span>, ${restorable.encryption}` : "Not confirmed"}
+    ${restorable ? `Since ${moment({ unixMs: Date.parse(restorable.since) })}, ${restorable.encryption}` : "Not confirmed"}
   </dd></div>`;
 }
 

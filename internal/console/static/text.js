@@ -129,7 +129,7 @@ export const rounded = (n) => number(n >= 100 ? Math.round(n) : Number(n.toPreci
 /** @param {number} bytes */
 export function size(bytes) {
   const unit = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), 4);
-  return `${rounded(bytes / 1024 ** unit)} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
+  return `${rounded(bytes / 1024 ** unit).replaceAll(",", "")} ${["B", "KiB", "MiB", "GiB", "TiB"][unit]}`;
 }
 
 /**
