@@ -31,7 +31,7 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 	}
 	var foreign, partial string
 	watched := *a
-	watched.Store = observed{a.Store, func() {}, func(o Object) {
+	watched.Store = observed{a.Store, new(int), func(o Object) {
 		if foreign == "" && !harmless.MatchString(o.Name) {
 			foreign = o.Name
 		}

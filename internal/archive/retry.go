@@ -11,6 +11,8 @@ const (
 	// BriefRetries is the time for which a request is repeated by default. It is short, so that the
 	// status of a member shows a fault soon.
 	BriefRetries = 5 * time.Second
+	// RestoreRetries is that time for a restore, which would have to begin again.
+	RestoreRetries = 5 * time.Minute
 	// The pause between two attempts doubles from firstRetryPause to maxRetryPause.
 	firstRetryPause, maxRetryPause = 250 * time.Millisecond, 8 * time.Second
 )

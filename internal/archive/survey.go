@@ -3,8 +3,6 @@ package archive
 import (
 	"cmp"
 	"context"
-	"io"
-	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -15,8 +13,6 @@ const (
 	spareRequests = 4
 	// leastListing is the number of requests for a small cluster: one for its bases, and one for its logs.
 	leastListing = 2
-	// pageNames is the number of names that a bucket returns for one request.
-	pageNames = 1000
 )
 
 // Survey checks an archive again and again, with few requests. One goroutine may use it, and must call Close.
@@ -177,42 +173,6 @@ func (s *Survey) keep(c *Catalog) {
 				dated--
 			}
 			cluster.Periods[i] = &Period{Bases: p.Bases, Logs: slices.Clone(p.Logs[dated:]), Fork: p.Fork}
-		}
-	}
-}
-
-// observed is a [Store] that reports what is read of it.
-type observed struct {
-	Store
-	request func()
-	item    func(Object)
-}
-
-// counting returns an archive like a that adds its reading requests to *n.
-func (a *Archive) counting(n *int) *Archive {
-	counted := *a
-	counted.Store = observed{a.Store, func() { *n++ }, func(Object) {}}
-	return &counted
-}
-
-// Get implements [Store].
-func (s observed) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	s.request()
-	return s.Store.Get(ctx, name)
-}
-
-// List implements [Store].
-func (s observed) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		s.request()
-		n := 0
-		for o, err := range s.Store.List(ctx, folder, after) {
-			if n++; n%pageNames == 0 {
-				s.request()
-			}
-			if s.item(o); !yield(o, err) {
-				return
-			}
 		}
 	}
 }

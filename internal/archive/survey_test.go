@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
@@ -51,6 +52,11 @@ func (m *pagedStore) Delete(_ context.Context, name string) error {
 
 func (m *pagedStore) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
+		sent := func() {}
+		if trace := httptrace.ContextClientTrace(ctx); trace != nil {
+			sent = trace.WroteHeaders
+		}
+		sent()
 		sizes := map[string]int64{}
 		m.request(func() {
 			for name, object := range m.objects {
@@ -61,7 +67,7 @@ func (m *pagedStore) List(ctx context.Context, folder, after string) iter.Seq2[O
 		})
 		for i, name := range slices.Sorted(maps.Keys(sizes)) {
 			if i%1000 == 0 && i > 0 {
-				m.request(func() {})
+				m.request(sent)
 				<-time.After(m.page)
 			}
 			if sizes[name] > 0 && !yield(Object{name, sizes[name]}, nil) {
@@ -165,6 +171,21 @@ func TestVerdictOfALargeArchive(t *testing.T) {
 	}
 	must(t, s.a.NoteAlive(t.Context(), s.origin-5, s.origin-4))
 	wantError(t, check(1).Problem, "several clusters")
+}
+
+func TestDeleteMarkersCount(t *testing.T) {
+	s, store, survey := surveyed(t)
+	for _, name := range s.oldLogs(store, 1, 12_000) {
+		must(t, store.Delete(t.Context(), name))
+	}
+	s.base(12_000)
+	store.requests = 0
+	for range 20 {
+		must(t, survey.Check(t.Context(), s.at(12_000)).Problem)
+	}
+	if store.requests > 20*CheckRequests {
+		t.Errorf("20 checks have made %d requests", store.requests)
+	}
 }
 
 func TestSlowListingDelaysNoVerdict(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/internal/archive"
 	"github.com/coordd/coordd/internal/archive/remote"
@@ -50,12 +51,19 @@ func (o *archiveFlags) register(f *pflag.FlagSet) {
 	f.Var(&o.position, "position", "exact state in the archive, as backup list shows it; with --at or --rev, it selects the period")
 }
 
-// load lists the archive at a URL.
+// load lists the archive at a URL. Once the store has answered, the command outlasts its faults.
 func (o *archiveFlags) load(cmd *cobra.Command, url string) (*archive.Catalog, error) {
 	a, err := archive.Access{URL: spelling.Home(url), IdentityFile: spelling.Home(o.identity)}.Open(remote.Driver{})
 	if err != nil {
 		return nil, &ExitError{exitArguments, err}
 	}
+	if _, err := a.Origins(cmd.Context()); err != nil { // a wrong URL fails soon
+		return nil, archiveError(cmd, err)
+	}
+	warnings := rate.Sometimes{Interval: archive.BriefRetries}
+	cmd.SetContext(archive.WithRetries(cmd.Context(), archive.RestoreRetries, func(err error) {
+		warnings.Do(func() { note(cmd, "Warning: %v. Trying again.", err) })
+	}))
 	catalog, err := a.Load(cmd.Context())
 	return catalog, archiveError(cmd, err)
 }

@@ -155,6 +155,9 @@ func (c *seeder) replay(ctx context.Context, plan archive.Plan) error {
 			c.Logger.Info("restoring from the archive: " + text)
 		}
 	}
+	ctx = archive.WithRetries(ctx, archive.RestoreRetries, func(err error) {
+		c.Logger.Warn("failed to read the archive; will retry", zap.Error(err))
+	})
 	c.state, c.failure = replay.Build(ctx, c.Restore, plan, c.path(), replay.Options{Progress: progress, Skipped: func(err error) {
 		c.Logger.Warn("cannot use a snapshot of the archive; trying the one before it", zap.Error(err))
 	}})
