@@ -17,7 +17,10 @@ const (
 	aheadBytes = 16 << 20
 )
 
-// decoded is a chunk with its entries.
+// span is the entries that a replay still needs: those above the index after, up to the index until.
+type span struct{ after, until uint64 }
+
+// decoded is a chunk with those of its entries that the replay needs, which may be none.
 type decoded struct {
 	archive.Header
 	log     archive.Log
@@ -33,7 +36,10 @@ type fetch struct {
 }
 
 // readAhead returns the chunks of logs in order. Goroutines download several logs, and one decodes the next chunk.
-func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log) iter.Seq2[decoded, error] {
+//
+// It returns each needed entry once, and decrypts only the chunks that have one. A merged log can have chunks for
+// other recipients before and after those.
+func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log, need span) iter.Seq2[decoded, error] {
 	return func(yield func(decoded, error) bool) {
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -58,7 +64,7 @@ func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log) iter
 		wg.Go(func() {
 			defer close(parts)
 			for f := range fetches {
-				if failed = decode(ctx, a, f, parts); failed != nil {
+				if failed = decode(ctx, a, f, &need, parts); failed != nil {
 					return
 				}
 				room.Release(min(f.log.Size, aheadBytes))
@@ -76,17 +82,21 @@ func readAhead(ctx context.Context, a *archive.Archive, logs []archive.Log) iter
 	}
 }
 
-// decode waits for a download, and sends its chunks.
-func decode(ctx context.Context, a *archive.Archive, f *fetch, to chan<- decoded) error {
+// decode waits for a download, and sends its chunks. It removes their entries from need.
+func decode(ctx context.Context, a *archive.Archive, f *fetch, need *span, to chan<- decoded) error {
 	if <-f.done; f.err != nil {
 		return f.err
 	}
 	for _, c := range f.chunks {
-		entries, err := a.Entries(f.log, c)
-		if err != nil {
-			return err
+		part := decoded{Header: c.Header, log: f.log}
+		if after, until := max(need.after, c.From.Index), min(need.until, c.Last()); after < until {
+			entries, err := a.Entries(f.log, c)
+			if err != nil {
+				return err
+			}
+			part.entries, need.after = entries[after-c.From.Index:until-c.From.Index], until
 		}
-		if !send(ctx, to, decoded{c.Header, f.log, entries}) {
+		if !send(ctx, to, part) {
 			return context.Cause(ctx)
 		}
 	}

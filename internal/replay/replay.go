@@ -208,7 +208,7 @@ func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archiv
 		size += l.Size
 	}
 	report := r.progress(replaying)
-	for part, err := range readAhead(ctx, r.a, logs) {
+	for part, err := range readAhead(ctx, r.a, logs, span{r.last.Index, plan.Until}) {
 		if err != nil {
 			return err
 		}
@@ -231,7 +231,7 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 	if c.From.Index > r.last.Index || c.At(r.last.Index) != r.last {
 		return fmt.Errorf("%s/%s does not continue the position %v: it belongs to another side of a fork", r.a.Location, c.log.Name(), r.last)
 	}
-	for _, e := range c.entries[r.last.Index-c.From.Index:] {
+	for _, e := range c.entries {
 		if r.done(plan) {
 			break
 		}
