@@ -76,6 +76,9 @@ func (c checker) exchange(r *http.Request) (*http.Response, error) {
 	if err := check(r, answer, body); err != nil {
 		return nil, err
 	}
+	if r.Method == http.MethodDelete && answer.StatusCode == http.StatusOK {
+		answer.StatusCode = http.StatusNoContent // the library accepts no other status
+	}
 	answer.Body = io.NopCloser(bytes.NewReader(body))
 	return answer, nil
 }
@@ -126,14 +129,15 @@ func check(r *http.Request, answer *http.Response, body []byte) error {
 	var fits bool
 	switch status := answer.StatusCode; {
 	case root == "Error" && (status < 300 || busy(status)):
-		return minio.ErrorResponse{StatusCode: status, Code: doc.Code, Message: doc.Message}
+		// The library would replace an error whose own text contains "EOF".
+		return explained{"the server reports an error", minio.ErrorResponse{StatusCode: status, Code: doc.Code, Message: doc.Message}}
 	case status >= 300: // the library does without the region if asking for it is forbidden
 		fits = root == "Error" || empty && hasRequestID(answer) || status == http.StatusForbidden && query.Has("location")
 	case r.Method == http.MethodPut:
 		tagged := answer.Header.Get("ETag") != ""
 		fits = empty && tagged || hasRequestID(answer) && (empty || tagged && isXML)
 	case r.Method == http.MethodDelete:
-		fits = status == http.StatusNoContent
+		fits = status == http.StatusNoContent || status == http.StatusOK && empty && hasRequestID(answer)
 	case r.Method == http.MethodPost:
 		fits = doc.UploadID != "" || doc.Bucket != ""
 	case query.Has("list-type"): // a page that leads to itself would never end

@@ -160,6 +160,24 @@ func TestLongListings(t *testing.T) {
 	})
 }
 
+func TestDeletionWithStatusOK(t *testing.T) {
+	scenario(t, "from S3", func(t *testing.T, s *server) {
+		s.fault = func(*http.Request) *http.Response {
+			answer := reply(200, "")
+			answer.Header.Set("X-Amz-Request-Id", "1")
+			return answer
+		}
+		must(t, s.open(plainURL).Remove(t.Context(), "x"))
+	})
+}
+
+func TestReasonWithEOF(t *testing.T) {
+	scenario(t, "list", func(t *testing.T, s *server) {
+		s.fault = func(*http.Request) *http.Response { return refusal(500, "InternalError", "disk 3: unexpected EOF") }
+		wantError(t, list(t.Context(), s.open(plainURL)), "InternalError: disk 3")
+	})
+}
+
 func TestForeignAnswers(t *testing.T) {
 	for _, body := range []string{
 		"<!DOCTYPE html><html><body>Back soon</body></html>", "<p>Hello " + keyID, "OK", `{"status": "down"}`, "",
