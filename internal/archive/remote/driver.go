@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/spelling"
 )
 
 // Driver implements [archive.Driver].
@@ -37,7 +38,10 @@ func (Driver) Bucket(l archive.Location) (archive.Store, error) {
 			return nil, err
 		}
 	}
-	_ = addAuthorities(forKeys.TLSClientConfig.RootCAs, s.CA) // optional, since STS may be public
+	if s.CA == "" {
+		_ = addAuthorities(forBucket.TLSClientConfig.RootCAs, s.profileCA) // optional, since it may be for another server
+	}
+	_ = addAuthorities(forKeys.TLSClientConfig.RootCAs, cmp.Or(s.CA, s.profileCA)) // optional, since STS may be public
 	return s.open(forBucket, forKeys)
 }
 
@@ -47,21 +51,26 @@ type settings struct {
 	server        *url.URL
 	dualStack     bool   // use those names of AWS that also have IPv6 addresses
 	profileRegion string // a profile serves many buckets, so this region may be wrong
+	profileCA     string // file with authorities that are trusted beside the public ones
 	sts           string // URL of the server for roles; "" = it follows from the role
 }
 
 func resolve(l archive.Location) (s settings, err error) {
 	files, _ := readProfiles() // only keys from a profile need readable files
 	p := files.profile(profileName())
-	services := files.sections["services "+p["services"]]
-	l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
-		services["s3.endpoint_url"], p["s3.endpoint_url"], p["endpoint_url"])
+	if os.Getenv("AWS_PROFILE") == "" && (settings{Location: l}).ambientSource() != nil {
+		p = nil // the default profile may describe another server than the one for these keys
+	}
+	profileS3, profileSTS := files.endpoints(p)
+	l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), profileS3)
 	l.Region = cmp.Or(l.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	l.CA = cmp.Or(l.CA, os.Getenv("AWS_CA_BUNDLE"), p["ca_bundle"])
-	l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
+	l.CA = cmp.Or(l.CA, os.Getenv("AWS_CA_BUNDLE"))
+	if l.Endpoint == profileS3 {
+		l.Addressing = cmp.Or(l.Addressing, p["s3.addressing_style"])
+	}
 	s = settings{
-		Location: l, profileRegion: p["region"], dualStack: strings.Contains(l.Endpoint, "dualstack."),
-		sts: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), services["sts.endpoint_url"]),
+		Location: l, profileRegion: p["region"], profileCA: spelling.Home(p["ca_bundle"]),
+		dualStack: strings.Contains(l.Endpoint, "dualstack."), sts: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profileSTS),
 	}
 	if l.Endpoint == "" {
 		s.dualStack = !strings.EqualFold(cmp.Or(os.Getenv("AWS_USE_DUALSTACK_ENDPOINT"), p["use_dualstack_endpoint"]), "false")

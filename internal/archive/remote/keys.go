@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -87,8 +88,12 @@ func fixed(keys credentials.Value) source {
 // source chooses between the cloud, the environment and the profile.
 func (s settings) source() (source, error) {
 	files, err := readProfiles()
-	// A profile with credential_source builds on the other two.
-	if get := s.ambientSource(); get != nil && files.profile(os.Getenv("AWS_PROFILE"))["credential_source"] == "" {
+	if get := s.ambientSource(); get != nil {
+		// The role of a named profile may build on these keys.
+		p := files.profile(os.Getenv("AWS_PROFILE"))
+		if from := p["credential_source"]; p.hasRole() && from != "" && strings.EqualFold(from, "Environment") != s.IAM {
+			return s.assumeRole(p, get), nil
+		}
 		return get, nil
 	}
 	if err != nil {
@@ -123,7 +128,7 @@ func (s settings) profileSource(files profiles, name string, roles int) (source,
 	} else if p["credential_process"] != "" || p["sso_role_name"] != "" {
 		own = (&credentials.FileAWSCredentials{Profile: name}).RetrieveWithCredContext
 	}
-	role := p["role_arn"] != "" && p["mfa_serial"] == "" // nobody could type a code
+	role := p.hasRole()
 	switch parent := p["source_profile"]; {
 	case p == nil:
 		return nil, fmt.Errorf("the profile %s is not in %s", name, files.paths)
@@ -131,15 +136,15 @@ func (s settings) profileSource(files profiles, name string, roles int) (source,
 		return own, nil
 	case p["web_identity_token_file"] != "":
 		return s.webIdentity(p), nil
-	case role && p["credential_source"] != "":
-		if get := s.ambientSource(); get != nil {
-			return s.assumeRole(p, get), nil
-		}
+	case role && p["credential_source"] != "" && own == nil:
 		return nil, fmt.Errorf("the credential_source of the profile %s needs these variables or credentials=iam", name)
 	case role && parent != "" && roles == 0:
 		return nil, fmt.Errorf("the source_profile of the profile %s leads in a circle", name)
 	case role && parent != "":
 		get, err := s.profileSource(files, parent, roles-1)
+		if err != nil && own != nil { // a tool may have stored the keys of the role
+			return own, nil
+		}
 		return s.assumeRole(p, get), err
 	case own != nil:
 		return own, nil

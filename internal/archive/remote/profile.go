@@ -40,6 +40,18 @@ func profileName() string { return cmp.Or(os.Getenv("AWS_PROFILE"), "default") }
 
 func (p profiles) profile(name string) section { return p.sections["profile "+name] }
 
+// endpoints returns the URLs of the servers that a profile names. Each may be empty.
+func (p profiles) endpoints(profile section) (s3, sts string) {
+	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), profile["ignore_configured_endpoint_urls"]), "true") {
+		return "", ""
+	}
+	services := p.sections["services "+profile["services"]]
+	return cmp.Or(services["s3.endpoint_url"], profile["s3.endpoint_url"], profile["endpoint_url"]), services["sts.endpoint_url"]
+}
+
+// hasRole reports whether a profile has a role that needs nobody to type a code.
+func (s section) hasRole() bool { return s["role_arn"] != "" && s["mfa_serial"] == "" }
+
 // readProfiles reads the shared files, which may be missing. With an error, it returns what it could read.
 func readProfiles() (profiles, error) {
 	configPath := spelling.Home(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), "~/.aws/config"))

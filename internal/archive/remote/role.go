@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/coordd/coordd/internal/spelling"
 )
@@ -25,7 +26,7 @@ func (s settings) stsFor(role string) (endpoint, region string) {
 	switch {
 	case s.sts != "":
 		endpoint = s.sts
-	case !awsRole.MatchString(role) && !strings.Contains(s.server.Host, ".amazonaws.com"):
+	case !awsRole.MatchString(role) && !s3utils.IsAmazonEndpoint(*s.server):
 		endpoint = s.server.String()
 	case region == "":
 		endpoint = credentials.DefaultSTSRoleEndpoint

@@ -3,6 +3,7 @@ package remote
 import (
 	"errors"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/coordd/coordd/internal/archive"
 )
+
+const ownKeys = "aws_access_key_id=own\naws_secret_access_key=s\n"
 
 // writeFile writes the file that a variable names.
 func writeFile(t *testing.T, variable, text string) {
@@ -37,12 +40,17 @@ func TestEndpointsAndRegions(t *testing.T) {
 		{"endpoint=https://s3.eu-west-1.amazonaws.com&addressing=path", "", "", "s3.eu-west-1.amazonaws.com/backups/ eu-west-1"},
 		{"endpoint=http://store.test&addressing=virtual&region=r", "AWS_REGION=e", "broken", "backups.store.test/ r"},
 		{"", "", profile, "profile.test/backups/ mine"},
+		{"", "AWS_PROFILE= AWS_ACCESS_KEY_ID=", profile + ownKeys, "profile.test/backups/ mine"},
+		{"", "AWS_PROFILE=", profile + ownKeys, "backups.s3.dualstack.eu-north-1.amazonaws.com/ eu-north-1"},
+		{"region=eu-west-1", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", profile, "backups.s3.dualstack.eu-west-1.amazonaws.com/ eu-west-1"},
+		{"region=eu-west-1", "", profile + "ignore_configured_endpoint_urls = true", "backups.s3.dualstack.eu-west-1.amazonaws.com/ eu-west-1"},
+		{"endpoint=http://store.test", "", "[default]\ns3 =\n  addressing_style = virtual", "store.test/backups/ eu-north-1"},
 		{"", "AWS_REGION=e AWS_ENDPOINT_URL=http://env.test", profile, "env.test/backups/ e"},
 		{"", "", profile + "s3 =\n  addressing_style = virtual\nregion = last", "backups.profile.test/ last"},
 		{"", "AWS_PROFILE=p", profile + "[profile p]\nservices = x\n[services x]\ns3 =\n endpoint_url = http://x.test", "x.test/backups/ eu-north-1"},
 	} {
 		scenario(t, c.want, func(t *testing.T, s *server) {
-			setenv(t, c.env)
+			setenv(t, "AWS_PROFILE=default "+c.env)
 			writeFile(t, "AWS_CONFIG_FILE", c.config)
 			must(t, list(t.Context(), s.open("s3://backups/c?"+c.query)))
 			if _, region := signer(s.last()); s.last().URL.Host+s.last().URL.Path+" "+region != c.want {
@@ -51,6 +59,7 @@ func TestEndpointsAndRegions(t *testing.T) {
 		})
 	}
 	scenario(t, "the server corrects the profile", func(t *testing.T, s *server) {
+		t.Setenv("AWS_PROFILE", "default")
 		writeFile(t, "AWS_CONFIG_FILE", profile)
 		s.fault = func(r *http.Request) *http.Response {
 			if !strings.HasPrefix(r.URL.Host, "backups.") {
@@ -133,6 +142,38 @@ func TestUnusableProfiles(t *testing.T) {
 	}
 }
 
+// Release 0.4 has started with these profiles, and has used these keys.
+func TestUnusableSettingsBesideKeys(t *testing.T) {
+	for _, c := range []struct{ envKey, config, want string }{
+		{"", ownKeys + "ca_bundle=/no/such/file", "own"},
+		{"", ownKeys + "role_arn=r\nsource_profile=gone", "own"},
+		{"", ownKeys + "role_arn=r\ncredential_source=Ec2InstanceMetadata", "own"},
+		{keyID, "role_arn=r\ncredential_source=Ec2InstanceMetadata", keyID},
+		{keyID, "role_arn=r\ncredential_source=Environment\nmfa_serial=m", keyID},
+		{keyID, "credential_source=Environment", keyID},
+	} {
+		scenario(t, c.want, func(t *testing.T, s *server) {
+			setenv(t, "AWS_PROFILE=p AWS_ACCESS_KEY_ID="+c.envKey)
+			writeFile(t, "AWS_CONFIG_FILE", "[profile p]\n"+c.config)
+			_, err := Driver{}.Bucket(archive.Location{Bucket: "backups", Endpoint: "https://127.0.0.1"}) // makes no request
+			must(t, err)
+			must(t, list(t.Context(), s.open(plainURL)))
+			if key, _ := signer(s.last()); key != c.want {
+				t.Errorf("%q: signed by %s", c.config, key)
+			}
+		})
+	}
+}
+
+func TestOwnServerInAWSIssuesKeys(t *testing.T) {
+	for _, host := range []string{"minio-1.eu-west-1.elb.amazonaws.com", "ec2-192-0-2-1.compute-1.amazonaws.com:9000"} {
+		s := settings{server: &url.URL{Scheme: "https", Host: host}}
+		if got, _ := s.stsFor("arn:minio:iam:::role/r"); got != "https://"+host {
+			t.Errorf("the token for %s goes to %s", host, got)
+		}
+	}
+}
+
 func TestKeysChange(t *testing.T) {
 	scenario(t, "file", func(t *testing.T, s *server) {
 		t.Setenv("AWS_ACCESS_KEY_ID", "")
@@ -150,14 +191,14 @@ func TestKeysChange(t *testing.T) {
 }
 
 func TestRoles(t *testing.T) {
-	const ofAWS, own = "arn:aws:iam::123456789012:role/r", "aws_access_key_id=own\naws_secret_access_key=s\n"
+	const ofAWS = "arn:aws:iam::123456789012:role/r"
 	for name, c := range map[string]struct{ query, env, config, want string }{
 		"web identity":        {"&credentials=iam", "AWS_ROLE_ARN=arn:minio:iam:::role/r", "", "store.test hunter2"},
 		"web identity at AWS": {"&credentials=iam", "AWS_ROLE_ARN=" + ofAWS, "", "sts.here.amazonaws.com hunter2"},
 		"explicit server":     {"&credentials=iam", "AWS_ENDPOINT_URL_STS=http://sts.test AWS_ROLE_ARN=" + ofAWS, "", "sts.test hunter2"},
 		"token in a profile":  {"", "AWS_ACCESS_KEY_ID= AWS_WEB_IDENTITY_TOKEN_FILE=", "[default]\nrole_arn=r\nweb_identity_token_file=$AWS_WEB_IDENTITY_TOKEN_FILE", "store.test hunter2"},
-		"source profile":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=p\n[profile p]\n" + own, "store.test own"},
-		"its own source":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=default\n" + own, "store.test own"},
+		"source profile":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=p\n[profile p]\n" + ownKeys, "store.test own"},
+		"its own source":      {"", "AWS_ACCESS_KEY_ID=", "[default]\nrole_arn=r\nsource_profile=default\n" + ownKeys, "store.test own"},
 		"environment":         {"", "AWS_PROFILE=p", "[profile p]\nrole_arn=r\ncredential_source=Environment", "store.test " + keyID},
 	} {
 		scenario(t, name, func(t *testing.T, s *server) {
