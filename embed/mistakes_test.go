@@ -69,10 +69,28 @@ func TestSlipsNeverGiveReadableArchive(t *testing.T) {
 		urlFlag + "--cors --backup-recipients=KEY1":            "--cors has a key",
 		urlFlag + "--backup-identity-file=IDFILE1":             "only decrypts",
 		urlVariable + "COORDD_BACKUP_RECIPIENT=KEY1":           "unknown variable",
+		urlVariable + "ETCD_BACKUP_RECIPIENTS_FILE=keys.txt":   "unknown variable",
+		urlVariable + "ETCD_BACKUP_ENCRYPTION_KEY=KEY1":        "unknown variable",
 		urlVariable + "COORD_BACKUP_RECIPIENTS=KEY1":           "misspelled prefix",
 		"--config-file=CONFIG --backup-recipients=KEY1":        "beside a configuration file",
 		"ETCD_CONFIG_FILE=CONFIG ETCD_BACKUP_RECIPIENTS=KEY1":  "beside a configuration file",
 	})
+}
+
+func TestOtherInputsDoNotStopUploads(t *testing.T) {
+	wanted := map[string]string{urlKey + "backup-encryption: none": ""}
+	for _, variable := range []string{
+		"COORDD_BACKUP_ENCRYPT=0", "COORDD_BACKUP_ENCRYPT=False", "COORDD_BACKUP_ENCRYPTION=off",
+		// scripts around etcd
+		"ETCD_BACKUP_ENCRYPTION_KEY=k", "ETCD_ENCRYPTED=true", "ETCD_RECIPIENT=ops@example.com",
+		// services of Kubernetes
+		"COORDD_BACKUP_SERVICE_HOST=10.0.0.1", "COORDD_BACKUP_PORT_80_TCP=tcp://10.0.0.1:80", "COORDD_BACKUP_SERVICE_PORT_ENCRYPTED=443",
+		"COORDD_BACKUP_ENCRYPTOR_SERVICE_HOST=10.0.0.1", "COORDD_BACKUP_ENCRYPTOR_PORT=tcp://10.0.0.1:80",
+		"COORDD_BACKUP_ENCRYPTOR_PORT_80_TCP_PROTO=tcp",
+	} {
+		wanted[urlVariable+variable] = ""
+	}
+	wantMistakes(t, false, wanted)
 }
 
 func TestDroppedKeys(t *testing.T) {

@@ -20,6 +20,10 @@ var (
 	ageKey = regexp.MustCompile(`(?i)(?:^|[^/\w-])((?:age1|age-secret-key-)[a-z0-9-]{50,})`)
 	// aboutEncryption matches other names than recipientsFlag that ask for an encrypted archive.
 	aboutEncryption = regexp.MustCompile(`(?i)^((backup|archive).*(crypt|pub(lic)?.?key)|((backup|archive)s?.?)?(age.?)?(recipient|encrypt(ion|ed)?$))`)
+	// serviceVariable matches the variables that Kubernetes sets for each service.
+	serviceVariable = regexp.MustCompile(`_(SERVICE_HOST$|PORT(_|$))`)
+	// turnedOff matches the values that decline a feature.
+	turnedOff = regexp.MustCompile(`(?i)^(0|false|no|off|none|disabled)$`)
 )
 
 // unusedInput is a flag, variable or key of the file whose value Load has not used.
@@ -90,7 +94,15 @@ func (u unusedInput) bareName() string {
 
 // asksForEncryption reports whether the name or the value concerns the encryption of the archive.
 func (u unusedInput) asksForEncryption() bool {
-	return ageKey.MatchString(u.text) || aboutEncryption.MatchString(u.bareName()) || spelling.Resembles(u.bareName(), recipientsFlag)
+	switch {
+	case ageKey.MatchString(u.text), spelling.Resembles(u.bareName(), recipientsFlag):
+		return true
+	case turnedOff.MatchString(u.text), serviceVariable.MatchString(u.name):
+		return false
+	case strings.HasPrefix(u.name, "ETCD_"): // scripts around etcd encrypt their own backups
+		return strings.HasPrefix(u.name, "ETCD_BACKUP_RECIPIENT")
+	}
+	return aboutEncryption.MatchString(u.bareName())
 }
 
 // means reports whether s is a setting of backups, and u was meant for it. Variables such as ETCD_BACKUP_DIR do not
