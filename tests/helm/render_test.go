@@ -105,6 +105,7 @@ func TestWrongValues(t *testing.T) {
 		"archive.url=s3://k:s@b":      "must not contain credentials",
 		"archive.restore=true":        "set archive.url",
 		"archive.url=/a,archive.restore=true,archive.recipients={age1x}":                                           "set archive.identitySecret",
+		"archive.url=s3://b/p,archive.secret=s,archive.restore=true,archive.identitySecret=id":                     "set archive.recipients",
 		"archive.url=/a,archive.recipients={AGE-SECRET-KEY-1}":                                                     "public keys",
 		"archive.url=backups/store,archive.secret=s":                                                               "must be s3://",
 		"archive.url=/ab,extraVolumeMounts[0].mountPath=/a":                                                        "must be s3://",
@@ -173,6 +174,12 @@ func TestArchive(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOtherFormsOfArchiveValues(t *testing.T) {
+	const values = "--set=archive.url=s3://b/p,archive.secret=keys,"
+	render(t, "store", values+"archive.retention=2w")
+	render(t, "store", values+"archive.restore=true,archive.identitySecret=id,extraArgs={--backup-recipients=age1a}")
 }
 
 func TestOnlyRestoresGetThePrivateKey(t *testing.T) {

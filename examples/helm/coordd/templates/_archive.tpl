@@ -28,6 +28,9 @@
 {{- if $restore }}
 - --backup-restore{{ if $archive.restoreRequired }}-required{{ end }}
 {{- if $archive.identitySecret }}
+{{- if not (or $archive.recipients (regexMatch "(?i)backup.recipients" (toJson (list .Values.extraArgs .Values.extraEnv)))) }}
+{{- fail "set archive.recipients, or remove archive.identitySecret for a readable archive: members with only an identity upload nothing" }}
+{{- end }}
 - --backup-identity-file=/etc/coordd/archive/identity
 {{- end }}
 {{- end }}
