@@ -25,7 +25,7 @@ var (
 
 const (
 	root        = "../.."
-	lastRelease = "1d9e69f"
+	lastRelease = "ff970483"
 	// patience is the time for one script. The processor is emulated.
 	patience = 15 * time.Minute
 	// prelude begins each script. retry repeats a command for up to five minutes.

@@ -114,21 +114,36 @@ func (r *release) user() string {
 	return ""
 }
 
-// clusterIn prepares three members whose data directories are in a folder. Stored data contain the
-// addresses of the members, and no port is free on every machine. So their members use Unix sockets
-// with relative paths.
-func (r *release) clusterIn(t *testing.T, dir string) *cluster.Cluster {
-	sockets := t.TempDir()
-	return cluster.PrepareWith(t, 3, func(m *cluster.Member) {
-		m.Dir = filepath.Join(dir, m.Name)
-		if r.stored {
-			m.PeerURL = "unix://" + m.Name + ":2380"
-			m.Launch = func(cmd *exec.Cmd) (func(), error) {
-				cmd.Dir = sockets
-				return func() {}, nil
-			}
+// storedIn moves the data directory of a member to a folder that is stored. The data contain the
+// addresses of the members, and no port is free on every machine. So the member uses a Unix socket
+// with a path relative to the folder sockets.
+func storedIn(dir, sockets string) func(*cluster.Member) {
+	return func(m *cluster.Member) {
+		m.Dir, m.PeerURL = filepath.Join(dir, m.Name), "unix://"+m.Name+":2380"
+		m.Launch = func(cmd *exec.Cmd) (func(), error) {
+			cmd.Dir = sockets
+			return func() {}, nil
 		}
-	}, often, "--bcrypt-cost=4")
+	}
+}
+
+// store saves a folder in testdata.
+func store(t *testing.T, name, dir string) {
+	run(t, "tar", "-czf", filepath.Join("testdata", name+".tar.gz"), "-C", dir, "--sparse", "--numeric-owner", ".")
+}
+
+// unpack reverses store.
+func unpack(t *testing.T, name, dir string) {
+	run(t, "tar", "-xzf", filepath.Join("testdata", name+".tar.gz"), "-C", dir, "--no-same-owner", "--touch")
+}
+
+// clusterIn prepares three members whose data directories are in a folder.
+func (r *release) clusterIn(t *testing.T, dir string) *cluster.Cluster {
+	place := func(m *cluster.Member) { m.Dir = filepath.Join(dir, m.Name) }
+	if r.stored {
+		place = storedIn(dir, t.TempDir())
+	}
+	return cluster.PrepareWith(t, 3, place, often, "--bcrypt-cost=4")
 }
 
 // write runs the release on a cluster from clusterIn, and adds a snapshot and the answers to its
@@ -158,14 +173,13 @@ func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
 
 // provide fills the folder of a cluster from clusterIn with the data of the release.
 func (r *release) provide(t *testing.T, c *cluster.Cluster, dir string) (a answers) {
-	archive := filepath.Join("testdata", r.number+".tar.gz")
 	if r.built() {
 		r.write(t, c, dir)
 	} else {
-		run(t, "tar", "-xzf", archive, "-C", dir, "--no-same-owner", "--touch")
+		unpack(t, r.number, dir)
 	}
 	if r.stored && *rewrite {
-		run(t, "tar", "-czf", archive, "-C", dir, "--sparse", "--numeric-owner", ".")
+		store(t, r.number, dir)
 	}
 	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, answersFile)))(t), &a))
 	return a

@@ -10,11 +10,19 @@ import (
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// This release uses the saved index of 0.3. That release refuses the new one, and loses nothing.
-// See docs/upgrade.md.
+// This release uses the saved index of earlier ones, and the previous release uses the new one. Release 0.3
+// refuses it, and loses nothing. See docs/upgrade.md.
 func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
+	t.Run("0.3", func(t *testing.T) {
+		indexThereAndBack(t, releases[4], "cannot use the saved index", "its checksum is wrong")
+	})
+	t.Run(previous.number, func(t *testing.T) { indexThereAndBack(t, previous, "loaded the saved index") })
+}
+
+// indexThereAndBack upgrades a member and goes back. Then its log must have the texts of back.
+func indexThereAndBack(t *testing.T, r *release, back ...string) {
 	const keys = 80 // an index is saved from 64 MiB of data on
-	r := releases[4]
+	old := r.programIfBuilt(t)
 	m := cluster.NewMember(t, "m")
 	value := strings.Repeat("v", 1<<20)
 	for round, x := range []struct {
@@ -22,9 +30,9 @@ func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
 		args    []string
 		logs    []string
 	}{
-		{r.program(t), nil, nil},
+		{old, nil, nil},
 		{cluster.Program(t), []string{r.hold()}, []string{"loaded the saved index"}},
-		{r.program(t), nil, []string{"cannot use the saved index", "its checksum is wrong"}},
+		{old, nil, back},
 	} {
 		m.Use(x.program, x.args...)
 		m.Restart(t)

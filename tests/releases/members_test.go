@@ -91,8 +91,14 @@ func awaitLog(t *testing.T, m *cluster.Member, text string) {
 // restored returns a member that is not started, and whose data the current release has restored.
 func restored(t *testing.T, snapshot string, flags ...string) *cluster.Member {
 	t.Helper()
+	return restoredBy(t, append([]string{"snapshot", "restore", snapshot}, flags...))
+}
+
+// restoredBy is like restored, for any command that takes the flags of snapshot restore.
+func restoredBy(t *testing.T, command []string) *cluster.Member {
+	t.Helper()
 	m := cluster.NewMember(t, "restored")
-	run(t, cluster.Program(t), append([]string{"snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name,
-		"--initial-cluster", m.Name + "=" + m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL}, flags...)...)
+	run(t, cluster.Program(t), append(command, "--data-dir", m.Dir, "--name", m.Name,
+		"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)...)
 	return m
 }

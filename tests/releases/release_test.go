@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -31,10 +32,11 @@ var (
 type release struct {
 	number, commit string
 
-	level  string // its highest format level
-	stored bool   // whether its data are in testdata, so that only -all builds it
-	users  bool   // whether it has authentication
-	clock  string // the --revision-clock with which a restore creates data that it can open
+	level   string // its highest format level
+	stored  bool   // whether its data are in testdata, so that only -all builds it
+	users   bool   // whether it has authentication
+	archive bool   // whether it has the archive; those that it has written are in testdata
+	clock   string // the --revision-clock with which a restore creates data that it can open
 	// tooOld matches its last words after it has read data of a higher level.
 	tooOld *regexp.Regexp
 
@@ -56,7 +58,8 @@ var releases = []*release{
 	{number: "0.2", commit: "d8383ab", level: "1", users: true, clock: "long", tooOld: tooOldAtLevel1},
 	{number: "0.2.1", commit: "dcd75b4", level: "2", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.2.2", commit: "dea3340", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
-	{number: "0.3", commit: "1d9e69f", level: "3", users: true, clock: "short", tooOld: tooOld},
+	{number: "0.3", commit: "1d9e69f", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
+	{number: "0.4.0", commit: "ff970483", level: "4", users: true, archive: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.
@@ -76,9 +79,12 @@ func eachRolling(t *testing.T, test func(*testing.T, *release)) {
 }
 
 // eachLower runs a test for each of them that lacks the highest format level.
-func eachLower(t *testing.T, test func(*testing.T, *release)) {
+func eachLower(t *testing.T, test func(*testing.T, *release)) { eachBelow(t, member.MaxLevel, test) }
+
+// eachBelow runs a test for each of them that lacks a format level.
+func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)) {
 	for _, r := range releases[1:] {
-		if r.built() && r.level != newest {
+		if r.built() && must(strconv.Atoi(r.level))(t) < int(level) {
 			t.Run(r.number, func(t *testing.T) { test(t, r) })
 		}
 	}
@@ -128,6 +134,15 @@ func (r *release) program(t *testing.T) string {
 	r.once.Do(func() { r.err = r.build() })
 	check(t, r.err)
 	return filepath.Join(builds, r.commit, "coordd")
+}
+
+// programIfBuilt is like program, but skips the test if only -all builds the release.
+func (r *release) programIfBuilt(t *testing.T) string {
+	t.Helper()
+	if !r.built() {
+		t.Skipf("release %s is built only with -all", r.number)
+	}
+	return r.program(t)
 }
 
 func (r *release) build() error {

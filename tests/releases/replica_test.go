@@ -5,15 +5,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// The last release would admit a replica as a voter. So the replica waits, and joins after the upgrade.
+// A release without replicas would admit one as a voter. So the replica waits, and joins after the upgrade.
 func TestReplicaWaitsForTheUpgrade(t *testing.T) {
 	t.Parallel()
+	eachBelow(t, member.LeaseLevel, replicaWaits)
+}
+
+func replicaWaits(t *testing.T, r *release) {
 	old := cluster.NewMember(t, "old")
 	flags := []string{"--join", old.PeerURL, "--expect", "1", often}
-	old.Use(previous.program(t), flags...)
+	old.Use(r.program(t), flags...)
 	old.Restart(t)
 	const waits = "replicas wait for format level 4"
 	replica := cluster.NewMember(t, "replica", "--join", old.PeerURL, "--replica")

@@ -42,9 +42,6 @@ func publicModules(t *testing.T, source string) (dirs []string) {
 var permitted = regexp.MustCompile(`^- \./((embed|server)\.Version: value changed from .*|member\.MaxLevel: value changed from ` +
 	previous.level + ` to ` + newest + `)$`)
 
-// emptyPackage is the report about a package that had only tests. They are now in package robustness.
-const emptyPackage = "- package github.com/coordd/coordd/tests/linearizability: removed"
-
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
 	source := filepath.Dir(previous.program(t))
@@ -65,7 +62,7 @@ func keepsNames(t *testing.T, source, dir string) {
 	defer os.RemoveAll(filepath.Join(old, "planted"))
 	must(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
 	changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-	changes = without(slices.DeleteFunc(changes, permitted.MatchString), []string{emptyPackage})
+	changes = slices.DeleteFunc(changes, permitted.MatchString)
 	wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 }
 

@@ -11,15 +11,19 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// Beside the last release, a put with a TTL is refused at every member, and the new fields do not make data differ.
-func TestLeaseFeaturesDuringUpgrade(t *testing.T) {
+// Beside a release below level 4, a put with a TTL is refused at every member, and the new fields do not
+// make data differ.
+func TestLeaseFeaturesDuringUpgrade(t *testing.T) { eachBelow(t, member.LeaseLevel, leaseFeaturesWait) }
+
+func leaseFeaturesWait(t *testing.T, r *release) {
 	c := cluster.Prepare(t, 3, often)
-	c.Members[0].Use(previous.program(t))
+	c.Members[0].Use(r.program(t))
 	c.Start(t)
-	awaitLevel(t, nil, previous.level, c.Members...)
+	awaitLevel(t, nil, r.level, c.Members...)
 	ctx, ttl := t.Context(), client.WithTTL(time.Second)
 	for i, m := range c.Members {
 		own := must(client.New([]string{m.ClientURL}))(t)
