@@ -11,8 +11,9 @@ import (
 // revisions were used after them, nor how often they were restored before. But a cluster writes more
 // slowly than its clock counts, so the present value of the clock is unused.
 //
-// The format level selects the clock. A release of level 1 knows only [LongClock], and may have restored
-// any data that it can read. So only data of a higher level can safely use [ShortClock].
+// The format level and the revision select the clock. A release of level 1 knows only [LongClock], and may
+// have restored any data that it can read. So only data of a higher level can safely use [ShortClock]. They
+// do so unless their revision is ahead of it.
 type Clock string
 
 const (
@@ -26,6 +27,9 @@ const (
 // first revision of its successor, at level 1. At higher levels it applies only to data that are ahead of
 // the clocks. It would move the successor ahead of its clock, and the next restore would repeat revisions.
 const minRaise = 1 << 40
+
+// firstLongRevision is the lowest revision of 16 digits. It lies between the clocks from 2001 until 2508.
+const firstLongRevision = 1e15
 
 // At returns the value of the clock at a time.
 func (c Clock) At(now time.Time) int64 {
@@ -62,17 +66,43 @@ func (x *executor) raised(proposed int64) int64 {
 // that of the data, and their format level. The others set the lowest level that has the clock, so
 // that an earlier release can run the successor.
 func (m *Machine) SetClock(c Clock) error {
+	if err := c.check(m.KV.Revision()); err != nil {
+		return err
+	}
 	switch c {
-	case "":
 	case LongClock:
 		m.LowerLevel(member.FirstLevel)
 	case ShortClock:
-		if rev := m.KV.Revision(); rev >= 1e14 {
-			return fmt.Errorf("the data have reached revision %d, and revisions cannot fall; omit --revision-clock short", rev)
-		}
 		m.LowerLevel(member.OriginLevel)
-	default:
+	}
+	return nil
+}
+
+// SetClockKeepingLevel is like [Machine.SetClock], but never lowers the format level. For [LongClock], it
+// moves the revision ahead of [ShortClock] instead, which makes the history unreadable. That needs no new
+// format, and all founders get the same data.
+func (m *Machine) SetClockKeepingLevel(c Clock) error {
+	if m.Members.Level() == member.FirstLevel {
+		return m.SetClock(c)
+	}
+	rev := m.KV.Revision()
+	if err := c.check(rev); err != nil || c != LongClock || rev >= firstLongRevision {
+		return err
+	}
+	if err := m.KV.Raise(firstLongRevision); err != nil {
+		return err
+	}
+	m.Quotas.Compacted(firstLongRevision)
+	return nil
+}
+
+// check returns an error unless data with a revision can use the clock.
+func (c Clock) check(revision int64) error {
+	switch {
+	case c != "" && c != ShortClock && c != LongClock:
 		return fmt.Errorf("the revision clock %q is unknown; choose %s or %s", c, ShortClock, LongClock)
+	case c == ShortClock && revision >= 1e14:
+		return fmt.Errorf("the data have reached revision %d, and revisions cannot fall; omit --revision-clock short", revision)
 	}
 	return nil
 }

@@ -60,6 +60,39 @@ func TestShortClockCannotLower(t *testing.T) {
 	if err := r.m.SetClock(apply.ShortClock); err == nil {
 		t.Error("the short clock is accepted for a revision of 16 digits")
 	}
+	r.m.Members.SetLevel(member.MaxLevel)
+	if err := r.m.SetClockKeepingLevel(apply.ShortClock); err == nil {
+		t.Error("the short clock is accepted for a revision of 16 digits if the level is kept")
+	}
+}
+
+func TestClockThatKeepsTheLevel(t *testing.T) {
+	now := time.Date(2072, 3, 1, 0, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		clock       apply.Clock
+		level, want member.Level
+		revision    int64
+	}{
+		{apply.ShortClock, 1, 2, 100}, // level 1 lacks this clock
+		{apply.ShortClock, 4, 4, 100},
+		{apply.LongClock, 1, 1, 100},
+		{apply.LongClock, 2, 2, 100},
+		{apply.LongClock, 4, 4, apply.ShortClock.At(now) - 10},
+		{apply.LongClock, 4, 4, apply.LongClock.At(now) - 10},
+	} {
+		r := newReplica(t)
+		must(t, r.m.KV.Raise(c.revision))
+		r.m.Publish()
+		r.m.Members.SetLevel(c.level)
+		must(t, r.m.SetClockKeepingLevel(c.clock))
+		must(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, true))
+		r.close()
+		r.open()
+		level := r.m.Members.Level()
+		if first := apply.FirstRevision(level, r.m.KV.Revision(), now); level != c.want || first != c.clock.At(now) {
+			t.Errorf("%+v: level %d and revision %d, but the clock is at %d", c, level, first, c.clock.At(now))
+		}
+	}
 }
 
 // A permission that etcd has stored twice becomes one, in a new cluster and in one that is upgraded.

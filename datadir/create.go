@@ -32,6 +32,8 @@ type New struct {
 	Successor bool
 	// Clock is the clock by which a successor raises its revision. The default is that of the data.
 	Clock apply.Clock
+	// Lowering describes what Clock does to the format level.
+	Lowering Lowering
 }
 
 // Founder returns the description of a founding member of a cluster. All founders must be created
@@ -130,7 +132,7 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err != nil {
 		return err
 	}
-	if err := data.SetClock(n.Clock); err != nil {
+	if err := n.setClock(data); err != nil {
 		return errors.Join(err, data.Close())
 	}
 	var urls []string

@@ -82,6 +82,8 @@ type Recovery struct {
 	Force bool
 	// Clock is the clock by which the revision is raised. The default is that of the data.
 	Clock apply.Clock
+	// Lowering describes what Clock does to the format level.
+	Lowering datadir.Lowering
 }
 
 // Run creates the new cluster. self is its member, with the name that the old one had. If ctx ends before the new
@@ -147,7 +149,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
 			})
 			n = datadir.Founder(self.ID, []member.Member{self})
-			n.Fill, n.Successor, n.Clock = data.move, true, c.Clock
+			n.Fill, n.Successor, n.Clock, n.Lowering = data.move, true, c.Clock, c.Lowering
 			return n, nil
 		}, datadir.Options{})
 	})

@@ -30,6 +30,8 @@ type Restoring struct {
 	KeepRevisions bool
 	// Clock is the clock by which the revision is raised otherwise. The default is that of the snapshot.
 	Clock apply.Clock
+	// Lowering describes what Clock does to the format level.
+	Lowering datadir.Lowering
 
 	// Force, if it is set, accepts a damaged file that can still be read, and is called with the damage. The
 	// new cluster takes the data for correct. Without Force, the error of Restore wraps [ErrDamaged].
@@ -54,16 +56,27 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 	if err != nil {
 		return datadir.New{}, err
 	}
-	// The ids differ from those of the old cluster, even if the URLs and the token are the same. So
-	// members of one cluster that still run do not take part in the other. Founders must also agree about
-	// the revisions.
-	n, err := datadir.ParseFounder(r.Name, r.Cluster, fmt.Sprintf("%s/%x/%t%s", r.Token, sum, r.KeepRevisions, r.Clock), r.PeerURLs)
+	n, err := r.Founder(fmt.Sprintf("%x", sum))
 	if err != nil {
 		return datadir.New{}, err
 	}
-	n.Successor = !r.KeepRevisions
-	n.Fill, n.Clock = func(path string) error { return r.fill(ctx, path) }, r.Clock
+	n.Fill = func(path string) error { return r.fill(ctx, path) }
 	return n, r.Dir.Restore(n, datadir.Options{})
+}
+
+// Founder returns the description of the new member, without its Fill. data identifies the restored state.
+//
+// The ids differ from those of the old cluster, even if the URLs and the token are the same. So members of
+// one cluster that still run do not take part in the other. Founders also get different ids unless they
+// agree about the data, the revisions and the format level.
+func (r Restoring) Founder(data string) (datadir.New, error) {
+	token := fmt.Sprintf("%s/%s/%t%s", r.Token, data, r.KeepRevisions, r.Clock)
+	if r.Clock != "" && r.Lowering.KeepLevel {
+		token += "/level"
+	}
+	n, err := datadir.ParseFounder(r.Name, r.Cluster, token, r.PeerURLs)
+	n.Successor, n.Clock, n.Lowering = !r.KeepRevisions, r.Clock, r.Lowering
+	return n, err
 }
 
 // fill copies the data of the snapshot to path, and checks them in the same pass.

@@ -3,7 +3,6 @@ package replay
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -28,8 +27,7 @@ func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snaps
 		if s, err = Build(ctx, a, plan, path, o); err != nil {
 			return n, err
 		}
-		n, err = datadir.ParseFounder(r.Name, r.Cluster, fmt.Sprintf("%s/%v/%t%s", r.Token, s.Position, r.KeepRevisions, r.Clock), r.PeerURLs)
-		n.Successor, n.Clock = !r.KeepRevisions, r.Clock
+		n, err = r.Founder(s.Position.String())
 		n.Fill = func(to string) error { return os.Rename(path, to) }
 		return n, err
 	}, datadir.Options{})

@@ -174,7 +174,7 @@ func newBackupRestore(s *settings) *cobra.Command {
 // checkDestination returns an error unless the flags of backup restore describe either a member or a snapshot.
 func checkDestination(cmd *cobra.Command, file, identity string) error {
 	given := cmd.Flags().Changed
-	ofMember := []string{"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls", "keep-revisions", "revision-clock"}
+	ofMember := []string{"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls", "keep-revisions", "revision-clock", "keep-format-level"}
 	switch i := slices.IndexFunc(ofMember, given); {
 	case file == "" && (given("to-snapshot") || given("for-etcd")):
 		return fail(exitArguments, "name the file of the snapshot with --to-snapshot")

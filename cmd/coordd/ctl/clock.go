@@ -2,22 +2,63 @@ package ctl
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// clockFlag is the value of --revision-clock.
-type clockFlag struct{ apply.Clock }
+// clockFlag is the value of --revision-clock, with the flag that modifies it.
+type clockFlag struct {
+	apply.Clock
+	keepLevel bool
+	removed   []string // a command for each quota that the lower format level has removed
+}
 
 func (c *clockFlag) register(f *pflag.FlagSet) {
 	f.Var(c, "revision-clock", "size of raised revisions: short (up to 14 digits) or long (16, which a return to a release of format level 1 needs); equal for all members (default short for data of format level 2 or higher)")
+}
+
+// registerWithLevel is like register, for commands whose data can have a format level above the first.
+func (c *clockFlag) registerWithLevel(f *pflag.FlagSet) {
+	c.register(f)
+	f.BoolVar(&c.keepLevel, "keep-format-level", false, "keep the format level and the quotas of prefixes, which --revision-clock otherwise gives up for earlier releases; equal for all members")
+}
+
+// check returns an error if the flags contradict each other.
+func (c *clockFlag) check() error {
+	if c.keepLevel && c.Clock == "" {
+		return fail(exitArguments, "--keep-format-level has no effect without --revision-clock; omit it, and the quotas remain")
+	}
+	return nil
+}
+
+// lowering returns the setting for the new member. It collects the removed quotas for noteRemoved.
+func (c *clockFlag) lowering() datadir.Lowering {
+	return datadir.Lowering{KeepLevel: c.keepLevel, Removed: func(q *coorddpb.Quota) {
+		c.removed = append(c.removed, quotaCommand(q))
+	}}
+}
+
+// quotaCommand returns the command that creates a quota.
+func quotaCommand(q *coorddpb.Quota) string {
+	limit := func(n int64) string {
+		if n <= 0 {
+			return "none"
+		}
+		return strconv.FormatInt(n, 10)
+	}
+	return keytext.Command("coordd", "quota", "set", "--keys", limit(q.MaxKeys), "--bytes", limit(q.MaxBytes), "--", string(q.Prefix))
 }
 
 // String implements [pflag.Value].
@@ -38,22 +79,29 @@ func (c *clockFlag) Set(name string) error {
 var clockNotes = map[apply.Clock]string{
 	apply.LongClock: "Note: the revisions will have 16 digits, which clients in Lua, such as APISIX, round.\n" +
 		"If no client has seen such revisions yet, create the members with --revision-clock short instead.\n" +
-		"Otherwise, add --revision-clock long when you restore any other snapshot from before now, or the revisions can fall.\n",
+		"Otherwise, add --revision-clock long --keep-format-level when you restore any other snapshot from before now, or the revisions can fall.\n",
 	apply.ShortClock: "Note: the revisions will have at most 14 digits. If clients have seen 16 digits, as after a restore of a snapshot of etcd\n" +
-		"or of an older release, create the members with --revision-clock long instead, or the revisions will fall.\n",
+		"or of an older release, create the members with --revision-clock long --keep-format-level instead, or the revisions will fall.\n",
 }
-
-// lossNote names what the lower format level of either clock lacks, and an operator has to set again.
-const lossNote = "Note: --revision-clock has removed any quotas of prefixes. Set them again with coordd quota set.\n"
 
 // note tells the user of the flag if it was not set, and would make a difference for the new member in d. Otherwise it
 // names the effect of the flag.
 func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
-	note := lossNote
 	if c.Clock == "" {
-		note = clockNotes[clockOf(d)]
+		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
 	}
-	_, _ = fmt.Fprint(cmd.ErrOrStderr(), note) // the command has succeeded
+	c.noteRemoved(cmd)
+}
+
+// noteRemoved names the quotas that the new member lacks, if there are any.
+func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
+	if len(c.removed) == 0 {
+		return
+	}
+	const text = "Note: --revision-clock has lowered the format level, and so removed %s. --keep-format-level prevents that.\n" +
+		"To set the limits again, run this when the cluster has format level %d:\n  %s\n"
+	_, _ = fmt.Fprintf(cmd.ErrOrStderr(), text, // the command has succeeded
+		english.Plural(len(c.removed), "quota", ""), member.LeaseLevel, strings.Join(c.removed, "\n  "))
 }
 
 // clockOf returns the clock by which the member in d will raise its revision, or "" if there was no choice.

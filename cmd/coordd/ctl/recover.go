@@ -114,7 +114,7 @@ func newRecover(s *settings) *cobra.Command {
 	from.register(f, "further stopped members, or copies of them")
 	f.StringSliceVar(&r.PeerURLs, "initial-advertise-peer-urls", nil, "URLs of the member for other members (default those that it had)")
 	f.StringVar(&r.InsteadOf.Root, "instead-of", "", "data directory of a stopped member of a cluster that was restored by mistake; may be that of --data-dir")
-	clock.register(f)
+	clock.registerWithLevel(f)
 	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if r.To.Root == "" {
@@ -123,11 +123,15 @@ func newRecover(s *settings) *cobra.Command {
 		if r.From, err = from.parse(cmd); err != nil {
 			return err
 		}
-		r.Clock = clock.Clock
+		if err := clock.check(); err != nil {
+			return err
+		}
+		r.Clock, r.Lowering = clock.Clock, clock.lowering()
 		report, self, err := r.Run(cmd.Context())
 		if err != nil {
 			return err
 		}
+		clock.noteRemoved(cmd)
 		return s.printer(cmd).show(recoveredView(&report, self.ID, r.To.Root, func(w *lines) {
 			w.line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
 			if r.InsteadOf.Root != "" {

@@ -29,7 +29,7 @@ func (o *restoreFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.cluster, "initial-cluster", "default=http://localhost:2380", "all members of the new cluster, as name=url,name=url; if omitted, only this member")
 	f.StringVar(&o.token, "initial-cluster-token", "etcd-cluster", "distinguishes clusters with equal URLs; equal for all members")
 	f.BoolVar(&o.keep, "keep-revisions", false, "start at the revision of the snapshot, with its history; for copies that no client of the old cluster uses")
-	o.clock.register(f)
+	o.clock.registerWithLevel(f)
 	f.Uint64Var(&o.bump, "bump-revision", 0, "accepted for scripts; the revision is always raised")
 	f.BoolVar(&o.mark, "mark-compacted", false, "accepted for scripts; earlier revisions are always compacted")
 	f.Uint64("initial-memory-map-size", 10<<30, "accepted for scripts, without effect")
@@ -44,12 +44,13 @@ func (o *restoreFlags) restoring(cmd *cobra.Command) (snapshot.Restoring, error)
 	if !cmd.Flags().Changed("initial-cluster") {
 		cluster = o.name + "=" + strings.Join(urls, ","+o.name+"=")
 	}
-	if err := checkRevisionFlags(o.bump, o.mark, o.keep, o.clock); err != nil {
+	if err := cmp.Or(checkRevisionFlags(o.bump, o.mark, o.keep, o.clock), o.clock.check()); err != nil {
 		return snapshot.Restoring{}, err
 	}
 	urls, err := ownurls.Respell(cmd.Context(), net.DefaultResolver, o.name, cluster, urls)
 	return snapshot.Restoring{
 		Dir:  datadir.Dir{Root: cmp.Or(o.dir, o.name+".etcd"), WAL: o.walDir},
-		Name: o.name, PeerURLs: urls, Cluster: cluster, Token: o.token, KeepRevisions: o.keep, Clock: o.clock.Clock,
+		Name: o.name, PeerURLs: urls, Cluster: cluster, Token: o.token, KeepRevisions: o.keep,
+		Clock: o.clock.Clock, Lowering: o.clock.lowering(),
 	}, err
 }

@@ -1,0 +1,105 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// commandsWithQuotas returns the commands that create a member from data with two quotas. That of a/ is full.
+func commandsWithQuotas(t *testing.T) map[string][]string {
+	archive := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", archive)
+	c.AwaitLevel(t)
+	own := c.Native(t)
+	must(own.SetQuota(t.Context(), "a/", client.QuotaLimits{Keys: 1}))(t)
+	must(own.SetQuota(t.Context(), "-it's b/", client.QuotaLimits{Bytes: 1<<20 + 1}))(t)
+	must(own.Put(t.Context(), "a/1", "old"))(t)
+	revision := must(own.Put(t.Context(), "a/1", "v"))(t).Header.Revision
+	cluster.Eventually(t, limit, func() error {
+		if r := cluster.Run(t, limit, "backup", "verify", archive); !strings.Contains(r.Stdout, fmt.Sprint("up to revision ", revision)) {
+			return fmt.Errorf("the archive is behind: %+v", r)
+		}
+		return nil
+	})
+	snapshot := save(t, c.Members[0])
+	c.Members[0].Stop()
+	return map[string][]string{
+		"snapshot": {"snapshot", "restore", snapshot},
+		"archive":  {"backup", "restore", archive},
+		"recover":  {"recover", "--force", "--from", c.Members[0].Dir},
+	}
+}
+
+func TestClockAndQuotas(t *testing.T) {
+	t.Parallel()
+	for name, command := range commandsWithQuotas(t) {
+		with := func(flags ...string) []string { return slices.Concat(command, flags) }
+		for _, clock := range []string{"short", "long"} {
+			t.Run(name+"/"+clock, func(t *testing.T) {
+				c, notes := startWithClock(t, command, clock)
+				if quotas := must(c.Native(t).Quotas(t.Context()))(t); len(quotas) > 0 || !strings.Contains(notes, "removed 2 quotas") {
+					t.Fatalf("the quotas are %v, after the notes %q", quotas, notes)
+				}
+				_, advice, _ := strings.Cut(notes, ":\n")
+				const prelude = `url=$1; coordd() { COORDD_ENDPOINTS=$url "$0" "$@"; }; `
+				if r := cluster.RunCommand(t, limit, "sh", "-ec", prelude+advice, cluster.Program(t), c.Members[0].ClientURL); r.Code != 0 {
+					t.Fatalf("%s: %+v", advice, r)
+				}
+				wantQuotas(t, c.Native(t))
+
+				if c, notes = startWithClock(t, with("--keep-format-level"), clock); notes != "" {
+					t.Errorf("notes in spite of --keep-format-level: %s", notes)
+				}
+				wantQuotas(t, c.Native(t))
+			})
+		}
+		refused(t, []string{"no effect without --revision-clock"}, with("--keep-format-level", "--data-dir", t.TempDir())...)
+	}
+}
+
+// startWithClock starts the member that a command creates, and checks its revision. It returns the command's notes.
+func startWithClock(t *testing.T, command []string, clock string) (_ *cluster.Cluster, notes string) {
+	t.Helper()
+	c := cluster.Prepare(t, 1, "--downgrade-check-time=100ms")
+	m := c.Members[0]
+	r := cluster.Run(t, limit, slices.Concat(command, []string{"--revision-clock", clock, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL})...)
+	if r.Code != 0 {
+		t.Fatalf("%q: %+v", command, r)
+	}
+	earliest := apply.Clock(clock).At(time.Now())
+	c.Start(t)
+	got := must(c.Etcd(t).Get(t.Context(), "a/1"))(t).Header.Revision
+	if latest := apply.Clock(clock).At(time.Now()); got < earliest || got > latest {
+		t.Errorf("the revision is %d, but the clock went from %d to %d", got, earliest, latest)
+	}
+	c.AwaitLevel(t)
+	return c, r.Stderr
+}
+
+// wantQuotas checks that the quotas of commandsWithQuotas are counted and enforced.
+func wantQuotas(t *testing.T, c *client.Client) {
+	t.Helper()
+	want := []string{"-it's b/: 0 of 0 keys, 0 of 1048577 bytes", "a/: 1 of 1 keys, 68 of 0 bytes"}
+	cluster.Eventually(t, limit, func() error {
+		var got []string
+		for _, q := range must(c.Quotas(t.Context()))(t) {
+			got = append(got, fmt.Sprintf("%s: %d of %d keys, %d of %d bytes", q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes))
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("the quotas are %q, want %q", got, want)
+		}
+		return nil
+	})
+	if _, err := c.Put(t.Context(), "a/2", "v"); !errors.Is(err, errs.ErrPrefixQuota) {
+		t.Errorf("a put beyond the quota: %v", err)
+	}
+}
