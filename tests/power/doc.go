@@ -1,0 +1,13 @@
+// Package power tests that a loss of power loses no acknowledged write, and needs no repair by hand.
+//
+// Each member, and their archive, has a real ext4 or XFS on a loop image that the test creates. A cut shuts
+// such file systems down without a flush of their journals, and kills their members. After a new mount and
+// start, each member must have each acknowledged write with its revision, the same hash and no alarm.
+// Clusters of one member run, too, since no other member can hide a loss there.
+//
+// A cut drops what the kernel has not written. It does not model a disk that tears or reorders its writes,
+// as package internal/sim does.
+//
+// The tests need root, loop devices, e2fsprogs and xfsprogs, and are skipped without them. They run in a
+// mount namespace of their own, so no mount outlives them.
+package power
