@@ -3,10 +3,10 @@ package archive
 import (
 	"context"
 	"fmt"
-	"path"
+	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/coordd/coordd/internal/fstab"
@@ -20,7 +20,7 @@ var (
 	// harmless matches what members, file systems and file managers put into a place that is otherwise empty.
 	harmless = regexp.MustCompile(`^(|` + ProbePrefix + `.*|\.parts|lost\+found|\.snapshots?|\.zfs|#recycle|@eaDir|\.DS_Store|\.(git)?keep)/?$`)
 	// objectLike matches the name of a base or a log, also within the temporary name that a copy gives it.
-	objectLike = regexp.MustCompile(`\d{20}-[0-9a-f]{8}-`)
+	objectLike = regexp.MustCompile(`^([0-9a-f]{16})/.*?(\d{20})-[0-9a-f]{8}-`)
 )
 
 // LoadWhole is like Load, but fails if the place evidently does not show all of an archive: its volume is missing, a copy
@@ -29,22 +29,30 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 	if err := a.CheckVolume(ctx); err != nil {
 		return nil, err
 	}
-	var foreign, partial string
+	type claim struct {
+		index uint64
+		name  string
+	}
+	foreign, furthest := "", map[uint64]claim{} // by origin
 	watched := *a
 	watched.Store = observed{a.Store, new(int), func(o Object) {
 		if foreign == "" && !harmless.MatchString(o.Name) {
 			foreign = o.Name
 		}
-		if isPartial(o) {
-			partial = o.Name
+		if at := claimed(o.Name); at.Index > furthest[at.Origin].index {
+			furthest[at.Origin] = claim{at.Index, o.Name}
 		}
 	}}
 	c, err := watched.Load(ctx)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case partial != "":
-		return nil, fmt.Errorf("%s has the unfinished file %q: complete the copy of the archive, and then delete such files", a.Location, partial)
+	}
+	for _, p := range c.ends() {
+		if origin := p.End().Origin; furthest[origin].index > c.cluster(origin).last().End().Index {
+			return nil, fmt.Errorf("%s has the unfinished file %q: complete the copy of the archive, or delete that file", a.Location, furthest[origin].name)
+		}
+	}
+	switch {
 	case len(c.hollow) > 0:
 		return nil, fmt.Errorf("%s has no backups in the folder %016x: complete the copy of the archive, or delete that folder if "+
 			"its cluster is not needed", a.Location, c.hollow[0])
@@ -58,24 +66,27 @@ func (a *Archive) LoadWhole(ctx context.Context) (*Catalog, error) {
 
 // Prune removes the empty folders of origins in a directory. [Archive.LoadWhole] would take them for a copy that has
 // just begun.
-func (a *Archive) Prune(ctx context.Context, origins ...uint64) {
+func (a *Archive) Prune(ctx context.Context, origins ...uint64) (failed error) {
 	if a.volume == nil {
-		return
+		return nil
 	}
 	for _, origin := range origins {
 		for _, folder := range []string{"/base", "/log", ""} {
-			_ = a.Remove(ctx, fmt.Sprintf("%016x%s", origin, folder)) // fails unless it is empty
+			if err := a.Remove(ctx, fmt.Sprintf("%016x%s", origin, folder)); err != nil { // it is not empty
+				failed = fmt.Errorf("%w; --backup-restore would wait because of this folder without backups: delete it", err)
+			}
 		}
 	}
+	return failed
 }
 
-// isPartial reports whether an item is a base or a log under a temporary name. macOS keeps attributes in files with "._".
-func isPartial(o Object) bool {
-	if _, ok := parseLog(o); ok {
-		return false
+// claimed returns the origin and the index in the name of a base or a log, also if that is a temporary name.
+func claimed(name string) (at Position) {
+	if parts := objectLike.FindStringSubmatch(name); parts != nil {
+		at.Origin, _ = strconv.ParseUint(parts[1], 16, 64) // the pattern has checked it
+		at.Index, _ = strconv.ParseUint(parts[2], 10, 64)  // or the largest number
 	}
-	_, ok := parseBase(o)
-	return !ok && objectLike.MatchString(o.Name) && !strings.HasPrefix(path.Base(o.Name), "._")
+	return at
 }
 
 // volume is the file system of an archive in a directory.
@@ -104,12 +115,14 @@ func (a *Archive) CheckVolume(ctx context.Context) error {
 
 // missing returns the mount point that lacks its volume, or "".
 func (v *volume) missing() string {
+	_, absent := os.Stat(v.dir.root + "/.") // also lets an automounter act
 	switch seen := v.point.Load(); {
 	case seen == nil:
 		if point := fstab.Unmounted(v.dir.root); point != "" {
 			return point
 		}
-	case *seen != "" && vfs.SameFileSystem(*seen, filepath.Dir(*seen)):
+	case *seen == "":
+	case vfs.SameFileSystem(*seen, filepath.Dir(*seen)), os.IsNotExist(absent) && fstab.MountPoint(*seen) != *seen:
 		return *seen
 	}
 	if point := fstab.MountPoint(v.dir.root); v.point.Load() == nil || len(point) > len(*v.point.Load()) {

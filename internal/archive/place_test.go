@@ -18,7 +18,7 @@ func TestPlaceThatIsNotWhole(t *testing.T) {
 		used       bool
 	}{
 		{"lost+found/a", "", false}, {"probe-1f", "", false}, {".parts/1", "", false},
-		{"README", "", true}, {log + "._00000000000000000009-0000000a-5-0000000b-0-0", "", true},
+		{"README", "", true}, {log + "00000000000000000005-0000000a-1-0000000b-0-0.sha256", "", true},
 		{"README", "not empty", false}, {"archive/" + log + "a", "not empty", false},
 		{"0000000000000099/base/.DS_Store", "no backups in the folder 0000000000000099", true},
 		{log + ".00000000000000000009-0000000a-5-0000000b-0-0.Xy12ab", "unfinished", true},
@@ -55,4 +55,6 @@ func TestMissingVolume(t *testing.T) {
 		must(t, syscall.Unmount(point, 0))
 		wantError(t, (&Survey{Archive: a}).Check(t.Context(), Position{}).Problem, point, "not mounted")
 	}
+	must(t, os.Remove(point))
+	wantError(t, a.CheckVolume(t.Context()), "not mounted")
 }

@@ -17,8 +17,9 @@ const (
 
 // Survey checks an archive again and again, with few requests. One goroutine may use it, and must call Close.
 //
-// It lists the whole archive once. Then each check lists the top folder, the member's own cluster from its newest base
-// on, and clusters that change or compete with it. The rest is listed again in turns, within spareRequests.
+// It lists the whole archive once. Then each check lists the top folder, and from their newest bases on, the
+// member's own cluster and those that change or compete with it. The rest is listed again in turns, within
+// spareRequests.
 type Survey struct {
 	Archive *Archive
 	// Wait is the time for which a check waits for a listing in turn. A longer one goes on beside later checks.
@@ -29,8 +30,7 @@ type Survey struct {
 	credit   int               // requests that turns may make; negative after a large listing
 	pending  chan listed       // receives the listing in turn; nil if there is none
 	requests int               // of the current check
-	base     Base              // the newest one, as it was first seen
-	read     uint64            // end of the last log that was read in turn
+	sampler  sampler
 }
 
 // listed is the result of listing a cluster.
@@ -59,15 +59,16 @@ func (s *Survey) catalog(ctx context.Context, a *Archive, own Position) (*Catalo
 		s.known = map[uint64]listed{}
 	}
 	maps.DeleteFunc(s.known, func(origin uint64, _ listed) bool { return !slices.Contains(t.origins, origin) })
-	s.credit = min(s.credit+spareRequests, spareRequests)
+	spare := spareRequests
 	for _, origin := range t.origins {
 		if l, ok := s.known[origin]; origin != own.Origin && (!ok || l.restless) {
-			if err := s.store(s.Archive.listWhole(ctx, origin, s.checks)); err != nil {
+			if err := s.extend(ctx, a, Position{Origin: origin}); err != nil {
 				return nil, err
 			}
-			s.credit = max(s.credit-leastListing, min(s.credit, 0))
+			spare -= leastListing
 		}
 	}
+	s.credit = min(s.credit, 0) + max(spare, 0)
 	if err := s.takeTurns(ctx, own.Origin); err != nil {
 		return nil, err
 	}
@@ -150,7 +151,8 @@ func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
 		}
 		if len(periods) == 1 && slices.Contains(periods[0].Bases, old.lastBase()) && (own.Print == 0 || own.Index >= old.lastBase().At.Index) {
 			periods[0].Bases = slices.DeleteFunc(bases, func(b Base) bool { return b.At.Index < old.Bases[0].At.Index })
-			l.Periods[len(l.Periods)-1] = periods[0]
+			l.Periods[len(l.Periods)-1], l.restless = periods[0], periods[0].End() != old.End()
+			s.known[own.Origin] = l
 			return nil
 		}
 	}

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
+	"math/rand/v2"
 	"net/http/httptrace"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -237,5 +239,44 @@ func TestDeletionKeepsTheNewestState(t *testing.T) {
 		}
 		_, err := a.a.LoadWhole(t.Context())
 		must(t, err)
+	}
+}
+
+func TestVerdictOnALargeBaseWithoutItsEnd(t *testing.T) {
+	s, noise := newSide(t), make([]byte, 3*smallBase)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
+	b := Base{At: s.at(2)}
+	must(t, s.a.WriteBase(t.Context(), b, int64(len(noise)), bytes.NewReader(noise)))
+	must(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Problem)
+	must(t, os.Truncate(s.path(b.Name()), 2*smallBase))
+	wantError(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Lost, "its end is missing")
+}
+
+func TestLogsAreReadAgainUnderWrites(t *testing.T) {
+	s, store, survey := surveyed(t)
+	first := s.logs(1, 3, 4, 5)[0]
+	s.base(2)
+	for end := uint64(6); end < 30; end++ {
+		if s.logs(end-1, end); end == 12 {
+			store.objects[first.Name()][0]++
+		}
+		if survey.Check(t.Context(), s.at(end)).Lost != nil {
+			return
+		}
+	}
+	t.Error("the damage is not found")
+}
+
+func TestCostBesideALargeStranger(t *testing.T) {
+	stranger, store, survey := surveyed(t)
+	stranger.oldLogs(store, 1, 12_000)
+	stranger.base(12_000)
+	s := side{t: t, a: stranger.a, origin: 50}.successor()
+	store.requests = 0
+	for range 20 {
+		wantError(t, survey.Check(t.Context(), s.at(5)).Problem, "several clusters")
+	}
+	if store.requests > 21*CheckRequests {
+		t.Errorf("20 checks have made %d requests", store.requests)
 	}
 }

@@ -167,12 +167,12 @@ func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 		}
 	}
 	for _, n := range c.notes {
-		if len(others) == 0 && n.origin == p.End().Origin {
+		if n.origin == p.End().Origin && !slices.ContainsFunc(others, func(o *Period) bool { return o.End().Index >= n.index }) {
 			names = append(names, n.name())
 		}
 	}
 	if len(others) == 0 {
-		defer c.Prune(ctx, p.End().Origin)
+		defer c.Prune(ctx, p.End().Origin) //nolint:errcheck // the leader reports what is left
 	}
 	return len(names), c.removeAll(ctx, names)
 }

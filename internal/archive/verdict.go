@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -9,12 +8,8 @@ import (
 	"slices"
 )
 
-const (
-	// CheckRequests is the number of requests that a check aims at, besides the further pages of its listing.
-	CheckRequests = 10
-	// smallBase is the size up to which a check reads a whole base, and not only its header.
-	smallBase = 1 << 20
-)
+// CheckRequests is the number of requests that a check aims at, besides the further pages of its listing.
+const CheckRequests = 10
 
 // Verdict says whether a restore without options would reach a position.
 type Verdict struct {
@@ -90,7 +85,7 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 	case !onlyFor(c.Recipients, v.Period.lastBase(), c.notes):
 		v.OtherKey, unusable = true, errors.New("the newest state was not written for the --backup-recipients of this member")
 	default:
-		if unusable = s.sample(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
+		if unusable = s.sampler.read(ctx, c.Archive, v.Period); errors.Is(unusable, ErrDamaged) {
 			v.Lost = unusable
 		}
 	}
@@ -102,40 +97,4 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		v.Hollow = c.hollow
 	}
 	return v
-}
-
-// sample reads the last base of a period or its header, the last log, and in turns one of the logs between them.
-func (s *Survey) sample(ctx context.Context, a *Archive, p *Period) error {
-	b := p.lastBase()
-	if b.Name() != s.base.Name() || b.Size > s.base.Size {
-		s.base = b
-	}
-	err := a.read(ctx, b.Name(), func(in *bufio.Reader) error {
-		switch c, err := openChunk(in); {
-		case err != nil:
-			return err
-		case c.Base == nil || c.Base.Name() != b.Name():
-			return damaged("it has the contents of another object")
-		case b.Size < s.base.Size:
-			return damaged("its end is missing")
-		case b.Size <= smallBase:
-			return c.skip()
-		}
-		return nil
-	})
-	logs := p.LogsFrom(b.At.Index + 1)
-	if err != nil || len(logs) == 0 {
-		return err
-	}
-	if _, err := a.ReadLog(ctx, logs[len(logs)-1], nil); err != nil || len(logs) == 1 {
-		return err
-	}
-	if unread := p.LogsFrom(max(s.read, b.At.Index) + 1); len(unread) > 1 {
-		logs = unread
-	}
-	if _, err := a.ReadLog(ctx, logs[0], nil); err != nil {
-		return err // the next check reads the same log
-	}
-	s.read = logs[0].To.Index
-	return nil
 }

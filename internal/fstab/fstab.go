@@ -18,12 +18,13 @@ import (
 // disks, Unmounted finds nothing.
 func Unmounted(dir string) string {
 	dir = resolve(dir)
+	mounted := mountPoints("/proc/self/mountinfo", 4)
 	for _, point := range mountPoints("/etc/fstab", 1) {
-		if !within(dir, point) {
+		if len(mounted) == 0 || slices.Contains(mounted, point) { // resolve could hang on a network disk
 			continue
 		}
-		mounted := mountPoints("/proc/self/mountinfo", 4)
-		if len(mounted) > 0 && !slices.ContainsFunc(mounted, func(disk string) bool { return within(disk, point) && within(dir, disk) }) {
+		point = resolve(point)
+		if within(dir, point) && !slices.ContainsFunc(mounted, func(disk string) bool { return within(disk, point) && within(dir, disk) }) {
 			return point
 		}
 	}
@@ -33,7 +34,7 @@ func Unmounted(dir string) string {
 // MountPoint returns the directory at which the file system of dir begins, or "" for the root. dir may be missing.
 func MountPoint(dir string) string {
 	for dir = resolve(dir); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(dir); err == nil && !vfs.SameFileSystem(dir, filepath.Dir(dir)) {
+		if known := vfs.SameFileSystem(dir, dir); known && !vfs.SameFileSystem(dir, filepath.Dir(dir)) {
 			return dir
 		}
 	}
@@ -56,7 +57,7 @@ func mountPoints(table string, field int) (points []string) {
 			continue
 		}
 		if point := unescape(fields[field]); filepath.IsAbs(point) && filepath.Clean(point) != "/" {
-			points = append(points, resolve(point))
+			points = append(points, filepath.Clean(point))
 		}
 	}
 	return points

@@ -173,3 +173,28 @@ func TestWrongSettingStopsOnlyAFirstStart(t *testing.T) {
 		t.Errorf("the first start has ended with %d (%v)", code, err)
 	}
 }
+
+func TestCopyUnderWay(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir, "--backup-restore")
+	m, native := c.Members[0], c.Native(t)
+	put(t, native, "k", "old")
+	awaitArchived(t, c)
+	m.Stop()
+	early := t.TempDir()
+	must(t, os.CopyFS(early, os.DirFS(dir)))
+	c.Start(t)
+	put(t, native, "k", "new")
+	awaitArchived(t, c)
+	wipe(t, m)
+	path := filepath.Join(t.TempDir(), "archive")
+	mount(t, early, path)
+	m.Use(cluster.Program(t), "--backup-url", path)
+	startAll(t, m)
+	awaitLog(t, "waiting whether the archive still changes", m)
+	mount(t, dir, path)
+	if got, _ := value(t, native, "k"); got != "new" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -17,8 +17,6 @@ const (
 	logsPerBase = 2
 	// baseAge is the age of a base at which the next write makes a new one due, unless the retention is short.
 	baseAge = 24 * time.Hour
-	// basePatience is the number of intervals for which an open snapshot waits for the logs to reach its position.
-	basePatience = 30
 )
 
 // writeBases writes a base whenever one is due.
@@ -69,8 +67,39 @@ func (s *session) renew(was progress, loss error) {
 	signal(s.changed)
 }
 
-// writeBase writes a base. It returns nil without one if it must begin again.
+// errAgain ends an attempt whose image is of no use.
+var errAgain = errors.New("the snapshot does not fit the logs")
+
+// writeBase writes a base, unless none is due any more.
 func (s *session) writeBase(ctx context.Context) error {
+	for s.baseDue() {
+		switch err := s.tryBase(ctx); {
+		case errors.Is(err, errPinned):
+			s.Logger.Info("beginning a snapshot for the archive again, with a copy on the disk", zap.Error(err))
+		case !errors.Is(err, errAgain) || !sleep(ctx, 4*poll):
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitLogs waits until the logs of a period have an index.
+func (s *session) awaitLogs(ctx context.Context, period int, index uint64) error {
+	for {
+		switch p := s.current(); {
+		case p.period != period || !s.baseDue():
+			return errAgain
+		case p.end.Index >= index:
+			return nil
+		}
+		if signal(s.hurry); !await(ctx, time.Second, s.changed) {
+			return ctx.Err()
+		}
+	}
+}
+
+// tryBase opens an image, and writes it as a base.
+func (s *session) tryBase(ctx context.Context) error {
 	if err := s.mayWrite(ctx); err != nil {
 		return err
 	}
@@ -86,27 +115,12 @@ func (s *session) writeBase(ctx context.Context) error {
 		return err
 	}
 	if len(entries) == 0 || len(entries[0].GetData()) == 0 { // the next entry follows within a second
-		sleep(ctx, 4*poll)
-		return nil
+		return errAgain
 	}
 	b.At = archive.PositionOf(s.origin, entries[0])
-	for began := time.Now(); s.current().end.Index < b.At.Index; {
-		if before.based == nil {
-			signal(s.hurry)
-		}
-		if !await(ctx, s.Policy.Interval, s.changed) || time.Since(began) > basePatience*max(s.Policy.Interval, time.Second) {
-			return nil
-		}
-	}
-	if s.current().period != before.period {
-		return nil
-	}
 	s.locked(func() { b.Parent = s.parent })
 	began, size := time.Now(), image.Size()
-	if err := s.upload(ctx, b, image); errors.Is(err, errPinned) {
-		s.Logger.Info("beginning a snapshot for the archive again, with a copy on the disk", zap.Error(err))
-		return nil
-	} else if err != nil {
+	if err := s.upload(ctx, b, image, func(ctx context.Context) error { return s.awaitLogs(ctx, before.period, b.At.Index) }); err != nil {
 		return err
 	}
 	s.Logger.Info("wrote a snapshot to the archive", zap.String("backup-url", s.Archive.Location),

@@ -34,13 +34,14 @@ type session struct {
 	changed        chan struct{} // a base may be due
 	untidy         chan struct{} // a check has listed the logs
 	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
+	cures          cures         // likewise
 
 	// The fields below are guarded by Archiver.mu.
 
 	progress
-	unmerged   *archive.Period // what the last check has listed, until tidy takes it
-	complete   time.Time       // at which the archive last had all that was applied, by the monotonic clock
-	restorable time.Time       // of the newest write that can be restored
+	listed     *archive.Verdict // of the last check, until tidy takes it
+	complete   time.Time        // at which the archive last had all that was applied, by the monotonic clock
+	restorable time.Time        // of the newest write that can be restored
 }
 
 // progress describes the period that a session writes.

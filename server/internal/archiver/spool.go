@@ -30,9 +30,10 @@ var (
 		"make room for the size of the data, or use a faster link to the archive")
 )
 
-// upload stores an image as a base. While an image is open, the data file cannot use its free pages again. If that takes
-// too much of the disk, upload returns errPinned. The next calls then copy the image to the disk, and close it early.
-func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Snapshot) (err error) {
+// upload stores an image as a base, when ready has returned. While an image is open, the data file cannot use its free
+// pages again. If that takes too much of the disk, upload returns errPinned. The next calls then copy the image
+// to the disk, and close it early.
+func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Snapshot, ready func(context.Context) error) (err error) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -49,8 +50,8 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 		}
 	})
 	if spools {
-		err = s.uploadCopy(ctx, b, image)
-	} else {
+		err = s.uploadCopy(ctx, b, image, ready)
+	} else if err = ready(ctx); err == nil {
 		err = s.Archive.WriteBase(ctx, b, image.Size(), image)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -61,7 +62,7 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 }
 
 // uploadCopy copies an image to the disk, closes it, and stores the copy as a base.
-func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend.Snapshot) error {
+func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend.Snapshot, ready func(context.Context) error) error {
 	f, err := os.OpenFile(filepath.Join(s.DataDir, spoolName), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -75,6 +76,9 @@ func (s *session) uploadCopy(ctx context.Context, b archive.Base, image *backend
 	}
 	if err := errors.Join(err, copied.flusher.Wait(), image.Close()); err != nil {
 		return fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	if err := ready(ctx); err != nil {
+		return err
 	}
 	return s.Archive.WriteBase(ctx, b, size, copied)
 }

@@ -82,8 +82,17 @@ func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 			var want, got bytes.Buffer
 			_, err = image.WriteTo(&want)
 			must(err)
+			ready := func(ctx context.Context) error {
+				if i%2 == 0 { // the logs lag, too
+					store.meanwhile()
+					if sleep(ctx, time.Second) && step.want != nil {
+						t.Errorf("step %d: the wait for the logs is not limited", i)
+					}
+				}
+				return ctx.Err()
+			}
 			b := archive.Base{Revision: int64(i)}
-			if err := s.upload(t.Context(), b, image); !errors.Is(err, step.want) {
+			if err := s.upload(t.Context(), b, image, ready); !errors.Is(err, step.want) {
 				t.Errorf("step %d: got %v, want %v", i, err, step.want)
 			}
 			must(image.Close())

@@ -27,15 +27,16 @@ func (s *session) tidy(ctx context.Context) {
 	}
 	for await(ctx, every, s.untidy) {
 		var p progress
-		var listed *archive.Period
-		s.locked(func() { p, listed, s.unmerged = s.progress, s.unmerged, nil })
+		var listed *archive.Verdict
+		s.locked(func() { p, listed, s.listed = s.progress, s.listed, nil })
 		due := p.based != expired.based || s.Policy.Retention > 0 && time.Since(expired.at) >= every
 		if p.based == nil || listed == nil && !due {
 			continue
 		}
 		s.attempt(ctx, tidying, func(ctx context.Context) (err error) {
 			if listed != nil {
-				err, merged = s.merge(ctx, p, listed, cmp.Or(merged, p.based.At.Index)), p.based.At.Index
+				err, merged = s.merge(ctx, p, listed.Period, cmp.Or(merged, p.based.At.Index)), p.based.At.Index
+				err = cmp.Or(err, s.Archive.Prune(ctx, listed.Hollow...))
 			}
 			if due { // a clock that has jumped ahead since the session began does not count
 				now := time.UnixMilli(min(s.Member.Now().UnixMilli(), wall.Add(time.Since(began)).UnixMilli()))

@@ -86,16 +86,32 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, was progres
 		v.Problem = errors.Join(v.Problem, err)
 	}
 	switch {
-	case v.OtherKey, v.Lost != nil && v.Fork: // the other side may have merged the logs that both share
-		s.renew(was, nil)
-	case v.Lost != nil:
-		s.renew(was, v.Lost)
+	case v.OtherKey || v.Lost != nil:
+		s.cure(was, v)
 	case v.Period != nil:
-		s.locked(func() { s.unmerged = v.Period })
+		s.cures = cures{}
+		s.locked(func() { s.listed = &v })
 		signal(s.untidy)
 	}
-	s.Archive.Prune(ctx, v.Hollow...)
 	s.conclude(ctx, began, v)
+}
+
+// cures paces the bases that bad verdicts cause, since some faults outlast a new base.
+type cures struct {
+	next  time.Time
+	pause time.Duration
+}
+
+// cure makes a base due, unless the last one has not helped and is too recent.
+func (s *session) cure(was progress, v archive.Verdict) {
+	if time.Now().Before(s.cures.next) {
+		return
+	}
+	s.cures = cures{time.Now().Add(s.cures.pause), min(max(2*s.cures.pause, s.Policy.Review), time.Hour)}
+	if v.Fork { // the other side may have merged the logs that both share
+		v.Lost = nil
+	}
+	s.renew(was, v.Lost)
 }
 
 // checkEnd checks that an end of the archive, which this leader may not have written, belongs to its history.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,8 +34,12 @@ type seeder struct {
 	retry   time.Time
 	pause   time.Duration
 	silent  map[string]time.Time // since when the member at a peer URL has not answered
-	end     archive.Position     // of the archive, at the last look
-	moved   time.Time            // at which that has last changed
+	seen    sight
+	last    struct { // result of look
+		at    time.Time
+		seed  string
+		doubt error
+	}
 }
 
 func newSeeder(c Config) *seeder {
@@ -51,40 +56,82 @@ func (c *seeder) discard() {
 }
 
 // seed returns the position of the newest state in the archive, or "" if the archive is empty. It returns an error as
-// long as there is any doubt.
+// long as there is any doubt. The longer a founder waits, the less often it lists the archive.
 func (c *seeder) seed(ctx context.Context) (string, error) {
+	if time.Since(c.last.at) >= min(time.Since(c.began)/10, goneAfter) {
+		c.last.seed, c.last.doubt = c.look(ctx)
+		c.last.at = time.Now()
+	}
+	return c.last.seed, c.last.doubt
+}
+
+func (c *seeder) look(ctx context.Context) (string, error) {
 	for {
-		if err := c.awaitGone(ctx); err != nil { // first, or a cluster that runs would be replayed again and again
+		listed := time.Now()
+		plan, err := c.newest(ctx)
+		if errors.Is(err, archive.ErrEmpty) {
+			return "", c.mayBeginEmpty(ctx)
+		} else if err != nil {
 			return "", err
 		}
-		plan, err := c.newest(ctx)
-		switch {
-		case errors.Is(err, archive.ErrEmpty) && !c.RestoreRequired && c.state.Voters == 0 && c.failure == nil:
-			return "", nil
-		case errors.Is(err, archive.ErrEmpty):
-			return "", fmt.Errorf("%s is empty, although it should have backups: mount its volume, or correct --backup-url; "+
-				"to begin without data, restart all members without --backup-restore-required", c.Restore.Location)
+		end, quiet := plan.Period.End(), listed.Sub(c.seen.since) >= goneAfter
+		// A cluster that still writes is replayed only once, for its members.
+		if end.Origin != c.state.Position.Origin || end != c.state.Position && quiet {
+			if err := c.replay(ctx, plan); err != nil {
+				return "", err
+			}
+			continue
+		}
+		if c.state.Voters > max(c.Expect, 1) {
+			return c.state.Position.String(), nil // restore refuses it
+		}
+		switch err := c.awaitGone(ctx); {
 		case err != nil:
 			return "", err
-		case c.moves(plan.Period.End()):
+		case quiet:
+			return end.String(), nil
+		case c.seen.changed:
 			return "", fmt.Errorf("%s still changes, so a cluster writes it, or a copy is under way: wait for the copy, "+
 				"or give this cluster another --backup-url", c.Restore.Location)
-		case plan.Period.End() == c.state.Position:
-			return c.state.Position.String(), nil
 		}
-		if err := c.replay(ctx, plan); err != nil {
-			return "", err
+		c.Logger.Info("waiting whether the archive still changes", zap.Duration("for", goneAfter))
+		if !sleep(ctx, goneAfter-time.Since(c.seen.since)) {
+			return "", ctx.Err()
 		}
 	}
 }
 
-// moves records the end of the archive, and reports whether that has changed lately.
-func (c *seeder) moves(end archive.Position) bool {
-	if c.end != end && c.end != (archive.Position{}) {
-		c.moved = time.Now()
+// mayBeginEmpty returns the reason not to believe an empty archive, or nil.
+func (c *seeder) mayBeginEmpty(ctx context.Context) error {
+	const doubt = "%s is empty, although it should have backups: mount its volume, or correct --backup-url; to begin without data, restart all members%s"
+	switch {
+	case c.RestoreRequired:
+		return fmt.Errorf(doubt, c.Restore.Location, " without --backup-restore-required")
+	case len(c.seen.origins) > 0:
+		return fmt.Errorf(doubt, c.Restore.Location, "")
 	}
-	c.end = end
-	return time.Since(c.moved) < goneAfter
+	return c.awaitGone(ctx)
+}
+
+// sight is the last listing that had any cluster.
+type sight struct {
+	origins []uint64
+	bytes   int64
+	since   time.Time // at which it was first seen
+	changed bool      // there was another one before
+}
+
+func (s *sight) update(catalog *archive.Catalog) {
+	next := sight{since: time.Now(), changed: len(s.origins) > 0}
+	for _, cluster := range catalog.Clusters {
+		next.origins = append(next.origins, cluster.Origin)
+		for _, p := range cluster.Periods {
+			next.bytes += p.Size()
+		}
+	}
+	if len(next.origins) > 0 && (next.bytes != s.bytes || !slices.Equal(next.origins, s.origins)) {
+		*s = next
+	}
 }
 
 // newest returns the plan for the newest state in the archive.
@@ -93,6 +140,7 @@ func (c *seeder) newest(ctx context.Context) (archive.Plan, error) {
 	if err != nil {
 		return archive.Plan{}, err
 	}
+	c.seen.update(catalog)
 	plan, err := catalog.Choose(ctx, archive.Target{})
 	switch {
 	case err != nil:

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -16,19 +16,21 @@ import (
 )
 
 const (
-	// goneAfter is the silence after which a member of the archived cluster counts as lost.
+	// goneAfter is the silence after which a member of the archived cluster counts as lost, and a copy of the archive as
+	// complete.
 	goneAfter = 10 * time.Second
 	// callerWait is the time for which a founder listens for members that the archive does not name. A member that knows
 	// its address calls it ten times a second.
 	callerWait = time.Second
 )
 
+// refusedByTLS matches the error of a call in which one side does not accept the certificate of the other. gRPC keeps
+// only the text.
+var refusedByTLS = regexp.MustCompile(`x509: |remote error: tls: `)
+
 // awaitGone returns nil when no member of the replayed state has data any more, and no other member calls. It returns an
 // error as soon as it finds one. Then the founders are a copy of a cluster that runs, or the archive may be behind.
 func (c *seeder) awaitGone(ctx context.Context) error {
-	if c.state.Voters > max(c.Expect, 1) {
-		return nil // restore refuses that state anyway
-	}
 	own, err := member.ParsePeerURLs(c.PeerURLs)
 	if err != nil {
 		return err
@@ -67,9 +69,11 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 func (c *seeder) survives(ctx context.Context, url string) (string, error) {
 	card, err := c.Network.Info(ctx, ask.Address{URL: url}, &peerpb.InfoRequest{})
 	switch {
+	case err == nil && !slices.Contains(c.seen.origins, card.Origin) && !slices.Contains(c.seen.origins, card.GetPredecessor().GetOrigin()):
+		return "", nil // an unrelated cluster has that address now
 	case err == nil:
 		return hasData(url, card.ClusterId), nil
-	case strings.Contains(err.Error(), "certificate"): // gRPC keeps only the text
+	case refusedByTLS.MatchString(err.Error()):
 		return fmt.Sprintf("the archive names the member at %s, which runs, but cannot be asked for its data (%v)", url, err), nil
 	}
 	founder, err := c.Network.Found(ctx, ask.Address{URL: url}, &peerpb.FoundRequest{}) // a member without data answers only that
