@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -47,6 +48,7 @@ func (n *Node) newArchiver() *archiver.Archiver {
 	if c.Archive == nil {
 		return nil
 	}
+	c.Archive.RecordVolumeIn(filepath.Join(n.cfg.dir().Member(), "archive-volume"))
 	return archiver.New(archiver.Options{
 		Archive: c.Archive, Member: archivedMember{n}, ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Withhold: c.Withhold, Logger: n.lg,
 	})
@@ -75,6 +77,7 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 		return nil
 	}
 	r := n.archiver.Report()
+	r.Restores = n.cfg.Archive.Restore || n.cfg.Archive.RestoreRequired
 	r.MayBeginEmpty = n.cfg.Archive.Restore && !n.cfg.Archive.RestoreRequired
 	if level := n.FormatLevel(); level < member.LeaseLevel && r.Error == "" && n.Leader() == n.id {
 		r.BehindMs = time.Since(n.started).Milliseconds()

@@ -1523,6 +1523,8 @@ type Archive struct {
 	OnDataDisk bool `protobuf:"varint,14,opt,name=on_data_disk,json=onDataDisk,proto3" json:"on_data_disk,omitempty"`
 	// may_begin_empty is true if the member has --backup-restore without --backup-restore-required.
 	MayBeginEmpty bool `protobuf:"varint,15,opt,name=may_begin_empty,json=mayBeginEmpty,proto3" json:"may_begin_empty,omitempty"`
+	// restores is true if it has either of these flags.
+	Restores      bool `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1658,6 +1660,13 @@ func (x *Archive) GetOnDataDisk() bool {
 func (x *Archive) GetMayBeginEmpty() bool {
 	if x != nil {
 		return x.MayBeginEmpty
+	}
+	return false
+}
+
+func (x *Archive) GetRestores() bool {
+	if x != nil {
+		return x.Restores
 	}
 	return false
 }
@@ -2475,7 +2484,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
-	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xe3\x03\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xff\x03\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -2497,7 +2506,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\bposition\x18\r \x01(\tR\bposition\x12 \n" +
 	"\fon_data_disk\x18\x0e \x01(\bR\n" +
 	"onDataDisk\x12&\n" +
-	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\"\xbe\x01\n" +
+	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
+	"\brestores\x18\x10 \x01(\bR\brestores\"\xbe\x01\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +

@@ -1,12 +1,13 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/coordd/coordd/internal/fstab"
@@ -91,8 +92,18 @@ func claimed(name string) (at Position) {
 
 // volume is the file system of an archive in a directory.
 type volume struct {
-	dir   *dir
-	point atomic.Pointer[string] // where it was last seen to be mounted; "" for the root, and nil before the first look
+	dir    *dir
+	point  atomic.Pointer[string] // where it was last seen to be mounted; "" for the root, and nil before the first look
+	record atomic.Pointer[string] // file that keeps point across restarts, or nil
+}
+
+// RecordVolumeIn makes [Archive.CheckVolume] keep what it has seen in a file, which has the directory of the archive and
+// its mount point as two lines.
+func (a *Archive) RecordVolumeIn(file string) {
+	if a.volume != nil {
+		a.volume.record.Store(&file)
+		a.volume.point.Store(nil)
+	}
 }
 
 // CheckVolume returns an error if the archive is in a directory whose volume is not mounted: /etc/fstab lists that, or
@@ -106,27 +117,45 @@ func (a *Archive) CheckVolume(ctx context.Context) error {
 	if err := dog.end(err); err != nil {
 		return fmt.Errorf("%s: %w", a.Location, err)
 	}
-	if missing != "" {
-		return fmt.Errorf("%s is on the volume of %s, which is not mounted: mount it; if it is not needed any more, "+
-			"remove it from /etc/fstab, and restart this member", a.Location, missing)
+	if missing == "" {
+		return nil
 	}
-	return nil
+	forget := "remove it from /etc/fstab"
+	if file := a.volume.record.Load(); file != nil {
+		forget += ", delete " + *file
+	}
+	return fmt.Errorf("%s is on the volume of %s, which is not mounted: mount it; if that volume is gone for good, %s, and restart this member",
+		a.Location, missing, forget)
 }
 
 // missing returns the mount point that lacks its volume, or "".
 func (v *volume) missing() string {
-	_, absent := os.Stat(v.dir.root + "/.") // also lets an automounter act
-	switch seen := v.point.Load(); {
-	case seen == nil:
+	_, _ = os.Stat(v.dir.root + "/.") // lets an automounter act
+	file := v.record.Load()
+	if v.point.Load() == nil {
 		if point := fstab.Unmounted(v.dir.root); point != "" {
 			return point
 		}
-	case *seen == "":
-	case vfs.SameFileSystem(*seen, filepath.Dir(*seen)), os.IsNotExist(absent) && fstab.MountPoint(*seen) != *seen:
+		v.point.CompareAndSwap(nil, new(v.recorded(file)))
+	}
+	seen := cmp.Or(v.point.Load(), new(""))
+	if *seen != "" && fstab.MountPoint(*seen) != *seen {
 		return *seen
 	}
-	if point := fstab.MountPoint(v.dir.root); v.point.Load() == nil || len(point) > len(*v.point.Load()) {
-		v.point.Store(&point)
+	if point := fstab.MountPoint(v.dir.root); len(point) > len(*seen) && v.point.CompareAndSwap(seen, &point) && file != nil {
+		_ = os.WriteFile(*file, []byte(v.dir.root+"\n"+point+"\n"), 0o600) // or the next start does
+	}
+	return ""
+}
+
+// recorded returns the mount point that a file has for this directory, or "".
+func (v *volume) recorded(file *string) string {
+	if file == nil {
+		return ""
+	}
+	text, _ := os.ReadFile(*file) // may be missing
+	if lines := strings.Split(string(text), "\n"); len(lines) == 3 && lines[0] == v.dir.root {
+		return lines[1]
 	}
 	return ""
 }

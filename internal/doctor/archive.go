@@ -43,8 +43,10 @@ func (e *exam) archive() {
 			e.add("archive-shared", Urgent, "The archive also has the newest state of another cluster.",
 				"This cluster may have started empty by mistake, or one of the two is a copy with the flags of the other. "+
 					"A restore must choose a cluster, and an automatic one waits.",
-				list, Step{Text: fmt.Sprintf("The positions of this cluster begin with %016x. If it lacks its data, restore the other one. Otherwise give "+
-					"the other one its own --backup-url, and then delete its periods here with `coordd backup delete`.", e.GetOrigin())})
+				list, Step{Text: fmt.Sprintf("Decide which cluster owns this place: usually the first one in that list. The positions of this cluster "+
+					"begin with %016x. If it should have the data of the other one, restore those.", e.GetOrigin())},
+				Step{Text: "Otherwise give the cluster that does not own the place, which may be this one, another --backup-url. " +
+					"Then delete only its periods with `coordd backup delete`."})
 		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
@@ -65,7 +67,8 @@ func (e *exam) archiveVerdict(list, save Step) {
 		}
 		cure := "The leader replaces missing and damaged objects by a new snapshot. Correct any other cause."
 		if m != e.leader {
-			cure = "The leader can restore its own. All voters must see the same directory or bucket at --backup-url, and be allowed to read it."
+			cure = fmt.Sprintf("Compare it with the leader %s, since either may be wrong: the mounted volume, the permissions, "+
+				"--backup-url and --backup-recipients.", e.leader.name)
 		}
 		e.add("archive-not-restorable", Urgent, fmt.Sprintf("%s cannot confirm that the archive can be restored: %s", m.name, sentence(m.problem())),
 			"A restore on that machine may fail, or return an old state or another cluster.",
@@ -79,7 +82,16 @@ func (e *exam) archiveSettings() {
 		e.add("archive-on-data-disk", Advice,
 			fmt.Sprintf("The archive %s is in the same file system as the data of %s.", near[0].archive().Location, names(near)),
 			"A lost disk takes the archive with it. Its volume may not be mounted, or a bucket may lack its s3://.",
+			Step{Text: "If its volume is missing, stop the member, move the files away that would lie beneath that volume, and mount it."},
 			e.restart(near, "with a --backup-url on another disk"))
+	}
+	if few := e.those(func(m *member) bool {
+		founders := int(m.Report.GetSetup().GetFounders())
+		return m.archive().GetRestores() && 0 < founders && founders < len(e.voters())
+	}); len(few) > 0 {
+		e.add("archive-few-founders", Advice, fmt.Sprintf("The cluster has %d voters, but the flags of %s would found it with fewer.", len(e.voters()), names(few)),
+			"After the loss of all disks, --backup-restore would refuse the archive.",
+			e.restart(few, fmt.Sprintf("with all voters in --join, and --expect %d", len(e.voters()))))
 	}
 	if lax := e.those(func(m *member) bool {
 		return m.archive().GetMayBeginEmpty() && m.archive().GetVerdict().GetSinceUnixMs() != 0
@@ -109,7 +121,7 @@ func (e *exam) archiveDiffers(model *member) {
 	if others := e.those(func(m *member) bool {
 		return m.votes() && m.Report.GetRelease() != "" && (m.archive().GetLocation() != want.Location || m.archive().Recipients != want.Recipients)
 	}); len(others) > 0 {
-		e.add("archive-differs", Urgent, fmt.Sprintf("The archive of %s is %s. Its place or its recipients differ for %s.", model.name, want.Location, names(others)),
+		e.add("archive-differs", Urgent, fmt.Sprintf("The archive of %s is %s. It is missing, or its place or its recipients differ, for %s.", model.name, want.Location, names(others)),
 			"Only the leader writes the archive. While such a member leads, writes are missing there, or need another identity.",
 			Step{Text: "Give all voters the same --backup-url and --backup-recipients, and restart them one at a time."})
 	}

@@ -112,6 +112,11 @@ func (c *cluster) summarizeArchive() *Archive {
 		m := doubters[0]
 		s.Reason = keytext.Printable("on " + m.name + ", " + m.problem())
 		s.Trouble = cmp.Or(s.Trouble, keytext.Printable(c.doubt(m)))
+	} else if others := c.those(func(m *member) bool {
+		return m.votes() && m.Report.GetRelease() != "" && (m.archive() == nil || m.archive().Recipients != a.Recipients)
+	}); len(others) > 0 {
+		s.Trouble = cmp.Or(s.Trouble, keytext.Printable("differs on "+names(others)))
+		s.Reason = "not all voters have --backup-url, and the same --backup-recipients"
 	} else if a.Verdict != nil && s.Trouble == "" {
 		s.Restorable = restorable(a.Verdict)
 	}

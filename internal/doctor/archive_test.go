@@ -23,7 +23,9 @@ func TestArchive(t *testing.T) {
 		{"archive-fails", "fails", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Error = "x" }},
 		{"archive-fails", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Error = "x" }},
 		{"archive-differs", "the leader has no --backup-url", func(l, _ *coorddpb.Backups, _ int64) { l.Archive = nil }},
-		{"archive-differs", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Recipients = 1 }},
+		{"archive-differs", "differs on", func(_, f *coorddpb.Backups, _ int64) { f.Archive = nil }},
+		{"archive-few-founders", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Restores = true }},
+		{"archive-differs", "differs on", func(_, f *coorddpb.Backups, _ int64) { f.Archive.Recipients = 1 }},
 		{"archive-fork", "has a fork", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Fork, l.Archive.TidyError = true, "x" }},
 		{"archive-shared", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Shared = true }},
 		{"", "not encrypted (checked 9 s ago)", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = good(), good() }},
@@ -41,6 +43,7 @@ func TestArchive(t *testing.T) {
 		d := newLagging()
 		now := d.Members[0].Report.UnixMs
 		for _, m := range d.Members {
+			m.Report.Setup = &coorddpb.Setup{Founders: 1}
 			m.Report.Backups = &coorddpb.Backups{Archive: &coorddpb.Archive{Location: "s3://b", IntervalMs: 1000, NewestUnixMs: now - 30_000}}
 		}
 		c.change(d.Members[0].Report.Backups, d.Members[1].Report.Backups, now)

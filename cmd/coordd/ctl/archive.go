@@ -153,7 +153,8 @@ func archiveError(cmd *cobra.Command, err error) error {
 	case cmd.Context().Err() != nil:
 		return interrupted(cmd.Context(), err)
 	case errors.Is(err, archive.ErrEncrypted):
-		return &advised{err, "set --identity-file to a file with the identity of one of the --backup-recipients of that time"}
+		return &advised{err, "set --identity-file to a file with the identity of one of the --backup-recipients of that time; " +
+			"the file may have several, and `backup verify --latest` needs only the newest"}
 	case errors.Is(err, archive.ErrDamaged), archive.Vanished(err):
 		return &advised{err, "take that object from a copy or an earlier version of the archive; without one, " + earlier}
 	case errors.Is(err, replay.ErrDiffers):

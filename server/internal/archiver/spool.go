@@ -21,7 +21,9 @@ const (
 	spoolName = "archive.tmp"
 	// An open image may always keep minPinned bytes of free pages from being used. If the disk has room, it may keep
 	// the size of the data, or smallData.
-	minPinned, smallData = 4 << 20, 64 << 20
+	minPinned, smallData = 1 << 20, 64 << 20
+	// It may keep the room divided by roomFraction. With more, the commits of a compaction would wait for it.
+	roomFraction = 16
 )
 
 var (
@@ -44,7 +46,7 @@ func (s *session) upload(ctx context.Context, b archive.Base, image *backend.Sna
 			switch pinned, room := s.Member.Space(); {
 			case spools && room < 0:
 				cancel(errNoRoom)
-			case !spools && pinned > max(min(room/4, max(s.Member.DataBytes(), smallData)), minPinned):
+			case !spools && pinned > max(min(room/roomFraction, max(s.Member.DataBytes(), smallData)), minPinned):
 				cancel(errPinned)
 			}
 		}

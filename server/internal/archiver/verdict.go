@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -65,7 +66,7 @@ func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, 
 	want.Origin, _ = a.Member.Origins() // release 0.4 names no position
 	v := survey.Check(ctx, want)
 	if v.Lost != nil && !errors.Is(v.Lost, archive.ErrDamaged) {
-		v.Problem = fmt.Errorf("%w; do all members see the same place at --backup-url?", v.Problem)
+		v.Problem = fmt.Errorf("%w, so this member and the leader may see different places", v.Problem)
 	}
 	a.conclude(ctx, began, v)
 }
@@ -143,6 +144,14 @@ func (s *session) noteAlive(ctx context.Context, successors []uint64) error {
 	return nil
 }
 
+// wholeSince returns the beginning of a period, without the bases from before the last damage that this member has found.
+func (a *Archiver) wholeSince(p *archive.Period) time.Time {
+	var gap int64
+	a.locked(func() { gap = unixMs(a.gap) })
+	first := max(slices.IndexFunc(p.Bases, func(b archive.Base) bool { return b.UnixMs >= gap }), 0)
+	return (&archive.Period{Bases: p.Bases[first:]}).Since()
+}
+
 // conclude stores the result of a check. A bad one is repeated as soon as its number of requests allows.
 func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verdict) {
 	next := verdict{
@@ -153,7 +162,7 @@ func (a *Archiver) conclude(ctx context.Context, began time.Time, v archive.Verd
 		return
 	}
 	if v.Problem == nil {
-		next.since, next.encrypted = v.Period.Since(), a.Archive.Recipients != 0
+		next.since, next.encrypted = a.wholeSince(v.Period), a.Archive.Recipients != 0
 	} else {
 		next.due = began.Add(a.Policy.Review / archive.CheckRequests * time.Duration(min(v.Requests+1, archive.CheckRequests)))
 	}

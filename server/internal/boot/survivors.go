@@ -55,9 +55,10 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 			survivor = fmt.Sprintf("the member at %s still has data, and calls this one", urls[0])
 		}
 		if survivor != "" {
-			return fmt.Errorf("%s. If its cluster still serves, give this one another --backup-url. If its voters are lost, it may have newer "+
-				"writes than the archive: stop all members, and run `coordd recover --data-dir DIR` on its directory. "+
-				"To give up those writes, stop only that member", survivor)
+			return fmt.Errorf("%s. If its cluster serves and this member belongs to it, restart this one with only that address in --join. "+
+				"If its voters are lost, it may have newer writes than the archive: stop all members, and run `coordd recover --data-dir DIR` "+
+				"on its directory, or stop only that member to give up those writes. "+
+				"Only a separate, new and empty cluster, such as staging, needs another --backup-url", survivor)
 		}
 		if gone || !sleep(ctx, callerWait/4) {
 			return ctx.Err()
