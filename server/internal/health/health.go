@@ -87,8 +87,9 @@ func (s State) Refuses(c Call) string {
 // Absent returns why the member serves no keys, or "" if it does.
 func (s State) Absent() string { return s.Refuses(Data) }
 
-// Elsewhere reports whether a client that was refused can expect more of other members.
-func (s State) Elsewhere() bool { return s.Withdrawn() != "" || !s.NoLeader }
+// Elsewhere reports whether a client that was refused can expect more of other members. A diverged leader resigns, and
+// then knows no leader for a moment.
+func (s State) Elsewhere() bool { return s.Withdrawn() != "" || s.Diverged || !s.NoLeader }
 
 // Unfit returns the reason why all checks of health and readiness fail, whatever they exclude, or "". Wrong data
 // are no such reason, since the checks report them as an alarm.
