@@ -129,4 +129,5 @@ const (
 	InternalRaftRequestQuotaSet                 protowire.Number = 20004
 	InternalRaftRequestQuotaDelete              protowire.Number = 20005
 	InternalRaftRequestQuotaCount               protowire.Number = 20006
+	InternalRaftRequestLeaseExpiry              protowire.Number = 20010
 )

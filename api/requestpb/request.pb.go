@@ -250,6 +250,7 @@ type InternalRaftRequest struct {
 	QuotaSet      *coorddpb.SetQuotaRequest    `protobuf:"bytes,20004,opt,name=quota_set,json=quotaSet,proto3" json:"quota_set,omitempty"`
 	QuotaDelete   *coorddpb.DeleteQuotaRequest `protobuf:"bytes,20005,opt,name=quota_delete,json=quotaDelete,proto3" json:"quota_delete,omitempty"`
 	QuotaCount    *QuotaCountRequest           `protobuf:"bytes,20006,opt,name=quota_count,json=quotaCount,proto3" json:"quota_count,omitempty"`
+	LeaseExpiry   *LeaseExpiryRequest          `protobuf:"bytes,20010,opt,name=lease_expiry,json=leaseExpiry,proto3" json:"lease_expiry,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -557,6 +558,60 @@ func (x *InternalRaftRequest) GetQuotaCount() *QuotaCountRequest {
 	return nil
 }
 
+func (x *InternalRaftRequest) GetLeaseExpiry() *LeaseExpiryRequest {
+	if x != nil {
+		return x.LeaseExpiry
+	}
+	return nil
+}
+
+// LeaseExpiryRequest ends leases whose time is over, each at its own revision. It needs format
+// level 5, and lease_term in the header.
+type LeaseExpiryRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ids are the leases, in the order in which they end.
+	Ids           []int64 `protobuf:"fixed64,1,rep,packed,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseExpiryRequest) Reset() {
+	*x = LeaseExpiryRequest{}
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseExpiryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseExpiryRequest) ProtoMessage() {}
+
+func (x *LeaseExpiryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseExpiryRequest.ProtoReflect.Descriptor instead.
+func (*LeaseExpiryRequest) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LeaseExpiryRequest) GetIds() []int64 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 // QuotaCountRequest has the bytes of some quotas, as the leader has counted them.
 type QuotaCountRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -569,7 +624,7 @@ type QuotaCountRequest struct {
 
 func (x *QuotaCountRequest) Reset() {
 	*x = QuotaCountRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -581,7 +636,7 @@ func (x *QuotaCountRequest) String() string {
 func (*QuotaCountRequest) ProtoMessage() {}
 
 func (x *QuotaCountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -594,7 +649,7 @@ func (x *QuotaCountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCountRequest.ProtoReflect.Descriptor instead.
 func (*QuotaCountRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *QuotaCountRequest) GetCompacted() int64 {
@@ -625,7 +680,7 @@ type QuotaCount struct {
 
 func (x *QuotaCount) Reset() {
 	*x = QuotaCount{}
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +692,7 @@ func (x *QuotaCount) String() string {
 func (*QuotaCount) ProtoMessage() {}
 
 func (x *QuotaCount) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +705,7 @@ func (x *QuotaCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCount.ProtoReflect.Descriptor instead.
 func (*QuotaCount) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QuotaCount) GetPrefix() []byte {
@@ -685,7 +740,7 @@ type EpochEndRequest struct {
 
 func (x *EpochEndRequest) Reset() {
 	*x = EpochEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +752,7 @@ func (x *EpochEndRequest) String() string {
 func (*EpochEndRequest) ProtoMessage() {}
 
 func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +765,7 @@ func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochEndRequest.ProtoReflect.Descriptor instead.
 func (*EpochEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EpochEndRequest) GetEpoch() uint64 {
@@ -730,7 +785,7 @@ type WindowEndRequest struct {
 
 func (x *WindowEndRequest) Reset() {
 	*x = WindowEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +797,7 @@ func (x *WindowEndRequest) String() string {
 func (*WindowEndRequest) ProtoMessage() {}
 
 func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +810,7 @@ func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowEndRequest.ProtoReflect.Descriptor instead.
 func (*WindowEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
 }
 
 // DivergenceRequest raises the alarm CORRUPT for a member whose data differ from those of the
@@ -778,7 +833,7 @@ type DivergenceRequest struct {
 
 func (x *DivergenceRequest) Reset() {
 	*x = DivergenceRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +845,7 @@ func (x *DivergenceRequest) String() string {
 func (*DivergenceRequest) ProtoMessage() {}
 
 func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +858,7 @@ func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceRequest.ProtoReflect.Descriptor instead.
 func (*DivergenceRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DivergenceRequest) GetMember() uint64 {
@@ -852,7 +907,7 @@ type DivergenceAnswer struct {
 
 func (x *DivergenceAnswer) Reset() {
 	*x = DivergenceAnswer{}
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -864,7 +919,7 @@ func (x *DivergenceAnswer) String() string {
 func (*DivergenceAnswer) ProtoMessage() {}
 
 func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -877,7 +932,7 @@ func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceAnswer.ProtoReflect.Descriptor instead.
 func (*DivergenceAnswer) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DivergenceAnswer) GetMember() uint64 {
@@ -903,7 +958,7 @@ type EmptyResponse struct {
 
 func (x *EmptyResponse) Reset() {
 	*x = EmptyResponse{}
-	mi := &file_coordd_request_request_proto_msgTypes[9]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +970,7 @@ func (x *EmptyResponse) String() string {
 func (*EmptyResponse) ProtoMessage() {}
 
 func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[9]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +983,7 @@ func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyResponse.ProtoReflect.Descriptor instead.
 func (*EmptyResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{9}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{10}
 }
 
 // InternalAuthenticateRequest stores the token of a user.
@@ -946,7 +1001,7 @@ type InternalAuthenticateRequest struct {
 
 func (x *InternalAuthenticateRequest) Reset() {
 	*x = InternalAuthenticateRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[10]
+	mi := &file_coordd_request_request_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1013,7 @@ func (x *InternalAuthenticateRequest) String() string {
 func (*InternalAuthenticateRequest) ProtoMessage() {}
 
 func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[10]
+	mi := &file_coordd_request_request_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1026,7 @@ func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalAuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*InternalAuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{10}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *InternalAuthenticateRequest) GetName() string {
@@ -1013,7 +1068,7 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
 	"\x0eIdempotencyKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
-	"\arequest\x18\x02 \x01(\fR\arequest\"\xdc\x15\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\xa5\x16\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -1066,7 +1121,10 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\tquota_set\x18\xa4\x9c\x01 \x01(\v2\x1e.coordd.native.SetQuotaRequestR\bquotaSet\x12F\n" +
 	"\fquota_delete\x18\xa5\x9c\x01 \x01(\v2!.coordd.native.DeleteQuotaRequestR\vquotaDelete\x12D\n" +
 	"\vquota_count\x18\xa6\x9c\x01 \x01(\v2!.coordd.request.QuotaCountRequestR\n" +
-	"quotaCountJ\x04\b\x02\x10\x03R\x02v2\"e\n" +
+	"quotaCount\x12G\n" +
+	"\flease_expiry\x18\xaa\x9c\x01 \x01(\v2\".coordd.request.LeaseExpiryRequestR\vleaseExpiryJ\x04\b\x02\x10\x03R\x02v2\"&\n" +
+	"\x12LeaseExpiryRequest\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\x10R\x03ids\"e\n" +
 	"\x11QuotaCountRequest\x12\x1c\n" +
 	"\tcompacted\x18\x01 \x01(\x03R\tcompacted\x122\n" +
 	"\x06counts\x18\x02 \x03(\v2\x1a.coordd.request.QuotaCountR\x06counts\"N\n" +
@@ -1105,99 +1163,101 @@ func file_coordd_request_request_proto_rawDescGZIP() []byte {
 	return file_coordd_request_request_proto_rawDescData
 }
 
-var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_coordd_request_request_proto_goTypes = []any{
 	(*RequestHeader)(nil),                         // 0: coordd.request.RequestHeader
 	(*IdempotencyKey)(nil),                        // 1: coordd.request.IdempotencyKey
 	(*InternalRaftRequest)(nil),                   // 2: coordd.request.InternalRaftRequest
-	(*QuotaCountRequest)(nil),                     // 3: coordd.request.QuotaCountRequest
-	(*QuotaCount)(nil),                            // 4: coordd.request.QuotaCount
-	(*EpochEndRequest)(nil),                       // 5: coordd.request.EpochEndRequest
-	(*WindowEndRequest)(nil),                      // 6: coordd.request.WindowEndRequest
-	(*DivergenceRequest)(nil),                     // 7: coordd.request.DivergenceRequest
-	(*DivergenceAnswer)(nil),                      // 8: coordd.request.DivergenceAnswer
-	(*EmptyResponse)(nil),                         // 9: coordd.request.EmptyResponse
-	(*InternalAuthenticateRequest)(nil),           // 10: coordd.request.InternalAuthenticateRequest
-	(*coorddpb.WriteID)(nil),                      // 11: coordd.native.WriteID
-	(*rpcpb.RangeRequest)(nil),                    // 12: coordd.rpc.RangeRequest
-	(*rpcpb.PutRequest)(nil),                      // 13: coordd.rpc.PutRequest
-	(*rpcpb.DeleteRangeRequest)(nil),              // 14: coordd.rpc.DeleteRangeRequest
-	(*rpcpb.TxnRequest)(nil),                      // 15: coordd.rpc.TxnRequest
-	(*rpcpb.CompactionRequest)(nil),               // 16: coordd.rpc.CompactionRequest
-	(*rpcpb.LeaseGrantRequest)(nil),               // 17: coordd.rpc.LeaseGrantRequest
-	(*rpcpb.LeaseRevokeRequest)(nil),              // 18: coordd.rpc.LeaseRevokeRequest
-	(*rpcpb.AlarmRequest)(nil),                    // 19: coordd.rpc.AlarmRequest
-	(*rpcpb.LeaseCheckpointRequest)(nil),          // 20: coordd.rpc.LeaseCheckpointRequest
-	(*rpcpb.AuthEnableRequest)(nil),               // 21: coordd.rpc.AuthEnableRequest
-	(*rpcpb.AuthDisableRequest)(nil),              // 22: coordd.rpc.AuthDisableRequest
-	(*rpcpb.AuthStatusRequest)(nil),               // 23: coordd.rpc.AuthStatusRequest
-	(*rpcpb.AuthUserAddRequest)(nil),              // 24: coordd.rpc.AuthUserAddRequest
-	(*rpcpb.AuthUserDeleteRequest)(nil),           // 25: coordd.rpc.AuthUserDeleteRequest
-	(*rpcpb.AuthUserGetRequest)(nil),              // 26: coordd.rpc.AuthUserGetRequest
-	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 27: coordd.rpc.AuthUserChangePasswordRequest
-	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 28: coordd.rpc.AuthUserGrantRoleRequest
-	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 29: coordd.rpc.AuthUserRevokeRoleRequest
-	(*rpcpb.AuthUserListRequest)(nil),             // 30: coordd.rpc.AuthUserListRequest
-	(*rpcpb.AuthRoleListRequest)(nil),             // 31: coordd.rpc.AuthRoleListRequest
-	(*rpcpb.AuthRoleAddRequest)(nil),              // 32: coordd.rpc.AuthRoleAddRequest
-	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 33: coordd.rpc.AuthRoleDeleteRequest
-	(*rpcpb.AuthRoleGetRequest)(nil),              // 34: coordd.rpc.AuthRoleGetRequest
-	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 35: coordd.rpc.AuthRoleGrantPermissionRequest
-	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 36: coordd.rpc.AuthRoleRevokePermissionRequest
-	(*memberpb.ClusterVersionSetRequest)(nil),     // 37: coordd.member.ClusterVersionSetRequest
-	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 38: coordd.member.ClusterMemberAttrSetRequest
-	(*memberpb.DowngradeInfoSetRequest)(nil),      // 39: coordd.member.DowngradeInfoSetRequest
-	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 40: coordd.rpc.DowngradeVersionTestRequest
-	(*coorddpb.SetQuotaRequest)(nil),              // 41: coordd.native.SetQuotaRequest
-	(*coorddpb.DeleteQuotaRequest)(nil),           // 42: coordd.native.DeleteQuotaRequest
+	(*LeaseExpiryRequest)(nil),                    // 3: coordd.request.LeaseExpiryRequest
+	(*QuotaCountRequest)(nil),                     // 4: coordd.request.QuotaCountRequest
+	(*QuotaCount)(nil),                            // 5: coordd.request.QuotaCount
+	(*EpochEndRequest)(nil),                       // 6: coordd.request.EpochEndRequest
+	(*WindowEndRequest)(nil),                      // 7: coordd.request.WindowEndRequest
+	(*DivergenceRequest)(nil),                     // 8: coordd.request.DivergenceRequest
+	(*DivergenceAnswer)(nil),                      // 9: coordd.request.DivergenceAnswer
+	(*EmptyResponse)(nil),                         // 10: coordd.request.EmptyResponse
+	(*InternalAuthenticateRequest)(nil),           // 11: coordd.request.InternalAuthenticateRequest
+	(*coorddpb.WriteID)(nil),                      // 12: coordd.native.WriteID
+	(*rpcpb.RangeRequest)(nil),                    // 13: coordd.rpc.RangeRequest
+	(*rpcpb.PutRequest)(nil),                      // 14: coordd.rpc.PutRequest
+	(*rpcpb.DeleteRangeRequest)(nil),              // 15: coordd.rpc.DeleteRangeRequest
+	(*rpcpb.TxnRequest)(nil),                      // 16: coordd.rpc.TxnRequest
+	(*rpcpb.CompactionRequest)(nil),               // 17: coordd.rpc.CompactionRequest
+	(*rpcpb.LeaseGrantRequest)(nil),               // 18: coordd.rpc.LeaseGrantRequest
+	(*rpcpb.LeaseRevokeRequest)(nil),              // 19: coordd.rpc.LeaseRevokeRequest
+	(*rpcpb.AlarmRequest)(nil),                    // 20: coordd.rpc.AlarmRequest
+	(*rpcpb.LeaseCheckpointRequest)(nil),          // 21: coordd.rpc.LeaseCheckpointRequest
+	(*rpcpb.AuthEnableRequest)(nil),               // 22: coordd.rpc.AuthEnableRequest
+	(*rpcpb.AuthDisableRequest)(nil),              // 23: coordd.rpc.AuthDisableRequest
+	(*rpcpb.AuthStatusRequest)(nil),               // 24: coordd.rpc.AuthStatusRequest
+	(*rpcpb.AuthUserAddRequest)(nil),              // 25: coordd.rpc.AuthUserAddRequest
+	(*rpcpb.AuthUserDeleteRequest)(nil),           // 26: coordd.rpc.AuthUserDeleteRequest
+	(*rpcpb.AuthUserGetRequest)(nil),              // 27: coordd.rpc.AuthUserGetRequest
+	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 28: coordd.rpc.AuthUserChangePasswordRequest
+	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 29: coordd.rpc.AuthUserGrantRoleRequest
+	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 30: coordd.rpc.AuthUserRevokeRoleRequest
+	(*rpcpb.AuthUserListRequest)(nil),             // 31: coordd.rpc.AuthUserListRequest
+	(*rpcpb.AuthRoleListRequest)(nil),             // 32: coordd.rpc.AuthRoleListRequest
+	(*rpcpb.AuthRoleAddRequest)(nil),              // 33: coordd.rpc.AuthRoleAddRequest
+	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 34: coordd.rpc.AuthRoleDeleteRequest
+	(*rpcpb.AuthRoleGetRequest)(nil),              // 35: coordd.rpc.AuthRoleGetRequest
+	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 36: coordd.rpc.AuthRoleGrantPermissionRequest
+	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 37: coordd.rpc.AuthRoleRevokePermissionRequest
+	(*memberpb.ClusterVersionSetRequest)(nil),     // 38: coordd.member.ClusterVersionSetRequest
+	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 39: coordd.member.ClusterMemberAttrSetRequest
+	(*memberpb.DowngradeInfoSetRequest)(nil),      // 40: coordd.member.DowngradeInfoSetRequest
+	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 41: coordd.rpc.DowngradeVersionTestRequest
+	(*coorddpb.SetQuotaRequest)(nil),              // 42: coordd.native.SetQuotaRequest
+	(*coorddpb.DeleteQuotaRequest)(nil),           // 43: coordd.native.DeleteQuotaRequest
 }
 var file_coordd_request_request_proto_depIdxs = []int32{
-	11, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
+	12, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
 	1,  // 1: coordd.request.RequestHeader.key:type_name -> coordd.request.IdempotencyKey
 	0,  // 2: coordd.request.InternalRaftRequest.header:type_name -> coordd.request.RequestHeader
-	12, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
-	13, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
-	14, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
-	15, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
-	16, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
-	17, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
-	18, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
-	19, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
-	20, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
-	21, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
-	22, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
-	10, // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
-	23, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
-	24, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
-	25, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
-	26, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
-	27, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
-	28, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
-	29, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
-	30, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
-	31, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
-	32, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
-	33, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
-	34, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
-	35, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
-	36, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
-	37, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
-	38, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
-	39, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
-	40, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
-	6,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
-	7,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
-	5,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
-	41, // 36: coordd.request.InternalRaftRequest.quota_set:type_name -> coordd.native.SetQuotaRequest
-	42, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
-	3,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
-	4,  // 39: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
-	8,  // 40: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	13, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
+	14, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
+	15, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
+	16, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
+	17, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
+	18, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
+	19, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
+	20, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
+	21, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
+	22, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
+	23, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
+	11, // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
+	24, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
+	25, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
+	26, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
+	27, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
+	28, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
+	29, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
+	30, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
+	31, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
+	32, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
+	33, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
+	34, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
+	35, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
+	36, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
+	37, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
+	38, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
+	39, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
+	40, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
+	41, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
+	7,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
+	8,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
+	6,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
+	42, // 36: coordd.request.InternalRaftRequest.quota_set:type_name -> coordd.native.SetQuotaRequest
+	43, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
+	4,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
+	3,  // 39: coordd.request.InternalRaftRequest.lease_expiry:type_name -> coordd.request.LeaseExpiryRequest
+	5,  // 40: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
+	9,  // 41: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_coordd_request_request_proto_init() }
@@ -1211,7 +1271,7 @@ func file_coordd_request_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_request_request_proto_rawDesc), len(file_coordd_request_request_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
