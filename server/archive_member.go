@@ -116,7 +116,7 @@ func (m archivedMember) Snapshot(ctx context.Context) (*backend.Snapshot, int64,
 
 func (m archivedMember) DataBytes() int64 { return m.n.dataBytes() }
 
-func (m archivedMember) Now() time.Time { return m.n.cfg.WallClock() }
+func (m archivedMember) Now() time.Time { return m.n.clock.Now() }
 
 // TrustsClock is true for the only voter, which has nobody to ask. Its archive would otherwise grow for ever.
 func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {

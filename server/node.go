@@ -33,6 +33,7 @@ import (
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
 	"github.com/coordd/coordd/server/internal/stall"
+	"github.com/coordd/coordd/server/internal/wallclock"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
 	"github.com/coordd/coordd/watch"
@@ -77,6 +78,7 @@ type Node struct {
 	withdrawal *health.Withdrawal
 	monitor    *health.Monitor
 	lag        health.LagProbe
+	clock      *wallclock.Clock
 	reporting  reporting
 
 	ids        *idutil.Generator
@@ -143,6 +145,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.lg = withMemberNames(cfg, n.id, n.data.Members)
+	n.clock = &wallclock.Clock{Own: cfg.WallClock, Describe: n.Describe, Logger: n.lg}
 	n.disks, n.withdrawal = disks, health.NewWithdrawal(n.presence)
 	if n.place, err = n.newPlace(); err != nil {
 		return n, err
@@ -196,7 +199,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.cfg.WallClock), Bystander: n.IsReplica,
+		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.clock.Now), Bystander: n.IsReplica,
 	}))
 	if err != nil {
 		return err
@@ -255,7 +258,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.countQuotas, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.preference.Run, n.probeLag,
+		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.preference.Run, n.probeLag, n.compareClocks,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

@@ -27,6 +27,16 @@ func stamps(data *replica.State, now func() time.Time) func(term uint64, entries
 	}
 }
 
+// compareClocks corrects a late clock of this member, from when it is ready until ctx ends.
+func (n *Node) compareClocks(ctx context.Context) error {
+	select {
+	case <-n.Ready():
+		return n.clock.Run(ctx)
+	case <-ctx.Done():
+		return nil
+	}
+}
+
 // Times returns the times at which revisions were written. It needs a quorum only if this member lacks one of them.
 func (k *Keys) Times(ctx context.Context, revisions []int64) ([]*coorddpb.ChangeTime, error) {
 	after := func(current int64) bool {

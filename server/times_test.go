@@ -63,3 +63,34 @@ func TestRetentionAcrossRestarts(t *testing.T) {
 		})
 	}
 }
+
+// The leader's clock is two hours late, and is then corrected. Its writes must not count as old.
+func TestRetentionAfterLeaderWithLateClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for i := range c.cfgs {
+			c.cfgs[i].AutoCompaction = retention.Policy{Period: time.Hour}
+		}
+		c.cfgs[0].LeaderPriority = 1
+		c.cfgs[0].WallClock = func() time.Time { return time.Now().Add(-2 * time.Hour) }
+		c.raised(c.run().leader())
+		time.Sleep(time.Minute)
+		if c.leader() != c.nodes[0] {
+			t.Fatal("the preferred member does not lead")
+		}
+		begin, first := time.Now(), put(t, c.leader(), "k", "good")
+		for range 10 {
+			time.Sleep(2 * time.Second)
+			put(t, c.leader(), "k", "mistake")
+		}
+
+		c.stop(0)
+		c.cfgs[0].WallClock = time.Now
+		c.ready(c.start(0))
+		time.Sleep(7 * time.Minute)
+		if n := c.leader(); n.data.CompactedRevision() > first {
+			t.Errorf("revision %d is %v old and the retention is 1h, but the history is compacted at %d of %d",
+				first, time.Since(begin).Round(time.Second), n.data.CompactedRevision(), n.Revision())
+		}
+	})
+}
