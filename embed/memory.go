@@ -10,3 +10,11 @@ func (c *Config) responseBytes() uint {
 	}
 	return max(uint(min(c.MemoryBytes/5, defaultResponseBytes)), c.MaxResponseBytes, 4*c.MaxRequestBytes)
 }
+
+// SetMemoryBytes changes Config.MemoryBytes for the writes in progress and for responses. The queues of Raft and the
+// buffers of connections keep their sizes until the next start.
+func (n *Node) SetMemoryBytes(limit int64) {
+	c := *n.cfg
+	c.MemoryBytes = max(limit, 0)
+	n.services.SetMemory(c.MemoryBytes, c.responseBytes())
+}

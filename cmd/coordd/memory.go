@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"runtime/debug"
+	"slices"
+	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
@@ -19,20 +21,52 @@ const (
 	leastHeapPercent = 60
 )
 
-// memoryLimit returns the memory that the member may use: configured, or else what ofCgroup returns, or 0.
-func memoryLimit(configured int64, ofCgroup memlimit.Provider, lg *zap.Logger) int64 {
-	if configured != 0 {
-		return configured
+// memoryPoll is the time between two looks at the limit of the cgroup.
+const memoryPoll = 2 * time.Second
+
+// memoryLimit is the memory that the member may use. One goroutine may use it.
+type memoryLimit struct {
+	bytes    int64             // 0 = no limit
+	ofCgroup memlimit.Provider // nil if the limit is configured
+	ownsHeap bool              // GOMEMLIMIT is not set
+	failing  bool              // the last look has failed
+	lg       *zap.Logger
+}
+
+// newMemoryLimit returns the configured limit, or else that of the cgroup, and applies it to the heap.
+func newMemoryLimit(configured int64, ofCgroup memlimit.Provider, environ []string, lg *zap.Logger) *memoryLimit {
+	m := &memoryLimit{ownsHeap: !slices.Contains(environ, "GOMEMLIMIT=off") && debug.SetMemoryLimit(-1) == math.MaxInt64, lg: lg}
+	if configured == 0 {
+		m.ofCgroup = ofCgroup
+		m.follow()
+	} else {
+		m.set(configured)
 	}
-	switch limit, err := ofCgroup(); {
+	return m
+}
+
+// follow reads the limit of the cgroup, and reports whether it has changed.
+func (m *memoryLimit) follow() bool {
+	if m.ofCgroup == nil {
+		return false
+	}
+	limit, err := m.ofCgroup()
+	switch {
 	case errors.Is(err, memlimit.ErrNoLimit), errors.Is(err, memlimit.ErrNoCgroup), errors.Is(err, memlimit.ErrCgroupsNotSupported):
-	case err != nil:
-		lg.Info("cannot read the memory limit of the cgroup; if there is one, set --max-memory-bytes", zap.Error(err))
-	case limit < 1<<60:
-		lg.Info("following the memory limit of the cgroup", zap.Uint64("cgroup-bytes", limit))
-		return int64(limit)
+		limit, err = 0, nil
+	case err != nil && !m.failing:
+		m.lg.Info("cannot read the memory limit of the cgroup; if there is one, set --max-memory-bytes", zap.Error(err))
+	case limit >= 1<<60:
+		limit = 0
+	default: // some programs lower memory.high to nothing for a moment, to reclaim memory
+		limit = max(limit, absurdMemory)
 	}
-	return 0
+	if m.failing = err != nil; m.failing || int64(limit) == m.bytes {
+		return false
+	}
+	m.lg.Info("following the memory limit of the cgroup", zap.Uint64("cgroup-bytes", limit))
+	m.set(int64(limit))
+	return true
 }
 
 // leastMemory is the smallest limit within which a member is known to stay under any load. Below absurdMemory, not even
@@ -54,10 +88,14 @@ func warnOfMemory(limit int64, lg *zap.Logger) {
 	}
 }
 
-// limitHeap makes the garbage collector keep the process within a limit, unless that is 0, or GOMEMLIMIT has set one.
-// Otherwise the heap would grow to twice its live part, and the kernel would end the process.
-func limitHeap(limit int64) {
-	if limit > 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 {
+// set makes the garbage collector keep the process within a limit. Otherwise the heap would grow to twice its live
+// part, and the kernel would end the process.
+func (m *memoryLimit) set(limit int64) {
+	m.bytes = limit
+	warnOfMemory(limit, m.lg)
+	if m.ownsHeap && limit == 0 {
+		debug.SetMemoryLimit(math.MaxInt64)
+	} else if m.ownsHeap {
 		debug.SetMemoryLimit(max(min(limit/100*heapPercent, limit-leastCache), limit/100*leastHeapPercent))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"io"
 	"runtime/debug"
 	"slices"
+	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
@@ -48,14 +48,10 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
-	loaded.Config.MemoryBytes = memoryLimit(loaded.Config.MemoryBytes, memlimit.FromCgroup, lg)
-	warnOfMemory(loaded.Config.MemoryBytes, lg)
-	if !slices.Contains(environ, "GOMEMLIMIT=off") {
-		limitHeap(loaded.Config.MemoryBytes)
-	}
+	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
 	tune := tuneGC(environ, cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
 	tune.expectIndex()
-	err = runTraced(ctx, loaded.Config)
+	err = runTraced(ctx, loaded.Config, memory)
 	tune.stop()
 	if outputs := loaded.Config.Log.Outputs; err != nil && !slices.Contains(outputs, "default") && !slices.Contains(outputs, "stderr") {
 		lg.Error("this member cannot run", zap.Error(err)) // the line on the standard error may be missing from the log
@@ -82,16 +78,16 @@ func usageHint(args []string) string {
 }
 
 // runTraced runs the member that cfg describes, and exports traces if cfg says so.
-func runTraced(ctx context.Context, cfg *embed.Config) error {
+func runTraced(ctx context.Context, cfg *embed.Config, memory *memoryLimit) error {
 	if !cfg.Tracing {
-		return runMember(ctx, cfg)
+		return runMember(ctx, cfg, memory)
 	}
 	e, err := tracing.New(ctx, cfg, cfg.Logger)
 	if err != nil {
 		return err
 	}
 	cfg.Trace = e.Start
-	err = runMember(ctx, cfg)
+	err = runMember(ctx, cfg, memory)
 	if failed := e.Close(); failed != nil {
 		cfg.Logger.Warn("failed to export the last traces", zap.Error(failed))
 	}
@@ -100,20 +96,21 @@ func runTraced(ctx context.Context, cfg *embed.Config) error {
 
 // runMember runs the member that cfg describes. It returns nil if the end of ctx has ended the
 // member. If the disk gets full while the member runs, runMember starts it again when there is space.
-func runMember(ctx context.Context, cfg *embed.Config) error {
-	started, err := runOnce(ctx, cfg)
+func runMember(ctx context.Context, cfg *embed.Config, memory *memoryLimit) error {
+	started, err := runOnce(ctx, cfg, memory)
 	for started && ctx.Err() == nil && embed.IsDiskFull(err) {
 		if embed.AwaitSpace(ctx, cfg, err) != nil {
 			cfg.Logger.Info("received signal while the disk was full", zap.NamedError("cause", context.Cause(ctx)))
 			return nil
 		}
-		_, err = runOnce(ctx, cfg)
+		_, err = runOnce(ctx, cfg, memory)
 	}
 	return err
 }
 
 // runOnce runs the member until it ends. started reports whether it was running.
-func runOnce(ctx context.Context, cfg *embed.Config) (started bool, err error) {
+func runOnce(ctx context.Context, cfg *embed.Config, memory *memoryLimit) (started bool, err error) {
+	cfg.MemoryBytes = memory.bytes
 	node, err := embed.Start(ctx, cfg)
 	if err != nil && ctx.Err() != nil { // it may have waited for the other members
 		cfg.Logger.Info("received signal before the member had started", zap.NamedError("cause", context.Cause(ctx)), zap.Error(err))
@@ -123,10 +120,16 @@ func runOnce(ctx context.Context, cfg *embed.Config) (started bool, err error) {
 		return false, err
 	}
 	debug.FreeOSMemory() // the start needs more memory than the running member
-	select {
-	case <-node.Done():
-		return true, fmt.Errorf("member %s has stopped: %w", cfg.Name, stopReason(node.Err()))
-	case <-ctx.Done():
+	for poll := time.Tick(memoryPoll); ctx.Err() == nil; {
+		select {
+		case <-node.Done():
+			return true, fmt.Errorf("member %s has stopped: %w", cfg.Name, stopReason(node.Err()))
+		case <-poll:
+			if memory.follow() {
+				node.SetMemoryBytes(memory.bytes)
+			}
+		case <-ctx.Done():
+		}
 	}
 	cfg.Logger.Info("received signal; shutting down", zap.NamedError("cause", context.Cause(ctx)))
 	return true, node.Close()

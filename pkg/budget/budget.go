@@ -61,23 +61,23 @@ type Config struct {
 
 // Budget is the memory for the responses of a server. Any goroutine may call its methods.
 type Budget struct {
-	call, client, all int64 // limits for one call, for one client and for all
-	builds            int   // maximum length of building
-	clientOf          func(ctx context.Context) Client
-	steps             *Steps
-	oversized         *Budget // for the one call beside this budget; may be nil
-	normal            *Budget // the budget whose field oversized is this one; otherwise nil
+	builds    int // maximum length of building
+	clientOf  func(ctx context.Context) Client
+	steps     *Steps
+	oversized *Budget // for the one call beside this budget; may be nil
+	normal    *Budget // the budget whose field oversized is this one; otherwise nil
 
-	mu       sync.Mutex
-	left     int64                // bytes that no share holds
-	building map[*Share]time.Time // shares of large responses that are being built, since when
-	accounts map[string]*account  // clients that hold memory or wait for it
-	turns    []*account           // clients with waiting calls, in the order of their turns
-	starved  *account             // the client that is next, if there is not enough memory for its call
-	sending  map[*Share]struct{}  // shares of complete responses
-	returned bool                 // memory was returned since the last inspection
-	inspects bool                 // a timer will call inspect
-	stats    Stats
+	mu                sync.Mutex
+	call, client, all int64                // limits for one call, for one client and for all
+	left              int64                // bytes that no share holds; negative for a while after a lower limit
+	building          map[*Share]time.Time // shares of large responses that are being built, since when
+	accounts          map[string]*account  // clients that hold memory or wait for it
+	turns             []*account           // clients with waiting calls, in the order of their turns
+	starved           *account             // the client that is next, if there is not enough memory for its call
+	sending           map[*Share]struct{}  // shares of complete responses
+	returned          bool                 // memory was returned since the last inspection
+	inspects          bool                 // a timer will call inspect
+	stats             Stats
 }
 
 // Stats describe a budget.
@@ -105,8 +105,6 @@ type waiter struct {
 
 // New returns a budget.
 func New(c Config) *Budget {
-	call := max(c.Call, step)
-	all := max(call, c.All)
 	if c.Builds == 0 {
 		c.Builds = max(1, runtime.GOMAXPROCS(0)/2)
 	}
@@ -114,14 +112,28 @@ func New(c Config) *Budget {
 		c.Client = func(context.Context) Client { return Client{} }
 	}
 	b := &Budget{
-		call: call, client: max(call, all/2), all: all, clientOf: c.Client, steps: c.Steps,
-		builds: c.Builds, left: all, building: map[*Share]time.Time{}, accounts: map[string]*account{}, sending: map[*Share]struct{}{},
+		clientOf: c.Client, steps: c.Steps,
+		builds: c.Builds, building: map[*Share]time.Time{}, accounts: map[string]*account{}, sending: map[*Share]struct{}{},
 	}
-	if c.Oversized > call {
+	if b.SetLimits(c); c.Oversized > b.call {
 		b.oversized = New(Config{Call: c.Oversized, Client: c.Client, Steps: c.Steps})
 		b.oversized.normal = b
 	}
 	return b
+}
+
+// SetLimits takes Call, All and Oversized from c. Shares keep what they hold. A budget without oversized calls gets none.
+func (b *Budget) SetLimits(c Config) {
+	if b.oversized != nil {
+		b.oversized.SetLimits(Config{Call: c.Oversized})
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	held := b.all - b.left
+	b.call = max(c.Call, step)
+	b.all = max(b.call, c.All)
+	b.client, b.left = max(b.call, b.all/2), b.all-held
+	b.serve()
 }
 
 // Open returns a share for a new call. The caller must close it.

@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -124,7 +125,7 @@ func (s *Share) Oversize(ctx context.Context) error {
 	}
 	s.empty()
 	s.budget = beside
-	s.used.Store(beside.call) // the call waits for all the memory, so it is the only one
+	s.used.Store(math.MaxInt64 / 2) // the call waits for all the memory, so it is the only one
 	return s.Wait(ctx)
 }
 

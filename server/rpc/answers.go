@@ -15,7 +15,14 @@ import (
 
 // newAnswers returns the memory for responses, and registers its metrics.
 func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
-	limits := budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes), Client: cfg.reader, Steps: steps}
+	limits := answerLimits(cfg)
+	limits.Client, limits.Steps = cfg.reader, steps
+	b := budget.New(limits)
+	return b, registerBudget(cfg.Registerer, b)
+}
+
+func answerLimits(cfg *Config) budget.Config {
+	limits := budget.Config{Call: int64(cfg.MaxResponseBytes), All: int64(cfg.MaxAllResponseBytes)}
 	if limits.Call == 0 {
 		limits.Call, limits.Oversized = min(128<<20, limits.All), math.MaxInt32 // the largest message of gRPC
 		if memory := cfg.MemoryBytes; memory > 0 {
@@ -23,8 +30,7 @@ func newAnswers(cfg *Config, steps *budget.Steps) (*budget.Budget, error) {
 			limits.Oversized = max(min(limits.Oversized, memory-min(memory/10*7, 768<<20)), limits.Call)
 		}
 	}
-	b := budget.New(limits)
-	return b, registerBudget(cfg.Registerer, b)
+	return limits
 }
 
 // closer is the address of a client whose connection can be closed.

@@ -44,7 +44,7 @@ type handlers struct {
 	callers
 	gate     *gate
 	limits   *clients
-	intake   *intake // nil without a limit of memory
+	intake   *intakes // nil for calls in batches
 	slow     *slowLog
 	audit    *audit.Log
 	trace    trace.Start // nil if disabled

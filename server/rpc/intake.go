@@ -56,9 +56,16 @@ func newIntake(c *Config, refused func()) *intake {
 	}
 }
 
+// intakes has the intake for the current limit of memory. A call ends with the one that it has begun with.
+type intakes struct{ current atomic.Pointer[intake] }
+
 // limit wraps the handler of a method whose requests may be large.
-func (in *intake) limit(next grpc.MethodHandler) grpc.MethodHandler {
+func (all *intakes) limit(next grpc.MethodHandler) grpc.MethodHandler {
 	return func(srv any, ctx context.Context, dec func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
+		in := all.current.Load()
+		if in == nil {
+			return next(srv, ctx, dec, interceptor)
+		}
 		if err := in.wait(ctx); err != nil {
 			return nil, err
 		}

@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 )
 
 func TestIntake(t *testing.T) {
@@ -29,7 +31,7 @@ func TestIntake(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var running, refused, counted atomic.Int32
 				in, end := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() { counted.Add(1) }), make(chan struct{})
-				handler := in.limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+				handler := only(in).limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 					running.Add(1)
 					err := dec(new(rpcpb.PutRequest))
 					<-end
@@ -71,7 +73,7 @@ func TestIntakeOfLateRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in, arrive := newIntake(&Config{MemoryBytes: 64 << 20, MaxRequestBytes: 1536 << 10}, func() {}), make(chan struct{})
 		var reading atomic.Int32
-		handler := in.limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+		handler := only(in).limit(func(_ any, _ context.Context, dec func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 			reading.Add(1)
 			return nil, dec(&rpcpb.PutRequest{Value: make([]byte, 1<<20)})
 		})
@@ -88,4 +90,25 @@ func TestIntakeOfLateRequests(t *testing.T) {
 			t.Error("memory is still held")
 		}
 	})
+}
+
+func only(in *intake) *intakes {
+	all := new(intakes)
+	all.current.Store(in)
+	return all
+}
+
+func TestChangedLimitOfMemory(t *testing.T) {
+	s := serve(t, nil)
+	fillKeys(t, s.testMember, 30)
+	kv := services.NewKVClient(s.conn)
+	for _, memory := range []int64{0, 2 << 20, 1 << 30, 2 << 20, 0} {
+		s.SetMemory(memory, uint(memory/5))
+		if _, err := kv.Range(with(t), allKeys()); errors.Is(grpcerr.FromStatus(err), errs.ErrResponseTooLarge) != (memory == 2<<20) {
+			t.Errorf("a range with %d bytes of memory: %v", memory, err)
+		}
+		if _, err := kv.Put(with(t), &rpcpb.PutRequest{Key: []byte("k")}); err != nil {
+			t.Errorf("a put with %d bytes of memory: %v", memory, err)
+		}
+	}
 }

@@ -122,6 +122,7 @@ type Services struct {
 
 	cfg         Config
 	steps       *budget.Steps
+	answers     *budget.Budget
 	locks       *lock.Service
 	metrics     *metrics
 	handlers    *handlers
@@ -158,18 +159,7 @@ func New(cfg Config) (*Services, error) {
 		return nil, err
 	}
 	n := cfg.Node
-	h := &handlers{
-		callers:  callers{rights: n, credentials: cfg.Credentials},
-		gate:     &gate{state: n, health: health.Of(n), metrics: m},
-		limits:   limits,
-		intake:   newIntake(&cfg, func() { limits.refused.WithLabelValues("--max-memory-bytes").Inc() }),
-		slow:     &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
-		audit:    cfg.Audit,
-		trace:    cfg.Trace,
-		leader:   &leaderWatch{state: n, every: cfg.ElectionTimeout},
-		calls:    new(sync.Pool),
-		activity: new(activity.Recorder),
-	}
+	h := newHandlers(&cfg, m, limits)
 	descriptors, err := services.Descriptors()
 	if err != nil {
 		return nil, err
@@ -195,6 +185,7 @@ func New(cfg Config) (*Services, error) {
 		Elections:   NewElections(locks, n),
 		cfg:         cfg,
 		steps:       steps,
+		answers:     answers,
 		locks:       locks,
 		metrics:     m,
 		handlers:    h,
@@ -202,8 +193,39 @@ func New(cfg Config) (*Services, error) {
 		descriptors: descriptors,
 	}
 	s.stopping, s.stop = context.WithCancel(context.Background())
+	s.SetMemory(cfg.MemoryBytes, cfg.MaxAllResponseBytes)
 	s.addDiagnostics()
 	return s, nil
+}
+
+func newHandlers(cfg *Config, m *metrics, limits *clients) *handlers {
+	n := cfg.Node
+	return &handlers{
+		callers:  callers{rights: n, credentials: cfg.Credentials},
+		gate:     &gate{state: n, health: health.Of(n), metrics: m},
+		limits:   limits,
+		intake:   new(intakes),
+		slow:     &slowLog{lg: cfg.Logger, limit: cfg.WarnUnary},
+		audit:    cfg.Audit,
+		trace:    cfg.Trace,
+		leader:   &leaderWatch{state: n, every: cfg.ElectionTimeout},
+		calls:    new(sync.Pool),
+		activity: new(activity.Recorder),
+	}
+}
+
+// SetMemory changes Config.MemoryBytes and Config.MaxAllResponseBytes for the calls that follow. The flow-control
+// windows keep their sizes.
+func (s *Services) SetMemory(memoryBytes int64, allResponseBytes uint) {
+	cfg := s.cfg
+	cfg.MemoryBytes, cfg.MaxAllResponseBytes = memoryBytes, allResponseBytes
+	def(&cfg.MaxAllResponseBytes, s.cfg.MaxAllResponseBytes)
+	s.answers.SetLimits(answerLimits(&cfg))
+	in := newIntake(&cfg, func() { s.handlers.limits.refused.WithLabelValues("--max-memory-bytes").Inc() })
+	if in != nil {
+		in.window = int64(s.cfg.window())
+	}
+	s.handlers.intake.current.Store(in)
 }
 
 // wrap returns a registrar that registers services at r, with the handlers wrapped as the package
