@@ -9,6 +9,8 @@ type Details struct {
 	Name string
 	// Implicit means that a put with a TTL has created the lease. It ends with its last key.
 	Implicit bool
+	// Owner is the user who was granted the lease. It is empty without authentication, and below format level 5.
+	Owner string
 }
 
 // Details returns the details of a lease. They are empty if there is no such lease.

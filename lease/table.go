@@ -52,6 +52,8 @@ type Change struct {
 	Lease Lease
 	// Implicit is set if Op is Granted and the lease is implicit, see [Details].
 	Implicit bool
+	// Owner is the owner of the lease if Op is Granted, see [Details].
+	Owner string
 }
 
 // shards is the number of shards of a Table, a power of two.
@@ -146,7 +148,7 @@ func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
 	s.leases[id] = &entry{lease: l, details: d}
 	s.mu.Unlock()
 	t.count(d, 1)
-	return Change{Op: Granted, Lease: l, Implicit: d.Implicit}, nil
+	return Change{Op: Granted, Lease: l, Implicit: d.Implicit, Owner: d.Owner}, nil
 }
 
 // Revoke removes a lease. The caller must have deleted its keys, see [Table.Keys]. Revoke returns
