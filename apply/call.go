@@ -36,7 +36,8 @@ type Result struct {
 	// Err is the reason why the request changed nothing. It is then the same on all members. If
 	// only the response could not be made, Err is set although the request was applied.
 	Err error
-	// Events are the changes of keys, in order. All have the same main revision.
+	// Events are the changes of keys, in order. All have the same main revision, unless the entry
+	// expires several leases.
 	Events []mvcc.Event
 	// Leases are the changes of the lease table, in order, for lease.Expirer.Observe.
 	Leases []lease.Change
@@ -50,6 +51,8 @@ type Result struct {
 
 	// made is the response to a write that was applied, even if pairs are missing in it.
 	made any
+	// cut is set if only a part of the entry was applied, see [Machine.ApplyUntil].
+	cut bool
 }
 
 // Applier is one link of the chain that a request passes through. It carries out the request, or

@@ -32,7 +32,7 @@ func (a corrupt) Apply(c *Call) Result {
 	r := c.Request
 	switch {
 	case r.GetPut() != nil, r.GetDeleteRange() != nil, r.GetRange() != nil, r.GetTxn() != nil,
-		r.GetCompaction() != nil, r.GetLeaseGrant() != nil, r.GetLeaseRevoke() != nil:
+		r.GetCompaction() != nil, r.GetLeaseGrant() != nil, r.GetLeaseRevoke() != nil, r.GetLeaseExpiry() != nil:
 		return failed(errs.ErrCorrupt)
 	}
 	return a.next.Apply(c)

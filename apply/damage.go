@@ -37,7 +37,7 @@ func (m *Machine) Damage() error { return m.damage }
 // needsKeys reports whether the effect of a request depends on the keys or leases.
 func needsKeys(r *requestpb.InternalRaftRequest) bool {
 	return r.GetPut() != nil || r.GetTxn() != nil || r.GetDeleteRange() != nil || r.GetRange() != nil || r.GetCompaction() != nil ||
-		r.GetLeaseGrant() != nil || r.GetLeaseRevoke() != nil || r.GetLeaseCheckpoint() != nil ||
+		r.GetLeaseGrant() != nil || r.GetLeaseRevoke() != nil || r.GetLeaseExpiry() != nil || r.GetLeaseCheckpoint() != nil ||
 		r.GetClusterVersionSet() != nil || r.GetWindowEnd() != nil || isQuota(r)
 }
 

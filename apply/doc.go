@@ -53,6 +53,11 @@
 // The first two steps use the state before the transaction. The third step cannot fail, so a
 // transaction happens as a whole or not at all. All its changes have the same main revision.
 //
+// # Expiries
+//
+// An entry has at most one revision, unless it expires several leases. Each of them that has keys
+// gets its own revision, as with a revoke. The entry ends no further lease after 1,000 keys.
+//
 // # Writes that are sent again
 //
 // The header of a write may identify it. The machine then stores its outcome (package internal/outcome). Another entry

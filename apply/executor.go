@@ -24,6 +24,7 @@ type executor struct {
 	times   *timeline.Table
 	quotas  *quota.Table
 	index   uint64 // of the current entry
+	until   int64  // see Machine.ApplyUntil
 
 	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
 
@@ -63,6 +64,8 @@ func (x *executor) run(c *Call) Result {
 		return x.leaseGrant(r.GetLeaseGrant())
 	case r.GetLeaseRevoke() != nil:
 		return x.leaseRevoke(c, r.GetLeaseRevoke())
+	case r.GetLeaseExpiry() != nil:
+		return x.leaseExpiry(c, r.GetLeaseExpiry())
 	case r.GetLeaseCheckpoint() != nil:
 		return x.leaseCheckpoint(c, r.GetLeaseCheckpoint())
 	case r.GetAlarm() != nil:

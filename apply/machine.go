@@ -210,7 +210,8 @@ func BeginsRun(e *raftpb.Entry) bool {
 	return false
 }
 
-// Revokes returns the lease that e revokes. ok is false if e revokes none.
+// Revokes returns the lease that e revokes. ok is false if e revokes none. For expiries of
+// several leases, see [Expires].
 func Revokes(e *raftpb.Entry) (id lease.ID, ok bool) {
 	data, ok := requestField(e, fieldnum.InternalRaftRequestLeaseRevoke)
 	r := new(rpcpb.LeaseRevokeRequest)

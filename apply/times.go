@@ -40,7 +40,7 @@ func (s *Stamper) Stamp(term uint64, entries []*raftpb.Entry, now time.Time) (ap
 func isDated(e *raftpb.Entry) bool {
 	return BeginsRun(e) && !has(e, fieldnum.InternalRaftRequestClusterVersionSet) || has(e,
 		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn, fieldnum.InternalRaftRequestDeleteRange,
-		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke,
+		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke, fieldnum.InternalRaftRequestLeaseExpiry,
 		fieldnum.InternalRaftRequestQuotaSet, fieldnum.InternalRaftRequestQuotaDelete)
 }
 

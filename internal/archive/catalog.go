@@ -160,12 +160,7 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 	case !t.At.IsZero():
 		return c.periodAt(t.At)
 	case t.Revision != 0:
-		return c.only(fmt.Sprintf("revision %d", t.Revision), func(p, next *Period) bool {
-			if next != nil && next.End().Origin == p.End().Origin && len(next.Bases) > 0 && t.Revision >= next.Bases[0].Revision {
-				return false
-			}
-			return p.Bases[0].Revision <= t.Revision && (t.Revision <= p.mostRevision() || len(all) == 1)
-		})
+		return c.periodOfRevision(ctx, t.Revision)
 	}
 	ends := c.ends()
 	if len(ends) != 1 {

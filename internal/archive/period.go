@@ -73,12 +73,6 @@ func (p *Period) Until() time.Time {
 	return until
 }
 
-// mostRevision returns a revision that is not below the last one. The period must have a base.
-func (p *Period) mostRevision() int64 {
-	last := p.Bases[len(p.Bases)-1]
-	return last.Revision + int64(p.End().Index-last.At.Index)
-}
-
 // begun returns a time at which the cluster was writing this period, as early as is known. It may be zero.
 func (p *Period) begun() time.Time {
 	if len(p.Bases) > 0 {

@@ -3,7 +3,7 @@
 //
 // Equal positions give equal data, whichever base they begin with. So the founders of a cluster can each replay for
 // themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change
-// with the leader's checksums.
+// with the leader's checksums. A replay up to a revision may end within an entry, see [State.Cut].
 //
 // Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
 package replay
@@ -65,6 +65,8 @@ func (o Options) progress(s Stage) func(done, size int64) {
 type State struct {
 	Position archive.Position
 	Revision int64
+	// Cut is set if the entry at Position has revisions after Revision, which the file lacks.
+	Cut      bool
 	Voters   int
 	PeerURLs []string // of all members
 	// Time is that of the last write, or zero if it is unknown.
@@ -235,7 +237,7 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 		if r.done(plan) {
 			break
 		}
-		if err := r.apply(ctx, c, e); err != nil {
+		if err := r.apply(ctx, c, e, plan.Revision); err != nil {
 			return err
 		}
 		if r.last, r.state.Entries = c.At(e.GetIndex()), r.state.Entries+1; len(e.GetData()) > 0 {
@@ -249,7 +251,8 @@ func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan)
 	return cmp.Or(context.Cause(ctx), r.m.CommitIfDue())
 }
 
-func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry) error {
+// apply applies an entry, without its revisions after until unless that is 0.
+func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry, until int64) error {
 	if e.GetType() != raftpb.EntryNormal {
 		r.m.ApplyConf(e)
 		return r.m.Err()
@@ -258,7 +261,8 @@ func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry) error 
 	if alone {
 		r.m.Publish()
 	}
-	_, res := r.m.Apply(e, nil)
+	res, cut := r.m.ApplyUntil(e, until)
+	r.state.Cut = cut
 	if err := r.m.Err(); err != nil {
 		return err
 	}

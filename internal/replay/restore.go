@@ -3,6 +3,7 @@ package replay
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -27,7 +28,11 @@ func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snaps
 		if s, err = Build(ctx, a, plan, path, o); err != nil {
 			return n, err
 		}
-		n, err = r.Founder(s.Position.String())
+		data := s.Position.String()
+		if s.Cut {
+			data += fmt.Sprint("/", s.Revision)
+		}
+		n, err = r.Founder(data)
 		n.Fill = func(to string) error { return os.Rename(path, to) }
 		return n, err
 	}, datadir.Options{})

@@ -1,0 +1,85 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/requestpb"
+)
+
+// maxEntryRevisions is the largest number of revisions of one entry. Only an entry that expires
+// leases has more than one.
+const maxEntryRevisions = 1000
+
+// periodOfRevision returns the period for a revision. Only a replay shows that it has the revision.
+func (c *Catalog) periodOfRevision(ctx context.Context, rev int64) (*Period, error) {
+	sole := len(c.periods()) == 1
+	var unread error // an unreadable period does not prevent the restore of another one
+	p, err := c.only(fmt.Sprintf("revision %d", rev), func(p, next *Period) bool {
+		switch {
+		case rev < p.Bases[0].Revision:
+			return false
+		case next != nil && next.End().Origin == p.End().Origin && len(next.Bases) > 0 && rev >= next.Bases[0].Revision:
+			return false
+		case sole:
+			return true
+		}
+		reaches, err := c.mayReach(ctx, p, rev)
+		unread = cmp.Or(unread, err)
+		return reaches
+	})
+	if err != nil && unread != nil {
+		return nil, fmt.Errorf("%w; without that log, %w", unread, err)
+	}
+	return p, err
+}
+
+// mayReach reports whether the last revision of a period may be rev or a later one. The period must
+// have a base. If the number of entries does not decide, it reads the logs after the last base.
+func (a *Archive) mayReach(ctx context.Context, p *Period, rev int64) (bool, error) {
+	base := p.lastBase()
+	count := int64(p.End().Index - base.At.Index)
+	if rev > base.Revision+count*maxEntryRevisions {
+		return false, nil
+	}
+	most, counted := base.Revision+count, base.At.Index
+	for _, l := range p.LogsFrom(counted + 1) {
+		if rev <= most {
+			break
+		}
+		extra, err := a.extraRevisions(ctx, l, counted)
+		if err != nil {
+			return false, err
+		}
+		most, counted = most+extra, l.To.Index
+	}
+	return rev <= most, nil
+}
+
+// extraRevisions returns how many revisions the entries of a log after an index may have beyond one
+// for each.
+func (a *Archive) extraRevisions(ctx context.Context, l Log, after uint64) (extra int64, _ error) {
+	chunks, err := a.ReadLog(ctx, l, nil)
+	if err != nil {
+		return 0, err
+	}
+	for _, c := range chunks {
+		if c.Last() <= after {
+			continue
+		}
+		entries, err := a.Entries(l, c)
+		if err != nil {
+			return 0, err
+		}
+		for _, e := range entries {
+			var r requestpb.InternalRaftRequest
+			if e.GetIndex() > after && e.GetType() == raftpb.EntryNormal && r.UnmarshalVTUnsafe(e.GetData()) == nil {
+				extra += int64(max(len(r.GetLeaseExpiry().GetIds())-1, 0))
+			}
+		}
+	}
+	return extra, nil
+}
