@@ -33,11 +33,24 @@
 //     clears the remaining time has been applied (see [Renewal]). And it proposes a revoke with the
 //     Term of its [Batch], so that apply refuses it when another leader has taken over.
 //   - Late, under one leader: at most [PollInterval] plus the time that the revoke takes in the log.
-//     It takes longer only if leases end faster than [revokeRate]. Implicit leases have no such limit,
-//     but wait for all others.
+//     It takes longer only if more leases end than the log can take, see below.
 //   - Late, across changes of the leader: each change adds at most E, the step below, and the time
 //     without a leader. For example, a lease of 600 s that is 300 s old has about 300 s left after
 //     three changes, and at most 3·(60 s + E) more than that.
+//
+// A new leader reads a large table in parts, and each lease when it is first asked for. The time of
+// a lease counts from then. That adds about 1 s for 500,000 leases, and up to 1 s more for implicit
+// ones.
+//
+// # Backlogs
+//
+// Implicit leases and granted ones wait in separate backlogs, so no session waits for keys with a
+// TTL. Within a backlog, owners take turns lease by lease. An owner's leases that were renewed under
+// this leader have a turn of their own.
+//
+// One entry ends a batch of leases ([Duties.Expire]). A batch is full at [maxWeight] keys, but the
+// keys of a lease always end together. Each backlog has at most [maxBatches] under way. Below format
+// level 5, each lease needs an entry, and at most [revokeRate] granted ones end each second.
 //
 // # Checkpoints
 //
@@ -50,8 +63,8 @@
 // entries at all. For them the step in the promise above is two fifths of T.
 //
 // Leases with T below 20 s are not checkpointed. A batch has at most [maxCheckpoints] leases. Before
-// a planned change of the leader, the server writes down what these rules leave out
-// ([Expirer.Settle]).
+// a planned change of the leader, the server writes down what these rules leave out, as far as its
+// time permits ([Expirer.SettleWhile]).
 //
 // # Locks and goroutines
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -18,10 +19,10 @@ const (
 	PollInterval = 500 * time.Millisecond
 	// minPause keeps Run from spinning when leases end one by one.
 	minPause = 10 * time.Millisecond
-	// revokeRate is the largest number of leases that are handed out for revocation per second. Implicit
+	// revokeRate is the largest number of leases that [Duties.Revoke] gets per second. Implicit
 	// leases do not count, since they must end as fast as puts create them.
 	revokeRate = 1000
-	// maxRevokes is the largest number of leases that Run hands out at once.
+	// maxRevokes is the largest number of leases that [Duties.Revoke] gets at once.
 	maxRevokes = 500
 	// maxCheckpoints is the largest number of checkpoints in one log entry.
 	maxCheckpoints = 1000
@@ -39,7 +40,7 @@ var ErrExpired = errors.New("lease: expired and about to be revoked")
 type Batch struct {
 	// Term is the term of the leader; the server proposes the revokes with it as lease_term.
 	Term uint64
-	// IDs are the leases, sorted by deadline, but the implicit ones come last.
+	// IDs are the leases, in the order in which they should end.
 	IDs []ID
 }
 
@@ -71,19 +72,32 @@ type Duties struct {
 	// must not block and must not call the Expirer, which is locked: no renewal may come between a
 	// checkpoint and its place in the queue.
 	Checkpoint func(term uint64, cs []Checkpoint)
+
+	// The fields below may be nil.
+
+	// CanExpire reports whether Expire replaces Revoke.
+	CanExpire func() bool
+	// Expire starts to end all leases of a batch with one entry. It must not block. The server calls
+	// done when it has the result. Leases that remain are then handed out again.
+	Expire func(b Batch, done func())
+	// Busy reports whether checkpoints must wait for the results of earlier ones.
+	Busy func() bool
 }
 
 // Expirer estimates when each lease ends, on the leader. Any goroutine may call its methods. Make one
 // with [NewExpirer].
 type Expirer struct {
 	clock func() time.Duration
+	wake  chan struct{} // ends a pause of Run
 
 	mu          sync.Mutex // guards all below
 	primary     bool
 	term        uint64
 	items       map[ID]*item
-	deadlines   queue
-	implicit    queue // the deadlines of implicit leases
+	table       *Table
+	inherited   inheritance
+	granted     backlog // of leases that clients have granted
+	implicit    backlog
 	checkpoints queue
 	forgetful   bool // no checkpoints, see [Expirer.WithoutCheckpoints]
 	limit       *rate.Limiter
@@ -93,7 +107,7 @@ type Expirer struct {
 // [Expirer.Promote] is called. clock returns the time since some moment, and never goes back. It is
 // called with the Expirer locked. It should go on while the machine is suspended.
 func NewExpirer(clock func() time.Duration) *Expirer {
-	e := &Expirer{clock: clock}
+	e := &Expirer{clock: clock, wake: make(chan struct{}, 1)}
 	e.clear()
 	return e
 }
@@ -108,7 +122,8 @@ func (e *Expirer) WithoutCheckpoints() *Expirer {
 // clear forgets all leases. The mutex is held or not needed yet.
 func (e *Expirer) clear() {
 	e.items = make(map[ID]*item)
-	e.deadlines, e.implicit = queue{which: byDeadline}, queue{which: byDeadline}
+	e.table, e.inherited = nil, inheritance{}
+	e.granted, e.implicit = backlog{}, backlog{}
 	e.checkpoints = queue{which: byCheckpoint}
 	e.limit = rate.NewLimiter(revokeRate, maxRevokes)
 }
@@ -117,14 +132,19 @@ func (e *Expirer) clear() {
 // remaining time of its last checkpoint, or else its TTL, and extend on top. Call Promote after the
 // first entry of the term has been applied to t, so that nothing an earlier leader committed is
 // missing. Changes that are applied during the call must be passed to [Expirer.Observe] as always.
+//
+// Promote reads only a part of a large table, and [Expirer.Run] reads the rest.
 func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.clear()
 	e.primary, e.term = true, term
-	// The list is read under the lock: a grant that is not in it is yet to be observed.
-	for _, l := range t.List() {
-		e.add(l, t.Details(l.ID).Implicit, extend)
+	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
+	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
+		select {
+		case e.wake <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -147,10 +167,11 @@ func (e *Expirer) Observe(changes ...Change) {
 	if !e.primary {
 		return
 	}
+	now := e.clock()
 	for _, c := range changes {
 		switch c.Op {
 		case Granted:
-			e.add(c.Lease, c.Implicit, 0)
+			e.add(c.Lease, c.Owner, c.Implicit, now)
 		case Revoked:
 			e.drop(c.Lease.ID)
 		case Checkpointed:
@@ -159,14 +180,15 @@ func (e *Expirer) Observe(changes ...Change) {
 	}
 }
 
-// add starts to time a lease, or restarts it.
-func (e *Expirer) add(l Lease, implicit bool, extend time.Duration) {
+// add starts to time a lease, or restarts it. Its time counts from start.
+func (e *Expirer) add(l Lease, owner string, implicit bool, start time.Duration) {
 	e.drop(l.ID)
 	left := seconds(l.Left())
 	it := &item{
 		id:       l.ID,
 		ttl:      seconds(l.TTL),
-		deadline: e.clock() + left + extend,
+		deadline: start + left,
+		owner:    owner,
 		logged:   left,
 		saved:    l.Remaining,
 		reset:    -1,
@@ -174,8 +196,8 @@ func (e *Expirer) add(l Lease, implicit bool, extend time.Duration) {
 	for q := range it.slot {
 		it.slot[q] = -1
 	}
-	if it.deadlines = &e.deadlines; implicit {
-		it.deadlines = &e.implicit
+	if it.deadlines = &e.granted.deadlines; implicit {
+		it.deadlines = &e.implicit.deadlines
 	}
 	e.items[l.ID] = it
 	it.deadlines.put(it, it.deadline)
@@ -191,6 +213,7 @@ func (e *Expirer) drop(id ID) {
 		return
 	}
 	delete(e.items, id)
+	it.dropped = true
 	it.deadlines.remove(it)
 	e.checkpoints.remove(it)
 }
@@ -264,39 +287,14 @@ func (e *Expirer) lookup(id ID) (*item, error) {
 	if !e.primary {
 		return nil, errs.ErrNotPrimaryLessor
 	}
+	if e.inherited.unread > 0 && e.items[id] == nil {
+		e.load(id, e.clock())
+	}
 	it := e.items[id]
 	if it == nil {
 		return nil, errs.ErrLeaseNotFound
 	}
 	return it, nil
-}
-
-// expired returns at most limit leases whose time is over, and observes [revokeRate]. It returns a
-// lease once, unless the lease is given back.
-func (e *Expirer) expired(limit int) Batch {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	b := Batch{Term: e.term}
-	now := e.clock()
-	for _, q := range []*queue{&e.deadlines, &e.implicit} { // so a crowd of expired keys keeps no lock from others
-		for len(b.IDs) < limit {
-			it := q.first()
-			if it == nil || it.at[byDeadline] > now {
-				break
-			}
-			if it.deadline > now { // renewed since it was put there
-				q.put(it, it.deadline)
-				continue
-			}
-			if q == &e.deadlines && !e.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
-				break
-			}
-			q.remove(it)
-			it.revoking = true
-			b.IDs = append(b.IDs, it.id)
-		}
-	}
-	return b
 }
 
 // GiveBack takes back leases that [Expirer.expired] returned but that could not be revoked. Expired
@@ -353,9 +351,12 @@ func (it *item) checkpointDue() time.Duration {
 func (e *Expirer) pause() time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.inherited.unread > 0 || len(e.granted.turns) > 0 || len(e.implicit.turns) > 0 {
+		return minPause
+	}
 	wait := PollInterval
 	now := e.clock()
-	for _, q := range []*queue{&e.deadlines, &e.implicit, &e.checkpoints} {
+	for _, q := range []*queue{&e.granted.deadlines, &e.implicit.deadlines, &e.checkpoints} {
 		if it := q.first(); it != nil {
 			wait = min(wait, it.at[q.which]-now)
 		}
@@ -368,16 +369,24 @@ func (e *Expirer) pause() time.Duration {
 func (e *Expirer) Run(ctx context.Context, d Duties) {
 	timer := time.NewTimer(PollInterval)
 	defer timer.Stop()
+	var granted, implicit atomic.Int32 // batches under way; no session waits for keys with a TTL
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+		case <-e.wake:
 		}
-		if b := e.expired(maxRevokes); len(b.IDs) > 0 {
+		e.loadMore()
+		if d.CanExpire != nil && d.CanExpire() {
+			e.expireBatches(&e.granted, &granted, d.Expire)
+			e.expireBatches(&e.implicit, &implicit, d.Expire)
+		} else if b := e.expired(maxRevokes); len(b.IDs) > 0 {
 			d.Revoke(b)
 		}
-		e.Checkpoints(maxCheckpoints, d.Checkpoint)
+		if d.Busy == nil || !d.Busy() {
+			e.Checkpoints(maxCheckpoints, d.Checkpoint)
+		}
 		timer.Reset(e.pause())
 	}
 }

@@ -8,8 +8,9 @@ import (
 // item is the state of one lease in the Expirer, whose mutex guards it. Times are by the Expirer's
 // clock.
 type item struct {
-	id  ID
-	ttl time.Duration
+	id    ID
+	ttl   time.Duration
+	owner string
 	// deadline is when the lease ends. deadlines is the queue for that.
 	deadline  time.Duration
 	deadlines *queue
@@ -30,6 +31,8 @@ type item struct {
 	// revoking reports whether the lease was handed out for revocation, and neither revoked nor given
 	// back since.
 	revoking bool
+	// dropped reports whether the Expirer has forgotten the item.
+	dropped bool
 	// slot is the index of the item in each queue, or -1. at is the time by which the queue is sorted.
 	slot [queues]int
 	at   [queues]time.Duration
@@ -54,7 +57,8 @@ type queue struct {
 func (q *queue) Len() int { return len(q.items) }
 
 func (q *queue) Less(i, j int) bool {
-	return q.items[i].at[q.which] < q.items[j].at[q.which]
+	a, b := q.items[i], q.items[j]
+	return a.at[q.which] < b.at[q.which] || a.at[q.which] == b.at[q.which] && a.id < b.id
 }
 
 func (q *queue) Swap(i, j int) {

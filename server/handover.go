@@ -58,7 +58,7 @@ func (h *handover) MoveLeader(ctx context.Context, target uint64) error {
 	if m := h.members.Get(target); m == nil || m.IsLearner {
 		return errs.ErrBadLeaderTransferee
 	}
-	h.leases.Settle(ctx)
+	h.settle(ctx)
 	for {
 		changed := h.leadership.changed()
 		if h.raft.Status().Leader == target {
@@ -84,6 +84,18 @@ func (h *handover) MoveLeader(ctx context.Context, target uint64) error {
 			return errs.ErrLeaderChanged
 		}
 	}
+}
+
+// settle writes the remaining time of leases to the log, for at most half an election timeout. It
+// leaves half of the caller's time for the transfer.
+func (h *handover) settle(ctx context.Context) {
+	limit := h.electionTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit/2)
+	defer cancel()
+	h.leases.Settle(ctx)
 }
 
 // retire transfers the leadership to the best other voter, if there is one and this member

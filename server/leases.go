@@ -27,6 +27,8 @@ func newLessor(n *Node) (*lessor.Lessor, error) {
 		Member: leaseMember{n}, Peers: n.transport, Applied: n.data.Applied(), Clock: now,
 		ElectionTimeout: n.cfg.electionTimeout(), RequestTimeout: n.cfg.requestTimeout(),
 		NoCheckpoints: n.cfg.NoLeaseCheckpoints, Ending: n.ending, Registerer: n.cfg.Registerer, Logger: n.lg,
+		CanExpireMany: func() bool { return n.data.Members().Level() >= member.OwnerLevel },
+		AdmitExpiry:   func(ctx context.Context, r *requestpb.LeaseExpiryRequest) error { return n.space.Admit(ctx, 0, r) },
 	})
 }
 

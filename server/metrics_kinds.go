@@ -27,7 +27,7 @@ func kindOf(r *requestpb.InternalRaftRequest) string {
 		return "Compaction"
 	case r.LeaseGrant != nil:
 		return "LeaseGrant"
-	case r.LeaseRevoke != nil:
+	case r.LeaseRevoke != nil, r.LeaseExpiry != nil:
 		return "LeaseRevoke"
 	case r.LeaseCheckpoint != nil:
 		return "LeaseCheckpoint"

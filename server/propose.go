@@ -159,7 +159,7 @@ func (p *proposer) enqueue(ctx context.Context, req *requestpb.InternalRaftReque
 	default:
 	}
 	lag := uint64(maxApplyLag)
-	if p.priorityRevoke && req.LeaseRevoke != nil {
+	if p.priorityRevoke && (req.LeaseRevoke != nil || req.LeaseExpiry != nil) {
 		lag = maxRevokeLag
 	}
 	if st := p.raft.Status(); st.Commit > st.Applied+lag {

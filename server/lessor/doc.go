@@ -32,12 +32,15 @@
 // # Expiry
 //
 // The leader proposes to revoke leases whose time is over. The proposals carry its term, and apply
-// refuses them when a newer leader has written to the log (expire.go).
+// refuses them when a newer leader has written to the log (expire.go). From format level 5, one entry
+// ends many leases. If the disk has no room for its tombstones, each half is tried by itself.
+//
+// Few batches of checkpoints are under way at a time, so writes of clients get their turn.
 //
 // # Goroutines
 //
 // All are started by [Lessor.Run] and have ended when it returns: one for the expirer, two that send
-// renewals to the leader, and one for each revoke or checkpoint whose result is awaited.
+// renewals to the leader, and one for each expiry or checkpoint whose result is awaited.
 //
 // # Locks
 //

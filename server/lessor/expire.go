@@ -3,9 +3,12 @@ package lessor
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
@@ -14,14 +17,21 @@ import (
 	"github.com/coordd/coordd/lease"
 )
 
-// maxRevokes is how many revokes of expired leases may wait for their result at once.
-const maxRevokes = 64
+const (
+	// maxRevokes is how many revokes of single expired leases may wait for their result at once.
+	maxRevokes = 64
+	// maxCheckpoints is the same for batches of checkpoints, which writes of clients wait behind.
+	maxCheckpoints = 4
+)
 
 // Appended must be called with the entries that this member appends to its log as the leader of a
 // term, before any of them can be committed.
 func (l *Lessor) Appended(entries []*raftpb.Entry) {
 	for _, e := range entries {
 		if id, ok := apply.Revokes(e); ok {
+			l.revocations.add(id, e.GetIndex(), e.GetTerm())
+		}
+		for _, id := range apply.Expires(e) {
 			l.revocations.add(id, e.GetIndex(), e.GetTerm())
 		}
 	}
@@ -82,8 +92,54 @@ func (l *Lessor) expire(ctx context.Context) error {
 			}
 		},
 		Checkpoint: func(term uint64, cs []lease.Checkpoint) { l.checkpoint(ctx, term, cs) },
+		CanExpire:  l.o.CanExpireMany,
+		Expire: func(b lease.Batch, done func()) {
+			l.metrics.expired.Add(float64(len(b.IDs)))
+			l.running.Go(func() error {
+				defer done()
+				l.expireMany(ctx, b.Term, b.IDs)
+				return nil
+			})
+		},
+		Busy: func() bool { return l.checkpoints.Load() >= maxCheckpoints },
 	})
 	return nil
+}
+
+// expireMany ends expired leases with one entry. If the entry is too large for the disk or for a
+// request, it ends each half by itself. So a lease that does not fit keeps no other one.
+func (l *Lessor) expireMany(ctx context.Context, term uint64, ids []lease.ID) {
+	err := l.proposeExpiry(ctx, term, ids)
+	tooLarge := status.Code(err) == codes.FailedPrecondition || errors.Is(err, errs.ErrRequestTooLarge)
+	switch half := len(ids) / 2; {
+	case err == nil || ctx.Err() != nil:
+	case tooLarge && half > 0:
+		l.expireMany(ctx, term, ids[:half])
+		l.expireMany(ctx, term, ids[half:])
+	default:
+		l.o.Logger.Debug("could not revoke expired leases; trying again", zap.Int("count", len(ids)), zap.Error(err))
+	}
+}
+
+func (l *Lessor) proposeExpiry(ctx context.Context, term uint64, ids []lease.ID) error {
+	r := &requestpb.LeaseExpiryRequest{Ids: make([]int64, len(ids))}
+	for i, id := range ids {
+		r.Ids[i] = int64(id)
+	}
+	if err := l.o.AdmitExpiry(ctx, r); err != nil {
+		return err
+	}
+	// The admission may have waited. The id of a lease that has ended may be granted again.
+	r.Ids = slices.DeleteFunc(r.Ids, func(id int64) bool {
+		return l.revocations.has(lease.ID(id), term) || !l.expirer.Revoking(lease.ID(id))
+	})
+	if len(r.Ids) == 0 {
+		return nil
+	}
+	_, err := l.o.Member.Propose(ctx, &requestpb.InternalRaftRequest{
+		Header: &requestpb.RequestHeader{LeaseTerm: term}, LeaseExpiry: r,
+	})
+	return err
 }
 
 // revokeExpired revokes an expired lease, or returns it to the expirer if that fails.
@@ -106,7 +162,9 @@ func (l *Lessor) checkpoint(ctx context.Context, term uint64, cs []lease.Checkpo
 		l.o.Logger.Warn("could not checkpoint leases", zap.Int("count", len(cs)), zap.Error(err))
 		return
 	}
+	l.checkpoints.Add(1)
 	l.running.Go(func() error {
+		defer l.checkpoints.Add(-1)
 		if _, err := wait(); err != nil {
 			l.o.Logger.Debug("lost a checkpoint of leases", zap.Int("count", len(cs)), zap.Error(err))
 		}
@@ -123,23 +181,34 @@ func checkpointRequest(term uint64, cs []lease.Checkpoint) *requestpb.InternalRa
 }
 
 // Settle writes the remaining time of every lease to the log, and waits until it is applied. Call it
-// before this member hands leadership over. If it fails, the next leader counts from the last
-// checkpoint, and leases live longer.
-func (l *Lessor) Settle(ctx context.Context) { l.settle(ctx, l.expirer.Settle) }
+// before this member hands leadership over. Writes of clients continue meanwhile. If it fails or
+// ctx ends, the next leader counts the other leases from their last checkpoint, so they live longer.
+func (l *Lessor) Settle(ctx context.Context) { l.settle(ctx, false) }
 
 // SettleImplicit is Settle for a leader that stops without a successor, see [lease.Expirer.SettleImplicit].
-func (l *Lessor) SettleImplicit(ctx context.Context) { l.settle(ctx, l.expirer.SettleImplicit) }
+func (l *Lessor) SettleImplicit(ctx context.Context) { l.settle(ctx, true) }
 
-func (l *Lessor) settle(ctx context.Context, due func(propose func(uint64, []lease.Checkpoint))) {
+func (l *Lessor) settle(ctx context.Context, onlyImplicit bool) {
 	var waits []func() (any, error)
-	due(func(term uint64, cs []lease.Checkpoint) {
-		if wait, err := l.o.Member.Enqueue(ctx, checkpointRequest(term, cs)); err == nil {
+	var failed error
+	await := func(remaining int) {
+		for ; len(waits) > remaining; waits = waits[1:] {
+			if _, err := waits[0](); err != nil {
+				failed = err
+			}
+		}
+	}
+	l.expirer.SettleWhile(onlyImplicit, func(term uint64, cs []lease.Checkpoint) {
+		if wait, err := l.o.Member.Enqueue(ctx, checkpointRequest(term, cs)); err != nil {
+			failed = err
+		} else {
 			waits = append(waits, wait)
 		}
+	}, func() bool {
+		await(maxCheckpoints - 1)
+		return failed == nil && ctx.Err() == nil
 	})
-	for _, wait := range waits {
-		if _, err := wait(); err != nil {
-			l.o.Logger.Info("could not checkpoint leases before the end of the leadership", zap.Error(err))
-		}
+	if await(0); failed != nil {
+		l.o.Logger.Info("could not checkpoint leases before the end of the leadership", zap.Error(failed))
 	}
 }

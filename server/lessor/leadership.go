@@ -59,6 +59,7 @@ func (l *Lessor) NoteLeader() {
 }
 
 // Deferred implements [raftnode.Config.Defer]. Revokes wait while an earlier leader may renew leases.
+// No lease expires in that time, since each is extended.
 func (l *Lessor) Deferred() func(*raftpb.Entry) bool {
 	overlap := l.leading.overlap.Load()
 	if overlap == 0 {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -54,7 +55,8 @@ type Peers interface {
 	LeaseTimeToLive(ctx context.Context, to uint64, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error)
 }
 
-// Options are what a Lessor works with. All fields are required, except for the bool.
+// Options are what a Lessor works with. All fields are required, except for the bool and the
+// last two.
 type Options struct {
 	Member          Member
 	Peers           Peers
@@ -66,6 +68,12 @@ type Options struct {
 	Ending          <-chan struct{} // closed when the member begins to end
 	Registerer      prometheus.Registerer
 	Logger          *zap.Logger
+
+	// CanExpireMany reports whether all members accept an entry that expires many leases.
+	CanExpireMany func() bool
+	// AdmitExpiry returns an error with the code FailedPrecondition if the disk has no room for such
+	// an entry. It is required with CanExpireMany.
+	AdmitExpiry func(context.Context, *requestpb.LeaseExpiryRequest) error
 }
 
 // Lessor manages the leases of a running member. Any goroutine may call its methods unless they say
@@ -78,6 +86,7 @@ type Lessor struct {
 	ends        ends
 	quick, slow *lane // renewals on their way to the leader
 	metrics     metrics
+	checkpoints atomic.Int32   // batches that wait for their result
 	running     errgroup.Group // what Run has started; none of it fails
 	term        uint64         // for which the expirer was last promoted; used by Applied only
 }

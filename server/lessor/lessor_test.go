@@ -53,7 +53,7 @@ type member struct {
 }
 
 // start runs a cluster in a bubble of synctest. end must be called.
-func start(t *testing.T, size int) (c *cluster, end func()) {
+func start(t *testing.T, size int, adjust ...func(*Options)) (c *cluster, end func()) {
 	t.Helper()
 	b, err := backend.Open(filepath.Join(t.TempDir(), "db"), backend.Options{})
 	if err != nil {
@@ -68,11 +68,15 @@ func start(t *testing.T, size int) (c *cluster, end func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	for i := range size {
 		m := &member{c: c, id: uint64(i + 1), applied: wait.NewWaitTime(), changed: make(chan struct{})}
-		m.Lessor, err = New(Options{
+		o := Options{
 			Member: m, Peers: m, Applied: m.applied, Clock: func() time.Duration { return c.clock() },
 			ElectionTimeout: electionTimeout, RequestTimeout: 7 * time.Second, Ending: ctx.Done(),
 			Registerer: prometheus.NewRegistry(), Logger: zap.NewNop(),
-		})
+		}
+		for _, f := range adjust {
+			f(&o)
+		}
+		m.Lessor, err = New(o)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,6 +175,10 @@ func (c *cluster) apply(r *requestpb.InternalRaftRequest) (resp any, err error) 
 	case r.LeaseRevoke != nil:
 		err = note(c.table.Revoke(lease.ID(r.LeaseRevoke.ID)))
 		resp = new(rpcpb.LeaseRevokeResponse)
+	case r.LeaseExpiry != nil:
+		for _, id := range r.LeaseExpiry.Ids {
+			_ = note(c.table.Revoke(lease.ID(id))) // missing leases are skipped
+		}
 	case r.LeaseCheckpoint != nil && c.refuse > 0:
 		c.refuse--
 		err = errs.ErrLeaderChanged

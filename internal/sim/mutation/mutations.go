@@ -16,7 +16,7 @@ type Mutation struct {
 // Mutations returns the list of deliberate bugs. With each of them the product compiles, and works
 // as long as there are no faults.
 func Mutations() []Mutation {
-	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), userMutations(), memberMutations(), integrityMutations(), onceMutations(), ttlMutations(), timeMutations(), quotaMutations(), siteMutations(), drillMutations())
+	return slices.Concat(storageMutations(), serviceMutations(), leaseMutations(), lockMutations(), userMutations(), memberMutations(), integrityMutations(), onceMutations(), ttlMutations(), expiryMutations(), timeMutations(), quotaMutations(), siteMutations(), drillMutations())
 }
 
 // storageMutations returns bugs between the acknowledgement of a write and the disk.
@@ -144,7 +144,7 @@ func leaseMutations() []Mutation {
 			"	return nil\n"},
 		{"go-on-with-old-deadlines", "lease/expirer.go",
 			oldDeadlines,
-			strings.NewReplacer("	e.clear()\n", "", "		e.add(l, t.Details(l.ID).Implicit, extend)\n", "		if e.items[l.ID] == nil {\n			e.add(l, t.Details(l.ID).Implicit, extend)\n		}\n").Replace(oldDeadlines)},
+			strings.ReplaceAll(oldDeadlines, "	e.clear()\n", "")},
 		{"never-revoke-again", "server/lessor/expire.go",
 			"		l.expirer.GiveBack(id)\n",
 			""},
@@ -229,9 +229,12 @@ func memberMutations() []Mutation {
 // oldDeadlines is the place where the expirer forgets the deadlines of an earlier term.
 const oldDeadlines = `	e.clear()
 	e.primary, e.term = true, term
-	// The list is read under the lock: a grant that is not in it is yet to be observed.
-	for _, l := range t.List() {
-		e.add(l, t.Details(l.ID).Implicit, extend)
+	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
+	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
+		select {
+		case e.wake <- struct{}{}:
+		default:
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package space
 
 import (
+	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
@@ -32,7 +33,7 @@ func (r *Reserve) demand(cost int64, req request) demand {
 	d := demand{adds: cost > 0, bytes: max(cost, int64(req.SizeVT()))} // each request takes space in the WAL
 	u := r.last.Load()
 	switch req.(type) {
-	case *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest:
+	case *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest, *requestpb.LeaseExpiryRequest:
 		if d.bytes += leasePage; !u.keepsReserve() { // the disk of such a leader must not keep the locks of a healthy majority
 			return d
 		}
@@ -90,6 +91,8 @@ func (r *Reserve) tombstones(req any) (size int64) {
 			size = bytes + keys*tombstoneOverhead + r.endedPages(keys)
 			return nil
 		})
+	case *requestpb.LeaseExpiryRequest:
+		return r.expiryTombstones(req)
 	case *rpcpb.LeaseRevokeRequest:
 		for _, key := range r.data.Leases().Keys(lease.ID(req.GetID())) {
 			size += int64(len(key)) + tombstoneOverhead

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -233,6 +234,12 @@ func (e refusal) GRPCStatus() *status.Status { return status.Convert(e.error) }
 
 func newRefusal(req request, d demand, u usage) error {
 	what, next := "this deletion", "use smaller ranges"
+	if expiry, ok := req.(*requestpb.LeaseExpiryRequest); ok {
+		what, next = fmt.Sprintf("the end of %d leases", len(expiry.Ids)), "delete their keys in parts"
+		if len(expiry.Ids) == 1 {
+			req = &rpcpb.LeaseRevokeRequest{ID: expiry.Ids[0]}
+		}
+	}
 	if revoke, ok := req.(*rpcpb.LeaseRevokeRequest); ok {
 		what, next = fmt.Sprintf("the end of lease %016x", revoke.GetID()), "delete its keys in parts"
 	}
