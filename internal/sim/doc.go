@@ -29,6 +29,7 @@
 //     several watches on a stream. The compactor compacts the history and compares the checksums of
 //     members. Their data files are defragmented meanwhile.
 //   - One client puts keys with a TTL, and replaces or deletes some of them in time (ttlUser).
+//     Another one puts crowds of keys that one entry expires, each at its own revision.
 //   - One client fills a prefix that has a quota, and creates and deletes quotas for the keys of others (tenant).
 //   - Some writes have an id or an idempotency key. They are sent to several members, and copies of them arrive late
 //     (client.repeat). In every third run, the table of outcomes has room for only a few.

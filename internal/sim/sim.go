@@ -187,6 +187,7 @@ type workload struct {
 	watchers   []*watcher
 	leaseUsers []*leaseUser
 	ttlUser    *ttlUser
+	crowd      *ttlUser
 	tenant     *tenant
 	locks      *lockWorkload
 	users      *userAdmin
@@ -207,6 +208,7 @@ const (
 func newWorkload(c *cluster) *workload {
 	w := &workload{c: c, compactor: newCompactor(c), locks: newLockWorkload(c), users: newUserAdmin(c), ttlUser: newTTLUser(c)}
 	w.tenant = newTenant(c)
+	w.crowd = newCrowd(c)
 	w.watching, w.endWatch = context.WithCancel(context.Background())
 	for i := range c.shape.clients {
 		w.clients = append(w.clients, newClient(c, i+1))
@@ -231,6 +233,7 @@ func (w *workload) start() {
 		w.c.wg.Go(h.run)
 	}
 	w.c.wg.Go(w.ttlUser.run)
+	w.c.wg.Go(w.crowd.runCrowd)
 	w.c.wg.Go(w.tenant.run)
 	w.locks.start(w.c)
 	w.users.start()
@@ -370,6 +373,8 @@ func (w *workload) verify() {
 		h.check(r, w.ended)
 	}
 	w.ttlUser.check(r, w.ended)
+	w.crowd.check(r, w.ended)
+	w.c.checkExpiries(r)
 	w.tenant.check(r, w.compactor.asked)
 	w.locks.check(r, w.compactor.taken)
 	v := &opChecker{c: w.c, r: r, compacted: w.compactor.taken}

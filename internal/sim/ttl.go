@@ -16,7 +16,7 @@ const ttlPrefix = "t/"
 type ttlUser struct {
 	c    *cluster
 	rng  *rand.Rand
-	keys [3]string
+	keys []string
 	puts map[string]ttlPut // by value
 }
 
@@ -28,7 +28,7 @@ type ttlPut struct {
 func newTTLUser(c *cluster) *ttlUser {
 	return &ttlUser{
 		c: c, rng: rand.New(rand.NewPCG(c.seed, 41000)), puts: map[string]ttlPut{},
-		keys: [...]string{ttlPrefix + "0", ttlPrefix + "1", ttlPrefix + "2"},
+		keys: []string{ttlPrefix + "0", ttlPrefix + "1", ttlPrefix + "2"},
 	}
 }
 
