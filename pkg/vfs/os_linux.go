@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"os"
@@ -63,8 +64,15 @@ func DiskSize(dir string) (free, capacity int64, err error) {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return 0, 0, pathErr("statfs", dir, err)
 	}
-	block := int64(st.Bsize) // its type depends on the architecture
-	return int64(st.Bavail) * block, int64(st.Blocks) * block, nil
+	free, capacity = sizesOf(&st)
+	return free, capacity, nil
+}
+
+// sizesOf converts blocks to bytes. Their unit is Frsize. Bsize is the best size of a transfer, and is
+// far larger on some FUSE mounts.
+func sizesOf(st *unix.Statfs_t) (free, capacity int64) {
+	block := int64(cmp.Or(st.Frsize, st.Bsize)) // their type depends on the architecture
+	return int64(st.Bavail) * block, int64(st.Blocks) * block
 }
 
 func syncDirHandle(d *os.File) error { return d.Sync() }
