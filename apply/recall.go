@@ -24,7 +24,7 @@ func (x *executor) recall(c *Call, outcome []byte) Result {
 	t := x.kv.Begin()
 	defer t.End()
 	r := &recollection{ctx: c.Caller, facts: outcome[1:], denied: guarded{auth: x.auth, leases: x.leases}.check(c.Request)}
-	r.past = past{now: t, compacted: x.compacted, before: r.fact()}
+	r.past = past{now: t, store: x.kv, compacted: x.compacted, before: r.fact()}
 	var resp any
 	switch req := c.Request; {
 	case req.GetPut() != nil:
@@ -138,6 +138,9 @@ type past struct {
 	compacted int64
 	before    int64      // the revision before the transaction
 	changed   []interval // by the operations so far, ordered by their first keys
+
+	store               *mvcc.Store
+	intervals, searched int64 // see search
 }
 
 // interval is [from, to). It has no end if to is nil.
@@ -178,10 +181,36 @@ func (p *past) piece(from []byte) (rev int64, to []byte) {
 
 var errCompactedSince = errors.New("apply: the history was compacted since the write")
 
+// A read of the past also visits the keys that have changed since, which the estimate of the write does not include.
+// So all but the first freeIntervals of a response may search maxSearched keys together.
+const (
+	freeIntervals = 2
+	maxSearched   = 1_000_000
+)
+
+var errLongSearch = errors.New("apply: too many keys must be searched for the response")
+
+// search charges the read of an interval.
+func (p *past) search(key, end []byte) error {
+	if len(end) == 0 {
+		return nil
+	}
+	if p.intervals++; p.intervals > freeIntervals {
+		p.searched += p.store.Searched(key, end, p.before, maxSearched+1-p.searched)
+	}
+	if p.searched > maxSearched {
+		return errLongSearch
+	}
+	return nil
+}
+
 // Range implements [query.Source].
 func (p *past) Range(key, end []byte, o mvcc.RangeOptions, visit func(row []byte) error) (mvcc.RangeResult, error) {
 	if cmp.Or(max(o.Rev, 0), p.before) < p.compacted { // the store learns of a compaction later
 		return mvcc.RangeResult{}, errCompactedSince
+	}
+	if err := p.search(key, end); err != nil {
+		return mvcc.RangeResult{}, err
 	}
 	all := mvcc.RangeResult{Rev: p.revision()}
 	if o.Rev > 0 {

@@ -90,6 +90,15 @@ func (s *Store) KeyBytes(key, end []byte) (keys, bytes int64) {
 	}
 }
 
+// Searched returns the most entries of the index that a read of an interval at a past revision looks
+// at, up to limit. They include keys that did not exist then. end is not empty. Any goroutine.
+func (s *Store) Searched(key, end []byte, rev, limit int64) int64 {
+	if len(end) == 1 && end[0] == 0 {
+		end = nil
+	}
+	return s.state.Load().index.Searched(key, end, rev, limit)
+}
+
 // read carries out Range at the revision r.at.
 func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) error) (RangeResult, error) {
 	res := RangeResult{Rev: r.rev}
@@ -105,7 +114,7 @@ func (r *reader) read(key, end []byte, o RangeOptions, visit func(row []byte) er
 		return res, nil
 	}
 	var buf []byte
-	it := r.seek(from)
+	it := r.seek(from, to)
 	for fetched := int64(0); ; {
 		if res.Count == fetched {
 			fetched += r.fetchAhead(it, to, o, res.Count)
@@ -196,9 +205,9 @@ func missing(e *index.Entry, rev Revision) error {
 		rev.Main, rev.Sub, e.Key(), adviceRestore)
 }
 
-func (r *reader) seek(from []byte) index.Iter {
+func (r *reader) seek(from, to []byte) index.Iter {
 	if r.past {
-		return r.index.SeekAt(from, r.at)
+		return r.index.SeekAt(from, r.at).Until(to)
 	}
 	return r.index.Seek(from)
 }

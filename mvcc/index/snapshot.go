@@ -144,6 +144,7 @@ func (it *Iter) wants(k *kid) bool {
 type Iter struct {
 	walk  walk
 	main  int64
+	to    []byte // see Until
 	depth int
 	leaf  *node
 	at    int
@@ -156,6 +157,24 @@ func (s Snapshot) Seek(key []byte) Iter { return s.seek(key, walkLive, 0) }
 // SeekAt returns an iterator over the keys from key on that existed at the end of main revision
 // main.
 func (s Snapshot) SeekAt(key []byte, main int64) Iter { return s.seek(key, walkAt, main) }
+
+// Until returns an iterator of SeekAt that ends before the key to. So it does not search through the
+// newer keys after an interval.
+func (it Iter) Until(to []byte) Iter {
+	it.to = to
+	return it
+}
+
+// Searched returns the number of entries in [from, to) that SeekAt looks at, but at most limit.
+func (s Snapshot) Searched(from, to []byte, main, limit int64) (n int64) {
+	it := s.SeekAt(from, main).Until(to)
+	for e := it.next(); e != nil && it.within(e) && n < limit; e = it.next() {
+		n++
+	}
+	return n
+}
+
+func (it *Iter) within(e *Entry) bool { return it.to == nil || e.key < string(it.to) }
 
 func (s Snapshot) seek(key []byte, w walk, main int64) (it Iter) {
 	it.walk, it.main = w, main
@@ -186,7 +205,7 @@ func (it *Iter) Next() (e *Entry, rev backend.Revision) {
 }
 
 func (it *Iter) nextAt() (*Entry, backend.Revision) {
-	for e := it.next(); e != nil; e = it.next() {
+	for e := it.next(); e != nil && it.within(e); e = it.next() {
 		if rev, ok := e.At(it.main); ok {
 			return e, rev
 		}
