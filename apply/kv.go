@@ -20,11 +20,7 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 		return failed(err)
 	}
 	t := x.kv.Begin()
-	err := x.mayPut(t, r)
-	if err == nil {
-		err = x.putFits(t, r)
-	}
-	if err != nil {
+	if err := x.preparePut(t, r); err != nil {
 		t.End()
 		return failed(err)
 	}
@@ -34,6 +30,14 @@ func (x *executor) put(c *Call, r *rpcpb.PutRequest) Result {
 	}
 	resp := x.putIn(t, r, c.Wanted)
 	return Result{Events: x.finish(t), Response: resp, made: resp}
+}
+
+// preparePut returns the reason why a single put may not run, or nil. It changes nothing.
+func (x *executor) preparePut(t *mvcc.Txn, r *rpcpb.PutRequest) error {
+	if err := x.mayPut(t, r); err != nil {
+		return err
+	}
+	return x.putFits(t, r)
 }
 
 // mayPut checks a put against the state. Its lease must exist. So must the key, if the put keeps

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 )
 
@@ -24,11 +25,9 @@ type recalling struct {
 	x    *executor
 }
 
-// Apply implements [Applier].
-func (a recalling) Apply(c *Call) Result {
-	var outcome []byte
-	var err error
-	switch h := c.Request.GetHeader(); {
+// earlier returns the outcome of an earlier attempt of a write, or nil if there was none.
+func (a recalling) earlier(h *requestpb.RequestHeader) (outcome []byte, err error) {
+	switch {
 	case h.GetWrite() != nil && h.GetWrite().GetOrigin() != a.x.members.Origin():
 		err = errs.ErrOutcomeDropped // its outcome, if any, is in another cluster
 	case h.GetWrite() != nil:
@@ -36,6 +35,12 @@ func (a recalling) Apply(c *Call) Result {
 	case h.GetKey() != nil:
 		outcome, err = a.x.outcomes.OfKey(h.GetKey(), h.GetUsername(), h.GetRoom())
 	}
+	return outcome, err
+}
+
+// Apply implements [Applier].
+func (a recalling) Apply(c *Call) Result {
+	outcome, err := a.earlier(c.Request.GetHeader())
 	switch {
 	case err != nil:
 		return failed(err)

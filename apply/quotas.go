@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"errors"
+
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
@@ -54,4 +56,44 @@ func (x *executor) planFits(t *mvcc.Txn, p *plan) error {
 		return nil
 	})
 	return x.quotas.Decide()
+}
+
+// LacksRoom returns the error that r would get as the next entry, if the cause is a quota or the alarm
+// NOSPACE. Otherwise it returns nil. r is a put, or a transaction that contains one. LacksRoom changes
+// no replicated state. Only the apply loop may call it.
+func (m *Machine) LacksRoom(r *requestpb.InternalRaftRequest) error {
+	x := m.exec
+	switch outcome, err := (recalling{x: x}).earlier(r.GetHeader()); { // in the order of the chain
+	case m.broken != nil, m.Alarms.Active(rpcpb.AlarmType_CORRUPT), outcome != nil, err != nil:
+		return nil
+	case m.Alarms.Active(rpcpb.AlarmType_NOSPACE):
+		return errs.ErrNoSpace
+	case guarded{auth: x.auth, leases: x.leases}.check(r) != nil:
+		return nil
+	}
+	if err := x.rehearse(r); errors.Is(err, errs.ErrPrefixQuota) {
+		return err
+	}
+	return nil
+}
+
+// rehearse runs the checks of a put or a transaction. It leaves a damaged row to the entry that needs it.
+func (x *executor) rehearse(r *requestpb.InternalRaftRequest) (err error) {
+	t := x.kv.Begin()
+	defer t.End()
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case mvcc.Damage:
+			_ = x.quotas.Decide() // forgets the puts that were noted
+			err = p
+		default:
+			panic(p)
+		}
+	}()
+	if r.GetPut() != nil {
+		return x.preparePut(t, r.GetPut())
+	}
+	_, err = x.prepare(t, r.GetTxn())
+	return err
 }

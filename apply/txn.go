@@ -66,9 +66,8 @@ func (p *plan) each(f func(op *rpcpb.RequestOp) error) error {
 	return nil
 }
 
-// txn carries out a transaction. The package comment describes the three steps.
-func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
-	t := x.kv.Begin()
+// prepare returns the plan of a transaction, or the reason why it may not run. It changes nothing.
+func (x *executor) prepare(t *mvcc.Txn, r *rpcpb.TxnRequest) (*plan, error) {
 	p, err := decide(t, r, 0)
 	if !errors.Is(err, errs.ErrTooManyOps) {
 		mustRead(err)
@@ -77,6 +76,13 @@ func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
 	if err == nil {
 		err = x.planFits(t, p)
 	}
+	return p, err
+}
+
+// txn carries out a transaction. The package comment describes the three steps.
+func (x *executor) txn(c *Call, r *rpcpb.TxnRequest) Result {
+	t := x.kv.Begin()
+	p, err := x.prepare(t, r)
 	if err != nil {
 		t.End()
 		return failed(err)

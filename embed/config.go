@@ -55,6 +55,7 @@ type Config struct {
 	FreelistType   string        // no effect
 
 	MaxTxnOps           uint  // maximum number of operations in a transaction
+	MaxTxnKeys          uint  // maximum work of a writing transaction, in compared keys; 0 = 500,000
 	MaxRequestBytes     uint  // maximum size of a request
 	MaxResponseBytes    uint  // maximum memory for a response; 0 = 128 MiB, but 2 GiB for a single range
 	MaxAllResponseBytes uint  // maximum memory for all responses together
@@ -284,7 +285,7 @@ func NewConfig() *Config {
 		Console: consoleReadWrite,
 
 		SnapshotCount: 10_000, CatchUpEntries: 5_000, MaxWALs: 5,
-		MaxTxnOps: 128, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: defaultResponseBytes,
+		MaxTxnOps: 128, MaxTxnKeys: 500_000, MaxRequestBytes: 1536 << 10, MaxAllResponseBytes: defaultResponseBytes,
 		MaxClientCalls: 30_000, MaxClientRequestRate: 128 << 20,
 
 		ClusterState: "new", ClusterToken: "etcd-cluster", StrictReconfigCheck: true, MaxLearners: 1,

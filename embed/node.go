@@ -245,6 +245,7 @@ func (n *Node) serverConfig() server.Config {
 		Tick: c.Heartbeat, ElectionTicks: int(c.ElectionTimeout / c.Heartbeat),
 		InitialTickAdvance: c.InitialTickAdvance, PreVote: c.PreVote,
 		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.CatchUpEntries, SnapshotRate: int64(c.MaxSnapshotRate),
+		MaxTxnKeys: c.MaxTxnKeys,
 		QuotaBytes: c.QuotaBytes, MaxRequestBytes: c.MaxRequestBytes, MaxLearners: c.MaxLearners, VersionInterval: c.DowngradeCheckTime, NoStrictChanges: !c.StrictReconfigCheck,
 		MaxFormatLevel: member.Level(c.MaxFormatLevel), KeepPeerURLs: c.KeepPeerURLs,
 		BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, CompactionBatch: c.CompactionBatch,

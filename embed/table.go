@@ -39,6 +39,7 @@ func storageSettings(t *table, c *Config) {
 	t.add("backend-batch-interval", duration(&c.BatchInterval), "maximum time until changes, which are durable in the WAL, are written to the data file; 0 stands for 100ms")
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
 	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
+	t.add("max-txn-keys", unsigned(&c.MaxTxnKeys), "maximum work of a transaction that writes, as a number of compared keys; its deletions and its two largest operations do not count; 0 = default")
 	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes, at most 128 MiB")
 	t.add("max-memory-bytes", signed(&c.MemoryBytes), "memory that the member may use, in bytes; queues and responses are sized for it; 0 stands for the limit of the cgroup, if there is one")
 	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream; 0 stands for 128 MiB, but 2 GiB for one single range at a time")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 
@@ -61,6 +62,7 @@ type Config struct {
 
 	QuotaBytes      int64 // maximum size of live data in the data file; 0 = 2 GiB, negative = none
 	MaxRequestBytes uint  // maximum size of an encoded request; 0 = 1.5 MiB
+	MaxTxnKeys      uint  // maximum work of a writing transaction, in compared keys; 0 = 500,000
 	MemoryBytes     int64 // memory that the member may use, which makes its queues smaller; 0 = no limit
 	// OutcomeBytes is the room for the outcomes of writes with ids, 0 = 8 MiB, and that for the idempotency keys of
 	// one user, 0 = 32 MiB. It applies to the writes that this member proposes. Tests use it to fill the table.
@@ -182,6 +184,7 @@ func (c Config) withDefaults() Config {
 	c.CatchUpEntries = or(c.CatchUpEntries, defaultCatchUp)
 	c.QuotaBytes = or(c.QuotaBytes, 2<<30)
 	c.MaxRequestBytes = or(c.MaxRequestBytes, 1536<<10)
+	c.MaxTxnKeys = min(or(c.MaxTxnKeys, 500_000), math.MaxInt32)
 	c.MaxLearners = or(c.MaxLearners, 1)
 	c.CompactionBatch = or(c.CompactionBatch, 1000)
 	c.CompactCheck = or(c.CompactCheck, time.Minute)

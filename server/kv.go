@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/internal/ahead"
+	"github.com/coordd/coordd/server/internal/cost"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/space"
@@ -33,6 +34,9 @@ type Keys struct {
 	metrics  *metrics
 	room     uint64 // see Config.OutcomeBytes
 	times    *leaseTimes
+
+	turns      *cost.Turns
+	maxTxnKeys int64 // see Config.MaxTxnKeys
 
 	withdrawal *health.Withdrawal
 	ahead      *ahead.Detector // see Node.detectClientsAhead
@@ -83,10 +87,15 @@ func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}
-	if err := k.space.Admit(ctx, check.PutCost(r), r); err != nil {
+	c, turn, err := k.awaitTurn(ctx, req)
+	if err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.PutResponse](k.write(ctx, req, false))
+	defer turn.End()
+	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
+		return nil, err
+	}
+	return response[*rpcpb.PutResponse](k.write(ctx, req, c, false))
 }
 
 // DeleteRange deletes keys. See Txn for responses that need much memory.
@@ -102,7 +111,7 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 	if err := k.space.Admit(ctx, 0, r); err != nil {
 		return nil, err
 	}
-	return response[*rpcpb.DeleteRangeResponse](k.write(ctx, req, false))
+	return response[*rpcpb.DeleteRangeResponse](k.write(ctx, req, cost.Cost{}, false))
 }
 
 // Txn runs a transaction. One that only reads does not go through the log. This member answers it,
@@ -133,13 +142,18 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 	if err := k.rights.mayPropose(ctx, req); err != nil {
 		return nil, err
 	}
+	c, turn, err := k.awaitTurn(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	defer turn.End()
 	if err := k.data.Reserve(ctx, r); err != nil {
 		return nil, err
 	}
-	if err := k.space.Admit(ctx, check.TxnCost(r), r); err != nil {
+	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
 		return nil, err
 	}
-	resp, err := k.write(ctx, req, later)
+	resp, err := k.write(ctx, req, c, later)
 	if errors.Is(err, errs.ErrFutureRev) {
 		k.ahead.RefusedTxn(r)
 	}
@@ -147,12 +161,19 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 }
 
 // write replicates a write of keys, and returns its result.
-func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, later bool) (any, error) {
+func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, c cost.Cost, later bool) (any, error) {
 	if err := k.identify(ctx, req); err != nil {
 		return nil, err
 	}
 	k.raiseTTLs(req)
-	return k.proposer.propose(ctx, req, later)
+	if err := k.refuseEarly(ctx, req, c); err != nil {
+		return nil, err
+	}
+	resp, err := k.proposer.propose(ctx, req, later)
+	if req.Header.GetWrite() != nil && errors.Is(err, errStandIn) {
+		err = errs.ErrPrefixQuota
+	}
+	return resp, err
 }
 
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {

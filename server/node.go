@@ -27,6 +27,7 @@ import (
 	"github.com/coordd/coordd/server/internal/ahead"
 	"github.com/coordd/coordd/server/internal/archiver"
 	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/cost"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/preference"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -212,14 +213,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		slow: n.metrics.readIndexSlow, fail: n.metrics.readIndexFailed, shared: n.metrics.batches.reads,
 		rounds: readRounds{wake: make(chan struct{}, 1)},
 	}
-	n.Keys = &Keys{
-		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
-		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
-		times: &leaseTimes{
-			minTTL:   func() int64 { return n.leases.MinTTL() },
-			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
-		},
-	}
+	n.Keys = n.newKeys()
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
 		State: n.data.Members, Revision: n.data.Revision, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
@@ -241,6 +235,18 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.Contents.loop = n.applier
 	n.checker, n.archiver = n.newChecker(), n.newArchiver()
 	return n.registerNode(reg)
+}
+
+func (n *Node) newKeys() *Keys {
+	return &Keys{
+		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
+		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
+		turns: new(cost.Turns), maxTxnKeys: int64(n.cfg.MaxTxnKeys),
+		times: &leaseTimes{
+			minTTL:   func() int64 { return n.leases.MinTTL() },
+			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
+		},
+	}
 }
 
 // start starts all goroutines. The first error of one of them stops the node.

@@ -169,9 +169,7 @@ func (p *proposer) enqueue(ctx context.Context, req *requestpb.InternalRaftReque
 		req.Header = &requestpb.RequestHeader{}
 	}
 	req.Header.ID, req.Header.Proposer = p.ids.Next(), p.member
-	caller := auth.FromContext(ctx)
-	req.Header.Username, req.Header.AuthRevision = caller.User, caller.Revision
-	req.Header.ByMember = caller.Member || req.Header.LeaseTerm != 0 // only leaders set LeaseTerm
+	setCaller(ctx, req.Header)
 	w := &proposed{proposer: p, req: req, begin: time.Now()}
 	if budget.FromContext(ctx) != nil {
 		p.limited.Store(req.Header.ID, ctx)
@@ -182,6 +180,13 @@ func (p *proposer) enqueue(ctx context.Context, req *requestpb.InternalRaftReque
 		return nil, err
 	}
 	return w, nil
+}
+
+// setCaller writes the caller of ctx into the header of a request.
+func setCaller(ctx context.Context, h *requestpb.RequestHeader) {
+	caller := auth.FromContext(ctx)
+	h.Username, h.AuthRevision = caller.User, caller.Revision
+	h.ByMember = caller.Member || h.LeaseTerm != 0 // only leaders set LeaseTerm
 }
 
 // submit proposes the request, for the first time or again.

@@ -37,6 +37,6 @@
 //
 // # Goroutines and locks
 //
-// Only the apply loop changes a [Table]. Any goroutine may call List, Get, Due and Count. Table.mu guards what those
+// Only the apply loop changes a [Table]. Any goroutine may call List, Get, Due, Tight and Count. Table.mu guards what those
 // read. It is held only to copy or change numbers, and the apply loop reads without it.
 package quota

@@ -67,6 +67,25 @@ func (t *Table) admit(q *quota) error {
 	return errs.PrefixQuota(fmt.Sprintf("%q has %s; %s, or let root raise the limit with coordd quota set", q.prefix, state, cure))
 }
 
+// Tight reports whether a quota of key may refuse a write that puts key, and that has at most the given
+// number of puts and bytes.
+func (t *Table) Tight(key []byte, puts, bytes int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range t.prefixes.of(key) {
+		q := t.quotas[i]
+		if q.maxBytes > 0 && q.base+q.written+bytes > q.maxBytes {
+			return true
+		}
+		if q.maxKeys > 0 && q.keys+puts > q.maxKeys {
+			if existing, _ := t.kv.KeyBytes(key, nil); existing == 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // Written counts the changes of a write.
 func (t *Table) Written(events []mvcc.Event) {
 	if t.Empty() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
+	once "github.com/coordd/coordd/internal/outcome"
 	"github.com/coordd/coordd/server"
 )
 
@@ -29,6 +30,9 @@ type tenant struct {
 	since int64 // a revision at which its quota existed, or 0
 	puts  int
 	seen  []usage
+
+	refused   request // the last write with an id that its quota has refused
+	refusedID once.ID
 }
 
 // usage is a quota as a member has reported it, at some revision from first to last.
@@ -69,6 +73,8 @@ func (u *tenant) step(ctx context.Context, m int, n *server.Node) {
 		_, _ = n.SetQuota(ctx, &coorddpb.SetQuotaRequest{Prefix: other})
 	case x < 3:
 		u.observe(ctx, n)
+	case x == 9:
+		u.writeOnce(ctx, m, n)
 	default:
 		actions := []action{u.draw("a")}
 		if x < 5 {
@@ -80,6 +86,21 @@ func (u *tenant) step(ctx context.Context, m int, n *server.Node) {
 				u.c.violate("a quota has refused a deletion: %v", o)
 			}
 		}
+	}
+}
+
+// writeOnce sends a put with an id, which is large enough to be refused before it is proposed. First, a late attempt of
+// the last refused one arrives.
+func (u *tenant) writeOnce(ctx context.Context, m int, n *server.Node) {
+	if late := (&op{req: u.refused}); u.refusedID.Write != nil && late.run(once.NewContext(ctx, u.refusedID), n) == nil && ctx.Err() == nil {
+		u.c.violate("a write has run after its quota had refused it: %v", late)
+	}
+	u.puts++
+	offer := n.BeginWrites()
+	id := once.ID{Write: &coorddpb.WriteID{Client: 111, Slot: uint64(u.puts), Sequence: 1, Origin: offer.GetOrigin(), Since: offer.GetIndex()}}
+	r := request{then: []action{{kind: put, key: tenantPrefix + "a0", value: fmt.Sprintf("of the tenant %260d", u.puts)}}}
+	if o := u.c.do(once.NewContext(ctx, id), 111, m, n, r); errors.Is(o.err, errs.ErrPrefixQuota) {
+		u.refused, u.refusedID = r, id
 	}
 }
 

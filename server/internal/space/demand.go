@@ -3,6 +3,7 @@ package space
 import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/outcome"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
 )
@@ -14,6 +15,10 @@ const (
 	leasePage = 4 << 10
 	// leaseRow is the share of an implicit lease in such pages, in bytes.
 	leaseRow = 128
+	// outcomeRow is the space of the outcome of a write, in bytes. Idempotency keys are random, so each
+	// copies a page.
+	outcomeRow  = 128
+	outcomePage = 4 << 10
 )
 
 // request is a request that changes keys or leases.
@@ -28,9 +33,16 @@ type demand struct {
 
 func (d demand) total() int64 { return d.bytes + d.tombstones }
 
-// demand returns the demand of a request that adds cost bytes of values or leases.
-func (r *Reserve) demand(cost int64, req request) demand {
-	d := demand{adds: cost > 0, bytes: max(cost, int64(req.SizeVT()))} // each request takes space in the WAL
+// charge is what the caller knows about a request.
+type charge struct {
+	cost   int64      // bytes of values or leases that it adds
+	copied int64      // the part of cost in kept values, if that exceeds the largest request
+	id     outcome.ID // under which its outcome is stored
+}
+
+// demand returns the demand of a request.
+func (r *Reserve) demand(c charge, req request) demand {
+	d := demand{adds: c.cost > 0, bytes: max(c.cost, int64(req.SizeVT()))} // each request takes space in the WAL
 	u := r.last.Load()
 	switch req.(type) {
 	case *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest, *requestpb.LeaseExpiryRequest:
@@ -39,8 +51,17 @@ func (r *Reserve) demand(cost int64, req request) demand {
 		}
 	}
 	d.bytes += r.implicitPages(req)
+	switch {
+	case c.id.Key != "":
+		d.bytes += outcomePage
+	case c.id.Write != nil:
+		d.bytes += outcomeRow
+	}
 	if !u.fitsAllTombstones() {
 		d.tombstones = r.tombstones(req)
+		if c.id.Key != "" && !d.adds { // it stores a row even if it deletes nothing, so it must stop at the floor
+			d.tombstones += outcomeRow
+		}
 	}
 	return d
 }

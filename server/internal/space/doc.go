@@ -15,6 +15,9 @@
 //     before it measures again. Requests use the disk only some time after their admission, so a burst could
 //     otherwise pass any threshold, and use up a ballast file as well.
 //
+// A request can store more than it contains. So it is also charged for the values that it keeps, for
+// tombstones, for the pages of leases that it creates or ends, and for its outcome.
+//
 // # Why there is a way out
 //
 // Tombstones stop at the floor, so a compaction fits. It frees the tombstones and the rows of the deleted keys, so

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/outcome"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/replica"
@@ -62,8 +63,23 @@ type Quota struct {
 // not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
 // first.
 func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
+	return q.AdmitCopies(ctx, cost, 0, r)
+}
+
+// AdmitCopies is Admit for a request whose cost includes copied bytes: values that it keeps, and so
+// stores again. If they are more than a request could contain and do not fit, only this request is
+// refused. An alarm would stop writes for which there is enough space.
+func (q *Quota) AdmitCopies(ctx context.Context, cost, copied int64, r interface{ SizeVT() int }) error {
+	c := charge{cost: cost}
+	c.id, _ = outcome.FromContext(ctx)
+	if copied > int64(q.MaxRequestBytes) {
+		c.copied = copied
+		if _, used := q.Data.File().Size(); q.Bytes-used > int64(q.MaxRequestBytes) && cost >= q.Bytes-used {
+			return tooManyCopies(copied, "--quota-backend-bytes", q.Bytes-used)
+		}
+	}
 	if cost == 0 || !q.reached(float64(q.Bytes-cost)) {
-		err := q.Reserve.admit(ctx, cost, r)
+		err := q.Reserve.admit(ctx, c, r)
 		if _, refused := err.(refusal); refused {
 			q.warn(err)
 		}
@@ -76,6 +92,12 @@ func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int
 	}
 	q.raise(ctx)
 	return errs.ErrNoSpace
+}
+
+// LargestValues returns the number of values of the largest size that this member could admit at
+// once. It is at least 1.
+func (q *Quota) LargestValues() int64 {
+	return max(q.Reserve.last.Load().maxCopies()/int64(q.MaxRequestBytes), 1)
 }
 
 // warn logs a refusal. No client learns of it if the request ends an expired lease.

@@ -87,19 +87,19 @@ func (r *Reserve) measure() usage {
 	return u
 }
 
-// admit admits a request that adds cost bytes of values or leases. It returns errs.ErrNoSpace if only the reserve is
-// left for these, and a [refusal] if its tombstones would pass the floor.
-func (r *Reserve) admit(ctx context.Context, cost int64, req request) error {
-	err := r.decide(ctx, cost, req)
+// admit admits a request. It returns errs.ErrNoSpace if only the reserve is left for its values or
+// leases, and a [refusal] if its tombstones would pass the floor.
+func (r *Reserve) admit(ctx context.Context, c charge, req request) error {
+	err := r.decide(ctx, c, req)
 	if _, refused := err.(refusal); refused && r.awaitCompaction(ctx) == nil {
-		return r.decide(ctx, cost, req)
+		return r.decide(ctx, c, req)
 	}
 	return err
 }
 
 // decide is admit without the wait for a compaction.
-func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
-	d := r.demand(cost, req)
+func (r *Reserve) decide(ctx context.Context, c charge, req request) error {
+	d := r.demand(c, req)
 	if decided, err := r.spend(d); decided {
 		return err
 	}
@@ -115,7 +115,7 @@ func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
 	limited, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	u, err := r.settle(limited)
-	d = r.demand(cost, req)
+	d = r.demand(c, req)
 	if err == nil && r.freeHeldFor(d, u) {
 		u = r.measure()
 	}
@@ -126,6 +126,8 @@ func (r *Reserve) decide(ctx context.Context, cost int64, req request) error {
 		return err
 	case d.adds && r.short.Load():
 		return errs.ErrNoSpace
+	case c.copied > u.maxCopies():
+		return tooManyCopies(c.copied, "the disk", u.maxCopies())
 	case d.tombstones > u.maxTombstones():
 		return newRefusal(req, d, u)
 	}
@@ -247,6 +249,13 @@ func newRefusal(req request, d demand, u usage) error {
 		"coordd: %s needs %d KB until the next compaction, but the disk can spare %d KB: compact the history and, if that is not enough, %s, "+
 			"or make room on the disk, at least %d MB",
 		what, (d.tombstones+1023)>>10, u.maxTombstones()>>10, next, vfs.Megabytes(u.lackFor(d.tombstones)))}
+}
+
+// tooManyCopies returns the error for a request whose kept values exceed what a limit leaves.
+func tooManyCopies(copied int64, limit string, left int64) error {
+	return status.Errorf(codes.FailedPrecondition,
+		"coordd: the puts with ignore_value store %d KB of values again, but %s leaves %d KB for one request: "+
+			"send fewer of them at a time, or compact the history", (copied+1023)>>10, limit, left>>10)
 }
 
 // Spare returns the bytes by which the WAL segments that are held for other members may grow. It is negative if they

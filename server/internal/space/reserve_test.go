@@ -83,7 +83,7 @@ func TestTombstonesWithoutReserve(t *testing.T) {
 	}
 	r := &Reserve{}
 	r.last.Store(&u)
-	if d := r.demand(0, &rpcpb.LeaseRevokeRequest{ID: 1}); d.tombstones != 0 {
+	if d := r.demand(charge{}, &rpcpb.LeaseRevokeRequest{ID: 1}); d.tombstones != 0 {
 		t.Errorf("%+v", d)
 	}
 }

@@ -85,6 +85,9 @@ func (u usage) credit(d demand) int64 {
 	return max(min(u.room(), u.walFree)/share, minCredit)
 }
 
+// maxCopies returns the most bytes of kept values in one request. All voters may admit one at the same time.
+func (u usage) maxCopies() int64 { return max(u.room(), 0) / amplification / u.voters }
+
 // maxTombstones returns the most bytes of tombstones in one request. Their pages may be half empty. The share of
 // each voter is large enough for any single key.
 //

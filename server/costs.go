@@ -1,0 +1,97 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/server/internal/cost"
+)
+
+// awaitTurn returns the cost of a put or a transaction, as soon as its user may propose it. Unless there
+// is an error, the caller must end the turn when the write has its result.
+func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest) (cost.Cost, cost.Turn, error) {
+	return k.turns.Await(ctx, costMember{k}, auth.FromContext(ctx).User, req, k.proposer.timeout)
+}
+
+// costMember implements [cost.Member].
+type costMember struct{ k *Keys }
+
+func (m costMember) ReadKeys(f func(*mvcc.Store) error) error { return m.k.data.ReadKeys(f) }
+
+func (m costMember) CatchUp(ctx context.Context) error { return m.k.reads.wait(ctx) }
+
+func (m costMember) MaxSteps() int64 { return m.k.maxTxnKeys }
+
+func (m costMember) LargestValues() int64 { return m.k.space.LargestValues() }
+
+// errStandIn is the outcome of a stand-in. No checked write can have this outcome by itself.
+//
+// A client takes a refusal by a quota as the outcome of its write id. But an earlier attempt may still
+// be on its way, and may find room. So a small, malformed put with the same id takes the place of the
+// write in the log. Members of all releases store its rejection, and run no attempt after it.
+var errStandIn = errs.ErrValueProvided
+
+// standInBytes is the longest key of a stand-in. A write of at most this size needs none.
+const standInBytes = 256
+
+// refuseEarly returns the error of a write for which there is no room, so that its values reach neither
+// the WAL nor the archive. It returns nil if the write is to be proposed.
+func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftRequest, c cost.Cost) error {
+	key := k.tightKey(req, c)
+	if key == nil {
+		return nil
+	}
+	id := req.Header.GetWrite()
+	if size := req.SizeVT() - identityBytes(req.Header); size > k.proposer.maxBytes || id != nil && size <= standInBytes {
+		return nil
+	}
+	refusal := k.lacksRoom(ctx, req)
+	if id == nil || !errors.Is(refusal, errs.ErrPrefixQuota) {
+		return refusal
+	}
+	_, err := k.proposer.propose(ctx, &requestpb.InternalRaftRequest{
+		Header: &requestpb.RequestHeader{Write: id, Room: k.room},
+		Put:    &rpcpb.PutRequest{Key: key[:min(len(key), standInBytes)], Value: []byte{0}, IgnoreValue: true},
+	}, false)
+	if errors.Is(err, errStandIn) {
+		return refusal
+	}
+	return ctx.Err() // another attempt may have come first, and the write itself gets its result
+}
+
+// tightKey returns the key of a put in req for which there may be no room, or nil.
+func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c cost.Cost) (key []byte) {
+	full, quotas := k.data.Alarms().Active(rpcpb.AlarmType_NOSPACE), k.data.Quotas()
+	cost.EachPut(req, func(put *rpcpb.PutRequest) {
+		if key == nil && (full || quotas.Tight(put.Key, c.Puts, c.Bytes)) {
+			key = put.Key
+		}
+	})
+	return key
+}
+
+// lacksRoom is [apply.Machine.LacksRoom] after catching up. So its refusal is linearizable.
+func (k *Keys) lacksRoom(ctx context.Context, req *requestpb.InternalRaftRequest) error {
+	if err := k.reads.wait(ctx); err != nil {
+		return err
+	}
+	req = proto.CloneOf(req) // the apply loop may read it after this call
+	req.Header = cmp.Or(req.Header, new(requestpb.RequestHeader))
+	setCaller(ctx, req.Header)
+	limited, cancel := context.WithTimeout(ctx, k.proposer.timeout)
+	defer cancel()
+	err := k.contents.loop.Do(limited, func(m *apply.Machine) error { return cmp.Or(k.data.Trusted(), m.LacksRoom(req)) })
+	if errors.Is(err, context.DeadlineExceeded) {
+		return cmp.Or[error](ctx.Err(), errs.ErrTimeout)
+	}
+	return err
+}

@@ -1,0 +1,28 @@
+// Package cost estimates what a write makes the members do, before the write is proposed. A committed
+// entry cannot be interrupted, and all other writes wait for it.
+//
+// # Terms
+//
+//   - A step is the work of comparing one key in the index. Reading a row, sorting it and storing a
+//     value again take several steps.
+//   - The weight of a write is its steps, and a surcharge for what may grow until it is applied.
+//   - A turn is the permission to have a write of some weight on its way.
+//
+// # Rules
+//
+// A write with too many steps is refused. All branches count, since the choice may change until the
+// write is applied. The two largest operations do not count, so a transaction can compare and read one
+// range of any size. Deletions and plain puts do not count either: their work is bounded by bytes that
+// somebody has sent.
+//
+// The turns of one user at one member have a limited weight together. So a queue of costly writes
+// forms before the log, where other users pass it. Light writes need no turn. A heavy write runs alone,
+// and is estimated after the member has caught up.
+//
+// Estimates are no replicated state, and may differ between members. They miss what is written through
+// other members at the same time.
+//
+// # Goroutines and locks
+//
+// The package starts no goroutine. Any goroutine may use [Turns]. Turns.mu is never held during a wait.
+package cost

@@ -1,0 +1,153 @@
+package cost
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/mvcc"
+)
+
+const (
+	// capacity is the weight of all turns of a user. It takes the apply loop about a tenth of a second.
+	capacity = 500_000
+	// light is the weight below which a write needs no turn, unless it keeps a value.
+	light = 256
+	// heavy is the weight above which a write runs alone.
+	heavy = capacity / 8
+)
+
+// tooMuchWork returns the error for a write with more than maxSteps.
+func tooMuchWork(maxSteps int64) error {
+	return status.Errorf(codes.InvalidArgument,
+		"coordd: the transaction would delay all other writes: it exceeds the work of comparing %d keys, reading %d, "+
+			"or keeping %d KB with ignore_value: divide it, or move its reads to a request that does not write (see --max-txn-keys)",
+		maxSteps/indexSteps, maxSteps/rowSteps, maxSteps*copiedBytes>>10)
+}
+
+// Member is the member that proposes a write.
+type Member interface {
+	// ReadKeys calls f with the published keys.
+	ReadKeys(f func(*mvcc.Store) error) error
+	// CatchUp waits until the member has applied all that was committed before the call.
+	CatchUp(ctx context.Context) error
+	// MaxSteps returns the limit for the steps of a write.
+	MaxSteps() int64
+	// LargestValues returns the number of values of the largest size that fit on the disk, at least 1.
+	LargestValues() int64
+}
+
+// weight returns the weight of the turn that the write needs, or 0.
+func (e *estimate) weight(m Member) int64 {
+	w := e.steps + (1+e.ops)*opSteps + e.intervals*growthSteps
+	if e.kept > 0 { // each value may be replaced by a large one first
+		w += e.kept * capacity / m.LargestValues()
+	}
+	switch {
+	case w > heavy:
+		return capacity
+	case w < light && e.kept == 0:
+		return 0
+	}
+	return w
+}
+
+// Turns limits the work that each user has on its way through one member. The zero value is ready for use.
+type Turns struct {
+	mu    sync.Mutex
+	users map[string]*queue // those that have or await a turn
+}
+
+// queue is the writes of one user.
+type queue struct {
+	turns  *Turns
+	user   string
+	room   *semaphore.Weighted
+	writes int // guarded by Turns.mu
+}
+
+// Turn is the turn of one write. That of a light write is the zero value.
+type Turn struct {
+	q      *queue
+	weight int64
+}
+
+// Await waits for the turn of a put or a transaction, and returns its cost. It refuses a write with too
+// much work, and returns errs.ErrTooManyRequests if a wait exceeds patience. Unless there is an error,
+// the caller must end the turn.
+func (t *Turns) Await(ctx context.Context, m Member, user string, r *requestpb.InternalRaftRequest, patience time.Duration) (Cost, Turn, error) {
+	e := estimateOf(ctx, m, r, heavy) // a long estimate needs a turn, too
+	for weight := e.weight(m); weight > 0; weight = e.weight(m) {
+		turn, waited, err := t.take(ctx, user, weight, patience)
+		if err == nil && weight == capacity {
+			if err = m.CatchUp(ctx); err == nil {
+				e = estimateOf(ctx, m, r, unlimited)
+			}
+		} else if err == nil && waited {
+			e = estimateOf(ctx, m, r, heavy)
+		}
+		if err = cmp.Or(err, ctx.Err()); err == nil && e.excessive() {
+			err = tooMuchWork(e.maxSteps)
+		}
+		if err == nil && e.weight(m) <= 2*weight { // otherwise the weight doubles, so the loop ends
+			return e.Cost, turn, nil
+		}
+		if turn.End(); err != nil {
+			return Cost{}, Turn{}, err
+		}
+	}
+	if e.excessive() {
+		return Cost{}, Turn{}, tooMuchWork(e.maxSteps)
+	}
+	return e.Cost, Turn{}, ctx.Err() // the end of ctx leaves an estimate incomplete
+}
+
+// take waits for a turn. The caller must end it, also after an error.
+func (t *Turns) take(ctx context.Context, user string, weight int64, patience time.Duration) (turn Turn, waited bool, err error) {
+	q := t.join(user)
+	if q.room.TryAcquire(weight) {
+		return Turn{q, weight}, false, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if q.room.Acquire(limited, weight) != nil {
+		return Turn{q: q}, true, cmp.Or[error](ctx.Err(), errs.ErrTooManyRequests)
+	}
+	return Turn{q, weight}, true, nil
+}
+
+func (t *Turns) join(user string) *queue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	q := t.users[user]
+	if q == nil {
+		if t.users == nil {
+			t.users = map[string]*queue{}
+		}
+		q = &queue{turns: t, user: user, room: semaphore.NewWeighted(capacity)}
+		t.users[user] = q
+	}
+	q.writes++
+	return q
+}
+
+// End lets further writes of the user proceed.
+func (t Turn) End() {
+	q := t.q
+	if q == nil {
+		return
+	}
+	q.room.Release(t.weight)
+	q.turns.mu.Lock()
+	defer q.turns.mu.Unlock()
+	if q.writes--; q.writes == 0 {
+		delete(q.turns.users, q.user)
+	}
+}
