@@ -29,6 +29,15 @@ func compareAll(src query.Source, compares []*rpcpb.Compare) (bool, error) {
 // counts as one key whose numbers are all 0. A compare of its value does not hold.
 func compare(src query.Source, c *rpcpb.Compare) (bool, error) {
 	var kv kvpb.KeyValue
+	if t, ok := src.(*mvcc.Txn); ok && len(c.GetRangeEnd()) > 0 && c.GetTarget() != rpcpb.Compare_VALUE {
+		holds, known := t.Every(c.GetKey(), c.GetRangeEnd(), func(create, mod, version, lease int64) bool {
+			kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease = create, mod, version, lease
+			return satisfies(c, &kv)
+		})
+		if known { // without encoding and decoding a row for each key
+			return holds, nil
+		}
+	}
 	found := false
 	_, err := src.Range(c.GetKey(), c.GetRangeEnd(), compareOptions(c), func(row []byte) error {
 		found = true

@@ -110,8 +110,9 @@ func (t *Txn) DeleteRange(key, end []byte) (n int) {
 func (t *Txn) delete(before *index.Entry) {
 	rev := t.nextRev()
 	row, keyIn := newTombstone(before.Key(), t.expiry)
-	_, ok := t.s.tree.Delete(keyIn, rev)
-	verify.Assert(ok, "key %q, to be deleted, is gone", before.Key())
+	if _, ok := t.s.tree.Delete(keyIn, rev); !ok { // the argument of Assert allocates
+		verify.Assert(false, "key %q, to be deleted, is gone", before.Key())
+	}
 	t.s.b.AppendRow(rev, true, row)
 	e := Event{Rev: rev, Tombstone: true, Expired: t.expiry, Key: keyIn, Row: row}
 	e.setPrev(before)
@@ -142,6 +143,20 @@ func (t *Txn) Get(key []byte) (row []byte, ok bool) {
 func (t *Txn) Has(key []byte) bool {
 	e := t.s.tree.Current().Get(key)
 	return e != nil && e.Live()
+}
+
+// Every reports whether f holds for the numbers of all keys in an interval, whose end is not empty. It
+// reads only the index. known is false if there is no key, or if a row may have other numbers, see
+// [RangeOptions.Exact].
+func (t *Txn) Every(key, end []byte, f func(create, mod, version, lease int64) bool) (holds, known bool) {
+	open := len(end) == 1 && end[0] == 0
+	it := t.s.tree.Current().Seek(key)
+	for e, rev := it.Next(); e != nil && (open || e.Key() < string(end)); e, rev = it.Next() {
+		if known = rev.Main > t.s.unproven; !known || !f(e.Create(), rev.Main, e.Version(), e.Lease()) {
+			return false, known
+		}
+	}
+	return known, known
 }
 
 // Range is [Store.Range] for what the transaction sees: its own changes and those of earlier
