@@ -7,6 +7,11 @@
 //
 //	go test ./load/greedy -v -measure -run /reads -conns 200 -mib 50
 //
-// The loads are in loads_test.go. The environment variable COORDD_BINARY selects another program, such as
+// TestGreedyTenant has one tenant with 100,000 keys, who repeats each costly request. It fails if a put of
+// another tenant takes a second, or if that tenant loses its lease.
+//
+//	go test ./load/greedy -v -measure -run Tenant
+//
+// The other loads are in loads_test.go. The environment variable COORDD_BINARY selects another program, such as
 // an older build. The flag -memory ends the run before a member uses up the memory of the machine.
 package greedy
