@@ -25,6 +25,8 @@ var ownMethods = []string{
 	"/coordd.Quotas/Set coordd.native.SetQuotaRequest coordd.native.SetQuotaResponse",
 	"/coordd.Quotas/Delete coordd.native.DeleteQuotaRequest coordd.native.DeleteQuotaResponse",
 	"/coordd.Quotas/List coordd.native.ListQuotasRequest coordd.native.ListQuotasResponse",
+	"/coordd.Owners/Set coordd.native.SetOwnerRequest coordd.native.SetOwnerResponse",
+	"/coordd.Owners/List coordd.native.ListOwnersRequest coordd.native.ListOwnersResponse",
 	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
 	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
 	"/coordd.Calls/Begin coordd.native.BeginRequest coordd.native.BeginResponse",
@@ -58,6 +60,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterLocksServer(s, services.UnimplementedLocksServer{})
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
 	services.RegisterHistoryServer(s, services.UnimplementedHistoryServer{})
+	services.RegisterOwnersServer(s, services.UnimplementedOwnersServer{})
 	services.RegisterQuotasServer(s, services.UnimplementedQuotasServer{})
 	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
 	services.RegisterCallsServer(s, services.UnimplementedCallsServer{})

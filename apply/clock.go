@@ -112,6 +112,7 @@ func (c Clock) check(revision int64) error {
 func (m *Machine) LowerLevel(level member.Level) {
 	m.Members.SetLevel(level)
 	m.Leases.DropDetails()
+	m.Auth.ShareAllLeases()
 	m.Times.DropAll()
 	m.Quotas.DropAll()
 }

@@ -26,6 +26,7 @@ type executor struct {
 	index   uint64 // of the current entry
 	until   int64  // see Machine.ApplyUntil
 
+	caller  auth.Caller    // of the current entry
 	implied []lease.Change // that the writes of the current entry have caused, see leaseFor
 
 	outcomes *outcome.Table
@@ -39,6 +40,7 @@ type executor struct {
 
 // Apply implements [Applier].
 func (x *executor) Apply(c *Call) Result {
+	x.caller = callerOf(c.Request)
 	res := x.run(c)
 	if x.implied != nil {
 		res.Leases, x.implied = append(res.Leases, x.implied...), nil
@@ -121,7 +123,7 @@ func (x *executor) setAttributes(r *requestpb.InternalRaftRequest) Result {
 // isAuth reports whether the request is about authentication, users or roles.
 func isAuth(r *requestpb.InternalRaftRequest) bool {
 	return r.GetAuthEnable() != nil || r.GetAuthDisable() != nil || r.GetAuthStatus() != nil ||
-		r.GetAuthenticate() != nil ||
+		r.GetAuthenticate() != nil || r.GetOwnerSet() != nil ||
 		r.GetAuthUserAdd() != nil || r.GetAuthUserDelete() != nil || r.GetAuthUserGet() != nil ||
 		r.GetAuthUserChangePassword() != nil || r.GetAuthUserGrantRole() != nil ||
 		r.GetAuthUserRevokeRole() != nil || r.GetAuthUserList() != nil ||

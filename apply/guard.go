@@ -5,6 +5,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/leaserights"
 	"github.com/coordd/coordd/lease"
 )
 
@@ -26,9 +27,13 @@ func (a guarded) Apply(c *Call) Result {
 
 // check returns nil if the caller of r has the permission for all of r.
 func (a guarded) check(r *requestpb.InternalRaftRequest) error {
+	return Check(a.auth.Current(), callerOf(r), a.leases, r)
+}
+
+// callerOf returns the caller of a request. Its name points into the log entry.
+func callerOf(r *requestpb.InternalRaftRequest) auth.Caller {
 	h := r.GetHeader()
-	// The strings point into the log entry, and are not kept.
-	return Check(a.auth.Current(), auth.Caller{User: h.GetUsername(), Revision: h.GetAuthRevision(), Member: h.GetByMember()}, a.leases, r)
+	return auth.Caller{User: h.GetUsername(), Revision: h.GetAuthRevision(), Member: h.GetByMember()}
 }
 
 // Check returns nil if the caller has the permission for all of r. Members also call it before they
@@ -80,11 +85,13 @@ func (p permits) put(r *rpcpb.PutRequest) error {
 // leaseKeys checks that the caller may write all keys of a lease. Otherwise it could delete them by
 // revoking the lease, or learn of them.
 func (p permits) leaseKeys(id int64) error {
-	return CheckLease(p.st, p.caller, p.leases, id, p.st.Write)
+	return leaserights.View{Users: p.st, Caller: p.caller, Leases: p.leases}.MayWrite(id)
 }
 
 // CheckLease returns nil if may, a method of st, allows the caller all keys of a lease. The caller must
 // be a user, even if there are no keys. Any goroutine may call it.
+//
+// Deprecated: CheckLease copies all keys and ignores owners. Use [Check] or [lease.Table.KeysWithin].
 func CheckLease(st *auth.State, c auth.Caller, leases *lease.Table, id int64, may func(c auth.Caller, key, end []byte) error) error {
 	if err := st.Known(c); err != nil || st.Admin(c) == nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/pkg/budget"
@@ -43,10 +42,8 @@ func (x *executor) preparePut(t *mvcc.Txn, r *rpcpb.PutRequest) error {
 // mayPut checks a put against the state. Its lease must exist. So must the key, if the put keeps
 // its value or lease.
 func (x *executor) mayPut(t *mvcc.Txn, r *rpcpb.PutRequest) error {
-	if r.GetLease() != 0 {
-		if _, ok := x.leases.Get(lease.ID(r.GetLease())); !ok {
-			return errs.ErrLeaseNotFound
-		}
+	if r.GetLease() != 0 && !x.callersLeases().Has(r.GetLease()) {
+		return errs.ErrLeaseNotFound
 	}
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
 		if _, ok := t.Get(r.GetKey()); !ok {

@@ -10,7 +10,10 @@ import (
 )
 
 func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
-	var d lease.Details
+	if x.callersLeases().ExceedsLimit(r.GetID()) {
+		return failed(errs.ErrTooManyLeases)
+	}
+	d := lease.Details{Owner: x.owner()}
 	if x.members.Level() >= member.LeaseLevel {
 		d.Name = strings.Clone(r.GetName())
 	}
@@ -28,6 +31,9 @@ func (x *executor) leaseGrant(r *rpcpb.LeaseGrantRequest) Result {
 func (x *executor) leaseRevoke(c *Call, r *rpcpb.LeaseRevokeRequest) Result {
 	if err := fence(c); err != nil {
 		return failed(err)
+	}
+	if !x.callersLeases().Has(r.GetID()) {
+		return failed(errs.ErrLeaseNotFound)
 	}
 	id := lease.ID(r.GetID())
 	keys := x.leases.Keys(id)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -63,6 +64,8 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 	case r.GetAuthUserAdd() != nil:
 		a := r.GetAuthUserAdd()
 		return &rpcpb.AuthUserAddResponse{Header: x.header()}, x.auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
+	case r.GetOwnerSet() != nil:
+		return &coorddpb.SetOwnerResponse{Header: x.header()}, x.setOwner(r.GetOwnerSet())
 	case r.GetAuthUserDelete() != nil:
 		return &rpcpb.AuthUserDeleteResponse{Header: x.header()}, x.auth.DeleteUser(r.GetAuthUserDelete().GetName())
 	case r.GetAuthUserChangePassword() != nil:

@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"bytes"
+
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/pkg/interval"
@@ -112,6 +114,27 @@ func (s *State) Write(c Caller, key, end []byte) error {
 		err = errs.ErrPermissionDenied
 	}
 	return err
+}
+
+// PermittedUntil returns the furthest end of the caller's permissions of a kind, READ or WRITE, that
+// contain key. The end is nil if there is no upper bound. ok is false if the key is not permitted.
+// Callers must not modify the end.
+func (s *State) PermittedUntil(c Caller, kind authpb.Permission_Type, key []byte) (end []byte, ok bool) {
+	a, err := s.caller(c)
+	if err != nil || a == nil || a.root {
+		return nil, err == nil
+	}
+	ranges := &a.write
+	if kind == authpb.Permission_READ {
+		ranges = &a.read
+	}
+	ranges.Stab(key, func(r interval.Range, _ struct{}) bool {
+		if r.End == nil || bytes.Compare(r.End, end) > 0 {
+			end, ok = r.End, true
+		}
+		return end != nil
+	})
+	return end, ok
 }
 
 // covers reports whether all keys of a range of the API are in t. A range without keys needs the

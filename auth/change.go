@@ -96,14 +96,18 @@ func (s *Store) SetPassword(name string, hash []byte) error {
 		return errs.ErrUserNotFound
 	}
 	s.change(func(st *State) {
-		s.putUser(st, &User{Name: u.Name, Hash: bytes.Clone(hash), NoPassword: u.NoPassword, Roles: u.Roles, Since: st.Revision})
+		u = u.clone()
+		u.Hash, u.Since = bytes.Clone(hash), st.Revision
+		s.putUser(st, u)
 	})
 	return nil
 }
 
 // setRoles replaces the roles of a user.
 func (s *Store) setRoles(st *State, u *User, roles []string) {
-	s.putUser(st, &User{Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: roles, Since: u.Since})
+	u = u.clone()
+	u.Roles = roles
+	s.putUser(st, u)
 }
 
 // GrantRole grants a role to a user. The role root need not exist.

@@ -60,7 +60,9 @@ func (e Etcd) Finish() {
 	s := e.Store
 	next := s.current.clone()
 	for _, u := range s.current.users {
-		s.putUser(next, &User{Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: u.Roles, Since: next.Revision})
+		u = u.clone()
+		u.Since = next.Revision
+		s.putUser(next, u)
 	}
 	s.current = next
 }

@@ -26,8 +26,15 @@ type User struct {
 	Roles []string
 	// Since is the revision at which the user was created or its password was last changed.
 	Since uint64
+	// MaxLeases, if not 0, isolates the leases of the user and limits their number.
+	MaxLeases int64
 
 	access atomic.Pointer[access] // computed on first use, see State.access
+}
+
+// clone returns a copy of u that can be changed.
+func (u *User) clone() *User {
+	return &User{Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: u.Roles, Since: u.Since, MaxLeases: u.MaxLeases}
 }
 
 // has reports whether the user has a role.

@@ -71,6 +71,7 @@ func (s *State) loadUser(key, value []byte) error {
 	slices.Sort(pb.Roles)
 	s.setUser(&User{
 		Name: string(pb.Name), Hash: pb.Password, NoPassword: pb.Options.GetNoPassword(), Roles: pb.Roles, Since: pb.Since,
+		MaxLeases: pb.MaxLeases,
 	})
 	return nil
 }
@@ -117,7 +118,7 @@ func (s *Store) change(f func(st *State)) {
 // putUser stores a new version of a user.
 func (s *Store) putUser(st *State, u *User) {
 	st.setUser(u)
-	pb := authpb.User{Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles, Since: u.Since}
+	pb := authpb.User{Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles, Since: u.Since, MaxLeases: u.MaxLeases}
 	pb.Options = &authpb.UserAddOptions{NoPassword: u.NoPassword}
 	s.b.Put(backend.BucketAuthUsers, []byte(u.Name), encode(&pb))
 }

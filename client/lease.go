@@ -123,9 +123,13 @@ func (c *Client) TimeToLive(ctx context.Context, id LeaseID, opts ...TimeToLiveO
 
 // Leases returns the leases that the member has which answers the call.
 func (c *Client) Leases(ctx context.Context) (*rpcpb.LeaseLeasesResponse, error) {
+	return c.listLeases(ctx, new(rpcpb.LeaseLeasesRequest))
+}
+
+func (c *Client) listLeases(ctx context.Context, req *rpcpb.LeaseLeasesRequest) (*rpcpb.LeaseLeasesResponse, error) {
 	resp := new(rpcpb.LeaseLeasesResponse)
 	k := call{method: services.Lease_LeaseLeases_FullMethodName, idempotent: true}
-	if err := c.invoke(ctx, k, new(rpcpb.LeaseLeasesRequest), resp); err != nil {
+	if err := c.invoke(ctx, k, req, resp); err != nil {
 		return nil, err
 	}
 	return resp, nil

@@ -31,7 +31,7 @@ const NoLimit = -1
 func (c *Client) SetQuota(ctx context.Context, prefix string, limits QuotaLimits) (*Quota, error) {
 	req, resp := &coorddpb.SetQuotaRequest{Prefix: []byte(prefix), MaxKeys: limits.Keys, MaxBytes: limits.Bytes}, new(coorddpb.SetQuotaResponse)
 	if err := c.invoke(ctx, call{method: services.Quotas_Set_FullMethodName}, req, resp); err != nil {
-		return nil, quotaError(err)
+		return nil, ifNoService(err, errs.ErrQuotasUnsupported)
 	}
 	return resp.Quota, nil
 }
@@ -40,7 +40,7 @@ func (c *Client) SetQuota(ctx context.Context, prefix string, limits QuotaLimits
 func (c *Client) DeleteQuota(ctx context.Context, prefix string) (deleted bool, err error) {
 	req, resp := &coorddpb.DeleteQuotaRequest{Prefix: []byte(prefix)}, new(coorddpb.DeleteQuotaResponse)
 	if err := c.invoke(ctx, call{method: services.Quotas_Delete_FullMethodName}, req, resp); err != nil {
-		return false, quotaError(err)
+		return false, ifNoService(err, errs.ErrQuotasUnsupported)
 	}
 	return resp.Deleted, nil
 }
@@ -49,15 +49,15 @@ func (c *Client) DeleteQuota(ctx context.Context, prefix string) (deleted bool, 
 func (c *Client) Quotas(ctx context.Context) ([]*Quota, error) {
 	resp := new(coorddpb.ListQuotasResponse)
 	if err := c.invoke(ctx, call{method: services.Quotas_List_FullMethodName, idempotent: true}, new(coorddpb.ListQuotasRequest), resp); err != nil {
-		return nil, quotaError(err)
+		return nil, ifNoService(err, errs.ErrQuotasUnsupported)
 	}
 	return resp.Quotas, nil
 }
 
-// quotaError replaces the error of a server that lacks the service.
-func quotaError(err error) error {
+// ifNoService replaces the error of a server that lacks the service.
+func ifNoService(err, replacement error) error {
 	if s := status.Convert(err); s.Code() == codes.Unimplemented && strings.Contains(s.Message(), "unknown service") {
-		return errs.ErrQuotasUnsupported
+		return replacement
 	}
 	return err
 }

@@ -3,7 +3,7 @@ package lease
 // MaxName is the longest name of a lease, in bytes.
 const MaxName = 256
 
-// Details are the properties of a lease that need format level 4. They do not change during its life.
+// Details are the properties of a lease that need format level 4 or 5. They do not change during its life.
 type Details struct {
 	// Name tells people who uses the lease.
 	Name string
@@ -27,10 +27,13 @@ func (t *Table) Details(id ID) Details {
 // Implicit returns the number of implicit leases.
 func (t *Table) Implicit() int64 { return t.implicit.Load() }
 
-func (t *Table) count(d Details, n int64) {
+// count adds n leases to the counts. It returns d with the table's copy of the owner's name.
+func (t *Table) count(d Details, n int64) Details {
 	if d.Implicit {
 		t.implicit.Add(n)
 	}
+	d.Owner = t.owners.add(d, n)
+	return d
 }
 
 // Spent reports whether a lease is implicit and has no keys.
@@ -39,21 +42,31 @@ func (t *Table) Spent(id ID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	e := s.leases[id]
-	return e != nil && e.details.Implicit && len(e.keys.chunks) == 0
+	return e != nil && e.details.Implicit && e.keys.len() == 0
 }
 
 // DropDetails removes the details of all leases, which then live until they expire or are revoked. An earlier release
 // would drop them at the next checkpoint, and so write other rows than this one.
-func (t *Table) DropDetails() {
+func (t *Table) DropDetails() { t.replaceDetails(func(Details) Details { return Details{} }) }
+
+// DropOwners is like [Table.DropDetails], but removes only the owners.
+func (t *Table) DropOwners() {
+	t.replaceDetails(func(d Details) Details { return Details{Name: d.Name, Implicit: d.Implicit} })
+}
+
+func (t *Table) replaceDetails(replace func(Details) Details) {
 	for _, l := range t.List() {
-		if t.Details(l.ID) == (Details{}) {
+		old := t.Details(l.ID)
+		d := replace(old)
+		if d == old {
 			continue
 		}
+		t.count(old, -1)
+		t.count(d, 1)
 		s := t.shard(l.ID)
 		s.mu.Lock()
-		s.leases[l.ID].details = Details{}
+		s.leases[l.ID].details = d
 		s.mu.Unlock()
-		t.save(l, Details{})
+		t.save(l, d)
 	}
-	t.implicit.Store(0)
 }

@@ -1,90 +1,100 @@
 package lease
 
 import (
-	"slices"
-	"sort"
+	"cmp"
+	"iter"
+
+	"github.com/google/btree"
 )
 
-// maxChunk is the maximum length of a chunk of a keySet.
-const maxChunk = 512
+// keysDegree is the degree of the tree of a keySet.
+const keysDegree = 32
 
-// keySet is a set of keys in ascending order. The zero value is empty. A lease can have a million keys, and
-// the permission for all of them is checked with each put. So that must not take a time in proportion to
-// their number.
-type keySet struct{ chunks [][]string } // none is empty
+// keySet is a set of keys in ascending order. The zero value is empty. Most leases have one key,
+// which needs no tree.
+type keySet struct {
+	tree   *btree.BTreeG[string] // nil unless there are several keys
+	only   string                // the key, if single is set
+	single bool
+}
 
-// find returns the chunk and the index in it where key is, or belongs. There must be a chunk.
-func (s *keySet) find(key string) (chunk, at int, found bool) {
-	chunk = max(0, sort.Search(len(s.chunks), func(i int) bool { return s.chunks[i][0] > key })-1)
-	at, found = slices.BinarySearch(s.chunks[chunk], key)
-	return chunk, at, found
+func (s *keySet) len() int {
+	switch {
+	case s.tree != nil:
+		return s.tree.Len()
+	case s.single:
+		return 1
+	}
+	return 0
 }
 
 // has reports whether key is in the set.
 func (s *keySet) has(key string) bool {
-	if len(s.chunks) == 0 {
-		return false
-	}
-	_, _, found := s.find(key)
-	return found
+	return s.single && s.only == key || s.tree != nil && s.tree.Has(key)
 }
 
 // add adds a copy of key if it is not in the set.
 func (s *keySet) add(key []byte) {
-	if len(s.chunks) == 0 {
-		s.chunks = [][]string{{string(key)}}
-		return
-	}
-	i, at, found := s.find(string(key))
-	if found {
-		return
-	}
-	chunk := slices.Insert(s.chunks[i], at, string(key))
-	s.chunks[i] = chunk
-	if half := len(chunk) / 2; len(chunk) > maxChunk {
-		s.chunks[i] = slices.Clone(chunk[:half])
-		s.chunks = slices.Insert(s.chunks, i+1, slices.Clone(chunk[half:]))
+	switch {
+	case s.tree != nil:
+		s.tree.ReplaceOrInsert(string(key))
+	case !s.single:
+		s.only, s.single = string(key), true
+	case s.only != string(key):
+		// The default list of free nodes would be larger than a small tree.
+		tree := btree.NewWithFreeListG(keysDegree, cmp.Less[string], btree.NewFreeListG[string](0))
+		tree.ReplaceOrInsert(s.only)
+		tree.ReplaceOrInsert(string(key))
+		*s = keySet{tree: tree}
 	}
 }
 
 // remove removes key if it is in the set.
 func (s *keySet) remove(key string) {
-	if len(s.chunks) == 0 {
-		return
-	}
-	i, at, found := s.find(key)
-	if !found {
-		return
-	}
-	if s.chunks[i] = slices.Delete(s.chunks[i], at, at+1); len(s.chunks[i]) == 0 {
-		s.chunks = slices.Delete(s.chunks, i, i+1)
+	switch {
+	case s.tree != nil:
+		if s.tree.Delete(key); s.tree.Len() == 1 {
+			s.only, s.single = s.tree.Min()
+			s.tree = nil
+		}
+	case s.only == key:
+		*s = keySet{}
 	}
 }
 
-// check implements [Table.CheckKeys]. If a range is refused, perhaps only because of what is between its
-// keys, it checks the halves.
-func (s *keySet) check(check func(first, last string) error) error {
-	if len(s.chunks) == 0 {
-		return nil
+// from yields the keys that are not less than first, in ascending order.
+func (s *keySet) from(first string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		if s.tree != nil {
+			s.tree.AscendGreaterOrEqual(first, yield)
+		} else if s.single && s.only >= first {
+			yield(s.only)
+		}
 	}
-	return checkChunks(s.chunks, check)
 }
 
-func checkChunks(chunks [][]string, check func(first, last string) error) error {
-	last := chunks[len(chunks)-1]
-	if check(chunks[0][0], last[len(last)-1]) == nil {
-		return nil
+// seek returns the lowest key that is not less than first.
+func (s *keySet) seek(first string) (key string, found bool) {
+	for key := range s.from(first) {
+		return key, true
 	}
-	half := len(chunks) / 2
-	if half == 0 {
-		return checkKeys(last, check)
-	}
-	if err := checkChunks(chunks[:half], check); err != nil {
-		return err
-	}
-	return checkChunks(chunks[half:], check)
+	return "", false
 }
 
+// within implements [Table.KeysWithin].
+func (s *keySet) within(rangeEnd func(key []byte) (end []byte, ok bool)) bool {
+	for key, found := s.seek(""); found; {
+		end, ok := rangeEnd([]byte(key))
+		if !ok || end == nil {
+			return ok
+		}
+		key, found = s.seek(string(end))
+	}
+	return true
+}
+
+// checkKeys implements [Table.CheckKeys]. If a range is refused, perhaps only because of what is
+// between its keys, it checks the halves.
 func checkKeys(keys []string, check func(first, last string) error) error {
 	err := check(keys[0], keys[len(keys)-1])
 	half := len(keys) / 2

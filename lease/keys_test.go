@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -40,21 +39,33 @@ func TestKeySet(t *testing.T) {
 			continue
 		}
 		want := slices.Sorted(maps.Keys(model))
-		if got := slices.Concat(s.chunks...); !slices.Equal(got, want) {
+		if got := slices.Collect(s.from("")); !slices.Equal(got, want) {
 			t.Fatalf("after %d changes: got %d keys, want %d", i, len(got), len(want))
 		}
 		from := fmt.Sprintf("%04d", r.IntN(10_000)) // a gap without permission
 		to := from + string(rune('0'+r.IntN(10)))
 		calls := 0
-		err := s.check(func(first, last string) error {
+		ok := s.within(func(key []byte) ([]byte, bool) {
 			calls++
-			if first < to && last >= from {
-				return errors.New("refused")
+			if string(key) < from {
+				return []byte(from), true
 			}
-			return nil
+			return nil, string(key) >= to
 		})
-		if (err != nil) != model[from] || calls > 60 {
-			t.Fatalf("%d keys, without permission for %s: %v after %d calls", len(model), from, err, calls)
+		if ok == model[from] || calls > 2 {
+			t.Fatalf("%d keys, without permission for %s: %v after %d calls", len(model), from, ok, calls)
 		}
+	}
+}
+
+func TestOneKeyNeedsNoTree(t *testing.T) {
+	var s keySet
+	key := []byte("sessions/1")
+	if n := testing.AllocsPerRun(100, func() { s = keySet{}; s.add(key); s.add(key) }); n > 1 {
+		t.Errorf("%v allocations, want only the copy of the key", n)
+	}
+	s.add([]byte("other"))
+	if s.remove(string(key)); s.tree != nil || !s.has("other") || s.len() != 1 {
+		t.Errorf("after the removal of one of two keys: %+v", s)
 	}
 }

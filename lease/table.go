@@ -65,6 +65,7 @@ type Table struct {
 	b        *backend.Backend
 	shards   [shards]shard
 	implicit atomic.Int64 // number of implicit leases
+	owners   owners
 }
 
 type shard struct {
@@ -105,8 +106,8 @@ func (t *Table) load(key, value []byte) error {
 		return fmt.Errorf("bucket lease: the row of lease %x holds lease %x", uint64(id), uint64(pb.ID))
 	}
 	l := Lease{ID: id, TTL: max(pb.TTL, 1), Remaining: clampRemaining(pb.RemainingTTL, max(pb.TTL, 1))}
-	t.shard(id).leases[id] = &entry{lease: l, details: Details{Name: pb.Name, Implicit: pb.Implicit}}
-	t.count(Details{Implicit: pb.Implicit}, 1)
+	d := Details{Name: pb.Name, Implicit: pb.Implicit, Owner: pb.Owner}
+	t.shard(id).leases[id] = &entry{lease: l, details: t.count(d, 1)}
 	return nil
 }
 
@@ -142,12 +143,12 @@ func (t *Table) GrantWith(id ID, ttl int64, d Details) (Change, error) {
 		return Change{}, err
 	}
 	l := Lease{ID: id, TTL: max(ttl, 1)}
+	d = t.count(d, 1)
 	t.save(l, d)
 	s := t.shard(id)
 	s.mu.Lock()
 	s.leases[id] = &entry{lease: l, details: d}
 	s.mu.Unlock()
-	t.count(d, 1)
 	return Change{Op: Granted, Lease: l, Implicit: d.Implicit, Owner: d.Owner}, nil
 }
 
@@ -240,23 +241,33 @@ func (t *Table) Keys(id ID) []string {
 	s := t.shard(id)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if e := s.leases[id]; e != nil {
-		return slices.Concat(e.keys.chunks...)
+	if e := s.leases[id]; e != nil && e.keys.len() > 0 {
+		return slices.AppendSeq(make([]string, 0, e.keys.len()), e.keys.from(""))
 	}
 	return nil
 }
 
 // CheckKeys returns nil if check does for all keys of a lease, and otherwise an error of check. check
 // decides about all keys from first to last, and must return nil for a part of an interval for which it
-// does. So one call is enough for most leases, and few are for all others. check must not use the table.
+// does. So one call is enough for most leases, and few are for all others.
+//
+// Deprecated: CheckKeys copies all keys. Use [Table.KeysWithin].
 func (t *Table) CheckKeys(id ID, check func(first, last string) error) error {
+	if keys := t.Keys(id); len(keys) > 0 {
+		return checkKeys(keys, check)
+	}
+	return nil
+}
+
+// KeysWithin reports whether each key of a lease lies in one of some ranges. rangeEnd returns the
+// first key after a range that contains key, or nil if that range has no end. ok is false if there
+// is no such range. rangeEnd is called at most once for each range, and must not use the table.
+func (t *Table) KeysWithin(id ID, rangeEnd func(key []byte) (end []byte, ok bool)) bool {
 	s := t.shard(id)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if e := s.leases[id]; e != nil {
-		return e.keys.check(check)
-	}
-	return nil
+	e := s.leases[id]
+	return e == nil || e.keys.within(rangeEnd)
 }
 
 // Attached reports whether key is attached to a lease.
@@ -296,7 +307,7 @@ func (t *Table) Len() int {
 }
 
 func (t *Table) save(l Lease, d Details) {
-	pb := leasepb.Lease{ID: int64(l.ID), TTL: l.TTL, RemainingTTL: l.Remaining, Name: d.Name, Implicit: d.Implicit}
+	pb := leasepb.Lease{ID: int64(l.ID), TTL: l.TTL, RemainingTTL: l.Remaining, Name: d.Name, Implicit: d.Implicit, Owner: d.Owner}
 	value, err := pb.MarshalVT()
 	if err != nil {
 		panic(fmt.Sprintf("lease: encoding lease %x: %v", uint64(l.ID), err)) // cannot fail

@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"errors"
 	"iter"
+	"slices"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
@@ -42,7 +44,7 @@ func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.cha
 func (m leaseMember) Leases() *lease.Table { return m.n.data.Leases() }
 
 func (m leaseMember) Admit(ctx context.Context, cost int64, r *rpcpb.LeaseGrantRequest) error {
-	return m.n.space.Admit(ctx, cost, r)
+	return m.n.space.Admit(ctx, cost+int64(len(auth.FromContext(ctx).User)), r) // the lease stores its owner
 }
 
 func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
@@ -100,12 +102,20 @@ func (l *Leases) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 			}
 		}
 	}
+	// A refusal here costs no entry. This member may not have applied the latest revokes.
+	if l.view(ctx).ExceedsLimit(r.GetID()) && l.catchUp(ctx) == nil && l.view(ctx).ExceedsLimit(r.GetID()) {
+		return nil, errs.ErrTooManyLeases
+	}
 	return l.Lessor.LeaseGrant(ctx, r)
 }
 
 // LeaseRevoke is [lessor.Lessor.LeaseRevoke] for a caller that may write all keys of the lease. That is
 // checked again when the request is applied.
 func (l *Leases) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (*rpcpb.LeaseRevokeResponse, error) {
+	// A revoke in the log delays the renewals of its lease, even if it is refused there.
+	if err := l.find(ctx, r.GetID()); err != nil {
+		return nil, err
+	}
 	if err := l.rights.mayPropose(ctx, &requestpb.InternalRaftRequest{LeaseRevoke: r}); err != nil {
 		return nil, err
 	}
@@ -114,6 +124,9 @@ func (l *Leases) LeaseRevoke(ctx context.Context, r *rpcpb.LeaseRevokeRequest) (
 
 // LeaseRenew is [lessor.Lessor.LeaseRenew] for a caller that may write all keys of the lease.
 func (l *Leases) LeaseRenew(ctx context.Context, id int64) (ttl int64, err error) {
+	if err := l.find(ctx, id); err != nil {
+		return 0, err
+	}
 	if err := l.mayRenew(ctx, id); err != nil {
 		return 0, err
 	}
@@ -125,6 +138,9 @@ func (l *Leases) LeaseRenewNow(ctx context.Context, id int64) (ttl int64, finish
 	if err := l.mayRenew(ctx, id); err != nil {
 		return 0, true, err
 	}
+	if l.mayBeHidden(ctx, id) {
+		return 0, false, nil
+	}
 	return l.Lessor.LeaseRenewNow(ctx, id)
 }
 
@@ -133,35 +149,54 @@ func (l *Leases) mayRenew(ctx context.Context, id int64) error {
 		return err
 	}
 	return l.rights.Allow(ctx, func(st *auth.State, c auth.Caller) error {
-		return apply.CheckLease(st, c, l.rights.data.Leases(), id, st.Write)
+		return l.viewOf(st, c).MayWrite(id)
 	})
 }
 
-// LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys or the name of the lease, the caller
-// must be allowed to read the keys.
+// LeaseTimeToLive is [lessor.Lessor.LeaseTimeToLive]. To see the keys, the name or the owner of the lease,
+// the caller must be allowed to read the keys.
 func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
 	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
 	}
-	if !r.GetKeys() && !r.GetWithName() {
+	resp, err := l.timeToLive(ctx, r)
+	if errors.Is(err, errs.ErrLeaseNotFound) {
+		return &rpcpb.LeaseTimeToLiveResponse{ID: r.GetID(), TTL: -1}, nil
+	}
+	return resp, err
+}
+
+// timeToLive is LeaseTimeToLive, but may return errs.ErrLeaseNotFound.
+func (l *Leases) timeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRequest) (*rpcpb.LeaseTimeToLiveResponse, error) {
+	if err := l.find(ctx, r.GetID()); err != nil {
+		return nil, err
+	}
+	if !r.GetKeys() && !r.GetWithName() && !r.GetWithOwner() {
 		return l.Lessor.LeaseTimeToLive(ctx, r)
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {
-		return apply.CheckLease(st, c, l.rights.data.Leases(), r.GetID(), st.Read)
+		return l.viewOf(st, c).MayRead(r.GetID())
 	}
 	if err := l.rights.Allow(ctx, mayRead); err != nil {
 		return nil, err
 	}
 	resp, err := l.Lessor.LeaseTimeToLive(ctx, r)
-	if err != nil || len(resp.GetKeys()) == 0 && resp.GetName() == "" || !l.rights.Users().Enabled {
+	protected := l.rights.Users().Enabled && (len(resp.GetKeys()) > 0 || resp.GetName() != "")
+	if err != nil || resp.GetTTL() < 0 || !protected && !r.GetWithOwner() {
 		return resp, err
 	}
 	// The leader has answered, and may have applied more than this member.
 	if err := l.rights.wait(ctx); err != nil {
 		return nil, err
 	}
+	if r.GetWithOwner() {
+		resp.Owner = l.LeaseOwner(r.GetID())
+	}
+	if l.mayBeHidden(ctx, r.GetID()) {
+		return nil, errs.ErrLeaseNotFound
+	}
 	st, c := l.rights.Users(), auth.FromContext(ctx)
-	if resp.GetName() != "" {
+	if resp.GetName() != "" || resp.GetOwner() != "" {
 		if err := mayRead(st, c); err != nil {
 			return nil, err
 		}
@@ -174,18 +209,22 @@ func (l *Leases) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeToLiveRe
 	return resp, nil
 }
 
-// LeaseLeases is [lessor.Lessor.LeaseLeases] for a caller that may read the keys of all leases.
+// LeaseLeases is [lessor.Lessor.LeaseLeases] for a caller that may read the keys of all leases. It
+// omits hidden leases. A caller with isolated leases gets only its own.
 func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesResponse, err error) {
 	if err := l.withdrawal.Err(); err != nil {
 		return nil, err
+	}
+	if v := l.view(ctx); v.Users.MaxLeases(v.Caller.User) != 0 && v.Users.Admin(v.Caller) != nil {
+		return ownLeases(ctx, v)
 	}
 	mayRead := func(st *auth.State, c auth.Caller) error {
 		if st.Admin(c) == nil {
 			return nil
 		}
-		leases := l.rights.data.Leases()
-		for _, known := range leases.List() {
-			if err := apply.CheckLease(st, c, leases, int64(known.ID), st.Read); err != nil {
+		v := l.viewOf(st, c)
+		for _, known := range v.Leases.List() {
+			if err := v.MayRead(int64(known.ID)); err != nil {
 				return err
 			}
 		}
@@ -198,7 +237,9 @@ func (l *Leases) LeaseLeases(ctx context.Context) (resp *rpcpb.LeaseLeasesRespon
 		return nil, err
 	}
 	if st := l.rights.Users(); st.Enabled { // the list may have leases with keys that are newer than the check
-		err = mayRead(st, auth.FromContext(ctx))
+		v := l.viewOf(st, auth.FromContext(ctx))
+		resp.Leases = slices.DeleteFunc(resp.Leases, func(s *rpcpb.LeaseStatus) bool { return !v.Has(s.ID) })
+		err = mayRead(st, v.Caller)
 	}
 	if err != nil {
 		return nil, err

@@ -136,7 +136,10 @@ type User struct {
 	Options *UserAddOptions `protobuf:"bytes,4,opt,name=options,proto3" json:"options,omitempty"`
 	// since is the revision of users and roles at which the user was created or its password was last
 	// changed. Credentials that were checked before are not valid. Users stored by etcd have none.
-	Since         uint64 `protobuf:"varint,20000,opt,name=since,proto3" json:"since,omitempty"`
+	Since uint64 `protobuf:"varint,20000,opt,name=since,proto3" json:"since,omitempty"`
+	// max_leases, if not 0, isolates the leases of the user and limits their number. It needs format
+	// level 5.
+	MaxLeases     int64 `protobuf:"varint,20001,opt,name=max_leases,json=maxLeases,proto3" json:"max_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +205,13 @@ func (x *User) GetOptions() *UserAddOptions {
 func (x *User) GetSince() uint64 {
 	if x != nil {
 		return x.Since
+	}
+	return 0
+}
+
+func (x *User) GetMaxLeases() int64 {
+	if x != nil {
+		return x.MaxLeases
 	}
 	return 0
 }
@@ -333,13 +343,15 @@ const file_coordd_auth_auth_proto_rawDesc = "" +
 	"\x16coordd/auth/auth.proto\x12\vcoordd.auth\"1\n" +
 	"\x0eUserAddOptions\x12\x1f\n" +
 	"\vno_password\x18\x01 \x01(\bR\n" +
-	"noPassword\"\x9b\x01\n" +
+	"noPassword\"\xbc\x01\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\fR\bpassword\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x125\n" +
 	"\aoptions\x18\x04 \x01(\v2\x1b.coordd.auth.UserAddOptionsR\aoptions\x12\x16\n" +
-	"\x05since\x18\xa0\x9c\x01 \x01(\x04R\x05since\"\xa1\x01\n" +
+	"\x05since\x18\xa0\x9c\x01 \x01(\x04R\x05since\x12\x1f\n" +
+	"\n" +
+	"max_leases\x18\xa1\x9c\x01 \x01(\x03R\tmaxLeases\"\xa1\x01\n" +
 	"\n" +
 	"Permission\x128\n" +
 	"\bpermType\x18\x01 \x01(\x0e2\x1c.coordd.auth.Permission.TypeR\bpermType\x12\x10\n" +

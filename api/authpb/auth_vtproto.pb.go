@@ -93,6 +93,15 @@ func (m *User) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MaxLeases != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MaxLeases))
+		i--
+		dAtA[i] = 0x9
+		i--
+		dAtA[i] = 0xe2
+		i--
+		dAtA[i] = 0x88
+	}
 	if m.Since != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Since))
 		i--
@@ -281,6 +290,9 @@ func (m *User) SizeVT() (n int) {
 	}
 	if m.Since != 0 {
 		n += 3 + protohelpers.SizeOfVarint(uint64(m.Since))
+	}
+	if m.MaxLeases != 0 {
+		n += 3 + protohelpers.SizeOfVarint(uint64(m.MaxLeases))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -581,6 +593,25 @@ func (m *User) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Since |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 20001:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MaxLeases", wireType)
+			}
+			m.MaxLeases = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.MaxLeases |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -1116,6 +1147,25 @@ func (m *User) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Since |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 20001:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MaxLeases", wireType)
+			}
+			m.MaxLeases = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.MaxLeases |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -130,4 +130,5 @@ const (
 	InternalRaftRequestQuotaDelete              protowire.Number = 20005
 	InternalRaftRequestQuotaCount               protowire.Number = 20006
 	InternalRaftRequestLeaseExpiry              protowire.Number = 20010
+	InternalRaftRequestOwnerSet                 protowire.Number = 20020
 )

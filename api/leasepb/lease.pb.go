@@ -36,7 +36,9 @@ type Lease struct {
 	// name says who uses the lease. This field and the next need format level 4.
 	Name string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
 	// implicit is set if a put with a TTL has created the lease. It ends with its last key.
-	Implicit      bool `protobuf:"varint,101,opt,name=implicit,proto3" json:"implicit,omitempty"`
+	Implicit bool `protobuf:"varint,101,opt,name=implicit,proto3" json:"implicit,omitempty"`
+	// owner is the user who was granted the lease. It needs format level 5.
+	Owner         string `protobuf:"bytes,102,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,6 +106,13 @@ func (x *Lease) GetImplicit() bool {
 		return x.Implicit
 	}
 	return false
+}
+
+func (x *Lease) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // LeaseInternalRequest asks the leader for the remaining TTL of a lease.
@@ -200,13 +209,14 @@ var File_coordd_lease_lease_proto protoreflect.FileDescriptor
 
 const file_coordd_lease_lease_proto_rawDesc = "" +
 	"\n" +
-	"\x18coordd/lease/lease.proto\x12\fcoordd.lease\x1a\x16coordd/rpc/lease.proto\"}\n" +
+	"\x18coordd/lease/lease.proto\x12\fcoordd.lease\x1a\x16coordd/rpc/lease.proto\"\x93\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x10\n" +
 	"\x03TTL\x18\x02 \x01(\x03R\x03TTL\x12\"\n" +
 	"\fRemainingTTL\x18\x03 \x01(\x03R\fRemainingTTL\x12\x12\n" +
 	"\x04name\x18d \x01(\tR\x04name\x12\x1a\n" +
-	"\bimplicit\x18e \x01(\bR\bimplicit\"r\n" +
+	"\bimplicit\x18e \x01(\bR\bimplicit\x12\x14\n" +
+	"\x05owner\x18f \x01(\tR\x05owner\"r\n" +
 	"\x14LeaseInternalRequest\x12Z\n" +
 	"\x16LeaseTimeToLiveRequest\x18\x01 \x01(\v2\".coordd.rpc.LeaseTimeToLiveRequestR\x16LeaseTimeToLiveRequest\"v\n" +
 	"\x15LeaseInternalResponse\x12]\n" +

@@ -247,10 +247,12 @@ type InternalRaftRequest struct {
 	// field of an entry, and needs format level 4.
 	UnixMs int64 `protobuf:"varint,20003,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
 	// The requests about quotas need format level 4.
-	QuotaSet      *coorddpb.SetQuotaRequest    `protobuf:"bytes,20004,opt,name=quota_set,json=quotaSet,proto3" json:"quota_set,omitempty"`
-	QuotaDelete   *coorddpb.DeleteQuotaRequest `protobuf:"bytes,20005,opt,name=quota_delete,json=quotaDelete,proto3" json:"quota_delete,omitempty"`
-	QuotaCount    *QuotaCountRequest           `protobuf:"bytes,20006,opt,name=quota_count,json=quotaCount,proto3" json:"quota_count,omitempty"`
-	LeaseExpiry   *LeaseExpiryRequest          `protobuf:"bytes,20010,opt,name=lease_expiry,json=leaseExpiry,proto3" json:"lease_expiry,omitempty"`
+	QuotaSet    *coorddpb.SetQuotaRequest    `protobuf:"bytes,20004,opt,name=quota_set,json=quotaSet,proto3" json:"quota_set,omitempty"`
+	QuotaDelete *coorddpb.DeleteQuotaRequest `protobuf:"bytes,20005,opt,name=quota_delete,json=quotaDelete,proto3" json:"quota_delete,omitempty"`
+	QuotaCount  *QuotaCountRequest           `protobuf:"bytes,20006,opt,name=quota_count,json=quotaCount,proto3" json:"quota_count,omitempty"`
+	LeaseExpiry *LeaseExpiryRequest          `protobuf:"bytes,20010,opt,name=lease_expiry,json=leaseExpiry,proto3" json:"lease_expiry,omitempty"`
+	// owner_set needs format level 5.
+	OwnerSet      *coorddpb.SetOwnerRequest `protobuf:"bytes,20020,opt,name=owner_set,json=ownerSet,proto3" json:"owner_set,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -561,6 +563,13 @@ func (x *InternalRaftRequest) GetQuotaCount() *QuotaCountRequest {
 func (x *InternalRaftRequest) GetLeaseExpiry() *LeaseExpiryRequest {
 	if x != nil {
 		return x.LeaseExpiry
+	}
+	return nil
+}
+
+func (x *InternalRaftRequest) GetOwnerSet() *coorddpb.SetOwnerRequest {
+	if x != nil {
+		return x.OwnerSet
 	}
 	return nil
 }
@@ -1054,7 +1063,7 @@ var File_coordd_request_request_proto protoreflect.FileDescriptor
 
 const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
-	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x1acoordd/native/quotas.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
+	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x1acoordd/native/owners.proto\x1a\x1acoordd/native/quotas.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
 	"\rRequestHeader\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12#\n" +
@@ -1068,7 +1077,7 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
 	"\x0eIdempotencyKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
-	"\arequest\x18\x02 \x01(\fR\arequest\"\xa5\x16\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\xe4\x16\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -1122,7 +1131,8 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\fquota_delete\x18\xa5\x9c\x01 \x01(\v2!.coordd.native.DeleteQuotaRequestR\vquotaDelete\x12D\n" +
 	"\vquota_count\x18\xa6\x9c\x01 \x01(\v2!.coordd.request.QuotaCountRequestR\n" +
 	"quotaCount\x12G\n" +
-	"\flease_expiry\x18\xaa\x9c\x01 \x01(\v2\".coordd.request.LeaseExpiryRequestR\vleaseExpiryJ\x04\b\x02\x10\x03R\x02v2\"&\n" +
+	"\flease_expiry\x18\xaa\x9c\x01 \x01(\v2\".coordd.request.LeaseExpiryRequestR\vleaseExpiry\x12=\n" +
+	"\towner_set\x18\xb4\x9c\x01 \x01(\v2\x1e.coordd.native.SetOwnerRequestR\bownerSetJ\x04\b\x02\x10\x03R\x02v2\"&\n" +
 	"\x12LeaseExpiryRequest\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x10R\x03ids\"e\n" +
 	"\x11QuotaCountRequest\x12\x1c\n" +
@@ -1209,6 +1219,7 @@ var file_coordd_request_request_proto_goTypes = []any{
 	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 41: coordd.rpc.DowngradeVersionTestRequest
 	(*coorddpb.SetQuotaRequest)(nil),              // 42: coordd.native.SetQuotaRequest
 	(*coorddpb.DeleteQuotaRequest)(nil),           // 43: coordd.native.DeleteQuotaRequest
+	(*coorddpb.SetOwnerRequest)(nil),              // 44: coordd.native.SetOwnerRequest
 }
 var file_coordd_request_request_proto_depIdxs = []int32{
 	12, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
@@ -1251,13 +1262,14 @@ var file_coordd_request_request_proto_depIdxs = []int32{
 	43, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
 	4,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
 	3,  // 39: coordd.request.InternalRaftRequest.lease_expiry:type_name -> coordd.request.LeaseExpiryRequest
-	5,  // 40: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
-	9,  // 41: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	44, // 40: coordd.request.InternalRaftRequest.owner_set:type_name -> coordd.native.SetOwnerRequest
+	5,  // 41: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
+	9,  // 42: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_coordd_request_request_proto_init() }

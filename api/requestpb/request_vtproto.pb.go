@@ -221,6 +221,20 @@ func (m *InternalRaftRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.OwnerSet != nil {
+		size, err := m.OwnerSet.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x9
+		i--
+		dAtA[i] = 0xe3
+		i--
+		dAtA[i] = 0xa2
+	}
 	if m.LeaseExpiry != nil {
 		size, err := m.LeaseExpiry.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -1328,6 +1342,10 @@ func (m *InternalRaftRequest) SizeVT() (n int) {
 	}
 	if m.LeaseExpiry != nil {
 		l = m.LeaseExpiry.SizeVT()
+		n += 3 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.OwnerSet != nil {
+		l = m.OwnerSet.SizeVT()
 		n += 3 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -3300,6 +3318,42 @@ func (m *InternalRaftRequest) UnmarshalVT(dAtA []byte) error {
 				m.LeaseExpiry = &LeaseExpiryRequest{}
 			}
 			if err := m.LeaseExpiry.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 20020:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OwnerSet", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.OwnerSet == nil {
+				m.OwnerSet = &coorddpb.SetOwnerRequest{}
+			}
+			if err := m.OwnerSet.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6020,6 +6074,42 @@ func (m *InternalRaftRequest) UnmarshalVTUnsafe(dAtA []byte) error {
 				m.LeaseExpiry = &LeaseExpiryRequest{}
 			}
 			if err := m.LeaseExpiry.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 20020:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OwnerSet", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.OwnerSet == nil {
+				m.OwnerSet = &coorddpb.SetOwnerRequest{}
+			}
+			if err := m.OwnerSet.UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -518,7 +518,9 @@ type LeaseTimeToLiveRequest struct {
 	// keys asks for the keys that are attached to the lease.
 	Keys bool `protobuf:"varint,2,opt,name=keys,proto3" json:"keys,omitempty"`
 	// with_name asks for the name of the lease. This is an addition of coordd.
-	WithName      bool `protobuf:"varint,100,opt,name=with_name,json=withName,proto3" json:"with_name,omitempty"`
+	WithName bool `protobuf:"varint,100,opt,name=with_name,json=withName,proto3" json:"with_name,omitempty"`
+	// with_owner asks for the owner of the lease. This is an addition of coordd.
+	WithOwner     bool `protobuf:"varint,101,opt,name=with_owner,json=withOwner,proto3" json:"with_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -574,6 +576,13 @@ func (x *LeaseTimeToLiveRequest) GetWithName() bool {
 	return false
 }
 
+func (x *LeaseTimeToLiveRequest) GetWithOwner() bool {
+	if x != nil {
+		return x.WithOwner
+	}
+	return false
+}
+
 // LeaseTimeToLiveResponse is the response to a LeaseTimeToLiveRequest.
 type LeaseTimeToLiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -588,7 +597,9 @@ type LeaseTimeToLiveResponse struct {
 	// keys are the attached keys, if the request asks for them.
 	Keys [][]byte `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
 	// name is the name of the lease, if it has one and the request asks for it.
-	Name          string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,100,opt,name=name,proto3" json:"name,omitempty"`
+	// owner is the user who was granted the lease, if there is one and the request asks for it.
+	Owner         string `protobuf:"bytes,101,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,9 +676,18 @@ func (x *LeaseTimeToLiveResponse) GetName() string {
 	return ""
 }
 
+func (x *LeaseTimeToLiveResponse) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 // LeaseLeasesRequest asks for all leases.
 type LeaseLeasesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// with_owner asks for the owner of each lease. This is an addition of coordd.
+	WithOwner     bool `protobuf:"varint,100,opt,name=with_owner,json=withOwner,proto3" json:"with_owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -702,11 +722,20 @@ func (*LeaseLeasesRequest) Descriptor() ([]byte, []int) {
 	return file_coordd_rpc_lease_proto_rawDescGZIP(), []int{11}
 }
 
+func (x *LeaseLeasesRequest) GetWithOwner() bool {
+	if x != nil {
+		return x.WithOwner
+	}
+	return false
+}
+
 // LeaseStatus is a lease in the list of all leases.
 type LeaseStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ID is the id of the lease.
-	ID            int64 `protobuf:"varint,1,opt,name=ID,proto3" json:"ID,omitempty"`
+	ID int64 `protobuf:"varint,1,opt,name=ID,proto3" json:"ID,omitempty"`
+	// owner is the user who was granted the lease, if there is one and the request asks for it.
+	Owner         string `protobuf:"bytes,100,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +775,13 @@ func (x *LeaseStatus) GetID() int64 {
 		return x.ID
 	}
 	return 0
+}
+
+func (x *LeaseStatus) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // LeaseLeasesResponse is the response to a LeaseLeasesRequest.
@@ -833,11 +869,13 @@ const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"\x16LeaseKeepAliveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
-	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"Y\n" +
+	"\x03TTL\x18\x03 \x01(\x03R\x03TTL\"x\n" +
 	"\x16LeaseTimeToLiveRequest\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x12\n" +
 	"\x04keys\x18\x02 \x01(\bR\x04keys\x12\x1b\n" +
-	"\twith_name\x18d \x01(\bR\bwithName\"\xb7\x01\n" +
+	"\twith_name\x18d \x01(\bR\bwithName\x12\x1d\n" +
+	"\n" +
+	"with_owner\x18e \x01(\bR\twithOwner\"\xcd\x01\n" +
 	"\x17LeaseTimeToLiveResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x02 \x01(\x03R\x02ID\x12\x10\n" +
@@ -846,10 +884,14 @@ const file_coordd_rpc_lease_proto_rawDesc = "" +
 	"grantedTTL\x18\x04 \x01(\x03R\n" +
 	"grantedTTL\x12\x12\n" +
 	"\x04keys\x18\x05 \x03(\fR\x04keys\x12\x12\n" +
-	"\x04name\x18d \x01(\tR\x04name\"\x14\n" +
-	"\x12LeaseLeasesRequest\"\x1d\n" +
+	"\x04name\x18d \x01(\tR\x04name\x12\x14\n" +
+	"\x05owner\x18e \x01(\tR\x05owner\"3\n" +
+	"\x12LeaseLeasesRequest\x12\x1d\n" +
+	"\n" +
+	"with_owner\x18d \x01(\bR\twithOwner\"3\n" +
 	"\vLeaseStatus\x12\x0e\n" +
-	"\x02ID\x18\x01 \x01(\x03R\x02ID\"z\n" +
+	"\x02ID\x18\x01 \x01(\x03R\x02ID\x12\x14\n" +
+	"\x05owner\x18d \x01(\tR\x05owner\"z\n" +
 	"\x13LeaseLeasesResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12/\n" +
 	"\x06leases\x18\x02 \x03(\v2\x17.coordd.rpc.LeaseStatusR\x06leasesB$Z\"github.com/coordd/coordd/api/rpcpbb\x06proto3"

@@ -622,6 +622,154 @@ var Quotas_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Owners_Set_FullMethodName  = "/coordd.Owners/Set"
+	Owners_List_FullMethodName = "/coordd.Owners/List"
+)
+
+// OwnersClient is the client API for Owners service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Owners isolates and counts the leases of users. It needs format level 5.
+type OwnersClient interface {
+	// Set isolates the leases of a user, or shares them again. It needs the role root.
+	Set(ctx context.Context, in *coorddpb.SetOwnerRequest, opts ...grpc.CallOption) (*coorddpb.SetOwnerResponse, error)
+	// List returns all owners to root. Other users get only themselves.
+	List(ctx context.Context, in *coorddpb.ListOwnersRequest, opts ...grpc.CallOption) (*coorddpb.ListOwnersResponse, error)
+}
+
+type ownersClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewOwnersClient(cc grpc.ClientConnInterface) OwnersClient {
+	return &ownersClient{cc}
+}
+
+func (c *ownersClient) Set(ctx context.Context, in *coorddpb.SetOwnerRequest, opts ...grpc.CallOption) (*coorddpb.SetOwnerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.SetOwnerResponse)
+	err := c.cc.Invoke(ctx, Owners_Set_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ownersClient) List(ctx context.Context, in *coorddpb.ListOwnersRequest, opts ...grpc.CallOption) (*coorddpb.ListOwnersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.ListOwnersResponse)
+	err := c.cc.Invoke(ctx, Owners_List_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// OwnersServer is the server API for Owners service.
+// All implementations must embed UnimplementedOwnersServer
+// for forward compatibility.
+//
+// Owners isolates and counts the leases of users. It needs format level 5.
+type OwnersServer interface {
+	// Set isolates the leases of a user, or shares them again. It needs the role root.
+	Set(context.Context, *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error)
+	// List returns all owners to root. Other users get only themselves.
+	List(context.Context, *coorddpb.ListOwnersRequest) (*coorddpb.ListOwnersResponse, error)
+	mustEmbedUnimplementedOwnersServer()
+}
+
+// UnimplementedOwnersServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedOwnersServer struct{}
+
+func (UnimplementedOwnersServer) Set(context.Context, *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
+}
+func (UnimplementedOwnersServer) List(context.Context, *coorddpb.ListOwnersRequest) (*coorddpb.ListOwnersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedOwnersServer) mustEmbedUnimplementedOwnersServer() {}
+func (UnimplementedOwnersServer) testEmbeddedByValue()                {}
+
+// UnsafeOwnersServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to OwnersServer will
+// result in compilation errors.
+type UnsafeOwnersServer interface {
+	mustEmbedUnimplementedOwnersServer()
+}
+
+func RegisterOwnersServer(s grpc.ServiceRegistrar, srv OwnersServer) {
+	// If the following call panics, it indicates UnimplementedOwnersServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Owners_ServiceDesc, srv)
+}
+
+func _Owners_Set_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.SetOwnerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OwnersServer).Set(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Owners_Set_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OwnersServer).Set(ctx, req.(*coorddpb.SetOwnerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Owners_List_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.ListOwnersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OwnersServer).List(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Owners_List_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OwnersServer).List(ctx, req.(*coorddpb.ListOwnersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Owners_ServiceDesc is the grpc.ServiceDesc for Owners service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Owners_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.Owners",
+	HandlerType: (*OwnersServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Set",
+			Handler:    _Owners_Set_Handler,
+		},
+		{
+			MethodName: "List",
+			Handler:    _Owners_List_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "coordd/services/native.proto",
+}
+
+const (
 	Diagnostics_Describe_FullMethodName = "/coordd.Diagnostics/Describe"
 	Diagnostics_Activity_FullMethodName = "/coordd.Diagnostics/Activity"
 )

@@ -34,6 +34,7 @@ var layers = []layer{
 	{"mvcc", 3, "revisions over the backend"},
 	{"lease", 3, "the lease table, which stores ids and keys and leaves deletions to apply"},
 	{"internal/timeline", 3, "the times of revisions, over the backend"},
+	{"internal/leaserights", 4, "what users may do with leases, from the tables of both"},
 	{"internal/quota", 4, "the quotas of prefixes, over the keys"},
 	{"internal/outcome", 3, "the outcomes of writes that may be sent again, over the backend"},
 	{"auth", 3, "users and roles over the backend"},

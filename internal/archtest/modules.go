@@ -13,6 +13,7 @@ var embedModules = map[string]string{
 	"github.com/golang-jwt/jwt/v5":              "JSON Web Tokens",
 	"github.com/grpc-ecosystem/grpc-gateway/v2": "the JSON gateway; with websocket, it adds 2 % to the size of a program that embeds a node",
 	"github.com/klauspost/compress":             "compression of snapshots between members, and of the archive; only its package s2 is linked",
+	"github.com/google/btree":                   "the keys of a lease",
 	"github.com/planetscale/vtprotobuf":         "encoding of messages without reflection",
 	"github.com/prometheus/client_golang":       "metrics",
 	"github.com/prometheus/client_model":        "the values of metrics, for reports; client_golang links it anyway",

@@ -62,13 +62,13 @@ func (v *visit) leaseIDs(ctx context.Context, cursor []byte) (ids []int64, total
 }
 
 // eachLease calls each with the index and the state of the leases that still exist, from several goroutines.
-// With keys, the state has the keys and the name, if the user may read all of the keys.
+// With keys, the state has the keys, the name and the owner, if the user may read all of the keys.
 func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func(int, *rpcpb.LeaseTimeToLiveResponse)) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for worker := range min(parallel, len(ids)) {
 		g.Go(func() error {
 			for i := worker; i < len(ids); i += parallel {
-				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys, WithName: keys})
+				resp, err := v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i], Keys: keys, WithName: keys, WithOwner: keys})
 				if keys && denied(err) {
 					resp, err = v.lease.LeaseTimeToLive(ctx, &rpcpb.LeaseTimeToLiveRequest{ID: ids[i]})
 				}
@@ -89,6 +89,7 @@ func (v *visit) eachLease(ctx context.Context, ids []int64, keys bool, each func
 type lease struct {
 	ID      int64    `json:"id,string"`
 	Name    string   `json:"name,omitempty"`
+	Owner   string   `json:"owner,omitempty"`
 	Left    int64    `json:"left"`
 	Granted int64    `json:"granted"`
 	Keys    [][]byte `json:"keys,omitempty"` // the first ones
@@ -119,7 +120,7 @@ func (v *visit) leases(ctx context.Context, q *query) (any, error) {
 	}
 	found := make([]*lease, min(len(ids), leasesPerPage))
 	err = v.eachLease(ctx, ids[:len(found)], true, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
-		found[i] = &lease{ID: l.ID, Name: l.Name, Left: l.TTL, Granted: l.GrantedTTL}
+		found[i] = &lease{ID: l.ID, Name: l.Name, Owner: l.Owner, Left: l.TTL, Granted: l.GrantedTTL}
 		slices.SortFunc(l.Keys, bytes.Compare)
 		for _, key := range l.Keys {
 			found[i].addKey(key)

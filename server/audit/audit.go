@@ -198,6 +198,7 @@ var kinds = map[string]kind{
 	services.Elections_Observe_FullMethodName:     read,
 	services.History_Times_FullMethodName:         read,
 	services.History_RevisionAt_FullMethodName:    read,
+	services.Owners_List_FullMethodName:           read,
 	services.Quotas_List_FullMethodName:           read,
 	services.Diagnostics_Describe_FullMethodName:  read,
 	services.Diagnostics_Activity_FullMethodName:  read,

@@ -29,7 +29,7 @@ var shown = names(`
 	ID TTL ttl ttl_seconds keys peerURLs isLearner isReplica linearizable action memberID alarm targetID
 	name role user perm permType options no_password
 	leader rev shared try wait lock_delay_ms fencing_token condition_key condition_mod_revision
-	prefix max_keys max_bytes
+	prefix max_keys max_bytes max_leases
 `)
 
 func names(s string) map[protoreflect.Name]bool {

@@ -60,7 +60,7 @@ func (s *Service) acquire(ctx context.Context, r *request) (*ownerKey, time.Dura
 // enqueueAndWait implements acquire. It fills in k, and cleans up after an error.
 func (s *Service) enqueueAndWait(ctx context.Context, r *request, k *ownerKey) (remaining time.Duration, err error) {
 	if r.lease == 0 {
-		if k.session, err = s.createSession(ctx, r.ttl, r.conn); err != nil {
+		if k.session, err = s.createSession(ctx, renewer(ctx), r.ttl, r.conn); err != nil {
 			return 0, err
 		}
 		k.lease = k.session.id

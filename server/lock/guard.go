@@ -3,8 +3,6 @@ package lock
 import (
 	"context"
 	"time"
-
-	"github.com/coordd/coordd/auth"
 )
 
 // createGuard creates the session of a guard for a request with a lock delay, and sets it in k and
@@ -20,7 +18,7 @@ func (s *Service) createGuard(ctx context.Context, r *request, k *ownerKey) (err
 	}
 	seconds := int64((r.delay + time.Second - 1) / time.Second)
 	// The guard must outlive the owner key, so its renewals do not depend on the caller's rights.
-	k.guard, err = s.createSession(auth.AsMember(ctx), 2*seconds, Connection{Alive: context.Background()})
+	k.guard, err = s.createSession(ctx, byMember, 2*seconds, Connection{Alive: context.Background()})
 	if err != nil {
 		leave()
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/auth"
 )
 
 // holdStream is one Hold stream.
@@ -106,7 +107,8 @@ func (h *holdStream) followKey(ctx context.Context, r *coorddpb.HoldRequest) err
 		return h.sendLost(rev, coorddpb.HoldReason_HOLD_REASON_REPLACED)
 	}
 	h.key.create = kv.GetCreateRevision()
-	remaining, _, err := h.s.timeToLive(ctx, id)
+	// Whoever may read the key may follow it, even if its lease is isolated.
+	remaining, _, err := h.s.timeToLive(auth.AsMember(ctx), id)
 	if errors.Is(err, errs.ErrLeaseNotFound) {
 		return h.sendLost(rev, coorddpb.HoldReason_HOLD_REASON_LEASE_ENDED)
 	}
@@ -199,7 +201,7 @@ func (h *holdStream) refresh(ctx context.Context) (lost bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(h.expires.Sub(h.s.now()), grace))
 	defer cancel()
-	remaining, _, err := h.s.timeToLive(ctx, h.key.lease)
+	remaining, _, err := h.s.timeToLive(auth.AsMember(ctx), h.key.lease)
 	if err == nil {
 		h.extend(remaining)
 		return false
@@ -240,7 +242,7 @@ func (h *holdStream) lossReason(ctx context.Context, u update) coorddpb.HoldReas
 	case n != nil && n.wasUnlocked():
 		return coorddpb.HoldReason_HOLD_REASON_UNLOCKED
 	}
-	return h.deletionReason(ctx)
+	return h.deletionReason(auth.AsMember(ctx))
 }
 
 // deletionReason returns UNLOCKED if the lease still exists. It returns LEASE_ENDED otherwise, and

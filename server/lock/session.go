@@ -42,8 +42,8 @@ type session struct {
 const renewals = 4
 
 // createSession creates a session that ends with a connection. ttl is in seconds; 0 stands for
-// defaultTTL.
-func (s *Service) createSession(ctx context.Context, ttl int64, conn Connection) (*session, error) {
+// defaultTTL. The caller of ctx owns the lease, and the caller of renewing renews it.
+func (s *Service) createSession(ctx, renewing context.Context, ttl int64, conn Connection) (*session, error) {
 	if ttl == 0 {
 		ttl = defaultTTL
 	}
@@ -55,7 +55,7 @@ func (s *Service) createSession(ctx context.Context, ttl int64, conn Connection)
 	if err != nil {
 		return nil, err
 	}
-	n := &session{s: s, id: resp.GetID(), ttl: time.Duration(resp.GetTTL()) * time.Second, caller: renewer(ctx), ping: conn.Ping, done: make(chan struct{})}
+	n := &session{s: s, id: resp.GetID(), ttl: time.Duration(resp.GetTTL()) * time.Second, caller: renewing, ping: conn.Ping, done: make(chan struct{})}
 	n.expires = start.Add(n.ttl)
 	s.mu.Lock()
 	s.sessions[n.id] = n

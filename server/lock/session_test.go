@@ -63,7 +63,7 @@ func sessionAndClient(t *testing.T, leases *slowLeases, roundTrip func() time.Du
 	s := New(Options{Leases: leases})
 	defer s.Close()
 	var frozen atomic.Bool
-	n, err := s.createSession(t.Context(), leases.ttl, Connection{Alive: t.Context(), Ping: func() <-chan struct{} {
+	n, err := s.createSession(t.Context(), byMember, leases.ttl, Connection{Alive: t.Context(), Ping: func() <-chan struct{} {
 		response := make(chan struct{})
 		time.AfterFunc(roundTrip(), func() {
 			if !frozen.Load() {

@@ -93,8 +93,11 @@ func (s *LeaseService) LeaseTimeToLive(ctx context.Context, r *rpcpb.LeaseTimeTo
 }
 
 // LeaseLeases lists the leases.
-func (s *LeaseService) LeaseLeases(ctx context.Context, _ *rpcpb.LeaseLeasesRequest) (*rpcpb.LeaseLeasesResponse, error) {
+func (s *LeaseService) LeaseLeases(ctx context.Context, r *rpcpb.LeaseLeasesRequest) (*rpcpb.LeaseLeasesResponse, error) {
 	resp, err := s.leases.LeaseLeases(ctx)
+	if keeper, ok := s.leases.(ownerKeeper); ok && err == nil && r.GetWithOwner() {
+		err = addOwners(ctx, keeper, resp.Leases)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -119,6 +119,9 @@ var permissions = map[string]permission{
 	services.Quotas_Delete_FullMethodName: {need: needRoot},
 	services.Quotas_List_FullMethodName:   {need: needUser, read: true},
 
+	services.Owners_Set_FullMethodName:  {need: needRoot},
+	services.Owners_List_FullMethodName: {need: needUser, read: true},
+
 	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
 	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
 

@@ -265,6 +265,8 @@ func (m *guardedMember) operatorCases() []permissionCase {
 		unaryCase(services.Cluster_MemberPromote_FullMethodName, "", onlyRoot, c.MemberPromote, &rpcpb.MemberPromoteRequest{}),
 		unaryCase(services.History_Times_FullMethodName, "", allUsers, services.NewHistoryClient(m.conn).Times, &coorddpb.TimesRequest{}),
 		unaryCase(services.History_RevisionAt_FullMethodName, "", allUsers, services.NewHistoryClient(m.conn).RevisionAt, &coorddpb.RevisionAtRequest{}),
+		unaryCase(services.Owners_Set_FullMethodName, "", onlyRoot, services.NewOwnersClient(m.conn).Set, &coorddpb.SetOwnerRequest{}),
+		unaryCase(services.Owners_List_FullMethodName, "", allUsers, services.NewOwnersClient(m.conn).List, &coorddpb.ListOwnersRequest{}),
 		unaryCase(services.Quotas_Set_FullMethodName, "", onlyRoot, services.NewQuotasClient(m.conn).Set, &coorddpb.SetQuotaRequest{}),
 		unaryCase(services.Quotas_Delete_FullMethodName, "", onlyRoot, services.NewQuotasClient(m.conn).Delete, &coorddpb.DeleteQuotaRequest{}),
 		unaryCase(services.Quotas_List_FullMethodName, "", allUsers, services.NewQuotasClient(m.conn).List, &coorddpb.ListQuotasRequest{}),

@@ -257,6 +257,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterLocksServer(r, s.Locks)
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterHistoryServer(r, historyService{node: s.cfg.Node})
+	services.RegisterOwnersServer(r, newOwnersService(s.cfg.Node, s.cfg.Leases))
 	services.RegisterQuotasServer(r, newQuotasService(s.cfg.Node))
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	s.registerCalls(r)

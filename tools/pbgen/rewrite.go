@@ -22,6 +22,7 @@ var wireNames = map[string]string{
 	"coordd.services.Locks":       "coordd.Locks",
 	"coordd.services.Elections":   "coordd.Elections",
 	"coordd.services.History":     "coordd.History",
+	"coordd.services.Owners":      "coordd.Owners",
 	"coordd.services.Quotas":      "coordd.Quotas",
 	"coordd.services.Diagnostics": "coordd.Diagnostics",
 	"coordd.services.Calls":       "coordd.Calls",

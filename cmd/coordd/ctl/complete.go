@@ -27,6 +27,7 @@ func completions() map[string][]values {
 	return map[string][]values{
 		"member remove": {memberIDs}, "member update": {memberIDs}, "member promote": {memberIDs}, "move-leader": {memberIDs},
 		"lease revoke": {leaseIDs}, "lease timetolive": {leaseIDs}, "lease keep-alive": {leaseIDs},
+		"lease isolate": {userNames}, "lease share": {userNames},
 		"user get": {userNames}, "user delete": {userNames}, "user passwd": {userNames},
 		"user grant-role": {userNames, roleNames}, "user revoke-role": {userNames, roleNames},
 		"role get": {roleNames}, "role delete": {roleNames},

@@ -248,6 +248,7 @@ var hints = []struct {
 	{errs.ErrDuplicateKey, "a transaction can write each key only once: remove one of the operations"},
 	{errs.ErrTooManyRequests, "the members have more requests than they can process: try again later"},
 	{errs.ErrLeaseNotFound, "the lease has expired or was revoked: `lease list` prints the others, and `lease grant` creates one"},
+	{errs.ErrTooManyLeases, "`lease owners` shows the limit, and `lease list` the leases"},
 	{errs.ErrLeaseTTLTooLarge, "use at most 9000000000 seconds"},
 
 	{errs.ErrNoLeader, noLeaderStep},

@@ -18,7 +18,8 @@ import (
 
 func newLease(s *settings) *cobra.Command {
 	return group("lease", "Manage leases, which delete their keys when they expire",
-		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s))
+		newLeaseGrant(s), newLeaseRevoke(s), newLeaseTimeToLive(s), newLeaseList(s), newLeaseKeepAlive(s),
+		newLeaseOwners(s), newLeaseIsolate(s), newLeaseShare(s))
 }
 
 // isRounded reports whether text is what a program prints for an id that its floating-point numbers may have changed.
@@ -60,6 +61,7 @@ type timeToLiveJSON struct {
 	GrantedTTL int64    `json:"granted-ttl"`
 	Keys       [][]byte `json:"keys"`
 	Name       string   `json:"name,omitempty"`
+	Owner      string   `json:"owner,omitempty"`
 }
 
 // errLeaseGone is the result of commands that have printed that a lease does not exist any more.
@@ -127,7 +129,7 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 }
 
 func newLeaseTimeToLive(s *settings) *cobra.Command {
-	var keys, name, ofKey bool
+	var keys, name, owner, ofKey bool
 	c := &cobra.Command{
 		Use:     "timetolive <leaseID>",
 		Short:   "Show the remaining TTL of a lease",
@@ -141,6 +143,9 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 			var opts []client.TimeToLiveOption
 			if keys {
 				opts = append(opts, client.WithAttachedKeys())
+			}
+			if owner {
+				opts = append(opts, client.WithOwner())
 			}
 			if name {
 				opts = append(opts, client.WithName())
@@ -165,6 +170,7 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 	c.Flags().BoolVar(&keys, "keys", false, "also print the keys of the lease")
 	c.Flags().BoolVar(&ofKey, "of-key", false, "the argument is a key: show the lease of that key")
 	c.Flags().BoolVar(&name, "name", false, "also print the name of the lease, if it has one")
+	c.Flags().BoolVar(&owner, "owner", false, "also print the user who owns the lease, if there is one")
 	return c
 }
 
@@ -186,7 +192,7 @@ func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) view {
 			if r.Name != "" {
 				text += ", name(" + keytext.Printable(r.Name) + ")"
 			}
-			w.line("lease %016x granted with TTL(%ds), remaining(%ds)%s", r.ID, r.GrantedTTL, r.TTL, text)
+			w.line("lease %016x granted with TTL(%ds), remaining(%ds)%s", r.ID, r.GrantedTTL, r.TTL, text+ownerText(", ", r.Owner))
 		},
 		fields: func(w *lines) {
 			w.header(r.Header)
@@ -199,21 +205,27 @@ func timeToLiveView(r *rpcpb.LeaseTimeToLiveResponse, keys bool) view {
 			if r.Name != "" {
 				w.field("Name", w.quoted([]byte(r.Name)))
 			}
+			w.owner(r.Owner)
 		},
-		json:    timeToLiveJSON{r.Header, r.ID, r.TTL, r.GrantedTTL, r.Keys, r.Name},
+		json:    timeToLiveJSON{r.Header, r.ID, r.TTL, r.GrantedTTL, r.Keys, r.Name, r.Owner},
 		message: r,
 	}
 }
 
 func newLeaseList(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var owner bool
+	c := &cobra.Command{
 		Use:     "list",
 		Short:   "List all leases",
 		Example: "  coordd lease list",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				r, err := c.Leases(ctx)
+				list := c.Leases
+				if owner {
+					list = c.LeasesWithOwners
+				}
+				r, err := list(ctx)
 				if err != nil {
 					return err
 				}
@@ -221,30 +233,34 @@ func newLeaseList(s *settings) *cobra.Command {
 			})
 		},
 	}
+	c.Flags().BoolVar(&owner, "owner", false, "also print the user who owns each lease, if there is one")
+	return c
 }
 
 func leasesView(r *rpcpb.LeaseLeasesResponse) view {
 	type lease struct {
-		ID int64 `json:"id"`
+		ID    int64  `json:"id"`
+		Owner string `json:"owner,omitempty"`
 	}
 	form := struct {
 		*rpcpb.ResponseHeader
 		Leases []lease `json:"leases"`
 	}{ResponseHeader: r.Header, Leases: []lease{}}
 	for _, l := range r.Leases {
-		form.Leases = append(form.Leases, lease{l.ID})
+		form.Leases = append(form.Leases, lease{l.ID, l.Owner})
 	}
 	return view{
 		simple: func(w *lines) {
 			w.line("found %d leases", len(r.Leases))
 			for _, l := range r.Leases {
-				w.line("%016x", l.ID)
+				w.line("%016x%s", l.ID, ownerText(" ", l.Owner))
 			}
 		},
 		fields: func(w *lines) {
 			w.header(r.Header)
 			for _, l := range r.Leases {
 				w.field("ID", l.ID)
+				w.owner(l.Owner)
 			}
 		},
 		json:    form,

@@ -67,7 +67,7 @@ func newQuotaSet(s *settings) *cobra.Command {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				q, err := c.SetQuota(ctx, args[0], limits)
 				if err != nil {
-					return asRoot(err)
+					return asRoot(err, "quotas")
 				}
 				all, _ := c.Quotas(ctx) // only for the notes
 				for _, note := range quotaNotes(q, all) {
@@ -97,19 +97,27 @@ func quotaNotes(q *client.Quota, all []*client.Quota) (notes []string) {
 	case q.Keys == 0:
 		notes = append(notes, "no key has this prefix yet. If some should, check its spelling.")
 	}
-	switch {
-	case 0 < q.MaxBytes && q.MaxBytes <= 4096:
-		notes = append(notes, fmt.Sprintf("the limit is only %d bytes. For more, add a unit, as in 256MiB.", q.MaxBytes))
-	case q.Fullness() >= 1:
-		notes = append(notes, "the prefix is at its limit already, so puts that need more are refused.")
+	if note := limitNote(q); note != "" {
+		notes = append(notes, note)
 	}
 	return notes
 }
 
+// limitNote returns the sign that a limit is too low, or "".
+func limitNote(q *client.Quota) string {
+	switch {
+	case 0 < q.MaxBytes && q.MaxBytes <= 4096:
+		return fmt.Sprintf("the limit is only %d bytes. For more, add a unit, as in 256MiB.", q.MaxBytes)
+	case q.Fullness() >= 1:
+		return "the prefix is at its limit already, so puts that need more are refused."
+	}
+	return ""
+}
+
 // asRoot replaces the advice for a missing permission, which no role but root has.
-func asRoot(err error) error {
+func asRoot(err error, what string) error {
 	if errors.Is(err, errs.ErrPermissionDenied) {
-		return &advised{errors.New(err.Error()), "changes of quotas need the role root"}
+		return &advised{errors.New(err.Error()), "changes of " + what + " need the role root"}
 	}
 	return err
 }
@@ -148,7 +156,7 @@ func newQuotaDelete(s *settings) *cobra.Command {
 				prefix := keytext.Key([]byte(args[0]))
 				deleted, err := c.DeleteQuota(ctx, args[0])
 				if err != nil {
-					return asRoot(err)
+					return asRoot(err, "quotas")
 				}
 				if !deleted {
 					return &advised{fmt.Errorf("the prefix %s has no quota", prefix), "`quota list` prints the prefixes that have one"}
@@ -190,6 +198,11 @@ func quotaView(quotas []*client.Quota) view {
 		rows = append(rows, []string{keytext.Key(q.Prefix), of(q.Keys, q.MaxKeys, number), of(q.Bytes, q.MaxBytes, size), used})
 		list = append(list, quotaJSON{q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes, q.Counting})
 	}
+	return columnsView(rows, map[string][]quotaJSON{"quotas": list})
+}
+
+// columnsView shows rows in aligned columns. The first row has their titles.
+func columnsView(rows [][]string, json any) view {
 	return view{
 		simple: func(w *lines) {
 			columns := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -199,6 +212,6 @@ func quotaView(quotas []*client.Quota) view {
 			_ = columns.Flush() // writes to memory
 		},
 		table: func() [][]string { return rows },
-		json:  map[string][]quotaJSON{"quotas": list},
+		json:  json,
 	}
 }

@@ -125,8 +125,7 @@ func newUser(s *settings) *cobra.Command {
 }
 
 func newUserAdd(s *settings) *cobra.Command {
-	var interactive, without bool
-	var given string
+	var f newUserFlags
 	c := &cobra.Command{
 		Use:   "add <name[:password]>",
 		Short: "Create a user",
@@ -136,30 +135,12 @@ func newUserAdd(s *settings) *cobra.Command {
 		Example: "  coordd user add alice\n  coordd user add worker-7 --no-password",
 		Args:    arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			name, password, found := strings.Cut(args[0], ":")
-			if without || given != "" { // a colon belongs to the name
-				name, password, found = args[0], "", false
-			}
-			switch {
-			case fromWindows(args[0] + given):
-				return fail(exitArguments, "the name or the password of user %q contains a carriage return or a byte order mark: remove it, or send the password to the standard input", name)
-			case name == "":
-				return fail(exitArguments, "empty user name is not allowed")
-			case without && given != "":
-				return fail(exitArguments, "--no-password excludes a password")
-			case given != "":
-				password, found = given, true
-			case found && password == "":
-				return fail(exitArguments, "the password of user %q is empty: write the name without a colon to type one, or set --no-password", name)
-			}
-			if !found && !without {
-				var err error
-				if password, err = askNewPassword(cmd, name, interactive); err != nil {
-					return err
-				}
+			name, password, err := f.read(cmd, args[0])
+			if err != nil {
+				return err
 			}
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				r, err := addUser(ctx, c.Users(), name, password, without)
+				r, err := addUser(ctx, c.Users(), name, password, f.without)
 				if err != nil {
 					return err
 				}
@@ -167,10 +148,44 @@ func newUserAdd(s *settings) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&interactive, "interactive", true, "ask for the password if the standard input is a terminal")
-	c.Flags().BoolVar(&without, "no-password", false, "create a user who only has a client certificate")
-	c.Flags().StringVar(&given, "new-user-password", "", "password of the new user; other users of this machine can see it")
+	f.register(c)
 	return c
+}
+
+// newUserFlags are the flags for the password of a new user.
+type newUserFlags struct {
+	interactive, without bool
+	given                string
+}
+
+func (f *newUserFlags) register(c *cobra.Command) {
+	c.Flags().BoolVar(&f.interactive, "interactive", true, "ask for the password if the standard input is a terminal")
+	c.Flags().BoolVar(&f.without, "no-password", false, "create a user who only has a client certificate")
+	c.Flags().StringVar(&f.given, "new-user-password", "", "password of the new user; other users of this machine can see it")
+}
+
+// read returns the name and the password for the argument name[:password]. It may ask for the password.
+func (f *newUserFlags) read(cmd *cobra.Command, arg string) (name, password string, err error) {
+	name, password, found := strings.Cut(arg, ":")
+	if f.without || f.given != "" { // a colon belongs to the name
+		name, password, found = arg, "", false
+	}
+	switch {
+	case fromWindows(arg + f.given):
+		return "", "", fail(exitArguments, "the name or the password of user %q contains a carriage return or a byte order mark: remove it, or send the password to the standard input", name)
+	case name == "":
+		return "", "", fail(exitArguments, "empty user name is not allowed")
+	case f.without && f.given != "":
+		return "", "", fail(exitArguments, "--no-password excludes a password")
+	case f.given != "":
+		password, found = f.given, true
+	case found && password == "":
+		return "", "", fail(exitArguments, "the password of user %q is empty: write the name without a colon to type one, or set --no-password", name)
+	}
+	if !found && !f.without {
+		password, err = askNewPassword(cmd, name, f.interactive)
+	}
+	return name, password, err
 }
 
 func addUser(ctx context.Context, u client.Users, name, password string, without bool) (*rpcpb.AuthUserAddResponse, error) {

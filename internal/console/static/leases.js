@@ -5,7 +5,7 @@ import { call } from "./api.js";
 import { count, leaseHex, leaseID, nameLabel, number } from "./text.js";
 import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, NeedsLogin, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
 
-/** @typedef {{id: string, name?: string, left: number, granted: number, keys?: string[], count: number}} Lease */
+/** @typedef {{id: string, name?: string, owner?: string, left: number, granted: number, keys?: string[], count: number}} Lease */
 
 /** @param {import("./ui.js").Props} props */
 export function Leases({ session, params }) {
@@ -30,6 +30,7 @@ export function Leases({ session, params }) {
 function LeaseList() {
   const list = useList("leases", {}, (/** @type {Lease} */ lease) => lease.id, { step: 50, every: 1000 });
   const { items = [], total = 0, partial, searching } = list.data ?? {};
+  const owned = items.some((lease) => lease.owner);
   return html`
     ${partial && html`<${Notice}>This page shows only the leases of keys that your roles permit you to read.<//>`}
     <${Progress} of=${list} />
@@ -39,10 +40,11 @@ function LeaseList() {
       <section class="card">
         <header><h2>${total > items.length ? `First ${number(items.length)} of ` : ""}${count(total || items.length, "lease")}</h2></header>
         <table>
-          <thead><tr><th>Lease</th><th>Time left</th><th>Keys</th></tr></thead>
+          <thead><tr><th>Lease</th>${owned && html`<th>Owner</th>`}<th>Time left</th><th>Keys</th></tr></thead>
           <tbody>${items.map((lease) => html`
             <tr key=${lease.id}>
               <td><${LeaseLink} id=${lease.id} />${lease.name && html`<div class="name">${nameLabel(lease.name)}</div>`}</td>
+              ${owned && html`<td class="name">${nameLabel(lease.owner ?? "")}</td>`}
               <td><${TimeLeft} left=${lease.left} granted=${lease.granted} /></td>
               <td>
                 ${lease.keys?.map((key) => html`<div><${KeyLink} name=${atob(key)} /></div>`) ?? html`<span class="muted">none</span>`}
@@ -61,7 +63,7 @@ function LeaseView({ id, writable }) {
   const [revoking, setRevoking] = useState(false);
   const refused = useRef(false); // each refusal is a line in the audit log
   const lease = useLoad(id, async (signal) => {
-    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys, with_name: keys }, signal);
+    const ask = (/** @type {boolean} */ keys) => call("v3/lease/timetolive", { ID: id, keys, with_name: keys, with_owner: keys }, signal);
     const answer = await ask(!refused.current).catch((error) => {
       if (!error.denied) throw error;
       refused.current = true;
@@ -69,10 +71,10 @@ function LeaseView({ id, writable }) {
     });
     /** @type {string[]} */
     const keys = (answer.keys ?? []).map(atob).sort();
-    return { name: String(answer.name ?? ""), left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: refused.current };
+    return { name: String(answer.name ?? ""), owner: String(answer.owner ?? ""), left: Number(answer.TTL ?? 0), granted: Number(answer.grantedTTL ?? 0), keys, hidden: refused.current };
   }, { every: 1000, gentle: true });
   if (!lease.data) return html`<${Progress} of=${lease} />`;
-  const { name, left, granted, keys, hidden } = lease.data;
+  const { name, owner, left, granted, keys, hidden } = lease.data;
   if (granted === 0) {
     return html`<div class="card"><${Empty} icon="lease" title="This lease does not exist">The lease ${leaseHex(id)} may have expired, or was revoked.<//></div>`;
   }
@@ -85,6 +87,7 @@ function LeaseView({ id, writable }) {
       </header>
       <dl class="facts">
         ${name && html`<div><dt>Name</dt><dd class="name">${nameLabel(name)}</dd></div>`}
+        ${owner && html`<div><dt>Owner</dt><dd class="name">${nameLabel(owner)}</dd></div>`}
         <div><dt>Time left</dt><dd><${TimeLeft} left=${left} granted=${granted} /></dd></div>
         <div><dt>Keys</dt><dd>${hidden ? "Your roles do not permit reading all of them." : number(keys.length)}</dd></div>
       </dl>

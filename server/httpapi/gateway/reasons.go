@@ -16,6 +16,7 @@ import (
 var reasons = map[*errs.Error]string{
 	errs.ErrLeaseNotFound:     "lease_not_found",
 	errs.ErrLeaseExist:        "lease_exists",
+	errs.ErrTooManyLeases:     "too_many_leases",
 	errs.ErrSessionExpired:    "session_expired",
 	errs.ErrElectionNoLeader:  "election_no_leader",
 	errs.ErrElectionNotLeader: "election_not_leader",

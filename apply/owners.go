@@ -1,0 +1,29 @@
+package apply
+
+import (
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/leaserights"
+	"github.com/coordd/coordd/member"
+)
+
+// callersLeases returns the leases as the caller of the current entry sees them.
+func (x *executor) callersLeases() leaserights.View {
+	return leaserights.View{Users: x.auth.Current(), Caller: x.caller, Leases: x.leases}
+}
+
+// owner returns the owner of the leases that the current entry grants.
+func (x *executor) owner() string {
+	if x.members.Level() < member.OwnerLevel {
+		return ""
+	}
+	return x.auth.Current().OwnerFor(x.caller)
+}
+
+// setOwner isolates the leases of a user, or shares them again.
+func (x *executor) setOwner(r *coorddpb.SetOwnerRequest) error {
+	if x.members.Level() < member.OwnerLevel {
+		return errs.ErrOwnersUnsupported
+	}
+	return x.auth.SetMaxLeases(r.GetUser(), r.GetMaxLeases())
+}

@@ -1,0 +1,161 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+// defaultMaxLeases is the limit for a user who has none yet. With the longest names, these leases
+// take about 600 KiB of the data file.
+const defaultMaxLeases = 1000
+
+// leaseLimit is the value of --leases. It is 0 if the flag is not set.
+type leaseLimit int64
+
+func (l *leaseLimit) Type() string   { return "number" }
+func (l *leaseLimit) String() string { return "" }
+
+func (l *leaseLimit) Set(text string) error {
+	n, err := spelling.Number("leases")(text)
+	if err == nil && n <= 0 {
+		err = errors.New("it must be above 0; `lease share` ends the limit and the isolation")
+	}
+	*l = leaseLimit(n)
+	return err
+}
+
+func (l *leaseLimit) register(c *cobra.Command) {
+	c.Flags().Var(l, "leases", fmt.Sprintf("largest number of leases, without those of keys with a TTL (default: the user's present limit, or %d)", defaultMaxLeases))
+}
+
+// of returns the limit to set for a user.
+func (l *leaseLimit) of(user string, owners []*client.LeaseOwner) int64 {
+	return cmp.Or(int64(*l), findOwner(owners, user).GetMaxLeases(), defaultMaxLeases)
+}
+
+// findOwner returns the entry of a user, or nil.
+func findOwner(owners []*client.LeaseOwner, user string) *client.LeaseOwner {
+	for _, o := range owners {
+		if o.User == user {
+			return o
+		}
+	}
+	return nil
+}
+
+// ownerText returns the end of a lease's line. It is empty without an owner.
+func ownerText(separator, owner string) string {
+	if owner == "" {
+		return ""
+	}
+	return separator + "owner(" + keytext.Printable(owner) + ")"
+}
+
+// owner writes the field for the owner of a lease, if it has one.
+func (w *lines) owner(name string) {
+	if name != "" {
+		w.field("Owner", w.quoted([]byte(name)))
+	}
+}
+
+func newLeaseOwners(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:     "owners",
+		Short:   "Print how many leases each user has",
+		Example: "  coordd lease owners --user root",
+		Args:    arguments(0, 0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				owners, err := c.LeaseOwners(ctx)
+				if err != nil {
+					return err
+				}
+				return p.show(ownersView(owners))
+			})
+		},
+	}
+}
+
+func ownersView(owners []*client.LeaseOwner) view {
+	type owner struct {
+		User      string `json:"user"`
+		Leases    int64  `json:"leases"`
+		Implicit  int64  `json:"implicit_leases"`
+		MaxLeases int64  `json:"max_leases"`
+	}
+	rows, list := [][]string{{"OWNER", "LEASES", "KEYS WITH A TTL", "ISOLATED"}}, []owner{}
+	for _, o := range owners {
+		leases, isolated := fmt.Sprint(o.Leases), "no"
+		if o.MaxLeases != 0 {
+			leases, isolated = fmt.Sprintf("%d of %d", o.Leases, o.MaxLeases), "yes"
+		}
+		rows = append(rows, []string{keytext.Printable(cmp.Or(o.User, "(none)")), leases, fmt.Sprint(o.ImplicitLeases), isolated})
+		list = append(list, owner{o.User, o.Leases, o.ImplicitLeases, o.MaxLeases})
+	}
+	return columnsView(rows, map[string][]owner{"owners": list})
+}
+
+func newLeaseIsolate(s *settings) *cobra.Command {
+	var leases leaseLimit
+	c := &cobra.Command{
+		Use:   "isolate <user>",
+		Short: "Hide the leases of a user from others, and limit their number",
+		Long: "Hides the leases of a user from all others but root, and theirs from the user. This includes existing leases.\n" +
+			"It also limits the number of the user's leases. Repeat the command to change the limit.",
+		Example: "  coordd lease isolate shop --leases 5000 --user root",
+		Args:    arguments(1, 1, "the name of a user"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				owners, err := c.LeaseOwners(ctx)
+				if err != nil {
+					return err
+				}
+				limit := leases.of(args[0], owners)
+				r, err := c.Users().IsolateLeases(ctx, args[0], limit)
+				if err != nil {
+					return asRoot(err, "isolation")
+				}
+				noteIsolation(ctx, c, p, findOwner(owners, args[0]).GetLeases(), limit)
+				return p.show(done(r.Header, r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
+			})
+		},
+	}
+	leases.register(c)
+	return c
+}
+
+// noteIsolation prints why a new isolation may not have the intended effect.
+func noteIsolation(ctx context.Context, c *client.Client, p *printer, leases, limit int64) {
+	if status, err := c.Users().Status(ctx); err == nil && !status.Enabled {
+		fmt.Fprintln(p.errOut, "Note: authentication is disabled, so nothing is isolated yet. To enable it: coordd auth enable")
+	}
+	if leases >= limit {
+		fmt.Fprintln(p.errOut, "Note: the user is at its limit of leases already, so new ones are refused. To raise it, set --leases.")
+	}
+}
+
+func newLeaseShare(s *settings) *cobra.Command {
+	return &cobra.Command{
+		Use:     "share <user>",
+		Short:   "End the isolation of a user's leases, and their limit",
+		Example: "  coordd lease share shop --user root",
+		Args:    arguments(1, 1, "the name of a user"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				r, err := c.Users().ShareLeases(ctx, args[0])
+				if err != nil {
+					return asRoot(err, "isolation")
+				}
+				return p.show(done(r.Header, r, "The leases of user %s are shared, without a limit", args[0]))
+			})
+		},
+	}
+}

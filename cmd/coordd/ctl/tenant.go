@@ -1,0 +1,173 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+func newTenant(s *settings) *cobra.Command {
+	return group("tenant", "Share the cluster among tenants", newTenantAdd(s))
+}
+
+// tenant has the arguments of "tenant add". The cluster stores only its parts.
+type tenant struct {
+	name, password, prefix string
+	user                   newUserFlags
+	quota                  client.QuotaLimits
+	leases                 leaseLimit
+}
+
+func newTenantAdd(s *settings) *cobra.Command {
+	var t tenant
+	c := &cobra.Command{
+		Use:   "add <name[:password]>",
+		Short: "Create a user with a role, a prefix, a quota and isolated leases",
+		Long: "Creates a user and a role of this name, which may use only one prefix. Sets the quota of that prefix, and\n" +
+			"isolates the user's leases. The password is read as for `user add`.\n" +
+			"Repeat the command after an interruption, or to change limits. An existing user keeps its password.",
+		Example: "  coordd tenant add shop --keys 100000 --bytes 256MiB --user root",
+		Args:    arguments(1, 1, "a name"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			switch {
+			case s.key != "" && s.cert == "":
+				return fail(exitArguments, "--key is the key file for TLS; did you mean --keys?")
+			case t.quota == client.QuotaLimits{}:
+				return fail(exitArguments, "a tenant needs --keys, --bytes or both, such as --keys 100000 --bytes 256MiB")
+			case cmd.Flags().Changed("prefix") && !strings.HasSuffix(t.prefix, "/"):
+				return fail(exitArguments, "the prefix %q would also include longer names: end it with a slash", t.prefix)
+			}
+			if t.name, t.password, err = t.user.read(cmd, args[0]); err != nil {
+				return err
+			}
+			if t.name == root || t.name == auth.Backup {
+				return fail(exitArguments, "the role %s can read all keys: choose another name for the tenant", t.name)
+			}
+			t.prefix = cmp.Or(t.prefix, "/tenants/"+t.name+"/")
+			return s.run(cmd, t.add)
+		},
+	}
+	c.Flags().StringVar(&t.prefix, "prefix", "", "prefix of the tenant's keys (default /tenants/NAME/)")
+	c.Flags().Var(quotaLimit{&t.quota.Keys, "keys"}, "keys", "largest number of keys, or none")
+	c.Flags().Var(quotaLimit{&t.quota.Bytes, "bytes"}, "bytes", "largest size of the keys with their history, such as 1GiB, or none")
+	t.leases.register(c)
+	t.user.register(c)
+	return c
+}
+
+// add checks the tenant against the cluster, and creates the parts that are missing.
+func (t *tenant) add(ctx context.Context, c *client.Client, p *printer) error {
+	owners, err := c.LeaseOwners(ctx) // fails below the format level, before any change
+	if err == nil {
+		err = t.checkName(ctx, c.Users())
+	}
+	if err == nil {
+		err = t.checkPrefix(ctx, c, owners)
+	}
+	if err != nil {
+		return asRoot(err, "tenants")
+	}
+	limit := t.leases.of(t.name, owners)
+	r, err := t.create(ctx, c, p, limit)
+	if err != nil {
+		fmt.Fprintln(p.errOut, "Note: the tenant may be incomplete. It is safe to repeat the command.")
+		return asRoot(err, "tenants")
+	}
+	noteIsolation(ctx, c, p, findOwner(owners, t.name).GetLeases(), limit)
+	return p.show(done(r.Header, r, "Tenant %s has the prefix %s, a quota, and up to %d isolated leases", t.name, keytext.Key([]byte(t.prefix)), limit))
+}
+
+// checkName returns an error if a user or a role of the tenant's name has another purpose.
+func (t *tenant) checkName(ctx context.Context, u client.Users) error {
+	const cure = "nothing was changed: choose another name, or use `quota set` and `lease isolate`"
+	user, err := u.Get(ctx, t.name)
+	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
+		return err
+	}
+	for _, role := range user.GetRoles() {
+		if role != t.name {
+			return &advised{fmt.Errorf("user %q exists, and has the role %q", t.name, role), cure}
+		}
+	}
+	role, err := u.Role(ctx, t.name)
+	if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
+		return err
+	}
+	for _, p := range role.GetPerm() {
+		if string(p.Key) != t.prefix || !slices.Equal(p.RangeEnd, kvpb.PrefixEnd(p.Key)) || p.PermType != client.PermitReadWrite {
+			return &advised{fmt.Errorf("role %q exists, and has another permission, for %s", t.name, keytext.Key(p.Key)), cure}
+		}
+	}
+	return nil
+}
+
+// checkPrefix returns an error if the prefix overlaps with that of another tenant.
+func (t *tenant) checkPrefix(ctx context.Context, c *client.Client, owners []*client.LeaseOwner) error {
+	quotas, err := c.Quotas(ctx)
+	if err != nil {
+		return err
+	}
+	overlapping := map[string]bool{}
+	for _, q := range quotas {
+		if other := string(q.Prefix); strings.HasPrefix(other, t.prefix) || strings.HasPrefix(t.prefix, other) {
+			overlapping[other] = true
+		}
+	}
+	for _, o := range owners {
+		if len(overlapping) == 0 || o.MaxLeases == 0 || o.User == t.name {
+			continue
+		}
+		role, err := c.Users().Role(ctx, o.User)
+		if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
+			return err
+		}
+		for _, p := range role.GetPerm() {
+			if overlapping[string(p.Key)] {
+				return &advised{fmt.Errorf("the prefix overlaps with %s of tenant %q", keytext.Key(p.Key), o.User), "nothing was changed: choose another --prefix"}
+			}
+		}
+	}
+	return nil
+}
+
+// create carries out steps that can be repeated. The user gets its role last, so it cannot write
+// before its limits apply.
+func (t *tenant) create(ctx context.Context, c *client.Client, p *printer, leases int64) (*rpcpb.AuthUserGrantRoleResponse, error) {
+	u := c.Users()
+	if _, err := addUser(ctx, u, t.name, t.password, t.user.without); errors.Is(err, errs.ErrUserAlreadyExist) {
+		fmt.Fprintln(p.errOut, "Note: the user exists already, and keeps its password. To change it:", keytext.Command("coordd", "user", "passwd", "--", t.name))
+	} else if err != nil {
+		return nil, err
+	}
+	if _, err := u.IsolateLeases(ctx, t.name, leases); err != nil {
+		return nil, err
+	}
+	q, err := c.SetQuota(ctx, t.prefix, t.quota)
+	if err != nil {
+		return nil, err
+	}
+	if q.MaxBytes == 0 {
+		fmt.Fprintln(p.errOut, "Note: without --bytes, the tenant can still fill the store.")
+	} else if note := limitNote(q); note != "" {
+		fmt.Fprintln(p.errOut, "Note:", note)
+	}
+	if _, err := u.AddRole(ctx, t.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
+		return nil, err
+	}
+	if _, err := u.Grant(ctx, t.name, client.PermitReadWrite, t.prefix, client.WithPrefix()); err != nil {
+		return nil, err
+	}
+	return u.GrantRole(ctx, t.name, t.name)
+}

@@ -1,0 +1,63 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTenantsHaveTheirOwnLeases(t *testing.T) {
+	tl := newNamingTool(t)
+	tl.expect("tenant add a:pw --bytes 1MiB --leases 1", 0, "/tenants/a/", "authentication is disabled")
+	tl.expect("auth enable --add-root --user root:pw", 0)
+	tl.expect("tenant add b:pw --keys 9 --user a:pw", exitError, "need the role root")
+	tl.expect("tenant add b:pw --keys 9 --user root:pw", 0, "up to 1000 ", "without --bytes")
+	id := strings.Fields(tl.expect("lease grant 600 --user a:pw", 0))[1]
+	tl.expect("lease grant 600 --user a:pw", exitError, "limit of leases")
+	tl.expect("put /tenants/a/k v --ttl 1h --user a:pw", 0)
+	tl.expect("lease list --user b:pw", 0, "found 0")
+	tl.expect("lease list --user root:pw", 0, id+"\n")
+	tl.expect("lease list --owner --user root:pw", 0, id+" owner(a)")
+	tl.expect("lease timetolive --owner --user a:pw "+id, 0, ", owner(a)")
+	tl.match(0, `^OWNER.*\na +1 of 1 +1 +yes\n$`, "lease", "owners", "--user", "a:pw")
+	tl.expect("lease isolate a --user root:pw", 0, "limited to 1\n", "at its limit")
+	tl.expect("lease isolate a --leases 0", exitArguments, "above 0")
+	tl.expect("lease share a --user root:pw", 0)
+	tl.expect("lease grant 600 --user a:pw", 0)
+}
+
+func TestTenantAddContinuesAfterEachStep(t *testing.T) {
+	tl := newNamingTool(t)
+	steps := []string{
+		"user add @:pw", "lease isolate @", "quota set /tenants/@/ --keys 1", "role add @",
+		"role grant-permission @ readwrite --prefix /tenants/@/", "user grant-role @ @",
+	}
+	for i := range steps {
+		name := string(rune('a' + i))
+		for _, step := range steps[:i+1] {
+			tl.expect(strings.ReplaceAll(step, "@", name), 0)
+		}
+		tl.expect("tenant add "+name+":pw --keys 1", 0, "keeps its password")
+		tl.expect("user get --detail "+name, 0, "/tenants/"+name+"/")
+		tl.expect("quota list /tenants/"+name, 0, "0 of 1")
+	}
+}
+
+func TestTenantAddRefusesMistakes(t *testing.T) {
+	tl := newNamingTool(t)
+	for _, line := range []string{"tenant add a:pw --keys 1", "user add admin:pw", "user grant-role admin root"} {
+		tl.expect(line, 0)
+	}
+	before := tl.expect("auth status", 0) + tl.expect("quota list", 0)
+	tl.expect("tenant add b:pw", exitArguments, "needs --keys")
+	tl.expect("tenant add b:pw --keys 2 --prefix /b", exitArguments, "slash")
+	tl.expect("tenant add b:pw --keys 2 --prefix=", exitArguments, "slash")
+	tl.expect("tenant add root:pw --keys 2", exitArguments, "another name")
+	tl.expect("tenant add admin:pw --keys 2", exitError, `has the role "root"`)
+	tl.expect("tenant add a:pw --keys 2 --prefix /a/", exitError, "another permission")
+	for _, prefix := range []string{"/", "/tenants/a/", "/tenants/a/b/"} {
+		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, exitError, `of tenant "a"`)
+	}
+	if after := tl.expect("auth status", 0) + tl.expect("quota list", 0); after != before {
+		t.Errorf("before:\n%s\nafter:\n%s", before, after)
+	}
+}

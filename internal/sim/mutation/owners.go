@@ -1,0 +1,19 @@
+package mutation
+
+// ownerMutations returns bugs of the owners of leases, and of their isolation.
+func ownerMutations() []Mutation {
+	return []Mutation{
+		{"owner-forget-it-at-a-restart", "lease/table.go",
+			", Owner: pb.Owner}",
+			"}"},
+		{"owner-forget-the-isolation-at-a-restart", "auth/store.go",
+			"MaxLeases: pb.MaxLeases,",
+			""},
+		{"owner-permit-a-lease-that-the-member-lacks", "server/owners.go",
+			"!v.Has(id) &&",
+			"v.Users.HidesLeases(v.Caller, l.LeaseOwner(id)) &&"},
+		{"owner-refuse-without-catching-up", "server/owners.go",
+			"err := l.catchUp(ctx); err != nil || ",
+			"err := ctx.Err(); err != nil || "},
+	}
+}

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/leaserights"
+	"github.com/coordd/coordd/lease"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/budget"
+)
+
+// SetOwner isolates the leases of a user, or shares them again.
+func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
+	if err := l.keys.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+		return nil, err
+	}
+	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
+}
+
+// ListOwners returns the users who have leases, or whose leases are isolated. A caller without the
+// role root gets only itself.
+func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
+	if err := l.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	if err := l.keys.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrOwnersUnsupported); err != nil {
+		return nil, err
+	}
+	v := l.view(ctx)
+	if err := v.Users.Known(v.Caller); err != nil {
+		return nil, err
+	}
+	names := []string{v.Caller.User}
+	if v.Users.Admin(v.Caller) == nil {
+		names = append(v.Users.Users(), v.Leases.Owners()...)
+		slices.Sort(names)
+	}
+	var owners []*coorddpb.Owner
+	for _, name := range slices.Compact(names) {
+		if u, limit := v.Leases.Usage(name), v.Users.MaxLeases(name); u != (lease.Usage{}) || limit != 0 {
+			owners = append(owners, &coorddpb.Owner{User: name, Leases: u.Explicit, ImplicitLeases: u.Implicit, MaxLeases: limit})
+		}
+	}
+	return owners, nil
+}
+
+// LeaseOwner returns the owner of a lease as this member knows it, or "". It checks no permissions.
+func (l *Leases) LeaseOwner(id int64) string {
+	return l.rights.data.Leases().Details(lease.ID(id)).Owner
+}
+
+// view returns the leases of this member as the caller of ctx sees them.
+func (l *Leases) view(ctx context.Context) leaserights.View {
+	return l.viewOf(l.rights.Users(), auth.FromContext(ctx))
+}
+
+func (l *Leases) viewOf(st *auth.State, c auth.Caller) leaserights.View {
+	return leaserights.View{Users: st, Caller: c, Leases: l.rights.data.Leases()}
+}
+
+// mayBeHidden reports whether a lease may be hidden from the caller. That includes a lease that this
+// member lacks: the leader may have it, and answers without knowing the caller.
+func (l *Leases) mayBeHidden(ctx context.Context, id int64) bool {
+	v := l.view(ctx)
+	return v.Users.Admin(v.Caller) != nil && !v.Has(id) && v.Users.IsolatesLeases()
+}
+
+// find returns errs.ErrLeaseNotFound if a lease is hidden from the caller. While any user has isolated
+// leases, a lease that does not exist takes the same path.
+func (l *Leases) find(ctx context.Context, id int64) error {
+	if !l.mayBeHidden(ctx, id) {
+		return nil
+	}
+	if err := l.catchUp(ctx); err != nil || !l.mayBeHidden(ctx, id) {
+		return err
+	}
+	return cmp.Or[error](l.rights.Users().Known(auth.FromContext(ctx)), errs.ErrLeaseNotFound)
+}
+
+// catchUp waits until this member has all that was committed before the call. It returns an error if
+// the member must not answer from its data.
+func (l *Leases) catchUp(ctx context.Context) error {
+	if err := l.withdrawal.Err(); err != nil {
+		return err
+	}
+	return cmp.Or(l.rights.wait(ctx), l.rights.data.Trusted())
+}
+
+// ownLeaseBytes is the memory for a lease in a list and in the encoded response.
+const ownLeaseBytes = 128
+
+// ownLeases lists the leases of the caller. Those of others take none of its memory budget.
+func ownLeases(ctx context.Context, v leaserights.View) (*rpcpb.LeaseLeasesResponse, error) {
+	if err := v.Users.Known(v.Caller); err != nil {
+		return nil, err
+	}
+	u := v.Leases.Usage(v.Caller.User)
+	if err := budget.FromContext(ctx).Take(int(u.Explicit+u.Implicit) * ownLeaseBytes); err != nil {
+		return nil, err
+	}
+	resp := new(rpcpb.LeaseLeasesResponse)
+	for _, id := range v.Leases.OwnedBy(v.Caller.User) {
+		resp.Leases = append(resp.Leases, &rpcpb.LeaseStatus{ID: int64(id)})
+	}
+	return resp, nil
+}

@@ -1,0 +1,61 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/pkg/budget"
+)
+
+// ownerKeeper has optional methods of [Leases]. Without them, the service Owners is not implemented.
+type ownerKeeper interface {
+	SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error)
+	ListOwners(ctx context.Context) ([]*coorddpb.Owner, error)
+	LeaseOwner(id int64) string
+}
+
+// ownersService is the service Owners, which the v3 API does not have.
+type ownersService struct {
+	services.UnimplementedOwnersServer
+	id     Identity
+	keeper ownerKeeper
+}
+
+func newOwnersService(id Identity, leases Leases) services.OwnersServer {
+	keeper, ok := leases.(ownerKeeper)
+	if !ok {
+		return services.UnimplementedOwnersServer{}
+	}
+	return ownersService{id: id, keeper: keeper}
+}
+
+// Set isolates the leases of a user, or shares them again.
+func (s ownersService) Set(ctx context.Context, r *coorddpb.SetOwnerRequest) (*coorddpb.SetOwnerResponse, error) {
+	resp, err := s.keeper.SetOwner(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	resp.Header = complete(s.id, resp.Header)
+	return resp, nil
+}
+
+// List returns the owners that the caller may see.
+func (s ownersService) List(ctx context.Context, _ *coorddpb.ListOwnersRequest) (*coorddpb.ListOwnersResponse, error) {
+	owners, err := s.keeper.ListOwners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &coorddpb.ListOwnersResponse{Header: complete(s.id, nil), Owners: owners}, nil
+}
+
+// addOwners sets the owners in a list of leases. It takes their memory from the budget share of ctx.
+func addOwners(ctx context.Context, keeper ownerKeeper, list []*rpcpb.LeaseStatus) error {
+	size := 0
+	for _, l := range list {
+		l.Owner = keeper.LeaseOwner(l.ID)
+		size += len(l.Owner)
+	}
+	return budget.FromContext(ctx).Take(size)
+}
