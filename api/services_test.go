@@ -113,7 +113,7 @@ func TestClientMethods(t *testing.T) {
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
 		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewHistoryClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
-		services.NewQuotasClient(r),
+		services.NewQuotasClient(r), services.NewOwnersClient(r),
 	}
 	var got []string
 	for _, client := range clients {

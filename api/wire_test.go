@@ -62,6 +62,8 @@ var additions = []string{
 	"coordd.request.InternalRaftRequest 20004 quota_set coordd.native.SetQuotaRequest single",
 	"coordd.request.InternalRaftRequest 20005 quota_delete coordd.native.DeleteQuotaRequest single",
 	"coordd.request.InternalRaftRequest 20006 quota_count coordd.request.QuotaCountRequest single",
+	"coordd.request.InternalRaftRequest 20010 lease_expiry coordd.request.LeaseExpiryRequest single",
+	"coordd.request.LeaseExpiryRequest 1 ids sfixed64 repeated",
 	"coordd.request.QuotaCount 1 prefix bytes single",
 	"coordd.request.QuotaCount 2 since int64 single",
 	"coordd.request.QuotaCount 3 base int64 single",
@@ -138,6 +140,8 @@ func describeEnum(ed protoreflect.EnumDescriptor) string {
 // TestFields compares every message and enum of the v3 API with the table of their fields.
 func TestFields(t *testing.T) {
 	want := append(readLines(t, "testdata/messages.txt"), additions...)
+	// This message is empty in etcd, and has an addition.
+	want = slices.DeleteFunc(want, func(line string) bool { return line == "coordd.rpc.LeaseLeasesRequest -" })
 	ours := map[string]bool{"coordd.native": true, "coordd.peer": true}
 	var got []string
 	for _, mt := range allMessages() {

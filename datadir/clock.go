@@ -6,12 +6,15 @@ import (
 )
 
 // Lowering describes what the choice of a clock does to the format level. By default, the level falls to the
-// lowest one that has the clock, so that earlier releases can open the data. That removes all quotas.
+// lowest one that has the clock, so that earlier releases can open the data. That removes all quotas,
+// and the isolation of leases.
 type Lowering struct {
 	// KeepLevel keeps the level, with the quotas and all other state that needs it.
 	KeepLevel bool
 	// Removed, if it is set, is called with each removed quota, in the order of their prefixes.
 	Removed func(*coorddpb.Quota)
+	// Shared, if it is set, is called with each user whose leases were isolated, and with their limit.
+	Shared func(user string, maxLeases int64)
 }
 
 // setClock selects the clock in the first data of the member.
@@ -22,12 +25,19 @@ func (n New) setClock(data *apply.Machine) error {
 	case n.Lowering.KeepLevel:
 		return data.SetClockKeepingLevel(n.Clock)
 	}
-	quotas := data.Quotas.List()
-	if err := data.SetClock(n.Clock); err != nil || n.Lowering.Removed == nil {
+	quotas, users := data.Quotas.List(), data.Auth.Current()
+	if err := data.SetClock(n.Clock); err != nil {
 		return err
 	}
 	for _, q := range quotas {
-		n.Lowering.Removed(q.Quota)
+		if n.Lowering.Removed != nil {
+			n.Lowering.Removed(q.Quota)
+		}
+	}
+	for _, name := range users.Users() {
+		if limit := users.MaxLeases(name); limit != 0 && n.Lowering.Shared != nil {
+			n.Lowering.Shared(name, limit)
+		}
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ type clockFlag struct {
 	apply.Clock
 	keepLevel bool
 	removed   []string // a command for each quota that the lower format level has removed
+	shared    []string // a command for each user whose leases are no longer isolated
 }
 
 func (c *clockFlag) register(f *pflag.FlagSet) {
@@ -32,7 +33,7 @@ func (c *clockFlag) register(f *pflag.FlagSet) {
 // registerWithLevel is like register, for commands whose data can have a format level above the first.
 func (c *clockFlag) registerWithLevel(f *pflag.FlagSet) {
 	c.register(f)
-	f.BoolVar(&c.keepLevel, "keep-format-level", false, "keep the format level and the quotas of prefixes, which --revision-clock otherwise gives up for earlier releases; equal for all members")
+	f.BoolVar(&c.keepLevel, "keep-format-level", false, "keep the format level, the quotas of prefixes and isolated leases, which --revision-clock otherwise gives up for earlier releases; equal for all members")
 }
 
 // check returns an error if the flags contradict each other.
@@ -43,10 +44,12 @@ func (c *clockFlag) check() error {
 	return nil
 }
 
-// lowering returns the setting for the new member. It collects the removed quotas for noteRemoved.
+// lowering returns the setting for the new member. It collects what is removed for noteRemoved.
 func (c *clockFlag) lowering() datadir.Lowering {
 	return datadir.Lowering{KeepLevel: c.keepLevel, Removed: func(q *coorddpb.Quota) {
 		c.removed = append(c.removed, quotaCommand(q))
+	}, Shared: func(user string, limit int64) {
+		c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
 	}}
 }
 
@@ -93,15 +96,17 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 	c.noteRemoved(cmd)
 }
 
-// noteRemoved names the quotas that the new member lacks, if there are any.
+// noteRemoved names the quotas and the isolation that the new member lacks, if there are any.
 func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
-	if len(c.removed) == 0 {
-		return
-	}
 	const text = "Note: --revision-clock has lowered the format level, and so removed %s. --keep-format-level prevents that.\n" +
 		"To set the limits again, run this when the cluster has format level %d:\n  %s\n"
-	_, _ = fmt.Fprintf(cmd.ErrOrStderr(), text, // the command has succeeded
-		english.Plural(len(c.removed), "quota", ""), member.LeaseLevel, strings.Join(c.removed, "\n  "))
+	note := func(what string, level member.Level, commands []string) {
+		if len(commands) > 0 {
+			_, _ = fmt.Fprintf(cmd.ErrOrStderr(), text, what, level, strings.Join(commands, "\n  ")) // the command has succeeded
+		}
+	}
+	note(english.Plural(len(c.removed), "quota", ""), member.LeaseLevel, c.removed)
+	note("the isolation of the leases of "+english.Plural(len(c.shared), "user", ""), member.OwnerLevel, c.shared)
 }
 
 // clockOf returns the clock by which the member in d will raise its revision, or "" if there was no choice.

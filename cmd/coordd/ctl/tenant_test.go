@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -60,4 +61,12 @@ func TestTenantAddRefusesMistakes(t *testing.T) {
 	if after := tl.expect("auth status", 0) + tl.expect("quota list", 0); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
+}
+
+func TestRestoreNamesTheLostIsolation(t *testing.T) {
+	tl := newNamingTool(t)
+	path := filepath.Join(tl.dir, "tenants.db")
+	tl.expect("tenant add a:pw --keys 1 --leases 7", 0)
+	tl.expect("snapshot save "+path, 0)
+	tl.match(0, `level 5:\n  coordd lease isolate --leases 7 .*a\n`, "snapshot", "restore", path, "--data-dir", path+".data", "--revision-clock", "short")
 }
