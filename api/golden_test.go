@@ -162,6 +162,8 @@ func fieldBytes(t *testing.T, number, typ, label string) []byte {
 		return protowire.AppendFixed32(protowire.AppendTag(nil, num, protowire.Fixed32Type), 0x7fffffff)
 	case typ == "fixed64":
 		return protowire.AppendFixed64(protowire.AppendTag(nil, num, protowire.Fixed64Type), 0x7fffffff)
+	case typ == "sfixed64" && label == "repeated":
+		return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), protowire.AppendFixed64(nil, 0x7fffffff))
 	case isEnum && label == "repeated":
 		return protowire.AppendBytes(protowire.AppendTag(nil, num, protowire.BytesType), []byte{1, 0})
 	case isEnum:
