@@ -28,7 +28,6 @@ var exportedAnyway = map[string]string{
 	"api/codec MaxNesting":    "a limit that clients can run into",
 	"api/errs All":            "tests compare every error with the reference",
 	"api/errs Error.WireCode": "tests compare every error with the reference",
-	"auth Root":               "tests of several packages need the user root",
 	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
 
 	"internal/statefile Encode": "tests of the packages that own a file need its bytes",

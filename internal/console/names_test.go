@@ -25,3 +25,15 @@ func TestNamesOfLeases(t *testing.T) {
 		t.Errorf("leases: %+v", got)
 	}
 }
+
+func TestOwnersOfLeases(t *testing.T) {
+	s := newSite(t, nil)
+	testnode.AwaitLeaseLevel(t, s.node.Client())
+	s.enableAuth()
+	put := map[string]any{"request_put": map[string]any{"key": []byte("a"), "ttl_seconds": 3600}}
+	s.logIn("root")
+	_, answer := s.call("v3/kv/txn", map[string]any{"success": []any{put}})
+	if got := all[lease](s, "leases", query{}); len(got) != 1 || got[0].Owner != "root" {
+		t.Errorf("leases: %+v, after the answer %s", got, answer)
+	}
+}

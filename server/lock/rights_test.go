@@ -5,8 +5,10 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/authpb"
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/requestpb"
@@ -112,6 +114,34 @@ func TestRevokedSession(t *testing.T) {
 		})
 		if kv, _, err := m.get(byMember, early.GetKey(), true); err != nil || kv == nil {
 			t.Errorf("the earlier lock: got %v, %v", kv, err)
+		}
+	})
+}
+
+// A user who may read a queue must not be told that a lock is lost because its lease is hidden.
+func TestFollowKeyWithHiddenLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := one(t)
+		m.enableAuth()
+		if _, err := m.node.Leases().SetOwner(m.as(auth.Root), &coorddpb.SetOwnerRequest{User: "u", MaxLeases: 1}); err != nil {
+			t.Fatal(err)
+		}
+		held, err := m.Lock(m.as(auth.Root), Connection{Alive: context.Background()}, &lockpb.LockRequest{Name: []byte("q"), Ttl: 4})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(m.as("u"), 9*time.Second)
+		defer cancel()
+		var last *coorddpb.HoldResponse
+		err = m.Hold(ctx, Connection{}, &coorddpb.HoldRequest{Key: held.GetKey()}, func(r *coorddpb.HoldResponse) error {
+			if ctx.Err() == nil {
+				last = r
+			}
+			return nil
+		})
+		if ctx.Err() == nil || last.GetState() != coorddpb.HoldState_HOLD_HELD {
+			t.Errorf("the stream has ended with %v, %v", last, err)
 		}
 	})
 }

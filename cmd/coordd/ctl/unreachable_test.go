@@ -51,6 +51,10 @@ endpoint health
 quota set p/ --keys 1
 quota list
 quota delete p/
+lease owners
+lease isolate u
+lease share u
+tenant add u:pw --keys 1
 alarm list
 alarm disarm
 move-leader 1
