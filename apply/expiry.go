@@ -1,6 +1,8 @@
 package apply
 
 import (
+	"errors"
+
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/fieldnum"
@@ -15,10 +17,13 @@ import (
 // meanwhile. Another value needs a new format level.
 const maxExpiredKeys = 1000
 
+// errExpiryInvalid is the outcome of an expiry that no leader should have proposed.
+var errExpiryInvalid = errors.New("apply: an expiry of leases needs format level 5 and the term of its leader")
+
 // leaseExpiry ends leases as one revoke for each would. It skips leases that do not exist.
 func (x *executor) leaseExpiry(c *Call, r *requestpb.LeaseExpiryRequest) Result {
 	if x.members.Level() < member.OwnerLevel || c.Request.GetHeader().GetLeaseTerm() == 0 {
-		return failed(errMalformed)
+		return failed(errExpiryInvalid)
 	}
 	if err := fence(c); err != nil {
 		return failed(err)
