@@ -173,10 +173,12 @@ type replayed struct {
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time,omitzero"`
 	Position string    `json:"position"`
+	// Cut is set if the position alone stands for a later revision.
+	Cut bool `json:"cut,omitempty"`
 }
 
 func newReplayed(s replay.State) replayed {
-	return replayed{s.Revision, s.Time.UTC(), s.Position.String()}
+	return replayed{s.Revision, s.Time.UTC(), s.Position.String(), s.Cut}
 }
 
 // String returns the revision with its time.

@@ -191,7 +191,9 @@ func replayedView(dir string, self, cluster member.ID, members int, r replayed) 
 		simple: func(w *lines) {
 			w.line("Replayed the archive up to %v", r)
 			restoredView(dir, self, cluster).simple(w)
-			if members > 1 {
+			if members > 1 && r.Cut {
+				w.line("Restore the other members with --position %s --rev %d", r.Position, r.Revision)
+			} else if members > 1 {
 				w.line("Restore the other members with --position %s, and without --at or --rev", r.Position)
 			}
 		},

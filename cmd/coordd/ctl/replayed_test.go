@@ -1,0 +1,19 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/internal/replay"
+)
+
+// Founders form a cluster only if all restore the same part of an entry.
+func TestOtherFoundersNeedRevisionWithinEntry(t *testing.T) {
+	for cut, want := range map[bool]string{true: " --rev 4\n", false: "without --at or --rev\n"} {
+		var w lines
+		replayedView("dir", 1, 2, 3, newReplayed(replay.State{Revision: 4, Cut: cut})).simple(&w)
+		if !strings.HasSuffix(w.String(), want) {
+			t.Errorf("got %q, want the end %q", w.String(), want)
+		}
+	}
+}
