@@ -38,6 +38,11 @@ func TestExactReadOfFlawedRow(t *testing.T) {
 		if err != nil || res.Count != 1 || h.mod != 7 {
 			t.Errorf("saved index: %v; revision %d; %v", saved, h.mod, err)
 		}
+		txn := s.Begin()
+		if _, known := txn.Every([]byte("k"), []byte{0}, func(_, _, _, _ int64) bool { return true }); known {
+			t.Errorf("saved index: %v; the index answers for a flawed row", saved)
+		}
+		txn.End()
 		if !saved {
 			image := s.IndexToSave(1)
 			err = image.Write(t.Context())

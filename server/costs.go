@@ -19,7 +19,10 @@ import (
 // awaitTurn returns the cost of a put or a transaction, as soon as its user may propose it. Unless there
 // is an error, the caller must end the turn when the write has its result.
 func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest) (cost.Cost, cost.Turn, error) {
-	return k.turns.Await(ctx, costMember{k}, auth.FromContext(ctx).User, req, k.proposer.timeout)
+	user := auth.FromContext(ctx).User
+	c, turn, err := k.turns.Await(ctx, costMember{k}, user, req, k.proposer.timeout)
+	c.Bytes += int64(len(ttlPuts(req)) * len(user)) // each implicit lease stores its owner
+	return c, turn, err
 }
 
 // costMember implements [cost.Member].

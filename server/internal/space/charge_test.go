@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,24 +53,26 @@ func newTill(t *testing.T) till {
 
 // charge returns the demand of a request. It gives a write of keys its id.
 func (x till) charge(r *requestpb.InternalRaftRequest, id outcome.ID) demand {
+	user := strings.Repeat("u", int(x.machine.Position().Index%2)*1024)
+	r.Header = &requestpb.RequestHeader{Username: user}
 	switch {
 	case r.LeaseGrant != nil:
 		return x.reserve.demand(charge{cost: check.LeaseGrantCost}, r.LeaseGrant)
 	case r.LeaseRevoke != nil:
 		return x.reserve.demand(charge{}, r.LeaseRevoke)
 	}
-	if r.Header = (&requestpb.RequestHeader{Write: id.Write}); id.Key != "" {
+	if r.Header.Write = id.Write; id.Key != "" {
 		r.Header.Key = outcome.NewKey(id.Key, "", nil)
 	}
 	if r.DeleteRange != nil {
-		return x.reserve.demand(charge{id: id}, r.DeleteRange)
+		return x.reserve.demand(charge{id: id, user: user}, r.DeleteRange)
 	}
 	c, _, err := new(cost.Turns).Await(x.t.Context(), x, "", r, time.Hour)
 	testbed.Must(x.t, err)
 	if r.Put != nil {
-		return x.reserve.demand(charge{cost: c.Bytes, id: id}, r.Put)
+		return x.reserve.demand(charge{cost: c.Bytes, id: id, user: user}, r.Put)
 	}
-	return x.reserve.demand(charge{cost: c.Bytes, id: id}, r.Txn)
+	return x.reserve.demand(charge{cost: c.Bytes, id: id, user: user}, r.Txn)
 }
 
 // apply returns the bytes of the rows that a request adds.

@@ -38,6 +38,7 @@ type charge struct {
 	cost   int64      // bytes of values or leases that it adds
 	copied int64      // the part of cost in kept values, if that exceeds the largest request
 	id     outcome.ID // under which its outcome is stored
+	user   string     // is stored with the outcome
 }
 
 // demand returns the demand of a request.
@@ -55,12 +56,12 @@ func (r *Reserve) demand(c charge, req request) demand {
 	case c.id.Key != "":
 		d.bytes += outcomePage
 	case c.id.Write != nil:
-		d.bytes += outcomeRow
+		d.bytes += outcomeRow + int64(len(c.user))
 	}
 	if !u.fitsAllTombstones() {
 		d.tombstones = r.tombstones(req)
 		if c.id.Key != "" && !d.adds { // it stores a row even if it deletes nothing, so it must stop at the floor
-			d.tombstones += outcomeRow
+			d.tombstones += outcomeRow + int64(len(c.user))
 		}
 	}
 	return d

@@ -70,7 +70,7 @@ func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int
 // stores again. If they are more than a request could contain and do not fit, only this request is
 // refused. An alarm would stop writes for which there is enough space.
 func (q *Quota) AdmitCopies(ctx context.Context, cost, copied int64, r interface{ SizeVT() int }) error {
-	c := charge{cost: cost}
+	c := charge{cost: cost, user: auth.FromContext(ctx).User}
 	c.id, _ = outcome.FromContext(ctx)
 	if copied > int64(q.MaxRequestBytes) {
 		c.copied = copied
