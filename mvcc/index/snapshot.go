@@ -144,7 +144,7 @@ func (it *Iter) wants(k *kid) bool {
 type Iter struct {
 	walk  walk
 	main  int64
-	to    []byte // see Until
+	to    string // see Until; empty for no end
 	depth int
 	leaf  *node
 	at    int
@@ -161,7 +161,7 @@ func (s Snapshot) SeekAt(key []byte, main int64) Iter { return s.seek(key, walkA
 // Until returns an iterator of SeekAt that ends before the key to. So it does not search through the
 // newer keys after an interval.
 func (it Iter) Until(to []byte) Iter {
-	it.to = to
+	it.to = string(to)
 	return it
 }
 
@@ -174,7 +174,7 @@ func (s Snapshot) Searched(from, to []byte, main, limit int64) (n int64) {
 	return n
 }
 
-func (it *Iter) within(e *Entry) bool { return it.to == nil || e.key < string(it.to) }
+func (it *Iter) within(e *Entry) bool { return it.to == "" || e.key < it.to }
 
 func (s Snapshot) seek(key []byte, w walk, main int64) (it Iter) {
 	it.walk, it.main = w, main
