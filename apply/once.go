@@ -38,6 +38,13 @@ func (a recalling) earlier(h *requestpb.RequestHeader) (outcome []byte, err erro
 	return outcome, err
 }
 
+// HasApplied reports whether an earlier attempt of the write with this header is known to have been applied. Only the
+// apply loop may call it.
+func (m *Machine) HasApplied(h *requestpb.RequestHeader) bool {
+	outcome, _ := recalling{x: m.exec}.earlier(h) // then nothing is known
+	return len(outcome) > 0 && outcome[0] == applied
+}
+
 // Apply implements [Applier].
 func (a recalling) Apply(c *Call) Result {
 	outcome, err := a.earlier(c.Request.GetHeader())

@@ -79,6 +79,7 @@ func (m *Machine) LacksRoom(r *requestpb.InternalRaftRequest) error {
 
 // rehearse runs the checks of a put or a transaction. It leaves a damaged row to the entry that needs it.
 func (x *executor) rehearse(r *requestpb.InternalRaftRequest) (err error) {
+	x.caller = callerOf(r)
 	t := x.kv.Begin()
 	defer t.End()
 	defer func() {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/errs"
@@ -23,6 +25,36 @@ func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest
 	c, turn, err := k.turns.Await(ctx, costMember{k}, user, req, k.proposer.timeout)
 	c.Bytes += int64(len(ttlPuts(req)) * len(user)) // each implicit lease stores its owner
 	return c, turn, err
+}
+
+// endTurn ends the turn of a write. If its caller has given up, the entry may still wait for the apply loop. Then the turn
+// lasts until this member has caught up, or for the request timeout.
+func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
+	if turn == (cost.Turn{}) || ctx.Err() == nil {
+		turn.End()
+		return
+	}
+	go func() { // the turns bound the number of these
+		defer turn.End()
+		_ = k.reads.wait(context.Background()) // also ends with the member
+	}()
+}
+
+// unlessApplied returns the refusal of a write for its cost, or errs.ErrResponseGone if an earlier attempt was applied. That
+// attempt may have caused the refusal, whose advice to divide the write would run it twice. req has no header yet.
+func (k *Keys) unlessApplied(ctx context.Context, req *requestpb.InternalRaftRequest, refusal error) error {
+	if code := status.Code(refusal); code != codes.InvalidArgument && code != codes.FailedPrecondition {
+		return refusal
+	}
+	if k.identify(ctx, req) != nil || req.Header == nil {
+		return refusal
+	}
+	return cmp.Or(k.rehearse(ctx, &requestpb.InternalRaftRequest{Header: req.Header}, func(m *apply.Machine, r *requestpb.InternalRaftRequest) error {
+		if m.HasApplied(r.Header) {
+			return errs.ErrResponseGone
+		}
+		return nil
+	}), refusal)
 }
 
 // costMember implements [cost.Member].
@@ -57,7 +89,7 @@ func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftReque
 	if size := req.SizeVT() - identityBytes(req.Header); size > k.proposer.maxBytes || id != nil && size <= standInBytes {
 		return nil
 	}
-	refusal := k.lacksRoom(ctx, req)
+	refusal := k.rehearse(ctx, req, (*apply.Machine).LacksRoom)
 	if id == nil || !errors.Is(refusal, errs.ErrPrefixQuota) {
 		return refusal
 	}
@@ -82,8 +114,8 @@ func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c cost.Cost) (key []
 	return key
 }
 
-// lacksRoom is [apply.Machine.LacksRoom] after catching up. So its refusal is linearizable.
-func (k *Keys) lacksRoom(ctx context.Context, req *requestpb.InternalRaftRequest) error {
+// rehearse runs a check of a request in the apply loop, after catching up. So its refusal is linearizable.
+func (k *Keys) rehearse(ctx context.Context, req *requestpb.InternalRaftRequest, check func(*apply.Machine, *requestpb.InternalRaftRequest) error) error {
 	if err := k.reads.wait(ctx); err != nil {
 		return err
 	}
@@ -92,7 +124,7 @@ func (k *Keys) lacksRoom(ctx context.Context, req *requestpb.InternalRaftRequest
 	setCaller(ctx, req.Header)
 	limited, cancel := context.WithTimeout(ctx, k.proposer.timeout)
 	defer cancel()
-	err := k.contents.loop.Do(limited, func(m *apply.Machine) error { return cmp.Or(k.data.Trusted(), m.LacksRoom(req)) })
+	err := k.contents.loop.Do(limited, func(m *apply.Machine) error { return cmp.Or(k.data.Trusted(), check(m, req)) })
 	if errors.Is(err, context.DeadlineExceeded) {
 		return cmp.Or[error](ctx.Err(), errs.ErrTimeout)
 	}

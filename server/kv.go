@@ -89,11 +89,11 @@ func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse
 	}
 	c, turn, err := k.awaitTurn(ctx, req)
 	if err != nil {
-		return nil, err
+		return nil, k.unlessApplied(ctx, req, err)
 	}
-	defer turn.End()
+	defer k.endTurn(ctx, turn)
 	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
-		return nil, err
+		return nil, k.unlessApplied(ctx, req, err)
 	}
 	return response[*rpcpb.PutResponse](k.write(ctx, req, c, false))
 }
@@ -144,14 +144,14 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 	}
 	c, turn, err := k.awaitTurn(ctx, req)
 	if err != nil {
-		return nil, err
+		return nil, k.unlessApplied(ctx, req, err)
 	}
-	defer turn.End()
+	defer k.endTurn(ctx, turn)
 	if err := k.data.Reserve(ctx, r); err != nil {
 		return nil, err
 	}
 	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
-		return nil, err
+		return nil, k.unlessApplied(ctx, req, err)
 	}
 	resp, err := k.write(ctx, req, c, later)
 	if errors.Is(err, errs.ErrFutureRev) {

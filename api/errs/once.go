@@ -6,7 +6,8 @@ var (
 	// attempt has changed nothing.
 	ErrOutcomeDropped = newError(FailedPrecondition, "coordd: the cluster cannot tell whether this write has run before: read its keys to find out")
 	// ErrResponseGone means that an earlier attempt of the write has run, but that the pairs of its response cannot be read
-	// any more. The history was compacted, or the caller has lost a permission. A transaction may have run either branch.
+	// any more. The history was compacted, the caller has lost a permission, or the write would now be refused for its
+	// cost. A transaction may have run either branch.
 	ErrResponseGone = newError(AlreadyExists, "coordd: the request has run before, but the pairs of its response cannot be read any more: read the keys to find out what it has changed")
 	// ErrIdempotencyKeyInvalid means that an idempotency key is empty or too long, or that there are several.
 	ErrIdempotencyKeyInvalid = newError(InvalidArgument, "coordd: the idempotency key is invalid: send one key of 1 to 255 bytes")

@@ -5,7 +5,8 @@
 //
 //   - A step is the work of comparing one key in the index. Reading a row, sorting it and storing a
 //     value again take several steps.
-//   - The weight of a write is its steps, and a surcharge for what may grow until it is applied.
+//   - The weight of a write is its steps without those of its smaller branch, and a surcharge for what
+//     may grow until it is applied.
 //   - A turn is the permission to have a write of some weight on its way.
 //
 // # Rules

@@ -68,10 +68,12 @@ func eachTxnPut(r *rpcpb.TxnRequest, f func(*rpcpb.PutRequest)) {
 type estimate struct {
 	Cost
 	steps     int64
+	idle      int64 // those steps that are in the smaller branch of the outermost transaction
 	maxSteps  int64
 	largest   [2]int64 // steps of single operations, descending
 	ops       int64    // and compares
 	intervals int64    // that are visited to their end
+	spans     int64    // reads and compares of more than one key
 	kept      int64    // puts with ignore_value
 }
 
@@ -105,13 +107,15 @@ func estimateOf(ctx context.Context, m Member, r *requestpb.InternalRaftRequest,
 		e.put(r.Put)
 		e.Bytes = check.PutCost(r.Put) + e.Copied
 	} else {
-		e.txn(r.Txn)
+		branches := e.txn(r.Txn)
+		e.idle = min(branches[0], branches[1])
 		e.Bytes = check.TxnCost(r.Txn) + e.Copied
 	}
 	return e.estimate
 }
 
-func (e *estimator) txn(r *rpcpb.TxnRequest) {
+// txn returns the steps of each branch.
+func (e *estimator) txn(r *rpcpb.TxnRequest) (branches [2]int64) {
 	e.ops += int64(len(r.GetCompare()) + len(r.GetSuccess()) + len(r.GetFailure()))
 	for _, c := range r.GetCompare() {
 		if c.GetTarget() == rpcpb.Compare_VALUE {
@@ -120,7 +124,8 @@ func (e *estimator) txn(r *rpcpb.TxnRequest) {
 			e.read(read{key: c.GetKey(), end: c.GetRangeEnd(), each: indexSteps, options: mvcc.RangeOptions{KeysOnly: true}})
 		}
 	}
-	for _, branch := range [...][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+	for i, branch := range [...][]*rpcpb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		before := e.steps
 		for _, op := range branch {
 			switch {
 			case op.GetRequestPut() != nil:
@@ -131,7 +136,9 @@ func (e *estimator) txn(r *rpcpb.TxnRequest) {
 				e.txn(op.GetRequestTxn())
 			}
 		}
+		branches[i] = e.steps - before
 	}
+	return branches
 }
 
 func (e *estimator) put(r *rpcpb.PutRequest) {
@@ -178,6 +185,8 @@ func (e *estimator) read(r read) {
 		if e.singles++; e.singles <= freeReads {
 			return
 		}
+	} else {
+		e.spans++
 	}
 	steps, _ := e.visit(r)
 	if o := r.options; len(r.end) > 0 && (o.Rev > 0 || !o.CountOnly && (o.Limit == 0 || o.Limit > growthSteps/rowSteps)) {

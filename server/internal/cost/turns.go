@@ -22,6 +22,11 @@ const (
 	light = 256
 	// heavy is the weight above which a write runs alone.
 	heavy = capacity / 8
+	// glance is the number of steps that show a write to be heavy, even if half of them are in the other branch.
+	glance = 2 * heavy
+	// plainOps is the number of deletions, plain puts and compares of one key that need no turn. It is what a transaction
+	// without nesting can have by default.
+	plainOps = 3 * 128
 )
 
 // tooMuchWork returns the error for a write with more than maxSteps.
@@ -46,14 +51,14 @@ type Member interface {
 
 // weight returns the weight of the turn that the write needs, or 0.
 func (e *estimate) weight(m Member) int64 {
-	w := e.steps + (1+e.ops)*opSteps + e.intervals*growthSteps
+	w := e.steps - e.idle + (1+e.ops)*opSteps + e.intervals*growthSteps
 	if e.kept > 0 { // each value may be replaced by a large one first
 		w += e.kept * capacity / m.LargestValues()
 	}
 	switch {
 	case w > heavy:
 		return capacity
-	case w < light && e.kept == 0:
+	case e.kept == 0 && (w < light || e.steps == 0 && e.spans == 0 && e.ops <= plainOps):
 		return 0
 	}
 	return w
@@ -83,7 +88,7 @@ type Turn struct {
 // much work, and returns errs.ErrTooManyRequests if a wait exceeds patience. Unless there is an error,
 // the caller must end the turn.
 func (t *Turns) Await(ctx context.Context, m Member, user string, r *requestpb.InternalRaftRequest, patience time.Duration) (Cost, Turn, error) {
-	e := estimateOf(ctx, m, r, heavy) // a long estimate needs a turn, too
+	e := estimateOf(ctx, m, r, glance) // a long estimate needs a turn, too
 	for weight := e.weight(m); weight > 0; weight = e.weight(m) {
 		turn, waited, err := t.take(ctx, user, weight, patience)
 		if err == nil && weight == capacity {
@@ -91,7 +96,7 @@ func (t *Turns) Await(ctx context.Context, m Member, user string, r *requestpb.I
 				e = estimateOf(ctx, m, r, unlimited)
 			}
 		} else if err == nil && waited {
-			e = estimateOf(ctx, m, r, heavy)
+			e = estimateOf(ctx, m, r, glance)
 		}
 		if err = cmp.Or(err, ctx.Err()); err == nil && e.excessive() {
 			err = tooMuchWork(e.maxSteps)
