@@ -18,7 +18,8 @@ func cgroupLimit() (uint64, error) {
 	if errors.Is(err, memlimit.ErrNoLimit) {
 		limit, err = math.MaxUint64, nil
 	}
-	return min(limit, memoryHigh(os.DirFS("/"))), err
+	// Some programs lower memory.high to nothing for a moment, to reclaim memory.
+	return min(limit, max(memoryHigh(os.DirFS("/")), leastMemory)), err
 }
 
 // memoryHigh returns the lowest memory.high of this process's cgroup and those above it, or math.MaxUint64.

@@ -58,8 +58,6 @@ func (m *memoryLimit) follow() bool {
 		m.lg.Info("cannot read the memory limit of the cgroup; if there is one, set --max-memory-bytes", zap.Error(err))
 	case limit >= 1<<60:
 		limit = 0
-	default: // some programs lower memory.high to nothing for a moment, to reclaim memory
-		limit = max(limit, absurdMemory)
 	}
 	if m.failing = err != nil; m.failing || int64(limit) == m.bytes {
 		return false

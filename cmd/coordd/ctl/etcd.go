@@ -17,6 +17,7 @@ var additions = []string{
 	"etcdctl lock --try", "etcdctl lock --timeout", "etcdctl lock --exit-codes",
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
 	"etcdctl put --ttl", "etcdctl lease timetolive --of-key", "etcdctl watch --expired",
+	"etcdctl lease isolate", "etcdctl lease share", "etcdctl lease owners", "etcdctl lease list --owner", "etcdctl lease timetolive --owner",
 	"etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
 	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists", "etcdctl member add --replica",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",

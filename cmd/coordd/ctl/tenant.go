@@ -37,7 +37,8 @@ func newTenantAdd(s *settings) *cobra.Command {
 		Short: "Create a user with a role, a prefix, a quota and isolated leases",
 		Long: "Creates a user and a role of this name, which may use only one prefix. Sets the quota of that prefix, and\n" +
 			"isolates the user's leases. The password is read as for `user add`.\n" +
-			"Repeat the command after an interruption, or to change limits. An existing user keeps its password.",
+			"Repeat the command after an interruption. An existing user keeps its password.\n" +
+			"`quota set` and `lease isolate` change the limits.",
 		Example: "  coordd tenant add shop --keys 100000 --bytes 256MiB --user root",
 		Args:    arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -74,7 +75,7 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *printer) error {
 		err = t.checkName(ctx, c.Users())
 	}
 	if err == nil {
-		err = t.checkPrefix(ctx, c, owners)
+		err = t.checkPrefix(ctx, c)
 	}
 	if err != nil {
 		return asRoot(err, "tenants")
@@ -91,7 +92,7 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *printer) error {
 
 // checkName returns an error if a user or a role of the tenant's name has another purpose.
 func (t *tenant) checkName(ctx context.Context, u client.Users) error {
-	const cure = "nothing was changed: choose another name, or use `quota set` and `lease isolate`"
+	const cure = "nothing was changed: repeat its --prefix, choose another name, or use `quota set` and `lease isolate`"
 	user, err := u.Get(ctx, t.name)
 	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
 		return err
@@ -113,29 +114,30 @@ func (t *tenant) checkName(ctx context.Context, u client.Users) error {
 	return nil
 }
 
-// checkPrefix returns an error if the prefix overlaps with that of another tenant.
-func (t *tenant) checkPrefix(ctx context.Context, c *client.Client, owners []*client.LeaseOwner) error {
+// checkPrefix returns an error if the keys of the prefix belong to another role: one with a permission within the prefix,
+// or for a wider prefix that has a quota. A role for all tenants has neither.
+func (t *tenant) checkPrefix(ctx context.Context, c *client.Client) error {
 	quotas, err := c.Quotas(ctx)
 	if err != nil {
 		return err
 	}
-	overlapping := map[string]bool{}
+	wider := map[string]bool{}
 	for _, q := range quotas {
-		if other := string(q.Prefix); strings.HasPrefix(other, t.prefix) || strings.HasPrefix(t.prefix, other) {
-			overlapping[other] = true
-		}
+		wider[string(q.Prefix)] = strings.HasPrefix(t.prefix, string(q.Prefix))
 	}
-	for _, o := range owners {
-		if len(overlapping) == 0 || o.MaxLeases == 0 || o.User == t.name {
-			continue
-		}
-		role, err := c.Users().Role(ctx, o.User)
+	roles, err := c.Users().Roles(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range roles.Roles {
+		role, err := c.Users().Role(ctx, name)
 		if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
 			return err
 		}
 		for _, p := range role.GetPerm() {
-			if overlapping[string(p.Key)] {
-				return &advised{fmt.Errorf("the prefix overlaps with %s of tenant %q", keytext.Key(p.Key), o.User), "nothing was changed: choose another --prefix"}
+			if key := string(p.Key); name != t.name && name != root && (wider[key] || strings.HasPrefix(key, t.prefix)) {
+				return &advised{fmt.Errorf("the prefix overlaps with %s of role %q", keytext.Key(p.Key), name),
+					"nothing was changed: choose another --prefix, or use `quota set`, `lease isolate` and `role grant-permission` to share it"}
 			}
 		}
 	}

@@ -56,7 +56,7 @@ func TestTenantAddRefusesMistakes(t *testing.T) {
 	tl.expect("tenant add admin:pw --keys 2", exitError, `has the role "root"`)
 	tl.expect("tenant add a:pw --keys 2 --prefix /a/", exitError, "another permission")
 	for _, prefix := range []string{"/", "/tenants/a/", "/tenants/a/b/"} {
-		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, exitError, `of tenant "a"`)
+		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, exitError, `of role "a"`)
 	}
 	if after := tl.expect("auth status", 0) + tl.expect("quota list", 0); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
@@ -69,4 +69,19 @@ func TestRestoreNamesTheLostIsolation(t *testing.T) {
 	tl.expect("tenant add a:pw --keys 1 --leases 7", 0)
 	tl.expect("snapshot save "+path, 0)
 	tl.match(0, `level 5:\n  coordd lease isolate --leases 7 .*a\n`, "snapshot", "restore", path, "--data-dir", path+".data", "--revision-clock", "short")
+}
+
+func TestTenantTakesNoPrefixOfAnotherRole(t *testing.T) {
+	tl := newNamingTool(t)
+	for _, line := range []string{
+		"role add all", "role grant-permission all read --prefix /tenants/",
+		"role add a", "role grant-permission a readwrite --prefix /tenants/a/", "quota set /tenants/a/ --keys 100000",
+		"role add app", "role grant-permission app readwrite --prefix /registry/",
+	} {
+		tl.expect(line, 0)
+	}
+	for _, prefix := range []string{"/tenants/a/", "/tenants/a/b/", "/registry/", "/"} {
+		tl.expect("tenant add b:pw --keys 2 --prefix "+prefix, 1)
+	}
+	tl.expect("tenant add b:pw --keys 2", 0)
 }
