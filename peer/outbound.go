@@ -152,7 +152,7 @@ func (r *remote) stream() (opened bool, lost int, err error) {
 		s.ended <- r.readAnswers(s)
 		_ = s.conn.Close() // ends a blocked write
 	})
-	r.callAtStream()
+	r.callAtStream(url)
 	r.setActive(time.Now())
 	defer r.setActive(time.Time{})
 	r.greet.Do(func() { // start scripts for etcd wait for this line

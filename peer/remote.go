@@ -139,13 +139,13 @@ func (r *remote) wait(pause time.Duration) bool {
 }
 
 // callAtStream makes calls use the URL at which a stream was opened. Another member may answer at the others.
-func (r *remote) callAtStream() {
+func (r *remote) callAtStream(url string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.bulkURL != r.addressLocked(r.try) {
+	if r.bulkURL != url {
 		r.dropBulkLocked()
 	}
-	r.bulkAt = r.try
+	r.bulkAt = max(slices.Index(slices.Concat(r.urls, r.told), url), 0) // a stored URL keeps its index when told changes
 }
 
 func (r *remote) setActive(since time.Time) {
