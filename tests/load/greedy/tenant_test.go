@@ -115,7 +115,7 @@ func repeat(ctx context.Context, stop <-chan struct{}, c *clientv3.Client, op cl
 
 // addTenants adds the users a and b with their prefixes, and enables authentication.
 func addTenants(t *testing.T, c *cluster.Cluster) {
-	const tenant = "role add @\nrole grant-permission @ readwrite --prefix /@/\nuser add @:pw\nuser grant-role @ @\nquota set /@/ --bytes 256MiB\n"
+	const tenant = "tenant add @:pw --prefix /@/ --bytes 256MiB\n"
 	script := strings.ReplaceAll(tenant, "@", "a") + strings.ReplaceAll(tenant, "@", "b") + "user add root:pw\nauth enable"
 	for line := range strings.Lines(script) {
 		if r := cluster.Run(t, time.Minute, append(strings.Fields(line), "--endpoints", c.Endpoints()[0])...); r.Code != 0 {
