@@ -108,10 +108,12 @@ func (d *drill) takeOverAndBack(c clone) {
 		return
 	}
 	d.crash(c.member)
-	c.of.set(func() {
-		_, err := decision.Overrule(c.of.mem, c.of.memberDir())
-		d.must(err)
+	var err error
+	d.await(time.Second, func() bool { // a member stands aside at once, and stores that afterwards
+		c.of.set(func() { _, err = decision.Overrule(c.of.mem, c.of.memberDir()) })
+		return !errors.Is(err, decision.ErrNotHeld)
 	})
+	d.must(err)
 	if d.awaitServing(healthy...) && !d.await(recovery, func() bool { return d.listedAt(c.of.url) }) {
 		d.violate("%s was chosen, but has not stored its address again", c.name)
 	}
