@@ -24,6 +24,79 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Kind is what was observed.
+type Symptom_Kind int32
+
+const (
+	// UNKNOWN is not used.
+	Symptom_UNKNOWN Symptom_Kind = 0
+	// SLOW_DISK means that writes to the WAL take much longer than at the other voters.
+	Symptom_SLOW_DISK Symptom_Kind = 1
+	// STARVED means that timers are late, because the process gets too little processor time.
+	Symptom_STARVED Symptom_Kind = 2
+	// SLOW_NETWORK means that all links of the voter are slow, as with packet loss.
+	Symptom_SLOW_NETWORK Symptom_Kind = 3
+	// SLOW_LINK means that one link is much slower than it was, and than the other links.
+	Symptom_SLOW_LINK Symptom_Kind = 4
+	// LINK_DOWN means that two voters do not reach each other, but a third one reaches both.
+	Symptom_LINK_DOWN Symptom_Kind = 5
+	// SILENT means that a majority heard nothing from the leader. It occurs only in a move.
+	Symptom_SILENT Symptom_Kind = 6
+	// HANGING_DISK means that a write did not finish. It occurs only in a move.
+	Symptom_HANGING_DISK Symptom_Kind = 7
+)
+
+// Enum value maps for Symptom_Kind.
+var (
+	Symptom_Kind_name = map[int32]string{
+		0: "UNKNOWN",
+		1: "SLOW_DISK",
+		2: "STARVED",
+		3: "SLOW_NETWORK",
+		4: "SLOW_LINK",
+		5: "LINK_DOWN",
+		6: "SILENT",
+		7: "HANGING_DISK",
+	}
+	Symptom_Kind_value = map[string]int32{
+		"UNKNOWN":      0,
+		"SLOW_DISK":    1,
+		"STARVED":      2,
+		"SLOW_NETWORK": 3,
+		"SLOW_LINK":    4,
+		"LINK_DOWN":    5,
+		"SILENT":       6,
+		"HANGING_DISK": 7,
+	}
+)
+
+func (x Symptom_Kind) Enum() *Symptom_Kind {
+	p := new(Symptom_Kind)
+	*p = x
+	return p
+}
+
+func (x Symptom_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Symptom_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_coordd_native_diagnostics_proto_enumTypes[0].Descriptor()
+}
+
+func (Symptom_Kind) Type() protoreflect.EnumType {
+	return &file_coordd_native_diagnostics_proto_enumTypes[0]
+}
+
+func (x Symptom_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Symptom_Kind.Descriptor instead.
+func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6, 0}
+}
+
 // Phase is what the catch-up waits for.
 type CatchUp_Phase int32
 
@@ -69,11 +142,11 @@ func (x CatchUp_Phase) String() string {
 }
 
 func (CatchUp_Phase) Descriptor() protoreflect.EnumDescriptor {
-	return file_coordd_native_diagnostics_proto_enumTypes[0].Descriptor()
+	return file_coordd_native_diagnostics_proto_enumTypes[1].Descriptor()
 }
 
 func (CatchUp_Phase) Type() protoreflect.EnumType {
-	return &file_coordd_native_diagnostics_proto_enumTypes[0]
+	return &file_coordd_native_diagnostics_proto_enumTypes[1]
 }
 
 func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
@@ -82,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -451,7 +524,12 @@ type MemberReport struct {
 	// election_timeout_ms is its --election-timeout. It is 0 for a release that does not report it.
 	ElectionTimeoutMs int64 `protobuf:"varint,61,opt,name=election_timeout_ms,json=electionTimeoutMs,proto3" json:"election_timeout_ms,omitempty"`
 	// lagging is true for a replica that does not keep up with the leader.
-	Lagging       bool `protobuf:"varint,62,opt,name=lagging,proto3" json:"lagging,omitempty"`
+	Lagging bool `protobuf:"varint,62,opt,name=lagging,proto3" json:"lagging,omitempty"`
+	// cut_off is set while it refuses calls because no leader answers it.
+	CutOff string `protobuf:"bytes,63,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
+	// fitness is its comparison of the voters. It is not set for a learner, and for a release that
+	// does not compare them.
+	Fitness       *Fitness `protobuf:"bytes,64,opt,name=fitness,proto3" json:"fitness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -703,6 +781,259 @@ func (x *MemberReport) GetLagging() bool {
 	return false
 }
 
+func (x *MemberReport) GetCutOff() string {
+	if x != nil {
+		return x.CutOff
+	}
+	return ""
+}
+
+func (x *MemberReport) GetFitness() *Fitness {
+	if x != nil {
+		return x.Fitness
+	}
+	return nil
+}
+
+// Fitness is what one voter knows about sick voters and links, and about the cluster's response.
+type Fitness struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// symptoms contains those of all voters that it hears, and its own.
+	Symptoms []*Symptom `protobuf:"bytes,1,rep,name=symptoms,proto3" json:"symptoms,omitempty"`
+	// moves contains the changes of the leader that symptoms have caused in the last hour, the oldest
+	// first.
+	Moves []*LeaderMove `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`
+	// stays is the reason why it still leads although it is slow, as a clause. Only the leader sets it.
+	Stays string `protobuf:"bytes,3,opt,name=stays,proto3" json:"stays,omitempty"`
+	// compared contains the ids of the voters whose current figures it has, including its own.
+	Compared      []uint64 `protobuf:"varint,4,rep,packed,name=compared,proto3" json:"compared,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fitness) Reset() {
+	*x = Fitness{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fitness) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fitness) ProtoMessage() {}
+
+func (x *Fitness) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
+func (*Fitness) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Fitness) GetSymptoms() []*Symptom {
+	if x != nil {
+		return x.Symptoms
+	}
+	return nil
+}
+
+func (x *Fitness) GetMoves() []*LeaderMove {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+func (x *Fitness) GetStays() string {
+	if x != nil {
+		return x.Stays
+	}
+	return ""
+}
+
+func (x *Fitness) GetCompared() []uint64 {
+	if x != nil {
+		return x.Compared
+	}
+	return nil
+}
+
+// Symptom is evidence that a voter, or the link between two voters, is sick.
+type Symptom struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is what was observed.
+	Kind Symptom_Kind `protobuf:"varint,1,opt,name=kind,proto3,enum=coordd.native.Symptom_Kind" json:"kind,omitempty"`
+	// member is the id of the voter.
+	Member uint64 `protobuf:"varint,2,opt,name=member,proto3" json:"member,omitempty"`
+	// other is the id of the voter at the other end of a link, or 0.
+	Other uint64 `protobuf:"varint,3,opt,name=other,proto3" json:"other,omitempty"`
+	// delay_us is the measured delay or silence. For the network, it is what a round trip takes
+	// beyond the shortest one.
+	DelayUs int64 `protobuf:"varint,4,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
+	// usual_us is the same figure for the other voters or links.
+	UsualUs int64 `protobuf:"varint,5,opt,name=usual_us,json=usualUs,proto3" json:"usual_us,omitempty"`
+	// age_ms is the time since the symptom has appeared.
+	AgeMs         int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Symptom) Reset() {
+	*x = Symptom{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Symptom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Symptom) ProtoMessage() {}
+
+func (x *Symptom) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
+func (*Symptom) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Symptom) GetKind() Symptom_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Symptom_UNKNOWN
+}
+
+func (x *Symptom) GetMember() uint64 {
+	if x != nil {
+		return x.Member
+	}
+	return 0
+}
+
+func (x *Symptom) GetOther() uint64 {
+	if x != nil {
+		return x.Other
+	}
+	return 0
+}
+
+func (x *Symptom) GetDelayUs() int64 {
+	if x != nil {
+		return x.DelayUs
+	}
+	return 0
+}
+
+func (x *Symptom) GetUsualUs() int64 {
+	if x != nil {
+		return x.UsualUs
+	}
+	return 0
+}
+
+func (x *Symptom) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+// LeaderMove is a change of the leader because of a symptom.
+type LeaderMove struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// cause is the symptom. Its member is the old leader.
+	Cause *Symptom `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	// to is the id of the new leader.
+	To uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	// term is the Raft term of the new leader.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// age_ms is the time since the change.
+	AgeMs         int64 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaderMove) Reset() {
+	*x = LeaderMove{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaderMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaderMove) ProtoMessage() {}
+
+func (x *LeaderMove) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
+func (*LeaderMove) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LeaderMove) GetCause() *Symptom {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *LeaderMove) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *LeaderMove) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *LeaderMove) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 // Hold describes what the leader keeps for a member that is behind or down.
 type Hold struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -720,7 +1051,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +1063,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +1076,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -811,7 +1142,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +1154,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1167,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -941,7 +1272,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1284,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1297,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1010,14 +1341,17 @@ type Link struct {
 	// that does not report them.
 	Urls []string `protobuf:"bytes,4,rep,name=urls,proto3" json:"urls,omitempty"`
 	// round_trip_us is the shortest of the last round trips, or 0 if none is known.
-	RoundTripUs   int64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
+	RoundTripUs int64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
+	// reversed is true if the member cannot connect, and sends on a connection that the other member
+	// has opened. Then connected is true, and error is the reason. It cannot send snapshots there.
+	Reversed      bool `protobuf:"varint,6,opt,name=reversed,proto3" json:"reversed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1029,7 +1363,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1042,7 +1376,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -1080,6 +1414,13 @@ func (x *Link) GetRoundTripUs() int64 {
 	return 0
 }
 
+func (x *Link) GetReversed() bool {
+	if x != nil {
+		return x.Reversed
+	}
+	return false
+}
+
 // MemberCopy is a process that runs on a copy of a member's data directory.
 type MemberCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1097,7 +1438,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1450,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1463,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -1188,7 +1529,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1541,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1554,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -1326,7 +1667,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1679,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1692,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -1413,7 +1754,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1766,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1779,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -1531,7 +1872,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1884,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1897,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Archive) GetLocation() string {
@@ -1693,7 +2034,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +2046,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +2059,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -1776,7 +2117,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1788,7 +2129,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1801,7 +2142,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Refusal) GetClient() string {
@@ -1850,7 +2191,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +2203,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +2216,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -1967,7 +2308,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2320,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2333,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2044,7 +2385,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2397,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2410,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -2116,7 +2457,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2469,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2482,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -2226,7 +2567,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2579,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2592,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -2302,7 +2643,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2655,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2668,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2370,7 +2711,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa3\t\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xee\t\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -2403,7 +2744,37 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x05holds\x183 \x03(\v2\x13.coordd.native.HoldR\x05holds\x12'\n" +
 	"\x0fleader_priority\x18< \x01(\x03R\x0eleaderPriority\x12.\n" +
 	"\x13election_timeout_ms\x18= \x01(\x03R\x11electionTimeoutMs\x12\x18\n" +
-	"\alagging\x18> \x01(\bR\alagging\"|\n" +
+	"\alagging\x18> \x01(\bR\alagging\x12\x17\n" +
+	"\acut_off\x18? \x01(\tR\x06cutOff\x120\n" +
+	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\"\xa0\x01\n" +
+	"\aFitness\x122\n" +
+	"\bsymptoms\x18\x01 \x03(\v2\x16.coordd.native.SymptomR\bsymptoms\x12/\n" +
+	"\x05moves\x18\x02 \x03(\v2\x19.coordd.native.LeaderMoveR\x05moves\x12\x14\n" +
+	"\x05stays\x18\x03 \x01(\tR\x05stays\x12\x1a\n" +
+	"\bcompared\x18\x04 \x03(\x04R\bcompared\"\xb4\x02\n" +
+	"\aSymptom\x12/\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1b.coordd.native.Symptom.KindR\x04kind\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\x04R\x06member\x12\x14\n" +
+	"\x05other\x18\x03 \x01(\x04R\x05other\x12\x19\n" +
+	"\bdelay_us\x18\x04 \x01(\x03R\adelayUs\x12\x19\n" +
+	"\busual_us\x18\x05 \x01(\x03R\ausualUs\x12\x15\n" +
+	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\"}\n" +
+	"\x04Kind\x12\v\n" +
+	"\aUNKNOWN\x10\x00\x12\r\n" +
+	"\tSLOW_DISK\x10\x01\x12\v\n" +
+	"\aSTARVED\x10\x02\x12\x10\n" +
+	"\fSLOW_NETWORK\x10\x03\x12\r\n" +
+	"\tSLOW_LINK\x10\x04\x12\r\n" +
+	"\tLINK_DOWN\x10\x05\x12\n" +
+	"\n" +
+	"\x06SILENT\x10\x06\x12\x10\n" +
+	"\fHANGING_DISK\x10\a\"u\n" +
+	"\n" +
+	"LeaderMove\x12,\n" +
+	"\x05cause\x18\x01 \x01(\v2\x16.coordd.native.SymptomR\x05cause\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x15\n" +
+	"\x06age_ms\x18\x04 \x01(\x03R\x05ageMs\"|\n" +
 	"\x04Hold\x12\x16\n" +
 	"\x06member\x18\x01 \x01(\x04R\x06member\x12\x1d\n" +
 	"\n" +
@@ -2435,13 +2806,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
 	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x1a\n" +
-	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\x82\x01\n" +
+	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\x9e\x01\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04urls\x18\x04 \x03(\tR\x04urls\x12\"\n" +
-	"\rround_trip_us\x18\x05 \x01(\x03R\vroundTripUs\"u\n" +
+	"\rround_trip_us\x18\x05 \x01(\x03R\vroundTripUs\x12\x1a\n" +
+	"\breversed\x18\x06 \x01(\bR\breversed\"u\n" +
 	"\n" +
 	"MemberCopy\x12\x1b\n" +
 	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +
@@ -2575,71 +2947,80 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 	return file_coordd_native_diagnostics_proto_rawDescData
 }
 
-var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
-	(CatchUp_Phase)(0),           // 0: coordd.native.CatchUp.Phase
-	(*DescribeRequest)(nil),      // 1: coordd.native.DescribeRequest
-	(*DescribeResponse)(nil),     // 2: coordd.native.DescribeResponse
-	(*MemberDescription)(nil),    // 3: coordd.native.MemberDescription
-	(*StoredAlarm)(nil),          // 4: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 5: coordd.native.MemberReport
-	(*Hold)(nil),                 // 6: coordd.native.Hold
-	(*CatchUp)(nil),              // 7: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 8: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 9: coordd.native.Link
-	(*MemberCopy)(nil),           // 10: coordd.native.MemberCopy
-	(*Sample)(nil),               // 11: coordd.native.Sample
-	(*Space)(nil),                // 12: coordd.native.Space
-	(*Backups)(nil),              // 13: coordd.native.Backups
-	(*Archive)(nil),              // 14: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 15: coordd.native.ArchiveVerdict
-	(*Refusal)(nil),              // 16: coordd.native.Refusal
-	(*Setup)(nil),                // 17: coordd.native.Setup
-	(*Certificate)(nil),          // 18: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 19: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 20: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 21: coordd.native.MethodActivity
-	(*Tally)(nil),                // 22: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 23: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 24: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 25: coordd.rpc.Member
+	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
+	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
+	(*DescribeRequest)(nil),      // 2: coordd.native.DescribeRequest
+	(*DescribeResponse)(nil),     // 3: coordd.native.DescribeResponse
+	(*MemberDescription)(nil),    // 4: coordd.native.MemberDescription
+	(*StoredAlarm)(nil),          // 5: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 6: coordd.native.MemberReport
+	(*Fitness)(nil),              // 7: coordd.native.Fitness
+	(*Symptom)(nil),              // 8: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 9: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 10: coordd.native.Hold
+	(*CatchUp)(nil),              // 11: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 12: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 13: coordd.native.Link
+	(*MemberCopy)(nil),           // 14: coordd.native.MemberCopy
+	(*Sample)(nil),               // 15: coordd.native.Sample
+	(*Space)(nil),                // 16: coordd.native.Space
+	(*Backups)(nil),              // 17: coordd.native.Backups
+	(*Archive)(nil),              // 18: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 19: coordd.native.ArchiveVerdict
+	(*Refusal)(nil),              // 20: coordd.native.Refusal
+	(*Setup)(nil),                // 21: coordd.native.Setup
+	(*Certificate)(nil),          // 22: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 23: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 24: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 25: coordd.native.MethodActivity
+	(*Tally)(nil),                // 26: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 27: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 28: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 29: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	23, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
-	3,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	4,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	24, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	25, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	5,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	10, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	9,  // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	11, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	12, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	13, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	16, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	17, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	22, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	8,  // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	7,  // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	6,  // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	0,  // 17: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	14, // 18: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	15, // 19: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	18, // 20: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	23, // 21: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	21, // 22: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	22, // 23: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	22, // 24: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	22, // 25: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	22, // 26: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	22, // 27: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	22, // 28: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	27, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
+	5,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	28, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	29, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	6,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	14, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	13, // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	15, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	16, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	17, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	20, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	21, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	26, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	12, // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	11, // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	10, // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	7,  // 17: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	8,  // 18: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	9,  // 19: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 20: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	8,  // 21: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 22: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	18, // 23: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	19, // 24: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	22, // 25: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	27, // 26: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	25, // 27: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	26, // 28: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	26, // 29: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	26, // 30: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	26, // 31: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	26, // 32: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	26, // 33: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -2653,8 +3034,8 @@ func file_coordd_native_diagnostics_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   22,
+			NumEnums:      2,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2007,6 +2007,225 @@ func (x *JoinResponse) GetMembers() []*rpcpb.Member {
 	return nil
 }
 
+// Pulse is what a voter sends to each other voter several times a second, among the messages of Raft.
+type Pulse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// sent_us is the time on the sender's clock.
+	SentUs int64 `protobuf:"varint,1,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	// echo_us is sent_us of the receiver's oldest pulse without an echo, plus the time since its
+	// arrival. It is 0 if there is none.
+	EchoUs int64 `protobuf:"varint,2,opt,name=echo_us,json=echoUs,proto3" json:"echo_us,omitempty"`
+	// interval_us is the time between the sender's pulses while it leads.
+	IntervalUs int64 `protobuf:"varint,3,opt,name=interval_us,json=intervalUs,proto3" json:"interval_us,omitempty"`
+	// leader is the id of the leader that the sender knows, or 0.
+	Leader uint64 `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
+	// suspects is true if that leader is silent.
+	Suspects bool `protobuf:"varint,5,opt,name=suspects,proto3" json:"suspects,omitempty"`
+	// priority is the sender's --leader-priority.
+	Priority int64 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
+	// fit is true if it knows no reason why it should not lead.
+	Fit bool `protobuf:"varint,7,opt,name=fit,proto3" json:"fit,omitempty"`
+	// applied_index is the index of the last entry that it has applied.
+	AppliedIndex uint64 `protobuf:"varint,8,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	// disk_us is how long its writes to the WAL take.
+	DiskUs int64 `protobuf:"varint,9,opt,name=disk_us,json=diskUs,proto3" json:"disk_us,omitempty"`
+	// late_us is how late its timers are.
+	LateUs int64 `protobuf:"varint,10,opt,name=late_us,json=lateUs,proto3" json:"late_us,omitempty"`
+	// links contains its links to the other voters that send pulses.
+	Links []*PulseLink `protobuf:"bytes,11,rep,name=links,proto3" json:"links,omitempty"`
+	// move is the last change of the leader because of a symptom, for some seconds.
+	Move          *coorddpb.LeaderMove `protobuf:"bytes,12,opt,name=move,proto3" json:"move,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pulse) Reset() {
+	*x = Pulse{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pulse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pulse) ProtoMessage() {}
+
+func (x *Pulse) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pulse.ProtoReflect.Descriptor instead.
+func (*Pulse) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Pulse) GetSentUs() int64 {
+	if x != nil {
+		return x.SentUs
+	}
+	return 0
+}
+
+func (x *Pulse) GetEchoUs() int64 {
+	if x != nil {
+		return x.EchoUs
+	}
+	return 0
+}
+
+func (x *Pulse) GetIntervalUs() int64 {
+	if x != nil {
+		return x.IntervalUs
+	}
+	return 0
+}
+
+func (x *Pulse) GetLeader() uint64 {
+	if x != nil {
+		return x.Leader
+	}
+	return 0
+}
+
+func (x *Pulse) GetSuspects() bool {
+	if x != nil {
+		return x.Suspects
+	}
+	return false
+}
+
+func (x *Pulse) GetPriority() int64 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Pulse) GetFit() bool {
+	if x != nil {
+		return x.Fit
+	}
+	return false
+}
+
+func (x *Pulse) GetAppliedIndex() uint64 {
+	if x != nil {
+		return x.AppliedIndex
+	}
+	return 0
+}
+
+func (x *Pulse) GetDiskUs() int64 {
+	if x != nil {
+		return x.DiskUs
+	}
+	return 0
+}
+
+func (x *Pulse) GetLateUs() int64 {
+	if x != nil {
+		return x.LateUs
+	}
+	return 0
+}
+
+func (x *Pulse) GetLinks() []*PulseLink {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *Pulse) GetMove() *coorddpb.LeaderMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+// PulseLink is the link to another voter, as the sender of a pulse sees it.
+type PulseLink struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// to is the id of that voter.
+	To uint64 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	// up is true if pulses and their echoes pass.
+	Up bool `protobuf:"varint,2,opt,name=up,proto3" json:"up,omitempty"`
+	// age_ms is the time since up has changed.
+	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// delay_us is what round trips take beyond the shortest one.
+	DelayUs       int64 `protobuf:"varint,4,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PulseLink) Reset() {
+	*x = PulseLink{}
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PulseLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PulseLink) ProtoMessage() {}
+
+func (x *PulseLink) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_peer_peer_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PulseLink.ProtoReflect.Descriptor instead.
+func (*PulseLink) Descriptor() ([]byte, []int) {
+	return file_coordd_peer_peer_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *PulseLink) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *PulseLink) GetUp() bool {
+	if x != nil {
+		return x.Up
+	}
+	return false
+}
+
+func (x *PulseLink) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *PulseLink) GetDelayUs() int64 {
+	if x != nil {
+		return x.DelayUs
+	}
+	return 0
+}
+
 var File_coordd_peer_peer_proto protoreflect.FileDescriptor
 
 const file_coordd_peer_peer_proto_rawDesc = "" +
@@ -2166,7 +2385,27 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +
-	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembersB%Z#github.com/coordd/coordd/api/peerpbb\x06proto3"
+	"\amembers\x18\x02 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\xf0\x02\n" +
+	"\x05Pulse\x12\x17\n" +
+	"\asent_us\x18\x01 \x01(\x03R\x06sentUs\x12\x17\n" +
+	"\aecho_us\x18\x02 \x01(\x03R\x06echoUs\x12\x1f\n" +
+	"\vinterval_us\x18\x03 \x01(\x03R\n" +
+	"intervalUs\x12\x16\n" +
+	"\x06leader\x18\x04 \x01(\x04R\x06leader\x12\x1a\n" +
+	"\bsuspects\x18\x05 \x01(\bR\bsuspects\x12\x1a\n" +
+	"\bpriority\x18\x06 \x01(\x03R\bpriority\x12\x10\n" +
+	"\x03fit\x18\a \x01(\bR\x03fit\x12#\n" +
+	"\rapplied_index\x18\b \x01(\x04R\fappliedIndex\x12\x17\n" +
+	"\adisk_us\x18\t \x01(\x03R\x06diskUs\x12\x17\n" +
+	"\alate_us\x18\n" +
+	" \x01(\x03R\x06lateUs\x12,\n" +
+	"\x05links\x18\v \x03(\v2\x16.coordd.peer.PulseLinkR\x05links\x12-\n" +
+	"\x04move\x18\f \x01(\v2\x19.coordd.native.LeaderMoveR\x04move\"]\n" +
+	"\tPulseLink\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x0e\n" +
+	"\x02up\x18\x02 \x01(\bR\x02up\x12\x15\n" +
+	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
+	"\bdelay_us\x18\x04 \x01(\x03R\adelayUsB%Z#github.com/coordd/coordd/api/peerpbb\x06proto3"
 
 var (
 	file_coordd_peer_peer_proto_rawDescOnce sync.Once
@@ -2181,7 +2420,7 @@ func file_coordd_peer_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_peer_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_coordd_peer_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_coordd_peer_peer_proto_goTypes = []any{
 	(FoundRequest_Step)(0),         // 0: coordd.peer.FoundRequest.Step
 	(FoundRequest_Verdict)(0),      // 1: coordd.peer.FoundRequest.Verdict
@@ -2208,18 +2447,21 @@ var file_coordd_peer_peer_proto_goTypes = []any{
 	(*FoundingSeed)(nil),           // 22: coordd.peer.FoundingSeed
 	(*JoinRequest)(nil),            // 23: coordd.peer.JoinRequest
 	(*JoinResponse)(nil),           // 24: coordd.peer.JoinResponse
-	(*rpcpb.Member)(nil),           // 25: coordd.rpc.Member
-	(*coorddpb.MemberReport)(nil),  // 26: coordd.native.MemberReport
+	(*Pulse)(nil),                  // 25: coordd.peer.Pulse
+	(*PulseLink)(nil),              // 26: coordd.peer.PulseLink
+	(*rpcpb.Member)(nil),           // 27: coordd.rpc.Member
+	(*coorddpb.MemberReport)(nil),  // 28: coordd.native.MemberReport
+	(*coorddpb.LeaderMove)(nil),    // 29: coordd.native.LeaderMove
 }
 var file_coordd_peer_peer_proto_depIdxs = []int32{
 	2,  // 0: coordd.peer.SnapshotChunk.header:type_name -> coordd.peer.SnapshotHeader
-	25, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
-	25, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
+	27, // 1: coordd.peer.PromoteResponse.members:type_name -> coordd.rpc.Member
+	27, // 2: coordd.peer.InfoResponse.members:type_name -> coordd.rpc.Member
 	11, // 3: coordd.peer.InfoResponse.predecessor:type_name -> coordd.peer.Predecessor
 	12, // 4: coordd.peer.InfoResponse.spans:type_name -> coordd.peer.Span
 	13, // 5: coordd.peer.InfoResponse.overruled:type_name -> coordd.peer.Side
-	26, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
-	25, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
+	28, // 6: coordd.peer.InfoResponse.report:type_name -> coordd.native.MemberReport
+	27, // 7: coordd.peer.Predecessor.members:type_name -> coordd.rpc.Member
 	16, // 8: coordd.peer.WindowsResponse.windows:type_name -> coordd.peer.Window
 	18, // 9: coordd.peer.FoundingRecord.members:type_name -> coordd.peer.FoundingMember
 	19, // 10: coordd.peer.FoundRequest.record:type_name -> coordd.peer.FoundingRecord
@@ -2228,12 +2470,14 @@ var file_coordd_peer_peer_proto_depIdxs = []int32{
 	18, // 13: coordd.peer.FoundResponse.member:type_name -> coordd.peer.FoundingMember
 	1,  // 14: coordd.peer.FoundResponse.vote:type_name -> coordd.peer.FoundRequest.Verdict
 	22, // 15: coordd.peer.FoundResponse.seed:type_name -> coordd.peer.FoundingSeed
-	25, // 16: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	27, // 16: coordd.peer.JoinResponse.members:type_name -> coordd.rpc.Member
+	26, // 17: coordd.peer.Pulse.links:type_name -> coordd.peer.PulseLink
+	29, // 18: coordd.peer.Pulse.move:type_name -> coordd.native.LeaderMove
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_coordd_peer_peer_proto_init() }
@@ -2252,7 +2496,7 @@ func file_coordd_peer_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_peer_peer_proto_rawDesc), len(file_coordd_peer_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
