@@ -78,7 +78,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 	}
 	t.meet(from, req.Header.Values)
 	defer t.receiving(from)()
-	in := &inbound{Conn: conn}
+	in := &inbound{Conn: conn, t: t, from: from}
 	if err = t.accept(in); err == nil {
 		err = t.receive(in, from)
 	}
@@ -163,7 +163,9 @@ func withoutSnapshots(msgs []*raftpb.Message) []*raftpb.Message {
 // blocks them until the deadline ends the stream.
 type inbound struct {
 	net.Conn
-	heard time.Time // time of the last acknowledgement; used by the reading goroutine only
+	t     *Transport
+	from  uint64
+	acked time.Time // time of the last acknowledgement; used by the reading goroutine only
 }
 
 // Read implements net.Conn.
@@ -172,8 +174,12 @@ func (c *inbound) Read(p []byte) (int, error) {
 	if n == 0 {
 		return n, err
 	}
-	if now := time.Now(); now.Sub(c.heard) >= ackInterval {
-		c.heard = now
+	now := time.Now()
+	if r := (*c.t.remotes.Load())[c.from]; r != nil {
+		r.heard.set(now)
+	}
+	if now.Sub(c.acked) >= ackInterval {
+		c.acked = now
 		err = errors.Join(err, c.SetDeadline(now.Add(deadAfter+ackInterval)), c.answer(ackData))
 	}
 	return n, err

@@ -70,7 +70,7 @@ func urgent(m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgAppResp,
 		raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgPreVote, raftpb.MsgPreVoteResp,
-		raftpb.MsgReadIndex, raftpb.MsgReadIndexResp:
+		raftpb.MsgReadIndex, raftpb.MsgReadIndexResp, raftpb.MsgBeat:
 		return true
 	}
 	return false

@@ -29,6 +29,7 @@ type remote struct {
 	cancel context.CancelFunc
 	// returned holds a token if the member has opened a stream after it had refused connections.
 	returned chan struct{}
+	heard    moment // when the last byte of a stream from the member arrived
 
 	mu        sync.Mutex              // guards the fields below
 	urls      []string                // as SetMembers has given them; empty for a stranger

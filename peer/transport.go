@@ -186,6 +186,9 @@ func (t *Transport) Remove(id uint64) {
 
 // Send queues messages for their members. It never blocks. Messages that cannot be sent are dropped
 // and reported to Config.Raft. Send keeps the messages, but not the slice.
+//
+// Raft never sends a MsgBeat, so the caller may use its Context for data of its own. The loss of
+// such a message is not reported.
 func (t *Transport) Send(msgs []*raftpb.Message) {
 	remotes := *t.remotes.Load()
 	var shared *entrySet
@@ -209,7 +212,7 @@ func (t *Transport) Send(msgs []*raftpb.Message) {
 				q.ents = shared
 			}
 		}
-		if r == nil || !r.queue.put(q) {
+		if (r == nil || !r.queue.put(q)) && m.GetType() != raftpb.MsgBeat {
 			if failed != to {
 				t.cfg.Raft.ReportUnreachable(to)
 			}
@@ -235,6 +238,15 @@ func (t *Transport) sendFailed(to uint64, n int) {
 func (t *Transport) ActiveSince(id uint64) time.Time {
 	if r := (*t.remotes.Load())[id]; r != nil {
 		return r.activeSince()
+	}
+	return time.Time{}
+}
+
+// Heard returns when the last byte of a stream from a member arrived. It returns the zero time if
+// none has arrived or the member is unknown.
+func (t *Transport) Heard(id uint64) time.Time {
+	if r := (*t.remotes.Load())[id]; r != nil {
+		return r.heard.get()
 	}
 	return time.Time{}
 }
