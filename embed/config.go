@@ -78,6 +78,7 @@ type Config struct {
 	Expect              int    // number of members that found a cluster by Join; 0 if this member may only join one
 	Replica             bool   // whether a member without data joins by Join as a replica, which serves clients and has no vote
 	LeaderPriority      int    // the leader hands over to a healthy voter with a higher priority
+	KeepSlowLeader      bool   // whether only the election timeout replaces a slow or silent leader
 	KeepPeerURLs        bool   // whether only an operator may change the stored peer URLs of members
 	StrictReconfigCheck bool   // whether to refuse changes of members that would lose the quorum
 	MaxLearners         int    // maximum number of learners in the cluster

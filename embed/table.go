@@ -59,6 +59,7 @@ func clusterSettings(t *table, c *Config) {
 	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
 	t.add("replica", boolean(&c.Replica), "whether a member without data joins as a replica, which serves clients and has no vote; needs join")
 	t.add("leader-priority", signed(&c.LeaderPriority), "rank of this member; the leader hands over to a healthy voter with a higher one; it may be negative")
+	t.add("keep-slow-leader", boolean(&c.KeepSlowLeader), "whether a slow leader stays, and a silent one is replaced only after the election timeout; set it on all members")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without replicas and new voters that are still catching up")

@@ -66,6 +66,7 @@ func (c Config) walOptions(m *metrics) wal.Options {
 		OnSync: func(took time.Duration) {
 			m.disk.walSync.Observe(took.Seconds())
 			c.pacer.Flushed(took)
+			c.flushes.Add(took)
 		},
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/backup"
+	"github.com/coordd/coordd/server/internal/fitness"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/retention"
 )
@@ -42,6 +43,8 @@ type Config struct {
 	Replica bool
 	// LeaderPriority ranks this member. A leader hands over to a healthy voter with a higher one.
 	LeaderPriority int
+	// KeepSlowLeader turns off handovers for slowness, and quick elections for a silent leader.
+	KeepSlowLeader bool
 
 	// ForceNewCluster turns a member with data into a cluster of its own, without the other members. It
 	// has an effect once, and again after a start without it.
@@ -159,8 +162,9 @@ type Config struct {
 	Registerer prometheus.Registerer // nil = metrics are kept but not registered
 
 	tuning  tuning
-	network peerNetwork // set by Open
-	pacer   *pace.Pacer // of bulk work; set by withDefaults
+	network peerNetwork      // set by Open
+	flushes *fitness.Flushes // of the WAL; set by withDefaults
+	pacer   *pace.Pacer      // of bulk work; set by withDefaults
 }
 
 // tuning are settings of the parts that only tests change. Zero values stand for the defaults of the parts.
@@ -175,7 +179,7 @@ type tuning struct {
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
-	c.pacer = new(pace.Pacer)
+	c.pacer, c.flushes = new(pace.Pacer), new(fitness.Flushes)
 	c.Version = or(c.Version, APIVersion)
 	c.VersionInterval = or(c.VersionInterval, 5*time.Second)
 	c.Tick = or(c.Tick, 100*time.Millisecond)

@@ -30,6 +30,7 @@
 //	archiver.Archiver    writes the continuous archive while this member is the leader (archive.go)
 //	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
 //	membership           connects to the other members, and publishes this one
+//	fitness.Judge        lets the fittest voter lead, and finds sick voters and links (fitness.go)
 //	stall.Guard          finds disks that hang (health.go)
 //	health.State         decides what the member serves and reports (health.go)
 //	health.Monitor       passes changes of that state to watches, waiting requests and the program

@@ -156,9 +156,10 @@ func (h *heartbeats) observe(msgs []*raftpb.Message, now time.Time, tick time.Du
 
 // send gives messages to the peer layer. The drive loop calls it.
 func (n *Node) send(msgs []*raftpb.Message) {
-	n.metrics.heartbeats.observe(msgs, time.Now(), n.cfg.Tick)
+	now := time.Now()
+	n.metrics.heartbeats.observe(msgs, now, n.cfg.Tick)
 	if msgs = n.place.Origin.WithoutBlindVotes(msgs, n.raft.Status().Commit); len(msgs) > 0 {
-		n.transport.Send(msgs)
+		n.transport.Send(n.fitness.Attach(msgs, now))
 	}
 }
 

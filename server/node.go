@@ -28,8 +28,8 @@ import (
 	"github.com/coordd/coordd/server/internal/archiver"
 	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/cost"
+	"github.com/coordd/coordd/server/internal/fitness"
 	"github.com/coordd/coordd/server/internal/health"
-	"github.com/coordd/coordd/server/internal/preference"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
@@ -87,7 +87,7 @@ type Node struct {
 	reads      *readIndexer
 	leadership *leadership
 	failover   *admission.Failover
-	preference *preference.Preference
+	fitness    *fitness.Judge
 
 	group  *errgroup.Group
 	ending chan struct{} // closed when the node begins to stop
@@ -225,7 +225,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
 		Accepted: n.cfg.acceptedLevel(),
 	}
-	n.preference = n.newPreference()
+	n.fitness = n.newJudge()
 	n.handover = &handover{
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
 		rank: n.rank, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
@@ -264,7 +264,7 @@ func (n *Node) start() {
 		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.countQuotas, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.preference.Run, n.probeLag, n.compareClocks,
+		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.fitness.Run, n.probeLag, n.compareClocks,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}
@@ -414,7 +414,7 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
-	n.preference.NoteLeader(leader)
+	n.fitness.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
 	n.metrics.leaderChanges.Inc()
 	n.leases.NoteLeader()

@@ -76,7 +76,7 @@ type raftEnd struct{ n *Node }
 // Step passes on the messages that package standing allows. Another member may ask for the leadership, see
 // handover.depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
-	if msgs = e.n.place.Keeper.Filter(msgs, e.n.Term); len(msgs) == 0 {
+	if msgs = e.n.fitness.Receive(e.n.place.Keeper.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return
 	}
 	for _, m := range msgs {

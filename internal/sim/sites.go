@@ -80,7 +80,7 @@ func (c *cluster) awaitPreferred() bool {
 			return m.stands() == belongs && m.priority() > c.member(n.ID()).priority()
 		})
 	}
-	if !c.until(15*time.Minute, preferred) { // more than the longest wait after setbacks
+	if !c.until(16*time.Minute, preferred) { // more than the longest wait after setbacks and moves
 		c.violate("no voter of the highest priority leads")
 		return false
 	}

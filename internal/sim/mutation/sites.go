@@ -2,7 +2,6 @@ package mutation
 
 // siteMutations returns bugs of replicas and of the priorities of voters.
 func siteMutations() []Mutation {
-	const preference = "server/internal/preference/preference.go"
 	return []Mutation{
 		{"sites-count-a-replica-for-reads", "raftnode/reads.go",
 			"		!slices.Contains(n.loop.pairs, from) || !slices",
@@ -16,11 +15,8 @@ func siteMutations() []Mutation {
 		{"sites-never-lag", "server/internal/health/lag.go",
 			"p.lagging.Store(err != nil)",
 			"p.lagging.Store(false)"},
-		{"sites-prefer-the-lowest", "server/peers.go",
-			"int64(s.n.cfg.LeaderPriority), s.n",
-			"-int64(s.n.cfg.LeaderPriority), s.n"},
-		{"sites-ask-a-candidate-once", preference,
-			" || leads && v.priority > p.o.Priority)",
-			")"},
+		{"sites-prefer-the-lowest", "server/fitness.go",
+			"int64(n.cfg.LeaderPriority)",
+			"-int64(n.cfg.LeaderPriority)"},
 	}
 }

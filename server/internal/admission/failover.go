@@ -13,40 +13,59 @@ import (
 // turnsPerTick is the number of members that may campaign within one tick of a quick election.
 const turnsPerTick = 10
 
-// Failover times the turns of quick elections, which replace a leader as soon as its process is gone. Package peer
-// notices that, and package raftnode holds the election.
+// Failover times the turns of quick elections, which replace a leader as soon as it is gone or silent.
+// Packages peer and fitness notice that, and package raftnode holds the election.
 type Failover struct {
 	place   *Place
 	changed func() <-chan struct{}
 	count   func()
-	gone    chan uint64 // holds the id of a leader that seems to be gone
+	gone    chan loss
 }
 
 // NewFailover returns the Failover of a member. changed returns a channel that is closed at the next change of the
 // leader or the term. count is called for each leader that was replaced.
 func NewFailover(p *Place, changed func() <-chan struct{}, count func()) *Failover {
-	return &Failover{place: p, changed: changed, count: count, gone: make(chan uint64, 1)}
+	return &Failover{place: p, changed: changed, count: count, gone: make(chan loss, 1)}
+}
+
+// loss is a leader that seems to be gone.
+type loss struct {
+	leader uint64
+	sign   string // for the log
 }
 
 // ReportGone is called by the peer layer, again and again, while the process of a member seems to be
-// gone. Below the format level, a leader may have a release whose leases need the election timeout.
+// gone.
 func (f *Failover) ReportGone(id uint64) {
+	f.report(loss{id, "the leader has closed its connections and refuses new ones"})
+}
+
+// ReportSilent is called while a majority hears nothing from a member. It reports whether a quick
+// election may replace it.
+func (f *Failover) ReportSilent(id uint64) bool {
+	return f.report(loss{id, "a majority hears nothing from the leader"})
+}
+
+// report passes a loss to Run. Below the format level, a leader may have a release whose leases need
+// the election timeout.
+func (f *Failover) report(l loss) bool {
 	p := f.place
-	if p.o.Leader() != id || !p.o.PreVote || p.o.Data.Members().Level() < member.FailoverLevel {
-		return
+	if p.o.Leader() != l.leader || !p.o.PreVote || p.o.Data.Members().Level() < member.FailoverLevel {
+		return false
 	}
 	select {
-	case f.gone <- id:
+	case f.gone <- l:
 	default:
 	}
+	return true
 }
 
 // Run replaces each leader that is gone, until ctx ends.
 func (f *Failover) Run(ctx context.Context) error {
 	for {
 		select {
-		case id := <-f.gone:
-			f.replaceLeader(ctx, id)
+		case l := <-f.gone:
+			f.replaceLeader(ctx, l.leader, l.sign)
 			select {
 			case <-f.gone: // may be out of date, and a true report is repeated
 			default:
@@ -59,13 +78,13 @@ func (f *Failover) Run(ctx context.Context) error {
 
 // replaceLeader returns when this member knows a leader again, or after an election timeout. The other
 // voters take turns in the order of their ids. The first turn leaves them time to notice the loss.
-func (f *Failover) replaceLeader(ctx context.Context, gone uint64) {
+func (f *Failover) replaceLeader(ctx context.Context, gone uint64, sign string) {
 	p := f.place
 	begin, changed, before := time.Now(), f.changed(), p.parts.Raft.Status()
 	if before.Leader != gone {
 		return
 	}
-	p.o.Logger.Info("the leader has closed its connections and refuses new ones", zap.Stringer("leader", member.ID(gone)))
+	p.o.Logger.Info(sign, zap.Stringer("leader", member.ID(gone)))
 	p.parts.Raft.ReportGone(gone)
 	voters := slices.DeleteFunc(slices.Clone(p.o.Data.Members().ConfState().GetVoters()), func(id uint64) bool { return id == gone })
 	gap := p.o.Tick / turnsPerTick

@@ -18,13 +18,13 @@ type Relief struct {
 	Timeout    time.Duration // of Relieve; it must outlast an election among the others
 }
 
-// Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead.
-// Then it transfers the leadership first.
+// Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,
+// until package fitness has handed over.
 func (r Relief) Relieve(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	other := r.servingVoter(ctx)
-	return other != nil && (other.Leader != r.ID || r.MoveLeader(ctx, other.MemberId) == nil)
+	return other != nil && other.Leader != r.ID
 }
 
 // servingVoter returns the answer of the first other voter that completes a linearizable read, or

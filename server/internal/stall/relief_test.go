@@ -2,7 +2,6 @@ package stall
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,18 +14,14 @@ func TestRelief(t *testing.T) {
 	const timeout = time.Minute
 	for name, c := range map[string]struct {
 		leader uint64 // in the answer of member 3; 0 if it does not answer either
-		move   error
 		want   bool
-		moved  uint64
 		takes  time.Duration
 	}{
-		"nobody serves":      {takes: timeout},
-		"another leads":      {leader: 3, want: true},
-		"this member leads":  {leader: 1, want: true, moved: 3},
-		"the transfer fails": {leader: 1, move: errors.New("timeout"), moved: 3},
+		"nobody serves":     {takes: timeout},
+		"another leads":     {leader: 3, want: true},
+		"this member leads": {leader: 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var moved uint64
 			begin := time.Now()
 			got := Relief{
 				ID: 1, Voters: func() []uint64 { return []uint64{1, 2, 3} }, Timeout: timeout,
@@ -40,13 +35,9 @@ func TestRelief(t *testing.T) {
 					<-ctx.Done()
 					return nil, ctx.Err()
 				},
-				MoveLeader: func(ctx context.Context, to uint64) error {
-					moved = to
-					return errors.Join(c.move, ctx.Err())
-				},
 			}.Relieve(t.Context())
-			if got != c.want || moved != c.moved || time.Since(begin) != c.takes {
-				t.Errorf("%s: got %t after %v, transfer to %d", name, got, time.Since(begin), moved)
+			if got != c.want || time.Since(begin) != c.takes {
+				t.Errorf("%s: got %t after %v", name, got, time.Since(begin))
 			}
 		})
 	}

@@ -1,0 +1,51 @@
+package server
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/server/internal/fitness"
+)
+
+// newJudge returns the part that lets the fittest voter lead. n.transport and n.failover must be set.
+func (n *Node) newJudge() *fitness.Judge {
+	heard := func(uint64) time.Time { return time.Time{} }
+	if t, ok := n.transport.(interface{ Heard(id uint64) time.Time }); ok {
+		heard = t.Heard
+	}
+	j := fitness.New(fitness.Options{
+		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader,
+		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
+		Peers: n.transport, Flushes: n.cfg.flushes, State: n.fitnessState, Heard: heard, Replace: n.failover.ReportSilent,
+		MoveLeader: func(ctx context.Context, to uint64) error { return n.MoveLeader(ctx, to) }, // n.handover is set later
+	})
+	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = j.Report() })
+	return j
+}
+
+func (n *Node) fitnessState() fitness.State {
+	if !n.place.TakesPart() || n.place.Aside() != "" {
+		return fitness.State{}
+	}
+	st := n.raft.Status()
+	hanging, _ := n.disks.Hanging()
+	return fitness.State{
+		Voters: n.data.Members().ConfState().GetVoters(), Leader: st.Leader, Commit: st.Commit,
+		Applied: n.data.AppliedIndex(), Fit: n.fitToLead(), Hangs: hanging != "",
+	}
+}
+
+// rank returns the priority of a voter, or the lowest number if it is in trouble.
+func (n *Node) rank(id uint64) int64 {
+	if _, diverged := n.data.Alarms().Diverged(id); diverged {
+		return math.MinInt64
+	}
+	return n.fitness.Rank(id)
+}
+
+// fitToLead reports whether this member knows no reason why it should not lead.
+func (n *Node) fitToLead() bool {
+	return n.Health().Ready() && n.space.Reserve.Shortage() == "" && n.members.QuorumConnected()
+}

@@ -1,0 +1,148 @@
+package fitness
+
+import (
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/member"
+)
+
+// place identifies a symptom.
+type place struct {
+	kind          coorddpb.Symptom_Kind
+	member, other uint64
+}
+
+func linkPlace(kind coorddpb.Symptom_Kind, a, b uint64) place {
+	return place{kind, min(a, b), max(a, b)}
+}
+
+// symptom is a [coorddpb.Symptom] without its age.
+type symptom struct {
+	place
+	delay, usual time.Duration
+}
+
+func (s symptom) report(age time.Duration) *coorddpb.Symptom {
+	return &coorddpb.Symptom{
+		Kind: s.kind, Member: s.member, Other: s.other,
+		DelayUs: s.delay.Microseconds(), UsualUs: s.usual.Microseconds(), AgeMs: age.Milliseconds(),
+	}
+}
+
+func (s symptom) fields() []zap.Field {
+	fields := []zap.Field{zap.Stringer("symptom", s.kind), zap.Stringer("member", member.ID(s.member))}
+	if s.other != 0 {
+		fields = append(fields, zap.Stringer("other", member.ID(s.other)))
+	}
+	if s.delay > 0 {
+		fields = append(fields, zap.Duration("delay", s.delay), zap.Duration("usual", s.usual))
+	}
+	return fields
+}
+
+// explains reports whether another symptom follows from this one.
+func (p place) explains(o place) bool {
+	if p.member != o.member && p.member != o.other || o.kind == p.kind || o.kind == coorddpb.Symptom_LINK_DOWN {
+		return false
+	}
+	return p.kind == coorddpb.Symptom_STARVED || p.kind == coorddpb.Symptom_SLOW_NETWORK && o.kind == coorddpb.Symptom_SLOW_LINK
+}
+
+// symptoms returns the voters and links that stand out. A link can occur once for each end.
+func (w view) symptoms() (found []symptom) {
+	for _, v := range w.voters {
+		var disks, timers, links []int64 // of the others
+		for _, o := range w.voters {
+			if o.id == v.id || !o.measured() {
+				continue
+			}
+			disks, timers = append(disks, o.DiskUs), append(timers, o.LateUs)
+			for _, l := range o.Links {
+				if l.Up && l.To != v.id {
+					links = append(links, l.DelayUs)
+				}
+			}
+		}
+		compare := func(p place, us int64, others []int64) {
+			if len(others) > 0 && w.slow(micros(us), micros(median(others))) {
+				found = append(found, symptom{p, micros(us), micros(median(others))})
+			}
+		}
+		compare(place{kind: coorddpb.Symptom_STARVED, member: v.id}, v.LateUs, timers)
+		compare(place{kind: coorddpb.Symptom_SLOW_DISK, member: v.id}, v.DiskUs, disks)
+		var own []int64
+		for _, l := range v.Links {
+			if l.Up {
+				own = append(own, l.DelayUs)
+				compare(linkPlace(coorddpb.Symptom_SLOW_LINK, v.id, l.To), l.DelayUs, links)
+			} else if slices.ContainsFunc(w.voters, func(o voter) bool { return v.link(o.id).GetUp() && w.bridges(o, l) }) {
+				found = append(found, symptom{place: linkPlace(coorddpb.Symptom_LINK_DOWN, v.id, l.To)})
+			}
+		}
+		if len(own) > 1 {
+			compare(place{kind: coorddpb.Symptom_SLOW_NETWORK, member: v.id}, median(own), links)
+		}
+	}
+	return found
+}
+
+// median sorts the numbers, and returns the lower one of the middle.
+func median(numbers []int64) int64 {
+	slices.Sort(numbers)
+	return numbers[(len(numbers)-1)/2]
+}
+
+// sighting is a symptom that was seen at one or more looks.
+type sighting struct {
+	symptom
+	first, last time.Time
+	logged      bool
+}
+
+// sightings follows symptoms over time, so that one that flickers is reported as one. It has at
+// most one entry for each place. Only the loop uses it.
+type sightings struct {
+	interval time.Duration
+	logger   *zap.Logger
+	all      []sighting
+}
+
+// update adds the symptoms of a look, and returns those that last and follow from no other one.
+func (s *sightings) update(found []symptom, now time.Time) (lasting []*coorddpb.Symptom) {
+	for _, f := range found {
+		if i := slices.IndexFunc(s.all, func(o sighting) bool { return o.place == f.place }); i >= 0 {
+			s.all[i].symptom, s.all[i].last = f, now
+		} else {
+			s.all = append(s.all, sighting{symptom: f, first: now, last: now})
+		}
+	}
+	s.all = slices.DeleteFunc(s.all, func(o sighting) bool {
+		ended := now.Sub(o.last) > lingerLooks*s.interval || o.kind == coorddpb.Symptom_LINK_DOWN && o.last != now
+		if ended && o.logged {
+			s.logger.Info("a voter or link no longer shows its symptom", symptom{place: o.place}.fields()...)
+		}
+		return ended
+	})
+	for i := range s.all {
+		o := &s.all[i]
+		if slices.ContainsFunc(s.all, func(by sighting) bool { return s.lasts(by) && by.explains(o.place) }) {
+			o.first = o.last
+		}
+		if !s.lasts(*o) {
+			continue
+		}
+		age := o.last.Sub(o.first)
+		lasting = append(lasting, o.report(age))
+		if !o.logged && age >= lingerLooks*s.interval {
+			o.logged = true
+			s.logger.Warn("a voter or link is sick; run coordd doctor", o.fields()...)
+		}
+	}
+	return lasting
+}
+
+func (s *sightings) lasts(o sighting) bool { return o.last.Sub(o.first) >= holdLooks*s.interval }
