@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,7 @@ type endpoint struct {
 	members map[uint64][]string  // peer URLs of the other members
 	callers map[uint64]string    // peer URLs that other members have given when they called
 	streams map[uint64]*endpoint // the last results of dial
+	heard   map[uint64]time.Time // when the last message of each member arrived
 	sending map[uint64]bool      // members to which a snapshot is being sent
 }
 
@@ -75,7 +77,7 @@ var _ server.Transport = (*endpoint)(nil)
 // newEndpoint returns the endpoint of a member that starts and has the given peer URL.
 func (n *network) newEndpoint(cfg peer.Config, host uint64, url string) *endpoint {
 	e := &endpoint{network: n, cfg: cfg, host: host, url: url, since: time.Now(), gone: make(chan struct{}), callers: map[uint64]string{}, sending: map[uint64]bool{}}
-	e.alert, e.streams = make(chan struct{}, 1), map[uint64]*endpoint{}
+	e.alert, e.streams, e.heard = make(chan struct{}, 1), map[uint64]*endpoint{}, map[uint64]time.Time{}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	return e
 }
@@ -170,8 +172,12 @@ func (e *endpoint) Send(msgs []*raftpb.Message) {
 		return
 	}
 	e.spoken.Add(int64(len(msgs)))
-	for _, m := range msgs {
+	var taken []*raftpb.Message // pulses that have left with an earlier message
+	for i, m := range msgs {
 		to := m.GetTo()
+		if slices.Contains(taken, m) {
+			continue
+		}
 		if vote := m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote; vote && paused != nil {
 			continue // a result of ticks during the pause; a process that is stopped has no ticks
 		}
@@ -181,14 +187,31 @@ func (e *endpoint) Send(msgs []*raftpb.Message) {
 			}
 			continue
 		}
-		data, origin := raftcodec.AppendBatch(nil, []*raftpb.Message{m}), e.cfg.Origin()
+		batch := append(make([]*raftpb.Message, 0, 2), m)
+		for _, p := range msgs[i+1:] {
+			if isPulse(p) && p.GetTo() == to && !slices.Contains(taken, p) {
+				batch, taken = append(batch, p), append(taken, p)
+			}
+		}
+		data, origin := raftcodec.AppendBatch(nil, batch), e.cfg.Origin()
 		// The product sends each frame once, on a stream that delivers it once. Raft tolerates
 		// duplicates of all messages except proposals: a duplicate would add a second entry.
 		once := m.GetType() == raftpb.MsgProp
-		if o := e.dial(to); o == nil || !e.network.post(e.host, o.host, once, func(o *endpoint) { o.receive(e, origin, data) }) {
+		o := e.dial(to)
+		sent := o != nil && e.network.post(e.host, o.host, once, func(o *endpoint) { o.receive(e, origin, data) })
+		if !sent && !isPulse(m) {
 			e.cfg.Raft.ReportUnreachable(to)
 		}
 	}
+}
+
+func isPulse(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgBeat }
+
+// Heard returns when a message of another member last arrived, or the zero time.
+func (e *endpoint) Heard(id uint64) time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.heard[id]
 }
 
 // receive passes a message of another member, whose data have the given origin, to this one.
@@ -197,7 +220,7 @@ func (e *endpoint) receive(from *endpoint, origin uint64, data []byte) {
 		return
 	}
 	e.mu.Lock()
-	e.callers[from.cfg.MemberID] = from.url
+	e.callers[from.cfg.MemberID], e.heard[from.cfg.MemberID] = from.url, time.Now()
 	e.mu.Unlock()
 	msgs, err := raftcodec.DecodeBatch(data) // the result may refer to data, which nothing else uses
 	if err != nil {

@@ -157,18 +157,21 @@ func (f *failover) killBelowTheLevel(leader *member) {
 	holder.set(func() { holder.flags = nil })
 }
 
-// refuseMinority lets the links between the leader and a minority flap. No election may follow.
+// refuseMinority lets the links between the leader and a minority flap. No election may follow,
+// unless the leader itself hands over, once, to a voter that reaches all.
 func (f *failover) refuseMinority(leader *member) {
 	term, minority := leader.running().Term(), f.others(leader)[:f.shape.members/2]
 	f.timeline.add("fault", "begins: a firewall flaps between %s and a minority", leader.name)
+	handovers := f.timesReached(leaderUnfit)
 	for range 4 {
 		f.network.firewall(0, []*member{leader}, minority)
 		time.Sleep(time.Duration(f.rng.Int64N(int64(time.Second))))
 		f.network.set(func() { clear(f.network.cuts) })
 		time.Sleep(time.Duration(f.rng.Int64N(int64(200 * time.Millisecond))))
 	}
+	handedOver := f.timesReached(leaderUnfit) > handovers
 	for _, m := range f.all() {
-		if now := m.running().Term(); now != term {
+		if now := m.running().Term(); now != term && (!handedOver || now != term+1) {
 			f.violate("the term of %s rose from %d to %d, although a majority reached the leader", m.name, term, now)
 		}
 	}

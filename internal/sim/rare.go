@@ -43,6 +43,8 @@ const (
 	quotaReached
 	replicaInstalls
 	leaderPreferred
+	leaderUnfit
+	leaderSilent
 	combinations // their number
 )
 
@@ -66,6 +68,8 @@ var combinationNames = [combinations]string{
 	indexLoaded:          "start from a saved index",
 	replicaInstalls:      "serving replica gets a snapshot",
 	leaderPreferred:      "leader hands over to a higher priority",
+	leaderUnfit:          "leader hands over to a fitter voter",
+	leaderSilent:         "majority finds the leader silent",
 	quotaReached:         "put that a quota refuses",
 
 	entriesFromDisk:        "member gets entries from disk",
@@ -107,6 +111,12 @@ func (r Rare) String() string {
 
 func (c *cluster) reached(x combination) { c.count(func(s *Stats) { s.Rare[x]++ }) }
 
+// timesReached returns how often a combination was reached so far.
+func (c *cluster) timesReached(x combination) (n int) {
+	c.count(func(s *Stats) { n = s.Rare[x] })
+	return n
+}
+
 // onLogLine is called with the message of each line that the member logs.
 func (m *member) onLogLine(message string) {
 	switch {
@@ -120,6 +130,10 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(replicaInstalls)
 	case strings.HasPrefix(message, "handing the leadership over to a voter with a higher priority"):
 		m.c.reached(leaderPreferred)
+	case strings.HasPrefix(message, "handing the leadership over to a fitter voter"):
+		m.c.reached(leaderUnfit)
+	case message == "a majority hears nothing from the leader":
+		m.c.reached(leaderSilent)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
 	case message == "sending entries from disk to a member that is behind":
