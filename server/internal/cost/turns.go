@@ -3,6 +3,7 @@ package cost
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -29,9 +30,19 @@ const (
 	plainOps = 3 * 128
 )
 
-// tooMuchWork returns the error for a write with more than maxSteps.
-func tooMuchWork(maxSteps int64) error {
-	return status.Errorf(codes.InvalidArgument,
+// ErrTooMuchWork matches the refusal of a write that has too many steps.
+var ErrTooMuchWork = errors.New("cost: too much work")
+
+// tooMuchWork is the error for a write with more than this number of steps.
+type tooMuchWork int64
+
+func (e tooMuchWork) Error() string { return e.GRPCStatus().String() }
+
+func (tooMuchWork) Is(target error) bool { return target == ErrTooMuchWork }
+
+func (e tooMuchWork) GRPCStatus() *status.Status {
+	maxSteps := int64(e)
+	return status.Newf(codes.InvalidArgument,
 		"coordd: the transaction would delay all other writes: it exceeds the work of comparing %d keys, reading %d, "+
 			"or keeping %d KB with ignore_value: divide it, or move its reads to a request that does not write (see --max-txn-keys)",
 		maxSteps/indexSteps, maxSteps/rowSteps, maxSteps*copiedBytes>>10)
