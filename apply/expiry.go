@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/fieldnum"
 	"github.com/coordd/coordd/api/requestpb"
@@ -66,4 +67,30 @@ func Expires(e *raftpb.Entry) []lease.ID {
 		ids[i] = lease.ID(id)
 	}
 	return ids
+}
+
+// Grants returns the lease that e grants, if it is such an entry.
+func Grants(e *raftpb.Entry) (id lease.ID, ok bool) {
+	data, ok := requestField(e, fieldnum.InternalRaftRequestLeaseGrant)
+	var r rpcpb.LeaseGrantRequest
+	if !ok || r.UnmarshalVT(data) != nil {
+		return 0, false
+	}
+	return lease.ID(r.ID), true
+}
+
+// TimedRequest returns the request of e if it is an expiry, a revoke or a checkpoint that a leader has
+// proposed by its clock. Otherwise it returns nil.
+func TimedRequest(e *raftpb.Entry) *requestpb.InternalRaftRequest {
+	for _, field := range [...]protowire.Number{
+		fieldnum.InternalRaftRequestLeaseExpiry, fieldnum.InternalRaftRequestLeaseRevoke, fieldnum.InternalRaftRequestLeaseCheckpoint,
+	} {
+		if _, ok := requestField(e, field); !ok {
+			continue
+		}
+		if r := new(requestpb.InternalRaftRequest); r.UnmarshalVT(e.GetData()) == nil && r.GetHeader().GetLeaseTerm() != 0 {
+			return r
+		}
+	}
+	return nil
 }

@@ -138,12 +138,3 @@ func (t *Table) weight(id ID) int {
 	}
 	return max(weight, 1)
 }
-
-// Revoking reports whether a lease is handed out for revocation. It is not if a client has revoked
-// the lease meanwhile, and has granted another one with its ID.
-func (e *Expirer) Revoking(id ID) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	it := e.items[id]
-	return it != nil && it.revoking
-}

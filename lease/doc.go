@@ -29,9 +29,10 @@
 //
 //   - Never early: no leader names a lease as expired before T has passed since the lease was
 //     granted, or since its last acknowledged renewal. This holds across changes of the leader, if the
-//     server does two things. It acknowledges a renewal with Reset set only after the checkpoint that
-//     clears the remaining time has been applied (see [Renewal]). And it proposes a revoke with the
-//     Term of its [Batch], so that apply refuses it when another leader has taken over.
+//     server does three things. It acknowledges a renewal with Reset set only after the checkpoint that
+//     clears the remaining time has been applied (see [Renewal]). It proposes a revoke with the
+//     Term of its [Batch], so that apply refuses it when another leader has taken over. And it keeps
+//     revokes and checkpoints from a later lease with the same ID ([Expirer.Revoking], [Expirer.Current]).
 //   - Late, under one leader: at most [PollInterval] plus the time that the revoke takes in the log.
 //     It takes longer only if more leases end than the log can take, see below.
 //   - Late, across changes of the leader: each change adds at most E, the step below, and the time

@@ -200,7 +200,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
 		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
-		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.clock.Now), Bystander: n.IsReplica,
+		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.leases, n.clock.Now), Bystander: n.IsReplica,
 	}))
 	if err != nil {
 		return err

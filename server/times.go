@@ -14,12 +14,14 @@ import (
 	"github.com/coordd/coordd/internal/timeline"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/server/lessor"
 )
 
-// stamps returns the function for raftnode.Config.Stamp.
-func stamps(data *replica.State, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
+// stamps returns the function for raftnode.Config.Stamp. It screens entries about leases, and adds the time.
+func stamps(data *replica.State, leases *lessor.Lessor, now func() time.Time) func(term uint64, entries []*raftpb.Entry) (appended func()) {
 	var s apply.Stamper
 	return func(term uint64, entries []*raftpb.Entry) func() {
+		leases.Screen(term, entries)
 		if data.Members().Level() < member.LeaseLevel {
 			return nil
 		}

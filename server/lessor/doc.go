@@ -10,7 +10,7 @@
 // does not wait for entries that are being applied:
 //
 //   - A lease that an entry of the log revokes is not renewed, even if that entry is not applied yet.
-//     The leader notes such leases when it appends the entry (revocations).
+//     The leader notes such leases when it appends the entry (unapplied).
 //   - A majority must have confirmed the leader not long ago (leadership). The next leader may be
 //     elected at any time after that, and does not know the renewal. So it extends every lease, and
 //     keeps revokes from its log until the confirmation has lapsed ([Lessor.Deferred]). During a
@@ -35,6 +35,11 @@
 // refuses them when a newer leader has written to the log (expire.go). From format level 5, one entry
 // ends many leases. If the disk has no room for its tombstones, each half is tried by itself.
 //
+// A lease may end, and a client may grant its id again, while an expiry or a checkpoint is on its way.
+// So the leader checks these where their place in the log is final ([Lessor.Screen]). It keeps an id only
+// if the expirer still asks for it, and no unapplied entry may replace the lease. A lease that remains is
+// handed out again. The log has only the result, so members of all releases and format levels agree.
+//
 // Few batches of checkpoints are under way at a time, so writes of clients get their turn.
 //
 // # Goroutines
@@ -44,6 +49,7 @@
 //
 // # Locks
 //
-// The mutexes of revocations, of ends and of each lane guard a few assignments. No other lock is taken
+// The mutexes of unapplied, of ends and of each lane guard a few assignments. No other lock is taken
 // while one of them is held. The mutex of the Expirer may be held while a checkpoint is proposed.
+// The drive loop of Raft takes it for entries that expire or checkpoint leases.
 package lessor

@@ -3,9 +3,7 @@ package lessor
 import (
 	"context"
 	"errors"
-	"slices"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -13,7 +11,6 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/lease"
 )
 
@@ -23,19 +20,6 @@ const (
 	// maxCheckpoints is the same for batches of checkpoints, which writes of clients wait behind.
 	maxCheckpoints = 4
 )
-
-// Appended must be called with the entries that this member appends to its log as the leader of a
-// term, before any of them can be committed.
-func (l *Lessor) Appended(entries []*raftpb.Entry) {
-	for _, e := range entries {
-		if id, ok := apply.Revokes(e); ok {
-			l.revocations.add(id, e.GetIndex(), e.GetTerm())
-		}
-		for _, id := range apply.Expires(e) {
-			l.revocations.add(id, e.GetIndex(), e.GetTerm())
-		}
-	}
-}
 
 // Observe takes note of changes to the table of leases. The apply loop calls it for each entry.
 func (l *Lessor) Observe(changes []lease.Change) {
@@ -51,7 +35,7 @@ func (l *Lessor) Observe(changes []lease.Change) {
 // index and term, and published the table of leases. If this member leads in that term, the expirer
 // begins: it now knows every lease of the terms before.
 func (l *Lessor) Applied(index, term uint64) {
-	l.revocations.applied(index)
+	l.forgetEntries(index)
 	l.ends.published()
 	st := l.o.Member.Status()
 	if st.Leader != st.ID || term != st.Term || l.term == term {
@@ -129,13 +113,6 @@ func (l *Lessor) proposeExpiry(ctx context.Context, term uint64, ids []lease.ID)
 	if err := l.o.AdmitExpiry(ctx, r); err != nil {
 		return err
 	}
-	// The admission may have waited. The id of a lease that has ended may be granted again.
-	r.Ids = slices.DeleteFunc(r.Ids, func(id int64) bool {
-		return l.revocations.has(lease.ID(id), term) || !l.expirer.Revoking(lease.ID(id))
-	})
-	if len(r.Ids) == 0 {
-		return nil
-	}
 	_, err := l.o.Member.Propose(ctx, &requestpb.InternalRaftRequest{
 		Header: &requestpb.RequestHeader{LeaseTerm: term}, LeaseExpiry: r,
 	})
@@ -150,6 +127,8 @@ func (l *Lessor) revokeExpired(ctx context.Context, term uint64, id lease.ID) {
 	})
 	if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) && ctx.Err() == nil {
 		l.o.Logger.Debug("could not revoke an expired lease; trying again", zap.Int64("lease", int64(id)), zap.Error(err))
+	}
+	if err != nil { // also if Screen has removed the id
 		l.expirer.GiveBack(id)
 	}
 }

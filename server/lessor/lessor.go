@@ -79,10 +79,10 @@ type Options struct {
 // Lessor manages the leases of a running member. Any goroutine may call its methods unless they say
 // otherwise.
 type Lessor struct {
+	unapplied
 	o           Options
 	expirer     *lease.Expirer
 	leading     leadership
-	revocations revocations
 	ends        ends
 	quick, slow *lane // renewals on their way to the leader
 	metrics     metrics
@@ -128,6 +128,9 @@ func (l *Lessor) LeaseGrant(ctx context.Context, r *rpcpb.LeaseGrantRequest) (*r
 		return nil, errs.ErrLeaseNameInvalid
 	}
 	if err := l.o.Member.Admit(ctx, check.LeaseGrantCost+int64(len(r.Name)), r); err != nil {
+		return nil, err
+	}
+	if err := l.checkNotImplicit(ctx, lease.ID(r.ID)); err != nil {
 		return nil, err
 	}
 	req := &rpcpb.LeaseGrantRequest{ID: r.ID, TTL: max(r.TTL, l.MinTTL()), Name: r.Name}

@@ -144,7 +144,7 @@ func (m *member) Enqueue(ctx context.Context, r *requestpb.InternalRaftRequest) 
 				return nil, errs.ErrTimeout
 			}
 		}
-		return m.c.apply(r)
+		return m.c.apply(m.screened(r))
 	}, nil
 }
 
