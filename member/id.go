@@ -1,6 +1,7 @@
 package member
 
 import (
+	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/binary"
 	"fmt"
@@ -60,6 +61,7 @@ func sortedJoin(urls []string) string {
 }
 
 func hashID(s string) ID {
-	sum := sha1.Sum([]byte(s))
+	var sum [sha1.Size]byte
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum([]byte(s)) }) // an id protects nothing
 	return ID(binary.BigEndian.Uint64(sum[:8]))
 }

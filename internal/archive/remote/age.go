@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +14,13 @@ import (
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
+var errFIPS = errors.New("GODEBUG=fips140=only forbids the algorithms of an encrypted archive: use fips140=on")
+
 // Encrypter implements [archive.Driver]. A recipient may be a secret by mistake, so no error repeats one.
 func (Driver) Encrypter(recipients []string) (archive.Encrypt, error) {
+	if fips140.Enforced() {
+		return nil, errFIPS
+	}
 	var all []age.Recipient
 	for i, text := range recipients {
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
@@ -32,6 +38,9 @@ func (Driver) Encrypter(recipients []string) (archive.Encrypt, error) {
 
 // Decrypter implements [archive.Driver].
 func (Driver) Decrypter(identityFile string) (archive.Decrypt, error) {
+	if fips140.Enforced() {
+		return nil, errFIPS
+	}
 	if strings.Contains(strings.ToUpper(identityFile), "AGE-SECRET-KEY-") {
 		return nil, errors.New("the identity must be in a file: name that file, not the key")
 	}

@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/md5"
 	"encoding/base64"
 	"io"
@@ -124,7 +125,8 @@ func (p *parts) next() (err error) {
 func (p *parts) size() int64 { return int64(p.n) }
 
 func (p *parts) md5() string {
-	sum := md5.Sum(p.buffer[:p.n])
+	var sum [md5.Size]byte
+	fips140.WithoutEnforcement(func() { sum = md5.Sum(p.buffer[:p.n]) }) // it only finds damage
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 

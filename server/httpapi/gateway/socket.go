@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"crypto/fips140"
 	"errors"
 	"io"
 	"net/http"
@@ -81,9 +82,7 @@ func (g *Gateway) socket(w http.ResponseWriter, r *http.Request, p *services.HTT
 	defer g.sockets.open.Done()
 	get := r.WithContext(r.Context()) // a shallow copy
 	get.Method = http.MethodGet
-	conn, err := websocket.Accept(w, get, &websocket.AcceptOptions{
-		Subprotocols: []string{tokenProtocol}, InsecureSkipVerify: true, // package httpapi has checked the origin
-	})
+	conn, err := acceptSocket(w, get)
 	if err != nil {
 		return // Accept has written the error
 	}
@@ -165,4 +164,14 @@ func (c *socketClient) finish(err error) {
 		_ = c.write(errorObject(err)) // fails only if the client has disconnected
 	}
 	_ = c.conn.Close(websocket.StatusNormalClosure, "") // likewise
+}
+
+// acceptSocket completes the handshake, whose SHA-1 protects nothing.
+func acceptSocket(w http.ResponseWriter, r *http.Request) (conn *websocket.Conn, err error) {
+	fips140.WithoutEnforcement(func() {
+		conn, err = websocket.Accept(w, r, &websocket.AcceptOptions{
+			Subprotocols: []string{tokenProtocol}, InsecureSkipVerify: true, // package httpapi has checked the origin
+		})
+	})
+	return conn, err
 }
