@@ -91,6 +91,7 @@ func Load(args, environ []string) (*Loaded, error) {
 		}
 	}
 	l.watchEnvironment(environ)
+	l.warnOfRootPassword(environ)
 	l.Config.unused = l.unused
 	l.Config.fillGroups()
 	return &l.Loaded, nil
@@ -208,6 +209,17 @@ func (l *loader) environment(vars []variable) error {
 		l.given[name] = true
 	}
 	return nil
+}
+
+// warnOfRootPassword adds a warning about the variables with which Bitnami's image of etcd turns
+// authentication on. They stop nothing, because a script around the member may use them.
+func (l *loader) warnOfRootPassword(environ []string) {
+	for _, v := range variables(environ) {
+		if strings.HasSuffix(strings.TrimSuffix(v.name, "_FILE"), "_ROOT_PASSWORD") {
+			l.note(zap.WarnLevel, v.name+" does not turn authentication on: until it is on, every client can read and "+
+				"change all data; run coordd auth enable --add-root --user root (docs/tls.md#enable-authentication)")
+		}
+	}
 }
 
 // variable sets the flag of an environment variable. from contains the variables that have been
