@@ -31,6 +31,7 @@ func TestTLSGuide(t *testing.T) {
 			flags.WriteString(block)
 		}
 	}
+	script.WriteString("client bob\nopenssl verify -x509_strict -CAfile ca.pem m1.pem bob.pem\n") // as Python does
 	cmd := exec.CommandContext(limited(t), "sh", "-eu", "-c", script.String())
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -50,24 +51,29 @@ func TestTLSGuide(t *testing.T) {
 	files := func(name string) transport.TLSOptions {
 		return transport.TLSOptions{TrustedCAFile: filepath.Join(dir, "ca.pem"), CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+"-key.pem")}
 	}
-	cl := must(client.New(c.Endpoints(), client.WithTLSFiles(files("m2"))))(t)
+	cl := must(client.New(c.Endpoints(), client.WithTLSFiles(files("bob"))))(t)
 	defer cl.Close()
 	if _, err := cl.Put(limited(t), "k", "v"); err != nil {
 		t.Error(err)
 	}
-	conn := must(net.Dial("tcp", strings.TrimPrefix(c.Members[0].ClientURL, "https://")))(t)
-	defer conn.Close()
-	revoked, err := must(files("alice").Client())(t).Handshake(limited(t), conn, "127.0.0.1")
-	if err == nil { // with TLS 1.3, a client learns later that it is refused
-		err = health(revoked)
-	}
-	if err == nil {
-		t.Error("a revoked certificate was accepted")
-	}
-	cluster.Eventually(t, cluster.StartLimit, func() error {
-		if !strings.Contains(c.Members[0].Log(), "the certificate of CN=alice with serial number") {
-			return errors.New("the log does not mention the revoked certificate")
+	for _, x := range []struct{ user, url, reason string }{
+		{"alice", c.Members[0].ClientURL, "the certificate of CN=alice with serial number"}, // is revoked
+		{"bob", c.Members[0].PeerURL, "allowed are coordd-member"},
+	} {
+		conn := must(net.Dial("tcp", strings.TrimPrefix(x.url, "https://")))(t)
+		defer conn.Close()
+		refused, err := must(files(x.user).Client())(t).Handshake(limited(t), conn, "127.0.0.1")
+		if err == nil { // with TLS 1.3, a client learns later that it is refused
+			err = health(refused)
 		}
-		return nil
-	})
+		if err == nil {
+			t.Errorf("%s accepts %s", x.url, x.user)
+		}
+		cluster.Eventually(t, cluster.StartLimit, func() error {
+			if !strings.Contains(c.Members[0].Log(), x.reason) {
+				return errors.New("the log lacks the reason: " + x.reason)
+			}
+			return nil
+		})
+	}
 }

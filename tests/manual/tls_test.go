@@ -36,7 +36,7 @@ func enableTLS(t *testing.T, flag string) {
 	alice := ca.Issue(t.TempDir(), "alice")
 	terminals := map[*cluster.Member]*terminal{}
 	for i, m := range c.Members {
-		own := ca.Issue(t.TempDir(), m.Name, "127.0.0.1")
+		own := ca.Issue(t.TempDir(), "coordd-member", "127.0.0.1")
 		terminals[m] = newTerminal(t, m.ClientURL, "10.0.0.1:2379", address(m.ClientURL), "10.0.0.1:2380", address(m.PeerURL),
 			"10.0.0.2:2380", address(c.Members[(i+1)%3].PeerURL), "10.0.0.3:2380", address(c.Members[(i+2)%3].PeerURL),
 			"m1.pem", own.CertFile, "m1-key.pem", own.KeyFile, "m1", m.Name,
