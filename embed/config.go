@@ -40,6 +40,7 @@ type Config struct {
 	KeepAliveTimeout     time.Duration // time to wait for the response; 0 disables pings
 	ReusePort            bool          // whether to set SO_REUSEPORT on listeners
 	ReuseAddress         bool          // whether to set SO_REUSEADDR on listeners
+	HTTPCertAuth         bool          // whether the name in a client certificate is the user under /v3/, too
 	EnableGateway        bool          // whether to serve the API over HTTP, under /v3/ and /v1/kv/
 	Console              string        // "read-write", "read-only" or "disabled"; see ConsoleHandler
 	RaftReadTimeout      time.Duration // no effect

@@ -183,6 +183,7 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 	return gateway.New(gateway.Config{
 		Conn: n.web, MemoryBytes: n.cfg.MemoryBytes, MaxRequestBytes: int(n.cfg.MaxRequestBytes) + requestOverhead,
 		NamedCertificates: func() bool { return n.cfg.ClientTLS.ClientCertAuth && n.member.Users().Enabled },
+		CertificateLogin:  n.cfg.HTTPCertAuth,
 	})
 }
 

@@ -102,6 +102,7 @@ func securitySettings(t *table, c *Config) {
 	t.nested("client-cert-file", client+"client-cert-file", text(&ct.ClientCertFile), "certificate file that the member uses as a client of itself").noEffect(ownClient)
 	t.nested("client-key-file", client+"client-key-file", text(&ct.ClientKeyFile), "key file of client-cert-file").noEffect(ownClient)
 	t.nested("client-cert-auth", client+"client-cert-auth", boolean(&ct.ClientCertAuth), "whether to require client certificates")
+	t.add("http-cert-auth", boolean(&c.HTTPCertAuth), "whether the name in a client certificate is the user under /v3/, too; needs client-cert-auth; an HTTP proxy would lend its user to all callers")
 	t.nested("client-crl-file", client+"crl-file", text(&ct.CRLFile), "file with revocation lists for client certificates")
 	t.nested("client-cert-allowed-hostname", client+"allowed-hostname", list(&ct.AllowedHostnames), "host names of which a client certificate must have one")
 	t.nested("", client+"allowed-cn", commonNames(&ct.AllowedCNs), "common names of which a client certificate must have one")

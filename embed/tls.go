@@ -172,6 +172,9 @@ func (c *Config) checkTLS() error {
 	if (c.ClientTLS.Auto || c.PeerTLS.Auto) && (c.SelfSignedYears == 0 || c.SelfSignedYears > 100) {
 		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100", c.SelfSignedYears)
 	}
+	if c.HTTPCertAuth && !c.ClientTLS.ClientCertAuth {
+		return errors.New("--http-cert-auth has no effect, because certificates name no users: add --client-cert-auth, or remove it")
+	}
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if err := c.ClientTLS.check("client", "--", clients); err != nil {
 		return err

@@ -35,10 +35,9 @@
 // A token is sent in the header Authorization, with or without "Bearer". Headers with the prefix
 // Grpc-Metadata- become metadata of the call. So do Idempotency-Key, and traceparent and tracestate for traces.
 //
-// The name in a client certificate is not used for /v3/, because a web page of another origin could
-// otherwise write keys with the certificate of its reader: a browser sends such a POST request without
-// asking the member. As in etcd, a request that has nothing else to prove who calls gets an error. The
-// name is used for /v1/kv/, because browsers ask before they send PUT or DELETE.
+// The name in a client certificate is the user for /v1/kv/. Under /v3/, that needs
+// Config.CertificateLogin: etcd ignores the name there, so an HTTP proxy may have the certificate of
+// a user. Otherwise a request that has nothing else to prove who calls gets an error, unless it logs in.
 //
 // # Memory
 //

@@ -37,6 +37,9 @@ type Config struct {
 	// NamedCertificates reports whether the name in a client certificate is a user name now. If it is
 	// nil, it is not.
 	NamedCertificates func() bool
+	// CertificateLogin makes that name the user under /v3/ too. The caller must refuse requests with a
+	// certificate from pages of other origins, as package httpapi does.
+	CertificateLogin bool
 }
 
 // Gateway is the handler that the package comment describes.
@@ -54,6 +57,9 @@ type Gateway struct {
 // /v3/.
 var prefixes = []string{keysPrefix, "/v3/", "/v3beta/", "/v3alpha/"}
 
+// loginPath returns a token, so its callers have none.
+const loginPath = "/v3/auth/authenticate"
+
 // Serves reports whether a Gateway serves a path.
 func Serves(path string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(path, p) })
@@ -68,8 +74,12 @@ func New(cfg Config) (*Gateway, error) {
 		runtime.WithDisableHTTPMethodOverride(),
 		runtime.WithDisablePathLengthFallback(),
 		runtime.WithIncomingHeaderMatcher(metadataKey),
-		// This key marks the calls of a gateway, for which certificates have no meaning.
-		runtime.WithMetadata(func(context.Context, *http.Request) metadata.MD { return metadata.Pairs("grpcgateway-accept", "*/*") }),
+		runtime.WithMetadata(func(context.Context, *http.Request) metadata.MD {
+			if cfg.CertificateLogin {
+				return nil
+			}
+			return metadata.Pairs("grpcgateway-accept", "*/*") // makes the member ignore the certificate
+		}),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
 			fail(w, err)
 		}),
@@ -130,10 +140,10 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isSocket(r) {
 		r = socketRequest(r)
 	}
-	if g.onlyCertificate(r) {
+	if !g.cfg.CertificateLogin && r.URL.Path != loginPath && g.onlyCertificate(r) {
 		// etcd has the same text before the colon.
 		fail(w, status.Error(codes.InvalidArgument, "CommonName of client sending a request against gateway will be ignored and not used as expected: "+
-			"send a token in the header Authorization, or use /v1/kv/ or gRPC"))
+			"send a token in the header Authorization, use /v1/kv/ or gRPC, or start the members with --http-cert-auth"))
 		return
 	}
 	g.mux.ServeHTTP(w, r)
