@@ -77,6 +77,7 @@ func TestSickLeaderIsReplacedOnce(t *testing.T) {
 					}
 					r.with(func() { heal(r) })
 					r.after(15*time.Second, 2, 1)
+					r.after(15*time.Second, 2, 1)
 					if got := r.judges[2].Report(); len(got.Symptoms) > 0 || len(got.Compared) != int(size) {
 						r.t.Errorf("after the fault: %v", got)
 					}
@@ -132,6 +133,31 @@ func TestOneStallMovesNothing(t *testing.T) {
 			r.after(4*time.Second, 0, 1)
 		}
 	})
+}
+
+func TestLossyFollowerMovesNothingAndStaysReported(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		for i := range 10 {
+			for _, phase := range []func(*rig){network(2, 0, 80*ms), heal, network(1, 2, -1), heal} {
+				r.with(func() { phase(r) })
+				r.after(4*time.Second, 0, 1)
+				if got := text(r.judges[3].Report().Symptoms...); !strings.Contains(got, "SLOW_NETWORK 2") {
+					r.t.Fatalf("round %d: the symptoms are %q", i, got)
+				}
+			}
+		}
+	})
+}
+
+func TestSlowDiskAgesOnlyWithWrites(t *testing.T) {
+	s, now := sightings{interval: minInterval, logger: zap.NewNop()}, time.Now()
+	var got []*coorddpb.Symptom
+	for i := range time.Duration(100) {
+		got = s.update([]symptom{{place: place{kind: coorddpb.Symptom_SLOW_DISK}}}, i <= 20, now.Add(i*minInterval))
+	}
+	if len(got) != 1 || got[0].AgeMs != 2000 {
+		t.Errorf("symptoms: %v", got)
+	}
 }
 
 func TestReturningVoterReachesTheLeaderLast(t *testing.T) {

@@ -70,7 +70,8 @@ func (l *loop) look(s State, now time.Time) {
 	if w.suspected() && l.o.Replace(s.Leader) {
 		l.expect(symptom{place{kind: coorddpb.Symptom_SILENT, member: s.Leader}, silence, l.interval})
 	}
-	r := &coorddpb.Fitness{Symptoms: l.sightings.update(w.symptoms(), now)}
+	w.lasting = l.sightings.update(w.symptoms(), s.Commit != l.commits[len(l.commits)-1], now)
+	r := &coorddpb.Fitness{Symptoms: w.lasting}
 	for _, v := range w.voters {
 		if v.measured() {
 			r.Compared = append(r.Compared, v.id)

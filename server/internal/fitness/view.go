@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 )
 
@@ -18,6 +19,8 @@ type view struct {
 	patience time.Duration // a connection of this age is steady
 	hangs    bool          // a disk of this member hangs
 	restrain string        // why slowness and silence may not move the leadership, or ""
+
+	lasting []*coorddpb.Symptom // of this look and earlier ones
 }
 
 // voter is the last pulse of a voter, and what this member knows about it besides.
@@ -93,4 +96,12 @@ func (w view) cost(leader voter) (cost time.Duration, known bool) {
 func (w view) bridges(v voter, down *peerpb.PulseLink) bool {
 	l := v.link(down.To)
 	return !down.Up && l.GetUp() && millis(l.AgeMs) > min(millis(down.AgeMs), w.patience)
+}
+
+// falters reports whether a voter is starved or has a slow link. Its links then come and go under
+// any leader.
+func (w view) falters(id uint64) bool {
+	return slices.ContainsFunc(w.lasting, func(s *coorddpb.Symptom) bool {
+		return (s.Member == id || s.Other == id) && s.Kind != coorddpb.Symptom_SLOW_DISK && s.Kind != coorddpb.Symptom_LINK_DOWN
+	})
 }
