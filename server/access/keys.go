@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
@@ -62,6 +63,9 @@ func (k *keys) parseSecret(o jwtOptions) error {
 	}
 	if public, err := parsePublic(usertext.PEM(secret)); err == nil && len(public) > 0 {
 		return fmt.Errorf("auth: invalid auth options: %s contains a public key or a certificate, which is no secret", o.privateKey)
+	}
+	if fips140.Enforced() && len(secret) < 14 { // package hmac would panic
+		return fmt.Errorf("auth: invalid auth options: %s is too short for GODEBUG=fips140=only: use 32 random bytes", o.privateKey)
 	}
 	k.sign, k.verify.Keys = secret, []jwt.VerificationKey{secret}
 	return nil
