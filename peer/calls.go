@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -57,9 +59,16 @@ func call[Req, Resp any](ctx context.Context, t *Transport, to uint64, req Req,
 	if err != nil {
 		return none, err
 	}
+	defer conn.users.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(conn.calls, cancel)()
 	resp, err := method(client, t.withIdentity(ctx, to), req)
 	if err != nil {
 		r.failed(conn)
+	}
+	if status.Code(err) == codes.Canceled && conn.calls.Err() != nil {
+		err = status.Errorf(codes.Unavailable, "peer: the connection to member %x has stalled", to)
 	}
 	return resp, err
 }

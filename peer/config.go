@@ -156,6 +156,9 @@ type Config struct {
 	// closed, and its address refuses connections. A firewall can have the same effect. Raft has got all
 	// messages of those streams. The call is repeated at each try to connect, and must return quickly.
 	Gone func(id uint64)
+	// NoCallbacks keeps this member from opening connections for members that cannot connect to it.
+	// Then it gets messages only if it is at its URL, so a copy on another machine gets none.
+	NoCallbacks bool
 
 	Dialing
 	QueueBytes int // limit for the messages that wait for one member; 0 means 64 MiB

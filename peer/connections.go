@@ -14,9 +14,9 @@ func (t *Transport) Connections(id uint64) (urls []string) {
 	if r.active.IsZero() {
 		return nil
 	}
-	urls = append(urls, r.streamURL)
-	if r.bulk != nil && r.bulkURL != r.streamURL && r.bulk.GetState() == connectivity.Ready {
-		urls = append(urls, r.bulkURL)
+	urls = append(urls, r.route.url)
+	if r.bulk != nil && r.bulk.url != r.route.url && r.bulk.GetState() == connectivity.Ready {
+		urls = append(urls, r.bulk.url)
 	}
 	return urls
 }

@@ -26,6 +26,7 @@ func (t *Transport) Data(ctx context.Context, to uint64, req *peerpb.DataRequest
 	if err != nil {
 		return err
 	}
+	defer conn.users.Done()
 	ctx, cancel := context.WithCancel(t.withIdentity(ctx, to))
 	defer cancel()
 	stall := time.AfterFunc(stallTimeout, cancel)

@@ -10,6 +10,9 @@
 //   - Stream: a connection for the messages of one member to another. outbound is the sender's end,
 //     inbound the receiver's.
 //   - Frame: the messages that the sender found in the queue at one time.
+//   - Callback: a connection that a member opens because the other one has asked for it. A stream
+//     on a callback is reversed.
+//   - route: a URL, and whether its connections are direct or callbacks.
 //
 // # Messages
 //
@@ -33,7 +36,8 @@
 //	sender    length (4 bytes), CRC-32C of the messages (4 bytes), origin of the sender's data
 //	          (8 bytes), CRC-32C of these 16 bytes (4 bytes), messages: a batch of
 //	          pkg/raftcodec. A length of 0 is a ping.
-//	receiver  single bytes: 'h' for received data, at most once in ackInterval; 'p' for a ping
+//	receiver  single bytes: 'h' for received data, at most once in ackInterval; 'p' for a ping;
+//	          'c' asks for a callback. Unknown bytes are ignored.
 //
 // This is not a gRPC stream because these messages are a part of every write. gRPC passes each
 // message through two more goroutines and takes more processor time than the WAL does.
@@ -85,6 +89,28 @@
 // A stream's header also carries the peer URLs of the caller. A member that was down does not know
 // new members, and new addresses of others, but it must be able to answer them (Transport.meet).
 //
+// # A stream that stalls
+//
+// If an acknowledgement is overdue by stalledAfter (acks.go), the sender opens another stream
+// (sender.go). That one takes over if the old one is still silent a moment later. So a link that
+// has healed does not wait for TCP's backoff. The old stream stays open until it has delivered its
+// frames, is dead, or is the second one to be replaced. No message is sent twice. If the guess was
+// wrong, some messages overtake others, which Raft tolerates.
+//
+// # A link that works in one direction
+//
+// A member that gets no network connection in two tries, but hears the other member, asks for a
+// callback on that member's stream (route.go, callback.go). After an upgrade, both swap their
+// roles: the asking member uses the connection as if it had dialed, and the other one serves it as
+// if its listener had accepted it. So TLS runs a second time inside, and all checks of certificates
+// and ids apply unchanged. Calls and snapshots take the route of the stream, on a callback of their
+// own. The sender keeps trying the direct way, and returns to it as after a stall.
+//
+// An address no longer shows which of several copies of a member is reached. So each Transport
+// names its process by a random number. A process is not asked to call back while another one is
+// heard, or if it has run while another one answered at the member's URL. Release 0.4 names none,
+// and is never asked. Calls without a Transport, such as FetchInfo, are always direct.
+//
 // # A member that is gone
 //
 // When a process ends, its machine closes its streams and refuses new connections, in any order.
@@ -93,13 +119,16 @@
 //
 // # Goroutines and locks
 //
-// Each remote has a sender, a goroutine that reads the responses on its stream, and one for a
-// snapshot while it is sent. Each incoming stream has the goroutine that net/http started for it.
+// Each remote has a goroutine that opens and watches its streams, and one for a snapshot while it
+// is sent. Each outgoing stream has one that sends, and one that reads the responses. Each incoming
+// stream has the goroutine that net/http started for it. Each try to connect, each callback that is
+// being opened, and each retired link has one more.
 // Close ends all of them and waits.
 //
 // Transport.mu guards the start and the end of the Transport, and replacing the table of remotes.
 // Readers do not need it, because they load the table from an atomic pointer. Transport.logMu
-// guards what was last logged for each kind of failure. queue.mu guards a queue. remote.mu guards
+// guards what was last logged for each kind of failure. queue.mu, acks.mu and moment.mu guard
+// their structs, and no lock is taken below them. remote.mu guards
 // the addresses, the gRPC connection and the status of a remote. link.mu guards the network
 // connection below a gRPC connection. None is held during a call to another package that may block.
 package peer

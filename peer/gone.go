@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"net"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -16,16 +17,16 @@ const (
 
 // presence is what the connections show about the process of another member. remote.mu guards it.
 type presence struct {
-	reached string // the URL of the last stream to the member that was opened
-	refused bool   // the last try to connect to that URL was refused
-	inbound int    // number of open streams from the member
+	reached string     // the URL of the last stream to the member that was opened
+	refused bool       // the last try to connect to that URL was refused
+	inbound []*inbound // the open streams from the member, oldest first
 }
 
 // observe changes the presence of the member, and calls Config.Gone if its process seems to have ended.
 func (r *remote) observe(change func(*presence)) {
 	r.mu.Lock()
 	change(&r.presence)
-	gone := r.presence.refused && r.presence.inbound == 0
+	gone := r.presence.refused && len(r.presence.inbound) == 0
 	r.mu.Unlock()
 	if gone && r.t.cfg.Gone != nil && r.ctx.Err() == nil {
 		r.t.cfg.Gone(r.id)
@@ -60,18 +61,20 @@ func isRefusal(err error) bool {
 
 // receiving records that a stream from a member is open. The caller calls ended after it has passed
 // the last message to Raft. If the member has refused connections, the sender tries again at once.
-func (t *Transport) receiving(from uint64) (ended func()) {
-	r := (*t.remotes.Load())[from]
+func (t *Transport) receiving(in *inbound) (ended func()) {
+	r := (*t.remotes.Load())[in.from]
 	if r == nil {
 		return func() {}
 	}
 	r.observe(func(p *presence) {
-		if p.inbound++; p.refused {
+		if p.inbound = append(p.inbound, in); p.refused {
 			select {
 			case r.returned <- struct{}{}:
 			default:
 			}
 		}
 	})
-	return func() { r.observe(func(p *presence) { p.inbound-- }) }
+	return func() {
+		r.observe(func(p *presence) { p.inbound = slices.DeleteFunc(p.inbound, func(o *inbound) bool { return o == in }) })
+	}
 }

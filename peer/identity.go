@@ -25,6 +25,8 @@ const (
 	keyLeader = "coordd-leader"
 	// keyLevel is the highest format level that the sender supports. Releases of level 1 omit it.
 	keyLevel = "coordd-level"
+	// keyProcess is a random number of the sender's Transport. Only members that call back send it.
+	keyProcess = "coordd-process"
 )
 
 // values returns the values of a key in a call's metadata or an HTTP header.
@@ -144,6 +146,24 @@ func (t *Transport) logOtherCluster(md values) {
 // serverIdentity returns the ids that the response to a stream carries.
 func (t *Transport) serverIdentity() metadata.MD {
 	return metadata.Pairs(keyCluster, hex(t.cfg.ClusterID), keyFrom, hex(t.cfg.MemberID), keyLevel, hex(uint64(member.MaxLevel)))
+}
+
+// upgradeHeader returns the header of a request for another protocol, or of its response.
+func (t *Transport) upgradeHeader(identity metadata.MD, protocol string) http.Header {
+	h := http.Header{"Connection": {"Upgrade"}, "Upgrade": {protocol}}
+	for key, values := range identity {
+		h.Set(key, values[0])
+	}
+	if t.callsBack() {
+		h.Set(keyProcess, hex(t.process))
+	}
+	return h
+}
+
+// processOf returns the process in a header, or 0.
+func processOf(md values) uint64 {
+	process, _ := id(md, keyProcess)
+	return process
 }
 
 // checkServer checks that the response to a stream comes from the member to.

@@ -30,14 +30,16 @@ const (
 
 // Responses on a stream.
 const (
-	ackData = 'h' // data has been received
-	ackPing = 'p' // everything before the ping has been received
+	ackData     = 'h' // data has been received
+	ackPing     = 'p' // everything before the ping has been received
+	askCallback = 'c' // the receiver cannot connect, and asks for a callback
 )
 
 // newStreamServer returns the HTTP server of the peer port.
 func newStreamServer(t *Transport) *http.Server {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+streamPath, t.serveStream)
+	mux.HandleFunc("GET "+callbackPath, t.serveCallback)
 	mux.HandleFunc("/raft", t.refuseEtcd)
 	mux.HandleFunc("/raft/", t.refuseEtcd)
 	return &http.Server{
@@ -77,9 +79,14 @@ func (t *Transport) serveStream(w http.ResponseWriter, req *http.Request) {
 		return // a sender must wait for the response
 	}
 	t.meet(from, req.Header.Values)
-	defer t.receiving(from)()
-	in := &inbound{Conn: conn, t: t, from: from}
-	if err = t.accept(in); err == nil {
+	in := &inbound{
+		Conn: conn, t: t, from: from, process: processOf(req.Header.Values), opened: time.Now(),
+		callbacks: make(chan net.Conn), ended: make(chan struct{}),
+	}
+	defer close(in.ended)
+	defer t.receiving(in)()
+	if err = t.accept(in, streamProtocol); err == nil {
+		in.heard.set(time.Now())
 		err = t.receive(in, from)
 	}
 	if h := t.cfg.Hooks.Broken; h != nil && t.ctx.Err() == nil {
@@ -100,15 +107,10 @@ func (t *Transport) begin() bool {
 	return !t.closed
 }
 
-// accept sends the response that opens the stream.
-func (t *Transport) accept(in *inbound) error {
-	resp := http.Response{ProtoMajor: 1, ProtoMinor: 1, StatusCode: http.StatusSwitchingProtocols, Header: http.Header{}}
-	resp.Header.Set("Connection", "Upgrade")
-	resp.Header.Set("Upgrade", streamProtocol)
-	for key, values := range t.serverIdentity() {
-		resp.Header.Set(key, values[0])
-	}
-	return errors.Join(in.SetDeadline(time.Now().Add(deadAfter)), resp.Write(in))
+// accept sends the response that opens a stream or a callback.
+func (t *Transport) accept(conn net.Conn, protocol string) error {
+	resp := http.Response{ProtoMajor: 1, ProtoMinor: 1, StatusCode: http.StatusSwitchingProtocols, Header: t.upgradeHeader(t.serverIdentity(), protocol)}
+	return errors.Join(conn.SetDeadline(time.Now().Add(deadAfter)), resp.Write(conn))
 }
 
 // receive passes received messages to Raft until the stream breaks or its sender is removed. A sender
@@ -163,9 +165,14 @@ func withoutSnapshots(msgs []*raftpb.Message) []*raftpb.Message {
 // blocks them until the deadline ends the stream.
 type inbound struct {
 	net.Conn
-	t     *Transport
-	from  uint64
-	acked time.Time // time of the last acknowledgement; used by the reading goroutine only
+	t         *Transport
+	from      uint64
+	process   uint64 // of the sender, or 0 if it does not call back
+	opened    time.Time
+	heard     moment        // when the last byte arrived; zero until the response is written
+	callbacks chan net.Conn // the connections that were asked for on this stream
+	ended     chan struct{} // closed when the stream has ended
+	acked     time.Time     // time of the last acknowledgement; used by the reading goroutine only
 }
 
 // Read implements net.Conn.
@@ -175,6 +182,7 @@ func (c *inbound) Read(p []byte) (int, error) {
 		return n, err
 	}
 	now := time.Now()
+	c.heard.set(now)
 	if r := (*c.t.remotes.Load())[c.from]; r != nil {
 		r.heard.set(now)
 	}

@@ -13,18 +13,24 @@ import (
 // does not wait for.
 type link struct {
 	*grpc.ClientConn
-	d Dialing
+	route
+	d     Dialing
+	users sync.WaitGroup // the calls and transfers in progress
+	// calls ends when unary calls no longer wait for their answers.
+	calls    context.Context
+	endCalls context.CancelFunc
 
 	mu     sync.Mutex // guards the fields below
 	conn   net.Conn   // the latest network connection; nil before the first
 	closed bool
 }
 
-// newLink returns a link to url, which connects when it is first used.
-func newLink(d Dialing, url string) (*link, error) {
-	l := &link{d: d}
+// newLink returns a link on a route, which connects when it is first used.
+func newLink(d Dialing, to route) (*link, error) {
+	l := &link{d: d, route: to}
+	l.calls, l.endCalls = context.WithCancel(context.Background())
 	d.Dialer = l.dial
-	conn, err := d.connect(url)
+	conn, err := d.connect(to.url)
 	l.ClientConn = conn
 	return l, err
 }
@@ -47,6 +53,18 @@ func (l *link) dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	l.conn = conn
 	return conn, nil
+}
+
+// retire closes a link that gets no more users, when the last one is done or ctx ends. A direct
+// link is retired because it seems to be dead, so its unary calls fail at once. Transfers continue,
+// because that guess may be wrong.
+func (l *link) retire(ctx context.Context) {
+	if l.via == 0 {
+		l.endCalls()
+	}
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
+	l.users.Wait()
+	_ = l.Close() // fails only if already closed
 }
 
 // Close closes the network connection, then gRPC's side of it.

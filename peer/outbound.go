@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/pkg/transport"
-	"go.uber.org/zap"
 )
 
 // errSilent is the reason for closing a stream whose other end sends nothing.
@@ -20,29 +19,39 @@ var errSilent = fmt.Errorf("no data from the member for %v", deadAfter)
 
 // outbound is the sender's end of a stream.
 type outbound struct {
-	conn  net.Conn
-	w     *bufio.Writer
-	r     *bufio.Reader  // reads responses
-	pings chan time.Time // when the unanswered pings were sent
-	ended chan error     // receives the error that ended readAnswers
+	route
+	process uint64 // of the receiver, or 0 if it names none
+	conn    net.Conn
+	w       *bufio.Writer
+	r       *bufio.Reader // reads responses
+	acks    acks
+	pings   chan time.Time // when the unanswered pings were sent
+	ended   chan error     // receives the error that ended readAnswers
+
+	ctx    context.Context // ends with the stream; set by remote.use
+	close  context.CancelFunc
+	retire chan struct{} // closed when the stream has a successor
+	done   chan struct{} // closed when lost and err have the result of sendLoop
+	lost   int
+	err    error
 }
 
-// open connects to the member to at url. It returns when the member has accepted the stream. The
-// stream is closed when ctx ends.
-func (t *Transport) open(ctx context.Context, url string, to uint64) (*outbound, error) {
+// open connects to the member to at url. It returns when the member has accepted the stream.
+func (t *Transport) open(ctx context.Context, d Dialing, url string, to uint64) (*outbound, error) {
 	if err := t.muted(); err != nil {
 		return nil, err
 	}
-	conn, err := t.cfg.dialStream(ctx, url)
+	conn, err := d.dialStream(ctx, url)
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	s := &outbound{
-		conn: conn, w: bufio.NewWriterSize(conn, streamBuffer), r: bufio.NewReaderSize(conn, 512),
+		route: route{url: url}, conn: conn, w: bufio.NewWriterSize(conn, streamBuffer), r: bufio.NewReaderSize(conn, 512),
 		pings: make(chan time.Time, 2*deadAfter/pingInterval), ended: make(chan error, 1),
+		retire: make(chan struct{}), done: make(chan struct{}),
 	}
-	if err := errors.Join(conn.SetDeadline(time.Now().Add(dialTimeout)), t.upgrade(s, to), conn.SetDeadline(time.Time{})); err != nil {
+	if s.process, err = t.upgrade(conn, s.r, to, streamPath, streamProtocol); err != nil {
 		return nil, errors.Join(t.cfg.explain(ctx, url, err), conn.Close())
 	}
 	return s, nil
@@ -85,35 +94,32 @@ func (d Dialing) dialStream(ctx context.Context, url string) (net.Conn, error) {
 	return secure, nil
 }
 
-// upgrade asks the other member to turn the HTTP connection into a stream.
-func (t *Transport) upgrade(s *outbound, to uint64) error {
-	req, err := http.NewRequest(http.MethodGet, "http://member"+streamPath, nil)
+// upgrade asks the member to for another protocol on an HTTP connection, which r reads. It returns
+// the process that has agreed.
+func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, protocol string) (process uint64, err error) {
+	req, err := http.NewRequest(http.MethodGet, "http://member"+path, nil)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	req.Header.Set("Connection", "Upgrade")
-	req.Header.Set("Upgrade", streamProtocol)
-	for key, values := range t.identity(to) {
-		req.Header.Set(key, values[0])
-	}
+	req.Header = t.upgradeHeader(t.identity(to), protocol)
 	if t.cfg.URLs != nil {
 		req.Header.Set(keyURLs, strings.Join(t.cfg.URLs(), ","))
 	}
-	if err := req.Write(s.conn); err != nil {
-		return err
+	if err := errors.Join(conn.SetDeadline(time.Now().Add(dialTimeout)), req.Write(conn)); err != nil {
+		return 0, err
 	}
-	resp, err := http.ReadResponse(s.r, req)
+	resp, err := http.ReadResponse(r, req)
 	if err != nil {
-		return responseError(err)
+		return 0, responseError(err)
 	}
 	switch resp.StatusCode {
 	case http.StatusSwitchingProtocols:
-		return t.checkServer(resp.Header.Values, to)
+		return processOf(resp.Header.Values), errors.Join(t.checkServer(resp.Header.Values, to), conn.SetDeadline(time.Time{}))
 	case http.StatusForbidden, http.StatusUpgradeRequired, http.StatusServiceUnavailable: // the text is the whole error
 		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-		return errors.Join(err, errors.New(strings.TrimSpace(string(text))))
+		return 0, errors.Join(err, errors.New(strings.TrimSpace(string(text))))
 	}
-	return fmt.Errorf("unexpected response %q: %w", resp.Status, errNotMember)
+	return 0, fmt.Errorf("unexpected response %q: %w", resp.Status, errNotMember)
 }
 
 // responseError returns the error for a response that could not be read.
@@ -128,51 +134,19 @@ func responseError(err error) error {
 	return fmt.Errorf("the response is not that of a member of this release: %w", err)
 }
 
-// stream opens a stream to one of the URLs and sends messages until it breaks. lost is the number
-// of messages that were taken from the queue and certainly not delivered.
-func (r *remote) stream() (opened bool, lost int, err error) {
-	ctx, endStream := context.WithCancelCause(r.ctx)
-	defer endStream(nil)
-	r.mu.Lock()
-	url := r.addressLocked(r.try)
-	r.endStream, r.moved, r.streamURL = endStream, false, url
-	r.mu.Unlock()
-	defer func() {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause // the other error follows from it
-		}
-		err = fmt.Errorf("%s: %w", url, err)
-	}()
-	s, err := r.t.open(ctx, url, r.id)
-	r.dialed(url, err)
-	if err != nil {
-		return false, 0, err
-	}
-	r.t.wg.Go(func() {
-		s.ended <- r.readAnswers(s)
-		_ = s.conn.Close() // ends a blocked write
-	})
-	r.callAtStream(url)
-	r.setActive(time.Now())
-	defer r.setActive(time.Time{})
-	r.greet.Do(func() { // start scripts for etcd wait for this line
-		r.t.cfg.Logger.Info("established TCP streaming connection with remote peer", zap.String("member", hex(r.id)))
-	})
-	r.t.logOnce(r.id, outward, "", nil)
-	lost, err = r.sendLoop(s)
-	if h := r.t.cfg.Hooks.Disconnected; h != nil && r.ctx.Err() == nil {
-		h(r.id)
-	}
-	return true, lost, err
-}
-
-// sendLoop sends frames until the stream breaks.
+// sendLoop sends frames until the stream breaks or has a successor.
 func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 	ping := time.NewTicker(pingInterval)
 	defer ping.Stop()
 	var batch []queued
 	var f frame
 	for {
+		select {
+		case <-s.retire:
+			r.queue.signal() // this goroutine may have taken the token for the successor
+			return 0, s.drain(r.t.origin())
+		default:
+		}
 		batch = r.queue.take(batch[:0], frameBytes)
 		if err := r.t.muted(); err != nil {
 			return len(batch), err
@@ -180,6 +154,8 @@ func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 		if len(batch) == 0 {
 			select {
 			case <-r.queue.wake:
+				continue
+			case <-s.retire:
 				continue
 			case err := <-s.ended:
 				return 0, err
@@ -202,7 +178,21 @@ func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 	}
 }
 
+// drain waits until all frames have arrived, or the stream breaks. Closing it earlier could lose
+// proposals, which nobody sends again.
+func (s *outbound) drain(origin uint64) error {
+	err := s.ping(origin)
+	for err == nil && len(s.pings) > 0 {
+		if !sleep(s.ctx, headStart) {
+			return s.ctx.Err()
+		}
+	}
+	return err
+}
+
 func (s *outbound) send(f *frame) error {
+	s.acks.beginWrite()
+	defer s.acks.endWrite()
 	err := f.write(s.w)
 	if err == nil {
 		err = s.w.Flush()
@@ -241,13 +231,14 @@ func (r *remote) readAnswers(s *outbound) error {
 			return errSilent
 		case err != nil:
 			return err
-		case answer != ackPing:
-			continue
-		}
-		select {
-		case sent := <-s.pings:
-			r.answered(time.Since(sent))
-		default:
+		case answer == ackData:
+			if s.acks.received(); s.via == 0 {
+				r.noteCopies(s.process)
+			}
+		case answer == askCallback:
+			r.startCallback(s.url)
+		case answer == ackPing && len(s.pings) > 0:
+			r.answered(time.Since(<-s.pings))
 		}
 	}
 }

@@ -91,11 +91,16 @@ func (q *queue) put(m queued) bool {
 	} else {
 		q.bulk = append(q.bulk, m)
 	}
+	q.signal()
+	return true
+}
+
+// signal wakes the sender.
+func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
-	return true
 }
 
 // size returns the bytes of all messages in the queue.

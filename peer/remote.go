@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/connectivity"
 
@@ -28,8 +29,9 @@ type remote struct {
 	ctx    context.Context // canceled by stop
 	cancel context.CancelFunc
 	// returned holds a token if the member has opened a stream after it had refused connections.
-	returned chan struct{}
-	heard    moment // when the last byte of a stream from the member arrived
+	returned    chan struct{}
+	callingBack chan struct{} // holds a token for each callback that is being opened
+	heard       moment        // when the last byte of a stream from the member arrived
 
 	mu        sync.Mutex              // guards the fields below
 	urls      []string                // as SetMembers has given them; empty for a stranger
@@ -37,21 +39,22 @@ type remote struct {
 	try       int                     // index of the URL for streams, modulo the number of URLs
 	moved     bool                    // urls have changed since the last stream has chosen one
 	endStream context.CancelCauseFunc // closes the latest stream; nil before the first
-	active    time.Time               // when the present stream was opened, or zero
-	streamURL string                  // URL of the latest stream
+	active    time.Time               // since when there has been a stream, or zero
+	route     route                   // of the present stream, or zero
 	failure   error                   // why the last stream has failed or could not be opened
 	bulk      *link                   // for snapshots and calls; nil until needed
 	bulkAt    int                     // index of its URL, modulo the number of URLs
-	bulkURL   string                  // its URL
 	snapshot  bool                    // a snapshot is being sent
 	stopped   bool
 	presence  presence
+	copies    []uint64   // processes that are never asked to call back, see noteCopies
 	trips     roundTrips // of the present stream
 }
 
 // newRemote returns a remote that queues messages but sends none before start.
 func newRemote(t *Transport, id uint64, urls, told []string) *remote {
 	r := &remote{t: t, id: id, urls: urls, told: told, queue: newQueue(t.cfg.QueueBytes), returned: make(chan struct{}, 1)}
+	r.callingBack = make(chan struct{}, maxCallbacks)
 	r.ctx, r.cancel = context.WithCancel(t.ctx)
 	r.queue.setOpen(true)
 	return r
@@ -107,13 +110,10 @@ func (r *remote) run() {
 		}
 		r.failure = err
 		r.mu.Unlock()
-		level := zap.InfoLevel
 		if opened {
 			down = time.Now()
-		} else if time.Since(down) >= restartTime {
-			level = zap.WarnLevel
 		}
-		r.t.logOnceAt(level, r.id, outward, "cannot reach another member", err)
+		r.t.logOnceAt(levelAfter(down), r.id, outward, "cannot reach another member", err)
 		r.t.sendFailed(r.id, lost)
 		r.t.cfg.Raft.ReportUnreachable(r.id)
 		switch {
@@ -139,20 +139,57 @@ func (r *remote) wait(pause time.Duration) bool {
 	return r.ctx.Err() == nil
 }
 
-// callAtStream makes calls use the URL at which a stream was opened. Another member may answer at the others.
-func (r *remote) callAtStream(url string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.bulkURL != url {
-		r.dropBulkLocked()
+// levelAfter returns the level for the log of a failure that has lasted since begin.
+func levelAfter(begin time.Time) zapcore.Level {
+	if time.Since(begin) >= restartTime {
+		return zap.WarnLevel
 	}
-	r.bulkAt = max(slices.Index(slices.Concat(r.urls, r.told), url), 0) // a stored URL keeps its index when told changes
+	return zap.InfoLevel
 }
 
-func (r *remote) setActive(since time.Time) {
+// cannotDial records why the stream is reversed.
+func (r *remote) cannotDial(url string, err error, level zapcore.Level) {
+	err = fmt.Errorf("%s: %w", url, err)
+	r.mu.Lock()
+	r.failure = err
+	r.mu.Unlock()
+	r.t.logOnceAt(level, r.id, outward, "cannot connect to another member, so it calls back; check the firewall and its peer URL", err)
+}
+
+// nextAddress advances to the next URL for streams, and returns it.
+func (r *remote) nextAddress() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.active, r.trips = since, roundTrips{}
+	if !r.moved {
+		r.try++
+	}
+	return r.addressLocked(r.try)
+}
+
+// connected records an open stream, and makes calls take its route. Another member may answer at
+// the other URLs.
+func (r *remote) connected(to route) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.route = to; r.active.IsZero() {
+		r.active, r.trips = time.Now(), roundTrips{}
+	}
+	switch old := r.bulk; {
+	case old == nil || old.route == to:
+	case old.via == to.via:
+		r.dropBulkLocked()
+	default:
+		r.bulk = nil
+		r.t.wg.Go(func() { old.retire(r.ctx) })
+	}
+	r.bulkAt = max(slices.Index(slices.Concat(r.urls, r.told), to.url), 0) // a stored URL keeps its index when told changes
+}
+
+// disconnected records that there is no stream.
+func (r *remote) disconnected() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.active, r.route = time.Time{}, route{}
 }
 
 func (r *remote) activeSince() time.Time {
@@ -161,7 +198,8 @@ func (r *remote) activeSince() time.Time {
 	return r.active
 }
 
-// client returns a client for calls to the member, and the link that it uses.
+// client returns a client for calls to the member, and the link that it uses. The caller calls
+// users.Done of the link after its call.
 func (r *remote) client() (services.PeerClient, *link, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,13 +207,17 @@ func (r *remote) client() (services.PeerClient, *link, error) {
 		return nil, nil, fmt.Errorf("%w: %x", ErrUnknownMember, r.id)
 	}
 	if r.bulk == nil {
-		r.bulkURL = r.addressLocked(r.bulkAt)
-		l, err := newLink(r.t.cfg.Dialing, r.bulkURL)
+		to := r.route
+		if to.via == 0 {
+			to.url = r.addressLocked(r.bulkAt)
+		}
+		l, err := newLink(r.dialing(to), to)
 		if err != nil {
 			return nil, nil, err
 		}
 		r.bulk = l
 	}
+	r.bulk.users.Add(1)
 	return services.NewPeerClient(r.bulk), r.bulk, nil
 }
 

@@ -7,7 +7,7 @@ func TestCallsStayAtTheStream(t *testing.T) {
 	const stored = "http://original:2380"
 	for try := range 4 {
 		r := &remote{urls: []string{stored}, told: []string{stored}, try: try}
-		r.callAtStream(stored)
+		r.connected(route{url: stored})
 		if r.told = []string{"http://copy:2380"}; r.addressLocked(r.bulkAt) != stored {
 			t.Errorf("after %d tries, calls go to %s", try, r.addressLocked(r.bulkAt))
 		}

@@ -91,6 +91,7 @@ func (r *remote) sendSnapshot(m *raftpb.Message) (sent int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	defer conn.users.Done()
 	s, err := client.Snapshot(ctx)
 	if err != nil {
 		r.failed(conn)

@@ -46,8 +46,9 @@ func TestStreamRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
-			s, err := a.tr.open(t.Context(), b.url(), 2)
+			s, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, b.url(), 2)
 			must(t, err)
+			defer s.conn.Close()
 			good := raftcodec.AppendBatch(nil, []*raftpb.Message{snapMessage(1, 2, 10), beat})
 			must(t, (&frame{pieces: [][]byte{good}, size: len(good)}).write(s.w))
 			must(t, junk(s.w))
@@ -110,7 +111,7 @@ func TestStreamIsAskedFor(t *testing.T) {
 	must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- web.Serve(ln) }()
-	if _, err := a.tr.open(t.Context(), "http://"+ln.Addr().String(), 2); err == nil || !strings.Contains(err.Error(), "is this the peer URL of a member?") {
+	if _, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, "http://"+ln.Addr().String(), 2); err == nil || !strings.Contains(err.Error(), "is this the peer URL of a member?") {
 		t.Errorf("a web server: %v", err)
 	}
 	must(t, web.Close())
@@ -153,16 +154,16 @@ func TestStreamWithTLS(t *testing.T) {
 			t.Errorf("a call: %v", err)
 		}
 		wary := newEnd(t, 3, "", client(options(stranger)))
-		if _, err := wary.tr.open(t.Context(), url, 2); err == nil || !strings.Contains(err.Error(), "unknown authority") {
+		if _, err := wary.tr.open(t.Context(), wary.tr.cfg.Dialing, url, 2); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 			t.Errorf("a certificate of a foreign authority: %v", err)
 		}
 		foreign := options(stranger)
 		foreign.TrustedCAFile = ca.File
 		refused := newEnd(t, 4, "", client(foreign))
-		if _, err := refused.tr.open(t.Context(), url, 2); err == nil {
+		if _, err := refused.tr.open(t.Context(), refused.tr.cfg.Dialing, url, 2); err == nil {
 			t.Error("a member with a foreign certificate was accepted")
 		}
-		if _, err := trusting.tr.open(t.Context(), clear, 2); err == nil {
+		if _, err := trusting.tr.open(t.Context(), trusting.tr.cfg.Dialing, clear, 2); err == nil {
 			t.Error("a stream without TLS was accepted")
 		}
 	}
@@ -358,7 +359,7 @@ func TestAnswersAreTaken(t *testing.T) {
 		broken := make(chan struct{}, 1)
 		a := newEndOn(t, 1, n.listen("a"), func(c *Config) { c.Dialer = n.dial })
 		b := newEndOn(t, 2, n.listen("b"), func(c *Config) { c.Hooks.Broken = func(uint64) { broken <- struct{}{} } })
-		s, err := a.tr.open(t.Context(), b.url(), 2)
+		s, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, b.url(), 2)
 		must(t, err)
 		begin := time.Now()
 		must(t, errors.Join((&frame{}).write(s.w), s.w.Flush()))

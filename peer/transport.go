@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -30,6 +31,8 @@ var ErrUnknownMember = errors.New("peer: unknown member")
 // called from any goroutine.
 type Transport struct {
 	cfg     Config
+	process uint64                            // see keyProcess
+	adopter atomic.Pointer[transport.Adopter] // serves callbacks; nil before Serve
 	server  *grpc.Server
 	streams *http.Server
 	ctx     context.Context // canceled by Close
@@ -77,7 +80,7 @@ func New(cfg Config) (*Transport, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
 	}
-	t := &Transport{cfg: cfg, logged: map[logKey]*logState{}}
+	t := &Transport{cfg: cfg, process: rand.Uint64() | 1, logged: map[logKey]*logState{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.remotes.Store(&map[uint64]*remote{})
 	t.server = newServer(t)
@@ -109,6 +112,11 @@ func (t *Transport) Serve(ln net.Listener) error {
 		return nil
 	}
 	defer t.wg.Done()
+	t.adoptLike(ln)
+	return t.serve(ln)
+}
+
+func (t *Transport) serve(ln net.Listener) error {
 	calls, streams := transport.Split(ln, transport.WithTimeout(requestTimeout), transport.WithReject(func(r transport.Rejection) {
 		// Otherwise somebody has only checked the port, or has stopped. A connection in memory has the second error.
 		if !errors.Is(r.Err, io.EOF) && !errors.Is(r.Err, io.ErrClosedPipe) {
@@ -233,7 +241,7 @@ func (t *Transport) sendFailed(to uint64, n int) {
 	}
 }
 
-// ActiveSince returns when the present stream to a member was opened. It returns the zero time if
+// ActiveSince returns since when there has been a stream to a member. It returns the zero time if
 // there is none or the member is unknown.
 func (t *Transport) ActiveSince(id uint64) time.Time {
 	if r := (*t.remotes.Load())[id]; r != nil {
@@ -252,6 +260,7 @@ func (t *Transport) Heard(id uint64) time.Time {
 }
 
 // Failure returns why the last stream to a member has failed or could not be opened, or nil.
+// While the link is reversed, it returns why there is no direct connection.
 func (t *Transport) Failure(id uint64) error {
 	r := (*t.remotes.Load())[id]
 	if r == nil {

@@ -131,11 +131,13 @@ func (n *Node) followCatchUps(ctx context.Context) error {
 // links returns the connections to the other members.
 func (n *Node) links() (links []*coorddpb.Link) {
 	failures, _ := n.transport.(interface{ Failure(id uint64) error })
+	routes, _ := n.transport.(interface{ Reversed(id uint64) bool })
 	open, _ := n.transport.(interface{ Connections(id uint64) []string })
 	timed, _ := n.transport.(interface{ RoundTrip(id uint64) time.Duration })
 	for _, m := range n.data.Members().Members() {
 		l := &coorddpb.Link{To: uint64(m.ID), Connected: n.place.Connected(uint64(m.ID))}
-		if !l.Connected && failures != nil {
+		l.Reversed = l.Connected && routes != nil && routes.Reversed(l.To)
+		if (!l.Connected || l.Reversed) && failures != nil {
 			if err := failures.Failure(l.To); err != nil {
 				l.Error = err.Error()
 			}

@@ -36,7 +36,11 @@ type peerNetwork struct {
 // several servers can use one after another. They accept at once, so the time in which the member
 // loads its data counts as listening for callers.
 func (c Config) withNetwork() Config {
-	n := peerNetwork{newTransport: realTransport, listens: len(c.PeerListeners) > 0}
+	n := peerNetwork{listens: len(c.PeerListeners) > 0}
+	n.newTransport = func(p peer.Config) (Transport, error) {
+		p.NoCallbacks = c.KeepPeerURLs // a clone looks like a member behind a firewall
+		return realTransport(p)
+	}
 	var listeners []net.Listener
 	for _, ln := range c.PeerListeners {
 		r := transport.NewRelay(ln)

@@ -47,7 +47,7 @@ func (f facts) absent(c *choice) string {
 		}
 	}
 	return "it waits until all voters answer as coordd: " + strings.Join(parts, "; ") +
-		". Start coordd in place of etcd there; if a voter is lost for good, name it with --takeover-without. " + f.self.Stage.wayBack()
+		". Start coordd in place of etcd there, and let the firewall permit connections from here; if a voter is lost for good, name it with --takeover-without. " + f.self.Stage.wayBack()
 }
 
 // silence returns why there is no report of m.

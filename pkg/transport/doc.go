@@ -6,6 +6,7 @@
 //	Listen(ctx, url, options…)   listens; with WithTLS, Accept returns connections after their handshake
 //	Split(listener)              returns one listener for gRPC and one for HTTP/1.1
 //	Fork(listener, choose)       returns two listeners, between which choose decides for each connection
+//	NewAdopter(listener)         returns a listener with the same TLS for connections from elsewhere
 //	Credentials()                lets a grpc.Server serve the connections that Accept returns
 //	Direct(conn)                 returns a connection that takes less processor time; Listen uses it
 //	NewLimit(n), WithLimit       one limit on the connections of several listeners

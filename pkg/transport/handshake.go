@@ -19,7 +19,13 @@ func handshakes(ln net.Listener, o options) net.Listener {
 		ready, err := o.secure(conn)
 		return ready, out, err
 	}
-	return out
+	return tlsListener{out, &o}
+}
+
+// tlsListener is a listener with the options of its handshakes.
+type tlsListener struct {
+	net.Listener
+	options *options
 }
 
 // secure makes conn a TLS connection. With WithClear, it returns conn if the client does not use

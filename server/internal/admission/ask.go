@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -45,7 +46,7 @@ func (p *Place) ask(ctx context.Context, to standing.Address, r *peerpb.InfoRequ
 	if to.URL == "" || to.Member != p.id && p.Connected(to.Member) {
 		c, err = p.parts.Peers.Info(ctx, to.Member, r)
 	} else {
-		c, err = p.o.Network.Info(ctx, ask.Address{URL: to.URL, Dial: to.Dial}, r)
+		c, err = p.askAt(ctx, to, r)
 	}
 	if err := p.noteEtcd(to.Member, c, err); err != nil {
 		return nil, err
@@ -54,6 +55,30 @@ func (p *Place) ask(ctx context.Context, to standing.Address, r *peerpb.InfoRequ
 		p.completeCard(ctx, c)
 	}
 	return c, nil
+}
+
+// askAt asks on a new connection. If the link to the member is reversed meanwhile, it asks there.
+// Otherwise a member that cannot connect would take part without having heard any answer.
+func (p *Place) askAt(ctx context.Context, to standing.Address, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
+	direct, cancel := context.WithCancel(ctx)
+	defer cancel()
+	links, ok := p.parts.Peers.(interface{ Reversed(id uint64) bool })
+	if ok {
+		go func() {
+			defer cancel()
+			for direct.Err() == nil && !links.Reversed(to.Member) {
+				select {
+				case <-time.After(p.o.Tick):
+				case <-direct.Done():
+				}
+			}
+		}()
+	}
+	c, err := p.o.Network.Info(direct, ask.Address{URL: to.URL, Dial: to.Dial}, r)
+	if err != nil && ok && links.Reversed(to.Member) {
+		return p.parts.Peers.Info(ctx, to.Member, r)
+	}
+	return c, err
 }
 
 // completeCard adds what a release of level 1 does not answer, but shows by refusing a call: that it has removed
