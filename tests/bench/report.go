@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 
 // result is the figures of one trial.
@@ -175,16 +177,14 @@ func (r *run) method(systems []*system, elapsed time.Duration) string {
 			versions = append(versions, s.version)
 		}
 	}
-	var kB float64
-	_, _ = fmt.Sscan(procValue("/proc/meminfo", "MemTotal"), &kB) // a visible 0 is better than a lost run
 	return fmt.Sprintf(`A ratio is the median of the ratios of the rounds, with their range in parentheses.
 
 - Programs: %s; %s.
-- Hardware: %d cores of %s, %.0f GB of memory, for all members and the load generator.
+- Hardware: %s, for all members and the load generator.
 - Settings: members %d, rounds %d, measured time %v, values of %s bytes. Many keys are %s.
 - Command: `+"`%s`"+`, which took %v.
 `, strings.Join(versions, ", "), runtime.Version(),
-		runtime.NumCPU(), cmp.Or(procValue("/proc/cpuinfo", "model name"), runtime.GOARCH), kB/(1<<20),
+		host.Hardware(),
 		r.members, r.rounds, r.time, number(float64(r.valueBytes)), number(float64(r.keys)),
 		r.command, elapsed.Round(time.Second))
 }

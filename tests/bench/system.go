@@ -1,16 +1,16 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 
 // system is a server program together with a client.
@@ -35,11 +35,6 @@ type system struct {
 	leads func(ctx context.Context, m *member) bool
 }
 
-// missingError says how to get the programs of a system.
-type missingError string
-
-func (e missingError) Error() string { return string(e) }
-
 // provide finds or builds the programs of the systems. It leaves out systems that are not installed.
 func (r *run) provide(ctx context.Context) ([]*system, error) {
 	var all []*system
@@ -56,7 +51,7 @@ func (r *run) provide(ctx context.Context) ([]*system, error) {
 		s, ok := servers[server]
 		if !ok {
 			var err error
-			if s, err = r.provideServer(ctx, server); errors.As(err, new(missingError)) {
+			if s, err = r.provideServer(ctx, server); errors.As(err, new(host.MissingError)) {
 				fmt.Fprintf(r.out, "%s is left out: %v.\n\n", name, err)
 				continue
 			} else if err != nil {
@@ -87,76 +82,17 @@ func (r *run) provideServer(ctx context.Context, server string) (s system, err e
 		s.program, err = os.Executable()
 	case server == archiving:
 		s.dial, s.configure, s.program = dialCoordd, configureArchive, filepath.Join(r.scratch, "coordd-"+server)
-		s.version, err = r.build(ctx, "coordd", s.program)
+		s.version, err = host.Build(ctx, r.log, "coordd", s.program)
 	case server == withQuotas:
 		s.dial, s.prepare, s.program = dialCoordd, setQuotas, filepath.Join(r.scratch, "coordd-"+server)
-		s.version, err = r.build(ctx, "coordd", s.program)
+		s.version, err = host.Build(ctx, r.log, "coordd", s.program)
 	case server == "etcd":
-		dir := cmp.Or(os.Getenv("COORDD_TEST_PROGRAMS"), filepath.Join(os.Getenv("HOME"), ".cache", "coordd-test"))
-		if s.program, err = exec.LookPath(filepath.Join(dir, "etcd-3.7", "bin", "etcd")); err != nil {
-			return s, missingError(`install it with "bash .ci/programs etcd-3.7"`)
-		}
-		s.version, err = output(ctx, "", s.program, "--version")
-		s.version = "etcd " + versionNumber.FindString(s.version)
+		s.program, s.version, err = host.Etcd(ctx)
 	case strings.Contains(server, "/"):
 		s.program, err = exec.LookPath(server)
 	default:
 		s.dial, s.program = dialCoordd, filepath.Join(r.scratch, "coordd-"+server)
-		s.version, err = r.build(ctx, server, s.program)
+		s.version, err = host.Build(ctx, r.log, server, s.program)
 	}
 	return s, err
-}
-
-var (
-	versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
-	commitHash    = regexp.MustCompile(`^[0-9a-f]{7,40}$`)
-)
-
-// build builds this checkout or a commit, and returns its version.
-func (r *run) build(ctx context.Context, server, program string) (version string, err error) {
-	root, err := output(ctx, "", "go", "list", "-m", "-f", "{{.Dir}}", "github.com/coordd/coordd")
-	if err != nil {
-		return "", fmt.Errorf("cannot find the checkout; run this program in its directory tests: %w", err)
-	}
-	if program, err = filepath.Abs(program); err != nil {
-		return "", err
-	}
-	if server == "coordd" {
-		fmt.Fprintln(r.log, "building this checkout")
-		commit, _ := output(ctx, root, "git", "describe", "--always", "--dirty") // empty without git
-		_, err = output(ctx, root, "go", "build", "-buildvcs=false", "-o", program, "./cmd/coordd")
-		return strings.TrimSpace("coordd " + commit), err
-	}
-	commit, err := output(ctx, root, "git", "rev-parse", "--short", "--verify", "--end-of-options", server+"^{commit}")
-	if err != nil && commitHash.MatchString(server) {
-		return "", missingError(`it needs git and a clone with that commit, so run "git fetch --unshallow"`)
-	} else if err != nil {
-		return "", fmt.Errorf("%q is neither a system nor a commit; see -help", server)
-	}
-	fmt.Fprintln(r.log, "building", server)
-	source := program + ".source"
-	if err := os.Mkdir(source, 0o700); err != nil {
-		return "", err
-	}
-	if _, err := output(ctx, root, "git", "archive", "-o", source+".tar", commit); err != nil {
-		return "", err
-	}
-	if _, err := output(ctx, source, "tar", "-xf", source+".tar"); err != nil {
-		return "", err
-	}
-	// With -trimpath, the build cache does not depend on the temporary directory.
-	_, err = output(ctx, source, "go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./cmd/coordd")
-	return "coordd " + commit, err
-}
-
-// output runs a command in a directory, and returns its standard output.
-func output(ctx context.Context, dir, name string, args ...string) (string, error) {
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s %q: %w\n%s", name, args, err, &stderr)
-	}
-	return strings.TrimSpace(string(out)), nil
 }

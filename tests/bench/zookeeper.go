@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 
 const zooKeeperJar = "/usr/share/java/zookeeper.jar"
@@ -18,11 +20,11 @@ const zooKeeperJar = "/usr/share/java/zookeeper.jar"
 func provideZooKeeper(ctx context.Context) (system, error) {
 	java, err := exec.LookPath("java")
 	if _, jarErr := os.Stat(zooKeeperJar); err != nil || jarErr != nil {
-		return system{}, missingError(`on Debian, install it with "apt-get install default-jre-headless libzookeeper-java"`)
+		return system{}, host.MissingError(`on Debian, install it with "apt-get install default-jre-headless libzookeeper-java"`)
 	}
-	version, err := output(ctx, "", java, "-cp", zooKeeperJar, "org.apache.zookeeper.version.VersionInfoMain")
+	version, err := host.Output(ctx, "", java, "-cp", zooKeeperJar, "org.apache.zookeeper.version.VersionInfoMain")
 	return system{
-		title: "ZooKeeper", version: "ZooKeeper " + versionNumber.FindString(version), program: java, java: true,
+		title: "ZooKeeper", version: "ZooKeeper " + host.VersionNumber.FindString(version), program: java, java: true,
 		dial: dialZooKeeper, configure: configureZooKeeper,
 		// ZooKeeper has no linearizable reads, ranges or leases, and its watches and locks differ.
 		only: []string{"put-1", "put-64", "put-512", "sget-64", "failover", "failover-one", "rolling", "kills"},
