@@ -23,6 +23,8 @@
 #                    about 25 minutes. ONLY is a pattern for the names of the bugs.
 #   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
 #                    docs/performance.md. This takes about 10 minutes. BENCH has other flags, such as -help.
+#   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
+#                    about 12 minutes. SICK has other flags, such as -help.
 #   make gen         generate the code in api/ again (tools/)
 
 SHELL       := bash
@@ -37,6 +39,7 @@ ETCD        ?=
 RELEASES    ?=
 CUTS        ?= 0
 BENCH       ?= -page ../docs/performance.md
+SICK        ?= -parallel 4
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The modules beside the root module, and the packages for the race detector.
@@ -60,7 +63,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power releases check race race-build fuzz sim mutations bench gen
+.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power releases check race race-build fuzz sim mutations bench bench-sick gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -151,6 +154,9 @@ mutations:
 
 bench:
 	cd tests && $(GO) run ./bench $(BENCH)
+
+bench-sick:
+	cd tests && $(GO) run ./bench/sick $(SICK)
 
 gen:
 	cd tools && $(GO) run ./pbgen
