@@ -38,6 +38,7 @@ type cluster struct {
 	stopNet  context.CancelFunc
 	outage   outage            // used by Run's goroutine; zero until there was an outage
 	struck   map[int][]*member // members that each fault of the plan has affected; used by Run's goroutine
+	cures    map[int]func()    // end the ailments of the plan; used by Run's goroutine
 
 	mu         sync.Mutex // guards the fields below, and the standing of members
 	members    []*member  // all members that the cluster has or had, in the order in which they were added
@@ -58,7 +59,7 @@ func peerURL(i int) string { return fmt.Sprintf("http://m%d:2380", i+1) }
 func newCluster(seed uint64, s shape, dir string) (*cluster, error) {
 	c := &cluster{
 		seed: seed, shape: s, begun: time.Now(), network: newNetwork(seed), struck: map[int][]*member{},
-		history: &history{}, ledger: newLedger(),
+		history: &history{}, ledger: newLedger(), cures: map[int]func(){},
 	}
 	c.timeline = &timeline{begun: c.begun}
 	c.stop, c.stopNow = context.WithCancel(context.Background())

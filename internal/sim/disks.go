@@ -15,7 +15,8 @@ import (
 // stalls are the states of the two disks of a member. They outlast its lives.
 type stalls struct {
 	wal, data stall
-	atInstall atomic.Bool // the data disk stalls when the member next installs a snapshot
+	flush     atomic.Int64 // additional nanoseconds that each fsync of the WAL takes
+	atInstall atomic.Bool  // the data disk stalls when the member next installs a snapshot
 }
 
 // stall is set while a disk completes no write.

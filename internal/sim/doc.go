@@ -23,6 +23,9 @@
 //     members are in progress (outage). A paused member blocks where it sends (endpoint.Send), so
 //     its drive loop stands still, and with it everything that waits for the loop. Requests of
 //     clients and their responses wait until the pause is over.
+//   - An ailment is a fault that makes one member or one link sick: a slow disk, a starved process,
+//     a lossy network or link, or a link that is down in one or both directions. A plan has up to
+//     two on top of its other faults. Half of them affect the leader.
 //   - Clients put, get and delete registers, read ranges at new and old revisions, and run
 //     transactions over several keys. Lease users grant, renew, query and revoke leases, and attach
 //     keys to them. Watchers watch from any revision, on one member after another, some with
@@ -118,8 +121,8 @@
 //
 // A second drill, [Failover], has one fault at a time. A killed leader costs one election and a short pause, but
 // the election timeout while a member holds the format level. A planned stop costs no more. A firewall between the
-// leader and a minority causes no election. A living leader behind a firewall contradicts nothing that its successor
-// does with leases.
+// leader and a minority causes no election, but at most one handover. A living leader behind a firewall contradicts
+// nothing that its successor does with leases.
 //
 // A third drill, [CatchUp], lets one member at a time miss writes. It must get entries from disk and no snapshot, also
 // after a restart of all others or a change of the leader. If the entries outgrow the data, if the disks fill up, or if
@@ -133,6 +136,21 @@
 // and starts staging with the same flags. If the verdict is good two of its periods later, a plain restore must give the
 // cluster's state. Then all voters are lost. They must not return with less than a founder or a replica can see, and
 // they must return after a good verdict.
+//
+// A sixth drill, [Sickness], holds one fault under a light load, and checks progress. The seeds
+// take sickCases in turn, and every third one has priorities.
+//
+//   - A slow leader hands over once within 4 s, and does not return while it is slow. If one of its
+//     links is down, all members serve again within 4 s. A silent one costs writes at most 450 ms
+//     and a quick election. The limits are those of the slowest clock.
+//   - A sick follower, one slow link and a pause of all members change no leader.
+//   - A slow leader stays and reports why: with --keep-slow-leader, if each majority needs it, and
+//     after two moves that have not helped.
+//   - The reports name the sick member or link, nothing else, and the move. After the cure they
+//     name nobody, and the voter of the highest priority leads again.
+//
+// TestWrongGuesses holds faults against which a move hardly helps, for 15 minutes each. The leader
+// may change twice, and never without a fault.
 //
 // [Rare] counts the combinations that these checks depend on.
 //
@@ -159,7 +177,9 @@
 //
 // Only fsyncs and removals of WAL files are slow. A commit of the data file takes time before and
 // after it, never in the middle. During a pause a member's timers continue, so a request may time
-// out. Its ticks do not continue.
+// out. Its ticks do not continue. So a starved member notices only pauses of several ticks, and
+// shorter ones look like a slow network. A one-way link loses all messages in one direction. A link
+// on which only one member can connect is left to the tests of package peer.
 //
 // The data file never loses what bbolt has flushed. It contains a part of a commit only if it was
 // copied during the commit. Its damage is limited to the rows of keys, and to runs without snapshots
@@ -183,7 +203,7 @@
 // A new workload is a part of the type workload. It consists of a loop that ends with cluster.stop
 // and gets its nodes from cluster.pick, and of a check that workload.verify calls.
 // cluster.pickLocks returns a member with its lock service. A new kind of fault is a case in
-// cluster.begin and cluster.end, and a name in drawFault.
+// cluster.begin and cluster.end, and a name in drawFault or drawAilments.
 //
 // # Goroutines and locks
 //

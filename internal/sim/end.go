@@ -85,7 +85,8 @@ func (n *network) newEndpoint(cfg peer.Config, host uint64, url string) *endpoin
 // Start connects the endpoint with the network.
 func (e *endpoint) Start() {
 	e.network.set(func() {
-		e.network.endpoints[e.host] = e
+		e.network.unplugLocked(e.host)
+		e.network.endpoints = append(e.network.endpoints, e)
 		delete(e.network.ended, e.url)
 	})
 	if e.cfg.Gone != nil {
@@ -136,10 +137,10 @@ func (e *endpoint) off() {
 	}
 	close(e.gone)
 	e.network.set(func() {
-		if e.network.endpoints[e.host] != e {
+		if e.network.onLocked(e.host) != e {
 			return
 		}
-		delete(e.network.endpoints, e.host)
+		e.network.unplugLocked(e.host)
 		if !e.silent.Load() {
 			e.network.ended[e.url] = e.host
 			e.network.alertLocked()

@@ -48,12 +48,18 @@ func Failover(seed uint64, dir string) *Result {
 			}
 		}
 	}
-	c.close()
-	r := &Result{Stats: Stats{Rare: c.stats.Rare, Starts: c.stats.Starts, Virtual: c.now()}, Violations: c.violations}
-	if c.failed() {
-		at := c.violations[0].At
-		r.Report = fmt.Sprintf("failover of seed %d: %d members, slow disk %v, delay %v\n\nviolations:\n  %s\n\nevents:\n%s",
-			seed, s.members, s.slowDisk, f.delay, c.violations[0].What, c.timeline.between(at-4*time.Second, at, 200))
+	return f.finish("failover", 4*time.Second)
+}
+
+// finish stops the cluster and returns the result of a drill. The report has the events of a span
+// of time before the first violation.
+func (f *failover) finish(drill string, span time.Duration) *Result {
+	f.close()
+	r := &Result{Stats: Stats{Rare: f.stats.Rare, Starts: f.stats.Starts, Virtual: f.now()}, Violations: f.violations}
+	if f.failed() {
+		v := f.violations[0]
+		r.Report = fmt.Sprintf("%s of seed %d: %d members, slow disk %v, delay %v\n\nviolations:\n  %s\n\nevents:\n%s",
+			drill, f.seed, f.shape.members, f.shape.slowDisk, f.delay, v.What, f.timeline.between(v.At-span, v.At, 200))
 	}
 	return r
 }

@@ -169,7 +169,10 @@ func (m *member) start() error {
 
 // slowDown makes operations of the disk take time, so that a power failure can happen during them.
 func (m *member) slowDown() {
-	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { m.stalls.wal.wait() }})
+	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) {
+		m.stalls.wal.wait()
+		time.Sleep(time.Duration(m.stalls.flush.Load()))
+	}})
 	m.slowOp(vfs.OpSync|vfs.OpSyncDir, m.c.shape.slowDisk)
 	m.slowOp(vfs.OpRemove, m.c.shape.slowFiles)
 }

@@ -1,9 +1,12 @@
 package sim
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 )
@@ -16,6 +19,12 @@ type weather struct {
 	drop, dup float64       // probability that a message is lost, and that it is duplicated
 	delay     time.Duration // largest additional delay of a message
 	reorder   bool          // later messages may overtake earlier ones
+	least     time.Duration // delay of each message, before the additional one
+}
+
+// String returns the weather for the line of a fault.
+func (w weather) String() string {
+	return fmt.Sprintf("drop=%.2f dup=%.2f delay=%v reorder=%v", w.drop, w.dup, w.least+w.delay, w.reorder)
 }
 
 // network delivers messages between the endpoints of running members. Messages are encoded and
@@ -26,8 +35,8 @@ type network struct {
 	certified bool          // members have certificates; set before the first one starts
 	wake      chan struct{} // holds a token when a new parcel arrives before all others
 
-	mu        sync.Mutex // guards the fields below
-	endpoints map[uint64]*endpoint
+	mu        sync.Mutex  // guards the fields below
+	endpoints []*endpoint // at most one for each host
 	links     map[[2]uint64]*link
 	parcels   parcels
 	sent      uint64 // number of parcels so far
@@ -50,13 +59,24 @@ type hold struct {
 // link is one direction between two members. It has its own source of randomness, so that the fate
 // of its messages does not depend on other links.
 type link struct {
-	rng  *rand.Rand
-	last time.Time // arrival time of the last message
+	rng     *rand.Rand
+	last    time.Time // arrival time of the last message
+	weather *weather  // replaces that of the network, if not nil
+}
+
+// linkLocked returns the link from one member to another.
+func (n *network) linkLocked(from, to uint64) *link {
+	l := n.links[[2]uint64{from, to}]
+	if l == nil {
+		l = &link{rng: rand.New(rand.NewPCG(n.seed, from*31+to))}
+		n.links[[2]uint64{from, to}] = l
+	}
+	return l
 }
 
 func newNetwork(seed uint64) *network {
 	return &network{
-		seed: seed, wake: make(chan struct{}, 1), endpoints: map[uint64]*endpoint{}, links: map[[2]uint64]*link{},
+		seed: seed, wake: make(chan struct{}, 1), links: map[[2]uint64]*link{},
 		cuts: map[int]func(from, to uint64) bool{}, held: map[uint64]*hold{}, refusing: map[int]bool{}, ended: map[string]uint64{},
 	}
 }
@@ -133,31 +153,28 @@ func (n *network) postLocked(from, to uint64, once bool, deliver func(*endpoint)
 		n.lost++
 		return 0
 	}
-	l := n.links[[2]uint64{from, to}]
-	if l == nil {
-		l = &link{rng: rand.New(rand.NewPCG(n.seed, from*31+to))}
-		n.links[[2]uint64{from, to}] = l
-	}
-	if l.rng.Float64() < n.weather.drop {
+	l := n.linkLocked(from, to)
+	w := cmp.Or(l.weather, &n.weather)
+	if l.rng.Float64() < w.drop {
 		n.lost++
 		return 0
 	}
 	copies = 1
-	if l.rng.Float64() < n.weather.dup && !once {
+	if l.rng.Float64() < w.dup && !once {
 		copies = 2
 	}
 	now := time.Now()
 	for range copies {
-		at := now.Add(baseDelay + time.Duration(l.rng.Int64N(int64(baseDelay))))
-		if n.weather.delay > 0 {
-			at = at.Add(time.Duration(l.rng.Int64N(int64(n.weather.delay))))
+		at := now.Add(w.least + baseDelay + time.Duration(l.rng.Int64N(int64(baseDelay))))
+		if w.delay > 0 {
+			at = at.Add(time.Duration(l.rng.Int64N(int64(w.delay))))
 		}
 		for _, id := range [2]uint64{from, to} {
 			if h := n.held[id]; h != nil && at.Before(h.until) {
 				at = h.until
 			}
 		}
-		if !n.weather.reorder && !at.After(l.last) {
+		if !w.reorder && !at.After(l.last) {
 			at = l.last.Add(time.Nanosecond)
 		}
 		l.last = at
@@ -221,7 +238,22 @@ func (n *network) arrival() (p parcel, to *endpoint, wait time.Duration) {
 		n.lost++
 		return p, nil, 0
 	}
-	return p, n.endpoints[p.to], 0
+	return p, n.onLocked(p.to), 0
+}
+
+// onLocked returns the endpoint on a machine, or nil if there is none.
+func (n *network) onLocked(host uint64) *endpoint {
+	for _, e := range n.endpoints {
+		if e.host == host {
+			return e
+		}
+	}
+	return nil
+}
+
+// unplugLocked removes the endpoint on a machine.
+func (n *network) unplugLocked(host uint64) {
+	n.endpoints = slices.DeleteFunc(n.endpoints, func(e *endpoint) bool { return e.host == host })
 }
 
 // parcel is a message in transit.

@@ -222,11 +222,11 @@ func (c *cluster) memberLane(s scale, m *member, states []state, plan []Fault) l
 	for i, f := range plan {
 		class := ""
 		switch f.Kind {
-		case Partition, OneWay, Refuse:
+		case Partition, OneWay, Refuse, BadNetwork, BadLink, LinkDown, HalfLink:
 			class = "cut"
-		case Pause, Stall:
+		case Pause, Stall, Starved:
 			class = "paused"
-		case SyncFails, DiskFull, TornWrite, PowerIn:
+		case SyncFails, DiskFull, TornWrite, PowerIn, SlowDisk:
 			class = "disk"
 		}
 		if class == "" || !slices.Contains(c.struck[i], m) {

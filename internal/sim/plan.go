@@ -44,9 +44,11 @@ type Fault struct {
 	Kind    Kind
 	Member  int    // the affected member, as an index of the present members (cluster.targets)
 	Group   uint64 // members in the group of Partition, OneWay and Refuse, one bit each
-	Count   int    // number of disk operations before the fault happens
+	Count   int    // number of disk operations before the fault happens; for a link, it selects the other end
 	Sync    bool   // count fsyncs instead of writes; for Refuse, all members instead of the group
 	Weather weather
+	Leader  bool          // an ailment affects the leader instead of Member, if there is one
+	Delay   time.Duration // of each fsync for SlowDisk, and of each pause for Starved
 }
 
 // String returns the fault as one line.
@@ -54,7 +56,9 @@ func (f Fault) String() string {
 	s := fmt.Sprintf("%8.3fs +%.3fs %-10s", f.At.Seconds(), f.For.Seconds(), f.Kind)
 	switch f.Kind {
 	case Weather:
-		return s + fmt.Sprintf(" drop=%.2f dup=%.2f delay=%v reorder=%v", f.Weather.drop, f.Weather.dup, f.Weather.delay, f.Weather.reorder)
+		return s + " " + f.Weather.String()
+	case SlowDisk, Starved, BadNetwork, BadLink, LinkDown, HalfLink:
+		return s + f.describeAilment()
 	case Partition, OneWay:
 		return s + fmt.Sprintf(" group=%05b", f.Group)
 	case Refuse:
@@ -206,15 +210,13 @@ func Plan(r *rand.Rand, members int, length time.Duration) []Fault {
 		for range 1 + r.IntN(2) {
 			plan = append(plan, Fault{At: 2*time.Second + time.Duration(r.Int64N(int64(room))), For: time.Second, Kind: Rot, Member: r.IntN(members)})
 		}
-		slices.SortStableFunc(plan, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
-		return plan
-	}
-	if room := length - 3*time.Second; r.IntN(4) == 0 && room > 0 {
+	} else if room := length - 3*time.Second; r.IntN(4) == 0 && room > 0 {
 		for range 1 + r.IntN(3) { // the second one has an effect only if the first member was replaced, since a majority must remain
 			plan = append(plan, Fault{At: 2*time.Second + time.Duration(r.Int64N(int64(room))), For: time.Second, Kind: Wipe, Member: r.IntN(members)})
 		}
-		slices.SortStableFunc(plan, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	}
+	plan = append(plan, drawAilments(r, members, length)...)
+	slices.SortStableFunc(plan, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return plan
 }
 
@@ -302,6 +304,9 @@ func (c *cluster) targets(f Fault) (out []*member) {
 	if len(joiners) > 0 && f.Count%2 == 0 {
 		present = joiners
 	}
+	if leader := c.leader(); f.Leader && leader != nil {
+		return []*member{c.member(leader.ID())}
+	}
 	return []*member{present[f.Member%len(present)]}
 }
 
@@ -367,6 +372,8 @@ func (c *cluster) begin(i int, f Fault) {
 		m.stop()
 	case Transfer:
 		c.transfer(m)
+	case SlowDisk, Starved, BadNetwork, BadLink, LinkDown, HalfLink:
+		c.cures[i] = c.afflict(i, f, m, c.otherEnd(m, f.Count))
 	}
 }
 
@@ -392,6 +399,8 @@ func (c *cluster) end(i int, f Fault) {
 		for _, m := range struck {
 			c.network.resume(m.id, false)
 		}
+	case SlowDisk, Starved, BadNetwork, BadLink, LinkDown, HalfLink:
+		c.cures[i]()
 	case Flip:
 		struck[0].refuse()
 		c.revive(struck[0])

@@ -18,10 +18,10 @@ const redial = 100 * time.Millisecond
 // the first URL at which it gets one.
 func (e *endpoint) dial(to uint64) *endpoint {
 	e.mu.Lock()
-	urls, last := append(slices.Clone(e.members[to]), e.callers[to]), e.streams[to]
+	urls, last := append(append(make([]string, 0, 4), e.members[to]...), e.callers[to]), e.streams[to]
 	e.mu.Unlock()
-	var found []*endpoint
-	for _, url := range urls {
+	found := make([]*endpoint, 0, 4)
+	for _, url := range slices.Compact(urls) {
 		if o := e.network.at(url); o != nil && o.cfg.MemberID == to && !slices.Contains(found, o) {
 			found = append(found, o)
 		}

@@ -1,7 +1,9 @@
 package mutation
 
-// drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, or in a quick
-// election. The drills of the simulation must find each of them.
+import "slices"
+
+// drillMutations returns bugs that show only after a mistake of an operator, with a disk that hangs, with a sick
+// member, or in a quick election. The drills of the simulation must find each of them.
 func drillMutations() []Mutation {
 	const decide, rivals, copies = "internal/standing/decide.go", "internal/standing/rivals.go", "internal/standing/copies.go"
 	return append([]Mutation{
@@ -62,5 +64,5 @@ func drillMutations() []Mutation {
 		{"drill-failover-campaign-once", "server/internal/admission/failover.go",
 			"				turn.Reset(gap * time.Duration(len(voters)))\n",
 			""},
-	}, append(holdMutations(), archiveMutations()...)...)
+	}, slices.Concat(holdMutations(), archiveMutations(), sickMutations())...)
 }

@@ -1,0 +1,16 @@
+package mutation
+
+// sickMutations returns bugs in the response to a sick member or link.
+func sickMutations() []Mutation {
+	const dir = "server/internal/fitness/"
+	return []Mutation{
+		{"sick-measure-no-flush", dir + "figure.go", "f.figure.add(took, ", "f.figure.add(0, "},
+		{"sick-return-to-a-slow-voter", dir + "rule.go", "!w.slow(theirs, ", "!w.slow(0, "},
+		{"sick-keep-a-cured-symptom", dir + "sightings.go", "> s.linger(", "> 100*s.linger("},
+		{"sick-wait-for-a-silent-leader", dir + "loop.go", "const silentPulses = ", "const silentPulses = 10 * "},
+		{"sick-suspect-alone", dir + "rule.go", "n >= w.quorum", "n >= 1"},
+		{"sick-ignore-a-broken-link", dir + "rule.go", "v.reach() > self.reach()", "v.reach() < 0"},
+		{"sick-move-without-a-limit", dir + "history.go", "< maxGuesses", "< maxMoves"},
+		{"sick-suspect-after-a-pause", dir + "loop.go", "l.awake = now", "l.awake = time.Time{}"},
+	}
+}
