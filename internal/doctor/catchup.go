@@ -293,7 +293,7 @@ func (u *catchUp) waitsForElection() *obstacle {
 		cure = "repair the other voters, and then move the leadership to one of them"
 	}
 	// Writes wait while a leader tries to hand over to a voter that is down or behind.
-	works := func(m *member) bool { return m.votes() && m != u.c.leader && u.c.trouble(m) == "" }
+	works := func(m *member) bool { return m.votes() && m != u.c.leader && u.c.trouble(m) == "" && !u.c.sick(m) }
 	if others := u.c.those(works); len(others) > 0 {
 		cure = "run coordd move-leader " + others[0].argument()
 	}

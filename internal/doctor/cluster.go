@@ -19,6 +19,9 @@ type cluster struct {
 	members []*member // sorted by name
 	self    *member   // has answered; never nil
 	leader  *member   // nil if no report names one
+
+	sighted  []symptom // all that the voters report
+	symptoms []symptom // those that are faults
 }
 
 // member is a member of a cluster.
@@ -50,6 +53,8 @@ func newCluster(d *coorddpb.DescribeResponse) *cluster {
 			c.leader, term = leader, m.Report.Term
 		}
 	}
+	c.sighted = c.mergeSymptoms()
+	c.symptoms = c.selectSymptoms()
 	return c
 }
 
@@ -74,9 +79,12 @@ func (c *cluster) quorum() int { return len(c.voters())/2 + 1 }
 
 // reachedBy returns the members that are connected to m, if the answering member is not. Its
 // silence then says nothing about m. Otherwise a connection proves nothing, since the process may
-// be frozen.
+// be frozen. If a symptom explains the silence, it returns the voters that hear m.
 func (c *cluster) reachedBy(m *member) []*member {
-	if c.self.link(m).GetConnected() {
+	if slices.ContainsFunc(c.symptoms, func(s symptom) bool { return c.silences(s, m) }) {
+		return c.heardBy(m)
+	}
+	if l := c.self.link(m); l.GetConnected() && !l.Reversed {
 		return nil
 	}
 	return c.those(func(other *member) bool { return other.link(m).GetConnected() })
@@ -119,12 +127,14 @@ func (c *cluster) lag(m *member) uint64 {
 	return newest - m.now().GetAppliedIndex()
 }
 
-// trouble returns why m does not work, or "" if it does.
+// trouble returns why m does not work, or "" if it does. A slow member works.
 func (c *cluster) trouble(m *member) string {
 	r, u := m.Report, c.catchUp(m)
 	switch {
 	case r == nil && m.Member.GetName() == "":
 		return "has never started"
+	case r == nil && c.slowness(m) != "":
+		return c.slowness(m)
 	case r == nil && len(c.reachedBy(m)) > 0:
 		return "not reached by " + c.self.name
 	case r == nil:
@@ -137,7 +147,9 @@ func (c *cluster) trouble(m *member) string {
 		return "repairs its data"
 	case r.Damage != "":
 		return "has damaged data"
-	case r.Leader == 0:
+	case c.cutOff(m):
+		return "is cut off"
+	case r.Leader == 0 || r.CutOff != "" && u == nil:
 		return "has no leader"
 	case u != nil:
 		_, state := u.phase()

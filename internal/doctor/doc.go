@@ -13,12 +13,15 @@
 //     the members that may be restarted, err on the safe side.
 //   - Advice is safe to follow also if the answering member is the one that is cut off. No step
 //     deletes data of a member.
+//   - Each [Fault] of a summary degrades it, and is one urgent finding with the same sentences.
+//     A [Move] alone is only advice.
 //   - All texts in results are printable. Names, paths and errors from members cannot control a
 //     terminal, and they are quoted in commands.
 //
 // # Checks
 //
 // Each check is a method of exam, and is listed in checks. Those about members and their connections
-// are in members.go and catchup.go, those about files in storage.go, and those about settings and clients in
-// settings.go and revisions.go. docs/monitoring.md lists the findings with their thresholds.
+// are in members.go, links.go and catchup.go, those about files in storage.go, and those about
+// settings and clients in settings.go and revisions.go. symptoms.go merges the symptoms that the
+// voters report, for slow.go and links.go. docs/monitoring.md lists the findings with their thresholds.
 package doctor

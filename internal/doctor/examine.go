@@ -63,11 +63,11 @@ type exam struct {
 
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
-	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).progress, (*exam).voterCount,
-	(*exam).timeouts, (*exam).priorities,
+	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowMembers,
+	(*exam).progress, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).space, (*exam).quotas, (*exam).history, (*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
-	(*exam).certificates, (*exam).listeners, (*exam).plainLinks, (*exam).clients, (*exam).clientsAhead,
+	(*exam).certificates, (*exam).listeners, (*exam).plainLinks, (*exam).clients, (*exam).clientsAhead, (*exam).pastMoves,
 }
 
 // Examine returns the findings for the answers of some endpoints, the most severe first. Commands in

@@ -138,41 +138,10 @@ func (e *exam) silentMembers() {
 		if m.votes() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
 		}
-		e.add("member-down", severity, seen+e.held(m), means,
+		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means),
 			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
 			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})
 	}
-}
-
-// links reports running members that others cannot reach.
-func (e *exam) links() {
-	for _, to := range e.those(func(m *member) bool { return m.Report != nil || len(e.reachedBy(m)) > 0 }) {
-		from := e.those(func(m *member) bool { return m.misses(to) && m.Report.Aside == "" })
-		if len(from) == 0 || to.Report.GetAside() != "" {
-			continue
-		}
-		why := cmp.Or(from[0].link(to).Error, "the connection is not open yet")
-		e.add("member-unreachable", Urgent,
-			fmt.Sprintf("%s runs, but %s cannot reach it %s", to.name, names(from), failure(to, why)),
-			"The cluster keeps serving as long as a majority reaches the leader. It may tolerate fewer failures.",
-			Step{Text: linkAdvice(why, from[0], to)}, e.again())
-	}
-}
-
-// linkAdvice returns what to do about the error of a connection.
-func linkAdvice(why string, from, to *member) string {
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
-	}
-	switch {
-	case aboutTLS(why):
-		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart.", from.name, to.name)
-	case has("no such host", "lookup "):
-		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)
-	case has("refused"):
-		return fmt.Sprintf("Check that --listen-peer-urls of %s includes that address, and that no firewall rejects %s.", to.name, from.name)
-	}
-	return fmt.Sprintf("Check the route and the firewalls from the machine of %s to that address.", from.name)
 }
 
 // progress reports members that are connected, but do not keep up or do not serve.
@@ -182,7 +151,7 @@ func (e *exam) progress() {
 	}
 	for _, m := range e.members {
 		r, now, earlier, u := m.Report, m.now(), m.before(patience), e.catchUp(m)
-		if !e.follows(m) {
+		if !e.follows(m) || e.cutOff(m) {
 			continue // another finding has the cause
 		}
 		switch {
@@ -193,6 +162,7 @@ func (e *exam) progress() {
 			e.add("apply-stuck", Broken, fmt.Sprintf("%s has applied no entry for %s, although %d are committed and wait.", m.name, Span(millis(earlier.AgeMs)), now.CommitIndex-now.AppliedIndex),
 				"Its data are old, and its clients wait. Usual causes are a disk that does not read, and a machine without free memory.",
 				e.restart([]*member{m}, "with its data, unless its log names another cause"))
+		case (u != nil || r.Lagging) && e.slowness(m) != "": // that finding has the cause
 		case u != nil:
 			e.catchingUp(u)
 		case r.Absent != "":

@@ -23,7 +23,7 @@ func (e *exam) addresses() {
 	for _, m := range e.members {
 		stored, own := m.Member.GetPeerURLs(), m.Report.GetSetup().GetPeerUrls()
 		// Behind a NAT, the stored URLs differ and are right.
-		missed := slices.ContainsFunc(e.members, func(other *member) bool { return other.misses(m) })
+		missed := slices.ContainsFunc(e.members, func(other *member) bool { return other.cannotDial(m) })
 		useless := !slices.ContainsFunc(stored, remote) && slices.ContainsFunc(own, remote)
 		if len(own) > 0 && !slices.Equal(stored, own) && (missed || useless) && m.Report.Aside == "" {
 			e.add("peer-address", Urgent,

@@ -75,6 +75,11 @@ func (e *exam) timeouts() {
 		means, e.restart(short, fmt.Sprintf("with --heartbeat-interval %d --election-timeout %d", heartbeat, wantedTrips*heartbeat)))
 }
 
+// preferred reports whether m is a voter with a higher priority than the leader of a serving cluster.
+func (c *cluster) preferred(m *member) bool {
+	return c.serves() && m.votes() && m.Report != nil && c.leader.Report != nil && m.Report.LeaderPriority > c.leader.Report.LeaderPriority
+}
+
 // priorities reports a preferred voter that has long been able to lead, and does not.
 func (e *exam) priorities() {
 	if !e.serves() || e.leader.Report == nil {
@@ -83,7 +88,7 @@ func (e *exam) priorities() {
 	older := e.leader.Report.SupportedFormatLevel < priorityLevel
 	preferred := e.those(func(m *member) bool {
 		r := m.Report
-		return m.votes() && e.trouble(m) == "" && r.LeaderPriority > e.leader.Report.LeaderPriority &&
+		return e.preferred(m) && e.trouble(m) == "" && !e.sick(m) && !e.replaced(m) &&
 			(older || min(r.UptimeMs, e.leader.Report.UptimeMs) > handoverTime*r.ElectionTimeoutMs)
 	})
 	if len(preferred) == 0 {

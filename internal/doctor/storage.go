@@ -13,43 +13,21 @@ import (
 )
 
 const (
-	slowSync     = 100 * time.Millisecond // mean time of an fsync from which a disk is slow
-	minSyncs     = 5                      // that such a mean needs
-	lowDisk      = 256 << 20              // free bytes below which a disk is almost full
-	nearQuota    = 0.8                    // part of the quota from which it is near
-	historySight = 90 * day               // how far ahead the growth of the history matters
-	oldBackup    = 2 * day                // age from which a snapshot that a client has saved is old
+	lowDisk      = 256 << 20 // free bytes below which a disk is almost full
+	nearQuota    = 0.8       // part of the quota from which it is near
+	historySight = 90 * day  // how far ahead the growth of the history matters
+	oldBackup    = 2 * day   // age from which a snapshot that a client has saved is old
 )
 
-// disks reports disks that hang or are slow.
+// disks reports disks that hang.
 func (e *exam) disks() {
 	for _, m := range e.members {
 		if why := m.Report.GetHangingDisk(); why != "" {
 			e.add("disk-hangs", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(why)),
-				"The member cannot store writes. It sends its clients to the others if they have a quorum, and returns by itself when the write has finished.",
+				paragraph(e.moved(m), "The member cannot store writes.",
+					"It sends its clients to the others if they have a quorum, and returns by itself when the write has finished."),
 				Step{"Check the disk on the machine of " + m.name + ":", "dmesg -T | tail -n 50"})
-			continue
 		}
-		recent := m.within(time.Minute)
-		if len(recent) < 2 {
-			continue
-		}
-		syncs := m.now().WalSyncs - recent[0].WalSyncs
-		mean := time.Duration(m.now().WalSyncUs-recent[0].WalSyncUs) * time.Microsecond / time.Duration(max(syncs, 1))
-		if syncs < minSyncs || mean < slowSync {
-			continue
-		}
-		next := []Step{
-			{"Move other programs, such as backups and logs, off that disk. To see how busy it is:", "iostat -x 1 5"},
-			{fmt.Sprintf("Or stop %s, move %s with all its files to a faster disk, and start %[1]s with the new path as --wal-dir. First see whether it may be restarted:", m.name, m.walDir()),
-				e.command("status")},
-		}
-		others := e.those(func(o *member) bool { return o != m && o.votes() && e.trouble(o) == "" })
-		if m == e.leader && len(others) > 0 {
-			next = append(next, Step{"Meanwhile, let another member lead:", e.at(m.Member.GetClientURLs(), "move-leader", others[0].argument())})
-		}
-		e.add("disk-slow", Urgent, fmt.Sprintf("On %s, the last %d fsyncs of the WAL took %s on average.", m.name, syncs, Span(mean)),
-			"Writes wait for the disks of a majority, and a slow disk of the leader causes elections. A suitable disk takes less than 10 ms.", next...)
 	}
 }
 

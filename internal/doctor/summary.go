@@ -39,6 +39,10 @@ type Summary struct {
 	WrongSettings []string `json:"wrong_settings,omitempty"`
 	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
 	FullPrefixes []string `json:"full_prefixes,omitempty"`
+	Faults       []Fault  `json:"faults,omitempty"`       // sick members and links
+	Moves        []Move   `json:"leader_moves,omitempty"` // of the last hour, the latest first
+	// Unreached is the number of members that run, but have sent no report. Another member may get theirs.
+	Unreached int `json:"-"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -46,9 +50,9 @@ type Member struct {
 	Name       string   `json:"name"`
 	ID         string   `json:"id"`
 	Role       string   `json:"role"`    // leader, voter, replica or learner
-	Trouble    string   `json:"trouble"` // "" if it works
+	Trouble    string   `json:"trouble"` // "" if it works and is not slow
 	Answers    bool     `json:"answers"`
-	MayRestart bool     `json:"may_restart"` // the cluster has a quorum without it
+	MayRestart bool     `json:"may_restart"` // without it, writes neither stop nor become slow
 	Lag        uint64   `json:"lag_entries"`
 	Release    string   `json:"release"` // "" if it is unknown
 	UsedBytes  int64    `json:"used_bytes"`
@@ -67,12 +71,16 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	working := c.those(func(m *member) bool { return m.votes() && c.trouble(m) == "" })
 	s := Summary{
 		ClusterID: hex(d.GetHeader().GetClusterId()), Condition: Healthy, SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
-		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{},
+		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
+		Unreached: len(c.those(func(m *member) bool { return m.Report == nil && len(c.reachedBy(m)) > 0 })),
 	}
-	impaired := len(s.Alarms) > 0
+	for _, m := range c.moves() {
+		s.Moves = append(s.Moves, m.Move)
+	}
+	impaired := len(s.Alarms) > 0 || len(s.Faults) > 0
 	for _, m := range c.members {
 		row := c.summarize(m)
-		row.MayRestart = c.serves() && m.Member.GetName() != "" && hasQuorum(without(working, m), c.quorum())
+		row.MayRestart = c.mayRestart(m, working)
 		if m.Report.GetBackups().GetError() != "" {
 			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
 		}
@@ -101,7 +109,7 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 		s.Condition = Degraded
 	}
 	s.Leader = keytext.Printable(c.leader.name)
-	for s.Tolerates < maxTolerated && survives(working, 0, s.Tolerates+1, c.quorum()) {
+	for s.Tolerates < maxTolerated && c.survives(working, 0, s.Tolerates+1) {
 		s.Tolerates++
 	}
 	return s
@@ -109,7 +117,8 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 
 func (c *cluster) summarize(m *member) Member {
 	row := Member{
-		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Trouble: keytext.Printable(c.trouble(m)), Answers: m.Report != nil,
+		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Answers: m.Report != nil,
+		Trouble: keytext.Printable(cmp.Or(c.trouble(m), c.slowness(m))),
 		Release: keytext.Printable(m.Report.GetRelease()), UsedBytes: m.now().GetUsedBytes(),
 		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(), FreeBytes: m.Report.GetSpace().GetFreeBytes(), ClientURLs: []string{},
 		Priority: m.Report.GetLeaderPriority(), RoundTrips: c.roundTrips(m),
@@ -176,23 +185,32 @@ const maxTolerated = 4
 
 // survives reports whether the working voters have a quorum after any n of those from an index on
 // have failed.
-func survives(working []*member, from, n, quorum int) bool {
-	if n == 0 || len(working)-n < quorum {
-		return n == 0 && hasQuorum(working, quorum)
+func (c *cluster) survives(working []*member, from, n int) bool {
+	if n == 0 || len(working)-n < c.quorum() {
+		return n == 0 && c.hasQuorum(working, c.parted)
 	}
 	for i := from; i+n <= len(working); i++ {
-		if !survives(without(working, working[i]), i, n-1, quorum) {
+		if !c.survives(without(working, working[i]), i, n-1) {
 			return false
 		}
 	}
 	return true
 }
 
-// hasQuorum reports whether one of the working voters is connected with enough of them to lead.
-func hasQuorum(working []*member, quorum int) bool {
+// mayRestart reports whether the other working voters have a quorum that waits for nothing slow.
+// If every quorum is slow already, a sick voter may restart too, because its cure may need that.
+func (c *cluster) mayRestart(m *member, working []*member) bool {
+	rest := without(working, m)
+	if !c.serves() || m.Member.GetName() == "" || !c.hasQuorum(rest, c.parted) {
+		return false
+	}
+	return len(rest) == len(working) || c.hasQuorum(rest, c.hindered) || c.sick(m) && !c.hasQuorum(working, c.hindered)
+}
+
+// hasQuorum reports whether one of the working voters could lead without those that are apart from it.
+func (c *cluster) hasQuorum(working []*member, apart func(a, b *member) bool) bool {
 	return slices.ContainsFunc(working, func(leader *member) bool {
-		cutOff := func(m *member) bool { return leader.misses(m) || m.misses(leader) }
-		return len(slices.DeleteFunc(slices.Clone(working), cutOff)) >= quorum
+		return len(slices.DeleteFunc(slices.Clone(working), func(m *member) bool { return apart(leader, m) })) >= c.quorum()
 	})
 }
 

@@ -81,14 +81,20 @@ func (s *settings) describeAll(ctx context.Context, target, patience time.Durati
 const leaderPatience = 1500 * time.Millisecond
 
 // summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
-// endpoint that sees a leader, because the others may be cut off. For target, see describe.
+// endpoint that sees a leader and reaches all running members, because the others may be cut off.
+// For target, see describe.
 func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
 	answers, err := s.describeAll(ctx, target, leaderPatience, func(d *coorddpb.DescribeResponse) bool {
-		return doctor.Summarize(d).Condition != doctor.Unavailable
+		seen := doctor.Summarize(d)
+		return seen.Condition != doctor.Unavailable && seen.Unreached == 0
 	})
 	for _, a := range answers {
-		if a.Description != nil && (sum.Condition == "" || sum.Condition == doctor.Unavailable) {
-			sum, endpoint = doctor.Summarize(a.Description), a.Endpoint
+		if a.Description == nil {
+			continue
+		}
+		seen := doctor.Summarize(a.Description)
+		if sum.Condition == "" || sum.Condition == doctor.Unavailable || seen.Condition != doctor.Unavailable && seen.Unreached < sum.Unreached {
+			sum, endpoint = seen, a.Endpoint
 		}
 	}
 	return sum, endpoint, err

@@ -172,7 +172,7 @@ func TestDoctorPartitions(t *testing.T) {
 		l.lead("m2")
 		l.sever("m1", "m3", true)
 		l.settle()
-		if f := l.findings("--endpoints m2:2379", "member-unreachable", "member-unreachable")[0]; !strings.Contains(f.Seen, "m1 runs, but m3 cannot reach it at http://m1:2380: no route to host") {
+		if f := l.findings("--endpoints m2:2379", "member-unreachable")[0]; !strings.Contains(f.Seen, "m1 runs, but m3 cannot reach it at http://m1:2380: no route to host") {
 			l.t.Error(f.Seen)
 		}
 		l.sever("m1", "m2", true)
@@ -181,7 +181,7 @@ func TestDoctorPartitions(t *testing.T) {
 		l.want(l.findings("", "quorum-lost")[0].Next[0].Command, 1, "m1 runs, but m2 and m3 cannot reach it", "0 broken")
 		l.sever("m2", "m3", true)
 		l.settle()
-		l.findings(allEndpoints, "no-leader", "member-unreachable", "member-unreachable", "member-unreachable")
+		l.findings(allEndpoints, "no-leader", "member-unreachable", "member-unreachable")
 		for _, link := range [][2]string{{"m1", "m2"}, {"m1", "m3"}, {"m2", "m3"}} {
 			l.sever(link[0], link[1], false)
 		}

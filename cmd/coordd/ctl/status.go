@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -64,6 +65,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 	table.Flush() //nolint:errcheck // likewise
 	writeRoundTrips(w, s.Members)
 	writeCatchUps(w, s.Members)
+	writeFaults(w, s.Faults)
 	var restartable []string
 	for _, m := range s.Members {
 		if m.MayRestart {
@@ -74,6 +76,8 @@ func writeStatus(w *lines, s doctor.Summary) {
 	switch {
 	case s.Condition == doctor.Unavailable:
 		restart = "unknown without a leader"
+	case len(restartable) == 0 && s.Unreached > 0:
+		restart = "unknown; ask another member"
 	case len(restartable) > 1:
 		restart += " (one at a time)"
 	}
@@ -89,6 +93,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 	w.line("Tolerates:    %s", english.Plural(s.Tolerates, "more failure", ""))
 	w.line("May restart:  %s", restart)
 	writePriorities(w, s.Members)
+	writeLastMove(w, s)
 	w.line("Alarms:       %s", cmp.Or(strings.Join(s.Alarms, ", "), "none"))
 	if len(s.FullPrefixes) > 0 {
 		w.line("At quota:     %s (see coordd quota list)", english.OxfordWordSeries(firstOf(s.FullPrefixes, 3), "and"))
@@ -126,6 +131,22 @@ func writeCatchUps(w *lines, members []doctor.Member) {
 		if m.CatchUp.Obstacle != "" {
 			w.line("%s\nNext: %s", m.CatchUp.Obstacle, m.CatchUp.Next)
 		}
+	}
+}
+
+// writeFaults writes a paragraph about each sick member or link.
+func writeFaults(w *lines, faults []doctor.Fault) {
+	for _, f := range faults {
+		w.line("")
+		w.wrapped("", f.Evidence+" "+f.Response)
+	}
+}
+
+// writeLastMove writes the last change of the leader for a symptom, unless a fault describes it.
+func writeLastMove(w *lines, s doctor.Summary) {
+	describes := func(f doctor.Fault) bool { return strings.Contains(f.Response, s.Moves[0].String()) }
+	if len(s.Moves) > 0 && !slices.ContainsFunc(s.Faults, describes) {
+		w.wrapped("Leader moved: ", s.Moves[0].String())
 	}
 }
 

@@ -16,7 +16,8 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  *   release: string, used_bytes: number, quota_bytes: number, disk_free_bytes: number, client_urls: string[]}} Member
  * @typedef {{cluster_id: string, condition: "healthy" | "degraded" | "unavailable", seen_by: string, leader: string, voters: number,
  *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[],
- *   archive?: Archive, backup_fails?: string[]}} Summary
+ *   archive?: Archive, backup_fails?: string[], leader_moves?: Move[]}} Summary
+ * @typedef {{from: string, to: string, age_seconds: number, evidence: string}} Move
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
  * @typedef {{summary: Summary, revision: string, findings?: Finding[], quotas?: Quota[], restricted: boolean, points: Record<string, Point[]>}} State
@@ -122,6 +123,7 @@ function NewestArchived({ archive }) {
 /** @param {{summary: Summary, revision: string}} props */
 function Condition({ summary, revision }) {
   const { condition, tolerated_failures: tolerated, last_backup_age_seconds: backup } = summary;
+  const move = summary.leader_moves?.[0];
   const [tone, title] = { healthy: ["good", "Healthy"], degraded: ["warn", "Degraded"], unavailable: ["bad", "Unavailable"] }[condition];
   const text = condition === "unavailable" ? `${summary.seen_by} sees no leader with a quorum.`
     : tolerated > 0 ? `Tolerates the failure of ${count(tolerated, "voter")}.` : "Tolerates no failure of a voter.";
@@ -130,6 +132,7 @@ function Condition({ summary, revision }) {
       <div class="verdict ${tone}"><${Icon} name=${tone === "good" ? "check" : "warning"} /><div><h2>${title}</h2><p class="muted">${text}</p></div></div>
       <dl class="facts">
         <div><dt>Leader</dt><dd>${summary.leader || "None known"}</dd></div>
+        ${move && html`<div><dt>Leader moved</dt><dd title=${`Because ${move.evidence}`}>${move.from} to ${move.to}, ${duration(move.age_seconds)} ago</dd></div>`}
         <div><dt>Working voters</dt><dd>${summary.working_voters} of ${summary.voters}</dd></div>
         <div><dt>${condition === "unavailable" ? "Last known revision" : "Revision"}</dt><dd>${revision}</dd></div>
         ${(!summary.archive || backup !== null || summary.backup_fails) && html`<div><dt>Last backup</dt><dd>
