@@ -127,6 +127,7 @@ func (n *Node) registerNode(r *registry) error {
 	r.add(alarmsCollector{n})
 	r.add(versionCollector{n})
 	r.add(quotaCollector{n})
+	r.add(newFitnessCollector(n))
 	n.registerQueues(r)
 	n.registerHolds(r)
 	n.registerArchive(r)

@@ -1343,7 +1343,7 @@ type Link struct {
 	// round_trip_us is the shortest of the last round trips, or 0 if none is known.
 	RoundTripUs int64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
 	// reversed is true if the member cannot connect, and sends on a connection that the other member
-	// has opened. Then connected is true, and error is the reason. It cannot send snapshots there.
+	// has opened. Then connected is true, and error is the reason.
 	Reversed      bool `protobuf:"varint,6,opt,name=reversed,proto3" json:"reversed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

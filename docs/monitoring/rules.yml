@@ -92,6 +92,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not connected to member {{ $labels.Remote }}, although all members are up."
+      # Each voter reports the symptoms of all. The range joins a symptom that comes and goes.
+      - alert: CoorddMemberSick
+        expr: max by (job, member, kind) (max_over_time(coordd_symptom{other=""}[2m])) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: member {{ $labels.member }} is sick ({{ $labels.kind }}). Run coordd doctor before you restart another one."
+      - alert: CoorddLinkSick
+        expr: max by (job, member, other, kind) (max_over_time(coordd_symptom{other!=""}[2m])) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the link from {{ $labels.member }} to {{ $labels.other }} is sick ({{ $labels.kind }}). Run coordd doctor."
+      - alert: CoorddLeaderMoved
+        expr: max by (job, kind) (increase(coordd_leader_moves_total[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.job }}: the cluster has replaced a sick leader ({{ $labels.kind }}). coordd status names it."
       - alert: CoorddLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
         for: 5m

@@ -463,3 +463,49 @@ tests:
         exp_alerts:
           - exp_labels: {severity: info, job: coordd, instance: a, flag: "--max-client-calls"}
             exp_annotations: {summary: "a limits a client that sends or reads too much."}
+
+  - name: CoorddMemberSick
+    interval: 1m
+    input_series:
+      - {series: 'coordd_symptom{job="coordd", instance="a", member="m3", kind="slow_disk"}', values: '1 0 1 0 1 0 1 0x10'}
+      - {series: 'coordd_symptom{job="coordd", instance="b", member="m3", kind="slow_disk"}', values: '1 0 1 0 1 0 1 0x10'}
+      - {series: 'coordd_symptom{job="coordd", instance="a", member="m2", kind="starved"}', values: '0 1 1 0x14'} # too short
+    alert_rule_test:
+      - {alertname: CoorddMemberSick, eval_time: 4m}
+      - alertname: CoorddMemberSick
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, member: m3, kind: slow_disk}
+            exp_annotations: {summary: "coordd: member m3 is sick (slow_disk). Run coordd doctor before you restart another one."}
+      - {alertname: CoorddLinkSick, eval_time: 6m}
+      - {alertname: CoorddMemberSick, eval_time: 10m}
+
+  - name: CoorddLinkSick
+    interval: 1m
+    input_series:
+      - {series: 'coordd_symptom{job="coordd", instance="a", member="m1", other="m3", kind="link_down"}', values: '1x6 stale'}
+      - {series: 'coordd_symptom{job="coordd", instance="b", member="m1", other="m3", kind="link_down"}', values: '1x6 stale'}
+    alert_rule_test:
+      - {alertname: CoorddLinkSick, eval_time: 4m}
+      - alertname: CoorddLinkSick
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, member: m1, other: m3, kind: link_down}
+            exp_annotations: {summary: "coordd: the link from m1 to m3 is sick (link_down). Run coordd doctor."}
+      - {alertname: CoorddMemberSick, eval_time: 6m}
+      - {alertname: CoorddLinkSick, eval_time: 10m}
+
+  - name: CoorddLeaderMoved
+    interval: 1m
+    input_series:
+      - {series: 'coordd_leader_moves_total{job="coordd", instance="a", kind="starved"}', values: '0x4 1x30'}
+      - {series: 'coordd_leader_moves_total{job="coordd", instance="b", kind="starved"}', values: '0x4 1x15 0x15'} # restarted
+      - {series: 'coordd_leader_moves_total{job="coordd", instance="a", kind="silent"}', values: '0x35'}
+    alert_rule_test:
+      - {alertname: CoorddLeaderMoved, eval_time: 4m}
+      - alertname: CoorddLeaderMoved
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: info, job: coordd, kind: starved}
+            exp_annotations: {summary: "coordd: the cluster has replaced a sick leader (starved). coordd status names it."}
+      - {alertname: CoorddLeaderMoved, eval_time: 25m}

@@ -162,6 +162,9 @@ coordd_disk_hangs gauge
 coordd_stands_aside gauge
 coordd_is_replica gauge
 coordd_replica_lags gauge
+coordd_leader_moves_total counter kind
+coordd_symptom gauge kind,member,other
+coordd_symptom_delay_seconds gauge kind,member,other
 coordd_lock_waiting_calls gauge
 coordd_follower_behind_bytes gauge To,source
 coordd_wal_held_bytes gauge

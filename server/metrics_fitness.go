@@ -1,0 +1,91 @@
+package server
+
+import (
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/member"
+)
+
+// fitnessCollector collects the symptoms of members and links, and the moves that they have caused.
+type fitnessCollector struct {
+	n                     *Node
+	symptom, delay, moves *prometheus.Desc
+}
+
+func newFitnessCollector(n *Node) fitnessCollector {
+	labels := []string{"kind", "member", "other"}
+	return fitnessCollector{
+		n: n,
+		symptom: prometheus.NewDesc("coordd_symptom",
+			"1 while a member, or its link to the other one, is sick. 0 for a voter that was compared and is not.", labels, nil),
+		delay: prometheus.NewDesc("coordd_symptom_delay_seconds", "Measured delay of a slow voter or link.", labels, nil),
+		moves: prometheus.NewDesc("coordd_leader_moves_total", "Number of changes of the leader because of a symptom.", []string{"kind"}, nil),
+	}
+}
+
+// Describe implements prometheus.Collector.
+func (c fitnessCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- c.symptom
+	out <- c.delay
+	out <- c.moves
+}
+
+// Collect implements prometheus.Collector.
+func (c fitnessCollector) Collect(out chan<- prometheus.Metric) {
+	// The maps hold one series for members with the same name. Two would fail the whole scrape.
+	symptoms, delays := map[[3]string]float64{}, map[[3]string]float64{}
+	report := c.n.fitness.Report()
+	if compared := report.GetCompared(); len(compared) > 1 {
+		for _, id := range compared {
+			symptoms[c.labels(kindLabel(coorddpb.Symptom_SLOW_DISK), id, 0)] = 0
+			symptoms[c.labels(kindLabel(coorddpb.Symptom_STARVED), id, 0)] = 0
+		}
+	}
+	for _, s := range report.GetSymptoms() {
+		if s.AgeMs < doctor.Lasting.Milliseconds() {
+			continue
+		}
+		labels := c.labels(kindLabel(s.Kind), s.Member, s.Other)
+		if symptoms[labels] = 1; s.DelayUs > 0 {
+			delays[labels] = float64(s.DelayUs) / 1e6
+		}
+	}
+	for _, l := range c.n.links() {
+		if l.Reversed {
+			symptoms[c.labels("cannot_connect", c.n.id, l.To)] = 1
+		}
+	}
+	for desc, values := range map[*prometheus.Desc]map[[3]string]float64{c.symptom: symptoms, c.delay: delays} {
+		for labels, value := range values {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels[:]...)
+		}
+	}
+	moves := c.n.fitness.Moves()
+	for number := range coorddpb.Symptom_Kind_name {
+		if kind := coorddpb.Symptom_Kind(number); kind != coorddpb.Symptom_UNKNOWN {
+			out <- prometheus.MustNewConstMetric(c.moves, prometheus.CounterValue, float64(moves[kind]), kindLabel(kind))
+		}
+	}
+}
+
+func kindLabel(k coorddpb.Symptom_Kind) string { return strings.ToLower(k.String()) }
+
+// labels returns those of a symptom. other is 0 unless the symptom is that of a link.
+func (c fitnessCollector) labels(kind string, id, other uint64) [3]string {
+	if other == 0 {
+		return [3]string{kind, c.name(id)}
+	}
+	return [3]string{kind, c.name(id), c.name(other)}
+}
+
+// name returns the name of a member, or its id if it has none.
+func (c fitnessCollector) name(id uint64) string {
+	if m := c.n.members.Get(id); m != nil && m.Name != "" {
+		return strings.ToValidUTF8(m.Name, "?")
+	}
+	return member.ID(id).String()
+}
