@@ -84,7 +84,7 @@ func (c *cluster) reachedBy(m *member) []*member {
 	if slices.ContainsFunc(c.symptoms, func(s symptom) bool { return c.silences(s, m) }) {
 		return c.heardBy(m)
 	}
-	if l := c.self.link(m); l.GetConnected() && !l.Reversed {
+	if c.self.link(m).GetConnected() {
 		return nil
 	}
 	return c.those(func(other *member) bool { return other.link(m).GetConnected() })

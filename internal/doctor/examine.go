@@ -139,7 +139,12 @@ func merge(answers []Answer) *coorddpb.DescribeResponse {
 		}
 		return 0
 	}
-	d := proto.CloneOf(slices.MaxFunc(answers, func(a, b Answer) int { return cmp.Compare(applied(a), applied(b)) }).Description)
+	return complete(slices.MaxFunc(answers, func(a, b Answer) int { return cmp.Compare(applied(a), applied(b)) }).Description, answers)
+}
+
+// complete returns a copy of d with the reports that only other answers of its cluster have.
+func complete(d *coorddpb.DescribeResponse, answers []Answer) *coorddpb.DescribeResponse {
+	d = proto.CloneOf(d)
 	for _, a := range answers {
 		other := newCluster(a.Description)
 		for _, m := range d.Members {

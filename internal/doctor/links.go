@@ -116,7 +116,7 @@ func (e *exam) links() {
 	for _, o := range e.outages() {
 		means := "The cluster keeps serving as long as a majority reaches the leader. It may tolerate fewer failures."
 		if o.bridged() {
-			means = "Snapshots cannot take that way, so a member that falls far behind may be unable to catch up."
+			means = "Clients are served. But joining, a takeover, and the checks for copies and split clusters need both directions."
 		}
 		var advice string
 		switch {

@@ -57,10 +57,10 @@ func (c *cluster) moves() (all []move) {
 	return all
 }
 
-// moved returns a sentence about the last move away from one of some members, or "".
-func (c *cluster) moved(from ...*member) string {
+// moved returns a sentence about the last move that one of some members has caused, or "".
+func (c *cluster) moved(by ...*member) string {
 	for _, m := range c.moves() {
-		if slices.Contains(from, m.cause.at) && m.cause.at != c.leader {
+		if slices.ContainsFunc(by, m.cause.touches) && m.cause.at != c.leader {
 			return m.sentence()
 		}
 	}

@@ -38,14 +38,15 @@ func (c *cluster) roundTrips(m *member) map[string]float64 {
 }
 
 // timeouts reports election timeouts that are too short for the distance to the voters. A replica takes no part in
-// elections. But its timeout decides when it has lost its leader, and when it lags.
+// elections. But its timeout decides when it has lost its leader, and when it lags. The round trips of a
+// starved member are no distance.
 func (e *exam) timeouts() {
 	var short []*member
 	var from, to *member // the longest way of those members
 	severity := Advice
 	for _, m := range e.members {
-		timeout, others := millis(m.Report.GetElectionTimeoutMs()), without(e.voters(), m)
-		if timeout == 0 || len(others) == 0 {
+		timeout, others := millis(m.Report.GetElectionTimeoutMs()), slices.DeleteFunc(without(e.voters(), m), e.starved)
+		if timeout == 0 || len(others) == 0 || e.starved(m) {
 			continue
 		}
 		far := slices.MaxFunc(others, func(a, b *member) int { return cmp.Compare(m.roundTrip(a), m.roundTrip(b)) })

@@ -85,7 +85,7 @@ func (c *cluster) effect(s symptom, subject string) string {
 		}
 		return fmt.Sprintf("All writes wait for %s, because it leads.", subject)
 	case len(c.those(fast)) >= c.quorum():
-		return fmt.Sprintf("The quorum does not wait for %s as long as enough other voters run.", subject)
+		return fmt.Sprintf("The quorum does not wait for %s, unless more voters stop.", subject)
 	}
 	return fmt.Sprintf("Writes may wait for %s, because too few other voters are known to work well.", subject)
 }

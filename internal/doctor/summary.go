@@ -41,8 +41,6 @@ type Summary struct {
 	FullPrefixes []string `json:"full_prefixes,omitempty"`
 	Faults       []Fault  `json:"faults,omitempty"`       // sick members and links
 	Moves        []Move   `json:"leader_moves,omitempty"` // of the last hour, the latest first
-	// Unreached is the number of members that run, but have sent no report. Another member may get theirs.
-	Unreached int `json:"-"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -72,7 +70,6 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	s := Summary{
 		ClusterID: hex(d.GetHeader().GetClusterId()), Condition: Healthy, SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
 		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
-		Unreached: len(c.those(func(m *member) bool { return m.Report == nil && len(c.reachedBy(m)) > 0 })),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)
@@ -113,6 +110,22 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 		s.Tolerates++
 	}
 	return s
+}
+
+// SummarizeAll returns the summary of the first endpoint that sees a leader, or else of the last
+// one with a description. Like [Examine], it adds the reports that only other endpoints have got.
+func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
+	var best Answer
+	for _, a := range answers {
+		if a.Description != nil && !newCluster(best.Description).serves() {
+			best = a
+		}
+	}
+	if best.Description == nil {
+		return s, ""
+	}
+	foreign := func(a Answer) bool { return a.Description == nil || differ(a.Description, best.Description) }
+	return Summarize(complete(best.Description, slices.DeleteFunc(slices.Clone(answers), foreign))), best.Endpoint
 }
 
 func (c *cluster) summarize(m *member) Member {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/coordd/coordd/api/coorddpb"
 )
 
@@ -134,9 +136,26 @@ func (c *cluster) selectSymptoms() []symptom {
 			all = append(all, s)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(s symptom) bool {
+	all = slices.DeleteFunc(slices.Clone(all), func(s symptom) bool {
 		return c.secondary(s) || slices.ContainsFunc(all, func(by symptom) bool { return by.explains(s) })
 	})
+	for _, m := range c.members {
+		all = c.joinLinks(all, m)
+	}
+	return all
+}
+
+// joinLinks replaces the slow links of m by one symptom of its network, if all of them are slow.
+// Lost packets seldom delay all links at the same time, so voters may report them one by one.
+func (c *cluster) joinLinks(all []symptom, m *member) []symptom {
+	own := func(s symptom) bool { return s.Kind == coorddpb.Symptom_SLOW_LINK && s.touches(m) }
+	rest := slices.DeleteFunc(slices.Clone(all), own)
+	if len(all)-len(rest) < max(2, len(c.voters())-1) {
+		return all
+	}
+	joined := proto.CloneOf(all[slices.IndexFunc(all, own)].Symptom)
+	joined.Kind = coorddpb.Symptom_SLOW_NETWORK
+	return append(rest, symptom{Symptom: joined, at: m})
 }
 
 // secondary reports whether s follows from a state of its members that has a finding of its own.
@@ -177,6 +196,11 @@ func (c *cluster) slowness(m *member) (state string) {
 // sick reports whether m or one of its links has a lasting symptom.
 func (c *cluster) sick(m *member) bool {
 	return slices.ContainsFunc(c.symptoms, func(s symptom) bool { return s.touches(m) })
+}
+
+// starved reports whether any voter finds that m lacks processor time.
+func (c *cluster) starved(m *member) bool {
+	return slices.ContainsFunc(c.sighted, func(s symptom) bool { return s.at == m && s.Kind == coorddpb.Symptom_STARVED })
 }
 
 // linkDown reports whether a list has the symptom that two members do not reach each other.

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,22 +82,14 @@ func (s *settings) describeAll(ctx context.Context, target, patience time.Durati
 const leaderPatience = 1500 * time.Millisecond
 
 // summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
-// endpoint that sees a leader and reaches all running members, because the others may be cut off.
-// For target, see describe.
+// endpoint that sees a leader, because the others may be cut off. With a target, see describe, it
+// also waits for the reports that the first endpoint lacks.
 func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
 	answers, err := s.describeAll(ctx, target, leaderPatience, func(d *coorddpb.DescribeResponse) bool {
-		seen := doctor.Summarize(d)
-		return seen.Condition != doctor.Unavailable && seen.Unreached == 0
+		lacks := slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return m.Report == nil })
+		return doctor.Summarize(d).Condition != doctor.Unavailable && (target == 0 || !lacks)
 	})
-	for _, a := range answers {
-		if a.Description == nil {
-			continue
-		}
-		seen := doctor.Summarize(a.Description)
-		if sum.Condition == "" || sum.Condition == doctor.Unavailable || seen.Condition != doctor.Unavailable && seen.Unreached < sum.Unreached {
-			sum, endpoint = seen, a.Endpoint
-		}
-	}
+	sum, endpoint = doctor.SummarizeAll(answers)
 	return sum, endpoint, err
 }
 

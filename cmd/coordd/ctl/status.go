@@ -76,8 +76,6 @@ func writeStatus(w *lines, s doctor.Summary) {
 	switch {
 	case s.Condition == doctor.Unavailable:
 		restart = "unknown without a leader"
-	case len(restartable) == 0 && s.Unreached > 0:
-		restart = "unknown; ask another member"
 	case len(restartable) > 1:
 		restart += " (one at a time)"
 	}
@@ -138,7 +136,10 @@ func writeCatchUps(w *lines, members []doctor.Member) {
 func writeFaults(w *lines, faults []doctor.Fault) {
 	for _, f := range faults {
 		w.line("")
-		w.wrapped("", f.Evidence+" "+f.Response)
+		w.wrapped("", f.Evidence)
+		if f.Response != "" {
+			w.wrapped("", f.Response)
+		}
 	}
 }
 

@@ -58,6 +58,23 @@ func TestStatus(t *testing.T) {
 	})
 }
 
+// Status and doctor name a failed link and the move that it has caused. Afterwards, the move is only information.
+func TestStatusSickLink(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1", "m2", "m3")
+		l.lead("m1")
+		l.sever("m1", "m2", true)
+		l.settle()
+		const move = "ago from m1 to m3, because m1 and m2 did not reach each other"
+		l.want("status --endpoints m1:2379,m2:2379", 2, "m3 leads", "m2 cannot reach it", move, "May restart: m1, m2 (one")
+		l.advised(l.findings(allEndpoints, "member-unreachable")[0], "Check the route")
+		l.sever("m1", "m2", false)
+		l.settle()
+		l.want("status", 0, "Leader moved:", move)
+		l.want("doctor", 0, "ADVICE: leader-moved", move)
+	})
+}
+
 // A member that has not become ready delays connections for up to 1.5 s, see TestAdmissionTime of package embed. Status
 // answers within two seconds also if another member is frozen then.
 func TestStatusAfterSlowConnection(t *testing.T) {
