@@ -230,9 +230,13 @@ func (e *exam) clients() {
 			if r.Client != "" {
 				who = "The client " + r.Client
 			}
-			e.add("client-limited", Advice, fmt.Sprintf("%s has reached --%s on %s within the last minute.", who, r.Flag, m.name),
-				"Some of its calls were refused, which protects the other clients.",
-				Step{"Correct the client, or raise the limit (docs/clients.md#limits). To see what it does:", top})
+			limit, step := "--"+r.Flag, Step{"Correct the client, or raise the limit (docs/clients.md#limits). To see what it does:", top}
+			if r.Flag == "leases" { // no flag of a member
+				limit, step = "its limit of leases", Step{"Correct the client, or raise the limit with coordd lease isolate (docs/tenants.md#leases). To see the limits:",
+					e.at(m.Member.GetClientURLs(), "lease", "owners")}
+			}
+			e.add("client-limited", Advice, fmt.Sprintf("%s has reached %s on %s within the last minute.", who, limit, m.name),
+				"Some of its calls were refused, which protects the other clients.", step)
 		}
 	}
 }
