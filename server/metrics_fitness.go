@@ -2,13 +2,16 @@ package server
 
 import (
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/doctor"
 	"github.com/coordd/coordd/member"
 )
+
+// lastingSymptom is the age from which a symptom is exported. Package doctor waits just as long.
+const lastingSymptom = 5 * time.Second
 
 // fitnessCollector collects the symptoms of members and links, and the moves that they have caused.
 type fitnessCollector struct {
@@ -46,7 +49,7 @@ func (c fitnessCollector) Collect(out chan<- prometheus.Metric) {
 		}
 	}
 	for _, s := range report.GetSymptoms() {
-		if s.AgeMs < doctor.Lasting.Milliseconds() {
+		if s.AgeMs < lastingSymptom.Milliseconds() {
 			continue
 		}
 		labels := c.labels(kindLabel(s.Kind), s.Member, s.Other)

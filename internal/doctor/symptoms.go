@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 )
 
-// Lasting is the age from which a symptom is a fault. Busy machines have shorter ones.
-const Lasting = 5 * time.Second
+// lasting is the age from which a symptom is a fault. Busy machines have shorter ones.
+const lasting = 5 * time.Second
 
 const (
 	slowSync = 100 * time.Millisecond // mean time of an fsync from which any disk is slow
@@ -128,7 +128,7 @@ func (c *cluster) silences(s symptom, m *member) bool {
 // a report counts at once, because the member would otherwise pass for down.
 func (c *cluster) selectSymptoms() []symptom {
 	all := slices.DeleteFunc(slices.Clone(c.sighted), func(s symptom) bool {
-		return millis(s.AgeMs) < Lasting && !slices.ContainsFunc(c.members, func(m *member) bool { return c.silences(s, m) })
+		return millis(s.AgeMs) < lasting && !slices.ContainsFunc(c.members, func(m *member) bool { return c.silences(s, m) })
 	})
 	for _, m := range c.members {
 		known := func(s symptom) bool { return s.at == m && s.Kind == coorddpb.Symptom_SLOW_DISK }
@@ -174,7 +174,7 @@ func (c *cluster) secondary(s symptom) bool {
 // on a learner, on an earlier release, or if all disks are slow.
 func (m *member) slowSyncs() (s symptom, slow bool) {
 	recent := m.within(time.Minute)
-	if len(recent) < 2 || millis(recent[0].AgeMs) < Lasting {
+	if len(recent) < 2 || millis(recent[0].AgeMs) < lasting {
 		return s, false
 	}
 	syncs := m.now().WalSyncs - recent[0].WalSyncs

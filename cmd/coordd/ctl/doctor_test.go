@@ -150,16 +150,18 @@ func TestDoctorSplit(t *testing.T) {
 	})
 }
 
-// The link from the leader to a member carries less than the clients write.
+// The links to a member carry less than the clients write.
 func TestDoctorMemberBehind(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.flags = compacting
 		l.found("m1", "m2", "m3")
 		l.lead("m1")
 		l.throttle("m1", "m3", 10*time.Millisecond)
+		l.throttle("m2", "m3", 10*time.Millisecond)
 		l.write(300, 40_000, 100*time.Millisecond)
 		behind := l.findings("--endpoints m2:2379", "member-behind")[0]
 		l.throttle("m1", "m3", 0)
+		l.throttle("m2", "m3", 0)
 		l.settle()
 		l.follow(behind, "status")
 		l.findings(allEndpoints)
