@@ -883,7 +883,7 @@ type Symptom struct {
 	DelayUs int64 `protobuf:"varint,4,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
 	// usual_us is the same figure for the other voters or links.
 	UsualUs int64 `protobuf:"varint,5,opt,name=usual_us,json=usualUs,proto3" json:"usual_us,omitempty"`
-	// age_ms is the time since the symptom has appeared.
+	// age_ms is the time for which the symptom was seen. Gaps do not count.
 	AgeMs         int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -116,7 +116,7 @@ func (e *exam) links() {
 	for _, o := range e.outages() {
 		means := "The cluster keeps serving as long as a majority reaches the leader. It may tolerate fewer failures."
 		if o.bridged() {
-			means = "Clients are served. But joining, a takeover, and the checks for copies and split clusters need both directions."
+			means = "That suffices for clients. But joining, a takeover, and the checks for copies and split clusters need both directions."
 		}
 		var advice string
 		switch {

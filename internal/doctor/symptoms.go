@@ -177,10 +177,18 @@ func (m *member) slowSyncs() (s symptom, slow bool) {
 	if len(recent) < 2 || millis(recent[0].AgeMs) < lasting {
 		return s, false
 	}
-	syncs := m.now().WalSyncs - recent[0].WalSyncs
-	mean := (m.now().WalSyncUs - recent[0].WalSyncUs) / int64(max(syncs, 1))
+	if syncs, mean := m.syncsSince(m.before(lasting)); syncs >= minSyncs && mean < slowSync.Microseconds()/2 {
+		return s, false // it has recovered
+	}
+	syncs, mean := m.syncsSince(recent[0])
 	s = symptom{Symptom: &coorddpb.Symptom{Kind: coorddpb.Symptom_SLOW_DISK, DelayUs: mean}, at: m, syncs: syncs}
 	return s, syncs >= minSyncs && mean >= slowSync.Microseconds()
+}
+
+// syncsSince returns the number of fsyncs of the WAL after a sample, and their mean in microseconds.
+func (m *member) syncsSince(s *coorddpb.Sample) (syncs uint64, mean int64) {
+	syncs = m.now().GetWalSyncs() - s.GetWalSyncs()
+	return syncs, (m.now().GetWalSyncUs() - s.GetWalSyncUs()) / int64(max(syncs, 1))
 }
 
 // slowness returns in a few words why m itself is slow, or "".

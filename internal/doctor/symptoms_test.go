@@ -99,6 +99,10 @@ var faultCases = map[string]struct {
 		w.slowSyncs(3)
 		w.report(1).Links[1].RoundTripUs = 500_000
 	}},
+	"disk has recovered": {"", "m1 m2 m3", "", func(w ward) {
+		s := w.report(3).Samples
+		s[0].AgeMs, s[1].WalSyncs, s[1].WalSyncUs, s[2].WalSyncs, s[2].WalSyncUs = 50_000, 1, 20e6, 50, 20.1e6
+	}},
 	"starved without a report": {"member-starved", "m3", "no report from m3", func(w ward) { w.show(starved, 3, 0).AgeMs, w.Members[2].Report = 1000, nil }},
 	"starved, then dead": {"member-down", "m3", "from m3 to m1", func(w ward) {
 		w.show(starved, 3, 0)

@@ -162,7 +162,7 @@ func TestDoctorMemberBehind(t *testing.T) {
 		behind := l.findings("--endpoints m2:2379", "member-behind")[0]
 		l.throttle("m1", "m3", 0)
 		l.throttle("m2", "m3", 0)
-		l.settle()
+		l.wait(40 * time.Second) // a symptom of the network lingers
 		l.follow(behind, "status")
 		l.findings(allEndpoints)
 	})
@@ -376,6 +376,7 @@ func TestDoctorOverdueBackup(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.flags = func(c *embed.Config) {
 			c.Heartbeat, c.ElectionTimeout = 500*time.Millisecond, 2500*time.Millisecond // fewer ticks
+			c.KeepPeerURLs = true                                                        // so m2 does not use the connection that m1 opens
 			if c.Name == "m2" {
 				c.Backup.Dir, c.Backup.Interval = l.path("backups"), time.Minute
 			}
