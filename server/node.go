@@ -416,7 +416,9 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.leadership.set(leader, term, time.Now())
 	n.fitness.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
-	n.metrics.leaderChanges.Inc()
+	if leader != 0 {
+		n.metrics.leaderChanges.Inc()
+	}
 	n.leases.NoteLeader()
 	if !isSelf {
 		n.leases.Demote()
