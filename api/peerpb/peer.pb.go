@@ -2158,12 +2158,14 @@ type PulseLink struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// to is the id of that voter.
 	To uint64 `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
-	// up is true if pulses and their echoes pass.
+	// up is true if the sender knows that both directions work.
 	Up bool `protobuf:"varint,2,opt,name=up,proto3" json:"up,omitempty"`
 	// age_ms is the time since up has changed.
 	AgeMs int64 `protobuf:"varint,3,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// delay_us is what round trips take beyond the shortest one.
-	DelayUs       int64 `protobuf:"varint,4,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
+	DelayUs int64 `protobuf:"varint,4,opt,name=delay_us,json=delayUs,proto3" json:"delay_us,omitempty"`
+	// hears is true if bytes of that voter arrive, even if its pulses wait behind large messages.
+	Hears         bool `protobuf:"varint,5,opt,name=hears,proto3" json:"hears,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2224,6 +2226,13 @@ func (x *PulseLink) GetDelayUs() int64 {
 		return x.DelayUs
 	}
 	return 0
+}
+
+func (x *PulseLink) GetHears() bool {
+	if x != nil {
+		return x.Hears
+	}
+	return false
 }
 
 var File_coordd_peer_peer_proto protoreflect.FileDescriptor
@@ -2400,12 +2409,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\alate_us\x18\n" +
 	" \x01(\x03R\x06lateUs\x12,\n" +
 	"\x05links\x18\v \x03(\v2\x16.coordd.peer.PulseLinkR\x05links\x12-\n" +
-	"\x04move\x18\f \x01(\v2\x19.coordd.native.LeaderMoveR\x04move\"]\n" +
+	"\x04move\x18\f \x01(\v2\x19.coordd.native.LeaderMoveR\x04move\"s\n" +
 	"\tPulseLink\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x0e\n" +
 	"\x02up\x18\x02 \x01(\bR\x02up\x12\x15\n" +
 	"\x06age_ms\x18\x03 \x01(\x03R\x05ageMs\x12\x19\n" +
-	"\bdelay_us\x18\x04 \x01(\x03R\adelayUsB%Z#github.com/coordd/coordd/api/peerpbb\x06proto3"
+	"\bdelay_us\x18\x04 \x01(\x03R\adelayUs\x12\x14\n" +
+	"\x05hears\x18\x05 \x01(\bR\x05hearsB%Z#github.com/coordd/coordd/api/peerpbb\x06proto3"
 
 var (
 	file_coordd_peer_peer_proto_rawDescOnce sync.Once

@@ -20,7 +20,8 @@
 // releases do too. The leader and each follower exchange pulses at each look, and followers twice a
 // second. Pulses join the frames of Raft, so they cost an idle cluster few system calls. The loop
 // sends those that Raft has not taken along, so they never wait for a disk. Each pulse echoes one
-// of its receiver. A link is up while echoes arrive, which proves both directions.
+// of its receiver. A link is up while both directions are proven: by echoes, or by pulses whose
+// sender still gets bytes. So a link that is full of entries is not down.
 //
 // A voter of an earlier release is asked for its priority instead. It has no figures, is never
 // suspected, and gets the leadership only for its priority or from a hanging disk.
@@ -39,7 +40,8 @@
 //
 // Slowness and silence are guesses: the load may be the cause, and follow the leadership. So there
 // are at most two such moves in 15 minutes. Then the election timeout applies again, and the two
-// former leaders do not return for their priority, because nothing could replace them.
+// former leaders do not return for their priority, because nothing could replace them. Dead links
+// have two moves of their own.
 //
 // A setback of a voter is a move away from it, a failed handover to it, or the loss of its
 // leadership to a lower priority. It then waits for ten election timeouts. Each further setback

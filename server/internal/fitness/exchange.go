@@ -65,14 +65,16 @@ func (e *exchange) update(others []uint64, now time.Time) (links []*peerpb.Pulse
 			c = &contact{id: id, changed: now}
 			e.contacts = append(e.contacts, c)
 		}
-		if up := e.recent(c, c.trips.last, now); up != c.up {
+		v, fresh := voter{Pulse: c.pulse, id: id, heard: c.heard}, e.recent(c, c.heard, now)
+		if up := e.recent(c, c.trips.last, now) || fresh && v.link(e.id).GetHears(); up != c.up {
 			c.up, c.changed = up, now
 		}
 		links = append(links, &peerpb.PulseLink{
 			To: id, Up: c.up, AgeMs: now.Sub(c.changed).Milliseconds(), DelayUs: c.trips.value.Microseconds(),
+			Hears: fresh && v.measured(),
 		})
-		if e.recent(c, c.heard, now) {
-			heard = append(heard, voter{Pulse: c.pulse, id: id, heard: c.heard})
+		if fresh {
+			heard = append(heard, v)
 		}
 	}
 	return links, heard

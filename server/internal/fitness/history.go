@@ -13,7 +13,7 @@ const (
 	patience     = 10 // election timeouts
 	maxDoublings = 6
 
-	maxGuesses = 2 // moves for slowness or silence in guessTime
+	maxGuesses = 2 // moves in guessTime for slowness or silence, and as many for links
 	guessTime  = 15 * time.Minute
 
 	maxMoves = 32 // that are remembered, each for moveTime
@@ -96,10 +96,10 @@ func (h *history) since(t time.Time) []move {
 	return nil
 }
 
-// exhausted returns the leaders that were replaced for slowness or silence, if no further one may be.
-func (h *history) exhausted(now time.Time) (former []uint64) {
+// exhausted returns the leaders that were replaced for some causes, if no further one may be.
+func (h *history) exhausted(now time.Time, causes ...coorddpb.Symptom_Kind) (former []uint64) {
 	for _, m := range h.since(now.Add(-guessTime)) {
-		if k := m.cause.kind; k != coorddpb.Symptom_LINK_DOWN && k != coorddpb.Symptom_HANGING_DISK {
+		if slices.Contains(causes, m.cause.kind) {
 			former = append(former, m.cause.member)
 		}
 	}

@@ -160,6 +160,38 @@ func TestSlowDiskAgesOnlyWithWrites(t *testing.T) {
 	}
 }
 
+func TestFullLinkIsNotDown(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		r.with(func() {
+			r.machines[1].trickles = true
+			r.delay = func(from, to uint64) time.Duration {
+				if from == 1 && to == 2 {
+					return -1
+				}
+				return 0
+			}
+		})
+		r.after(time.Minute, 0, 1)
+		for id, j := range r.judges {
+			if got := j.Report(); len(got.Symptoms) > 0 {
+				r.t.Errorf("voter %d reports %v", id, got)
+			}
+		}
+		r.with(func() { r.machines[1].trickles = false })
+		r.after(3*time.Second, 1, 3)
+	})
+}
+
+func TestDeadLinkThatFollowsTheLeader(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		for range 10 {
+			r.with(func() { network(r.leader, 2, -1)(r) })
+			r.wait(30 * time.Second)
+		}
+		r.after(0, 2, 1)
+	})
+}
+
 func TestReturningVoterReachesTheLeaderLast(t *testing.T) {
 	inRig(t, 3, network(2, 0, -1), func(r *rig) {
 		r.with(func() { network(1, 2, -1)(r) })
@@ -173,7 +205,7 @@ func TestSlownessThatFollowsTheLeader(t *testing.T) {
 		load := func(d time.Duration) {
 			for range d / time.Second {
 				r.with(func() { heal(r); slowDisks(r.leader)(r) })
-				time.Sleep(time.Second)
+				r.wait(time.Second)
 			}
 		}
 		load(15 * time.Minute)
@@ -188,9 +220,9 @@ func TestPreferredVoterThatIsSlowAgainAndAgain(t *testing.T) {
 	inRig(t, 3, priorities(2, 1), func(r *rig) {
 		for range 7 {
 			r.with(func() { slowDisks(1)(r) })
-			time.Sleep(time.Minute)
+			r.wait(time.Minute)
 			r.with(func() { heal(r) })
-			time.Sleep(time.Minute)
+			r.wait(time.Minute)
 		}
 		r.after(0, 3, 2)
 		r.after(2*time.Minute, 4, 1)
@@ -264,7 +296,8 @@ func FuzzPulse(f *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		j := New(Options{ID: 1, ElectionTimeout: time.Second, Peers: &machine{r: new(rig)}, Logger: zap.NewNop()})
+		never := func(uint64) time.Time { return time.Time{} }
+		j := New(Options{ID: 1, ElectionTimeout: time.Second, Peers: &machine{r: new(rig)}, Heard: never, Logger: zap.NewNop()})
 		l, s := newLoop(j), State{Voters: []uint64{1, 2, 3}, Leader: 1}
 		l.look(s, time.Now())
 		pulse := &raftpb.Message{Type: new(raftpb.MsgBeat), From: new(uint64(2)), To: new(uint64(1)), Context: data}

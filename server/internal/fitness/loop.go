@@ -109,6 +109,9 @@ func (l *loop) follow(c choice, now time.Time) {
 func (l *loop) view(s State, now time.Time) view {
 	others := slices.DeleteFunc(slices.Clone(s.Voters), func(id uint64) bool { return id == l.o.ID })
 	links, heard := l.exchange.update(others, now)
+	for _, link := range links {
+		link.Hears = link.Hears || now.Sub(l.o.Heard(link.To)) < lostLooks*l.interval
+	}
 	own := &peerpb.Pulse{
 		IntervalUs: l.interval.Microseconds(), Leader: s.Leader, Priority: l.o.Priority, Fit: s.Fit, AppliedIndex: s.Applied,
 		DiskUs: l.disk.Microseconds(), LateUs: l.late.value.Microseconds(), Links: links,
@@ -125,7 +128,9 @@ func (l *loop) view(s State, now time.Time) view {
 		voters: []voter{{Pulse: own, id: l.o.ID}}, quorum: len(s.Voters)/2 + 1,
 		floor: l.interval / 2, patience: l.history.patience, hangs: s.Hangs,
 	}
-	former := l.history.exhausted(now)
+	w.linksFollow = l.history.exhausted(now, coorddpb.Symptom_LINK_DOWN) != nil
+	former := l.history.exhausted(now,
+		coorddpb.Symptom_SLOW_DISK, coorddpb.Symptom_STARVED, coorddpb.Symptom_SLOW_NETWORK, coorddpb.Symptom_SILENT)
 	if l.o.KeepSlowLeader {
 		w.restrain = "it has --keep-slow-leader"
 	} else if former != nil {

@@ -111,6 +111,9 @@ func (r *rig) heard(id uint64) (at time.Time) {
 	return at
 }
 
+// wait lets virtual time pass.
+func (r *rig) wait(d time.Duration) { time.Sleep(d) }
+
 // after waits, and checks the number of changes so far, and the leader unless it is 0.
 func (r *rig) after(wait time.Duration, changes, leader uint64) {
 	r.t.Helper()

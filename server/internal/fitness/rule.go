@@ -49,7 +49,7 @@ func (w view) consider(v voter) choice {
 		return choice{}
 	}
 	for _, l := range self.Links {
-		if v.reach() > self.reach() && w.bridges(v, l) && !w.falters(l.To) {
+		if v.reach() > self.reach() && w.bridges(v, l) && !w.falters(l.To) && !w.linksFollow {
 			return choice{forReach, v, symptom{place: place{coorddpb.Symptom_LINK_DOWN, self.id, l.To}}}
 		}
 	}

@@ -76,10 +76,11 @@ func (w view) symptoms() (found []symptom) {
 		compare(place{kind: coorddpb.Symptom_SLOW_DISK, member: v.id}, v.DiskUs, disks)
 		var own []int64
 		for _, l := range v.Links {
+			between := func(o voter) bool { return v.link(o.id).GetUp() && w.bridges(o, l) }
 			if l.Up {
 				own = append(own, l.DelayUs)
 				compare(linkPlace(coorddpb.Symptom_SLOW_LINK, v.id, l.To), l.DelayUs, links)
-			} else if slices.ContainsFunc(w.voters, func(o voter) bool { return v.link(o.id).GetUp() && w.bridges(o, l) }) {
+			} else if !l.Hears && slices.ContainsFunc(w.voters, between) {
 				found = append(found, symptom{place: linkPlace(coorddpb.Symptom_LINK_DOWN, v.id, l.To)})
 			}
 		}

@@ -20,7 +20,8 @@ type view struct {
 	hangs    bool          // a disk of this member hangs
 	restrain string        // why slowness and silence may not move the leadership, or ""
 
-	lasting []*coorddpb.Symptom // of this look and earlier ones
+	lasting     []*coorddpb.Symptom // of this look and earlier ones
+	linksFollow bool                // dead links seem to follow the leadership, so they may not move it
 }
 
 // voter is the last pulse of a voter, and what this member knows about it besides.
