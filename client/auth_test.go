@@ -222,8 +222,8 @@ func TestHealthWithAuthentication(t *testing.T) {
 			calls.Add(1)
 			return nil, grpcerr.ToStatus(errs.ErrNoLeader)
 		}
-		n.at("a").onStatus = func(ctx context.Context, _ *rpcpb.StatusRequest) (*rpcpb.StatusResponse, error) {
-			if md, _ := metadata.FromIncomingContext(ctx); len(md.Get("hasleader")) > 0 {
+		n.at("a").onMemberList = func(ctx context.Context, _ *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+			if md, _ := metadata.FromIncomingContext(ctx); len(md.Get("hasleader")) > 0 && calls.Load() > 0 {
 				return nil, grpcerr.ToStatus(errs.ErrNoLeader)
 			}
 			return nil, grpcerr.ToStatus(errs.ErrUserEmpty)

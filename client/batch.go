@@ -134,7 +134,7 @@ type batchCall struct {
 	token string
 	sent  bool
 	until time.Time // limit of the attempt, or zero
-	done  chan bool // gets true when answer or err is set, and false when until has passed
+	done  chan bool // gets true when answer or err is set, and false at until or with a move
 	// answer is that of the member. err is that of the stream. Both are nil if the call has changed nothing.
 	answer *coorddpb.BatchAnswer
 	err    error
@@ -174,7 +174,9 @@ func (s *batchStream) invoke(ctx context.Context, c *batchCall, resp any) (sent 
 		}
 		c.TimeoutUs = left.Microseconds() + 1 // the member must not give up before the caller
 	}
-	c.done = make(chan bool, 1)
+	if c.done == nil {
+		c.done = make(chan bool, 1)
+	}
 	if ctx.Err() != nil || !s.enqueue(c) {
 		return false, errNotBatched
 	}

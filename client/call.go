@@ -34,7 +34,7 @@ type call struct {
 	// idempotent means that the server may run the request more than once.
 	idempotent bool
 	// waits means that the response may take any time, so an attempt has no time limit; see
-	// watchHealth.
+	// tryWaiting.
 	waits bool
 	// local means that a member may answer without a leader.
 	local bool
@@ -73,23 +73,25 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 	if ctx.Err() != nil {
 		return c.contextError(ctx, k, nil, attempt{}, nil)
 	}
+	if k.waits && k.idempotent {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel() // ends the requests of earlier attempts
+	}
+	c.pool.budget.earn()
 	k.batchable = c.batchable(ctx, k, req)
 	for failures, renewals := 0, 0; ; {
 		e, err := c.endpointFor(ctx, k, failures, tried)
 		if err != nil {
 			return err
 		}
-		begin := time.Now()
-		a := c.try(ctx, e, k, req, resp, c.bound(k, failures))
+		a := c.tryNext(ctx, e, k, req, resp, failures)
 		c.pool.release(e)
 		if a.err == nil {
 			c.outage.answered()
 			return nil
 		}
 		if ended(ctx) {
-			if (a.sent || k.write != nil) && !k.waits && time.Since(begin) >= probeTimeout {
-				c.pool.setAside(e, a.err, true) // otherwise a frozen member would get further writes
-			}
 			if last == nil && !a.sent {
 				last = c.outage.waited(k.method, e.name, a.err)
 			}
@@ -108,7 +110,7 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			continue
 		}
 		if v.setAside {
-			c.pool.setAside(e, a.err, a.timedOut)
+			c.pool.setAside(e, a.err)
 		}
 		failures++
 		limit := c.opts.retry.MaxAttempts
@@ -131,64 +133,6 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 			return c.contextError(ctx, k, nil, attempt{}, last)
 		}
 	}
-}
-
-// bound returns the time limit of the attempt after a number of failures, or 0 if it has none.
-func (c *Client) bound(k call, failures int) time.Duration {
-	n, limit := c.pool.size(), c.opts.retry.MaxAttempts
-	if repeatable := k.idempotent || k.write != nil && (limit == 0 || failures+1 < limit); !repeatable || k.waits || n < 2 {
-		return 0
-	}
-	return c.opts.retry.perTry(failures, n)
-}
-
-// limit is the context and the time limit of an attempt. A call in a batch needs no timer of its own, so a context with
-// the limit is made only on demand.
-type limit struct {
-	ctx    context.Context
-	until  time.Time          // zero if there is no limit
-	cancel context.CancelFunc // nil unless ctx has the limit
-}
-
-// context returns a context that ends at the limit. The owner must call release later.
-func (l *limit) context() context.Context {
-	if l.cancel == nil && !l.until.IsZero() {
-		l.ctx, l.cancel = context.WithDeadline(l.ctx, l.until)
-	}
-	return l.ctx
-}
-
-func (l *limit) release() {
-	if l.cancel != nil {
-		l.cancel()
-	}
-}
-
-// try sends a call once. If bound is not 0, it is the time limit.
-func (c *Client) try(ctx context.Context, e *endpoint, k call, req, resp any, bound time.Duration) attempt {
-	l := limit{ctx: ctx}
-	defer l.release()
-	if bound > 0 {
-		l.until = time.Now().Add(bound)
-	}
-	if k.waits && c.pool.size() > 1 {
-		var done func()
-		l.ctx, done = c.watchHealth(ctx, e)
-		defer done()
-	}
-	var a attempt
-	if k.write != nil {
-		if a.err = c.prepare(&l, e, k.write); a.err == nil && k.write.id == nil {
-			l.release()
-			l, bound = limit{ctx: ctx}, 0 // it cannot be repeated
-		}
-	}
-	if a.err == nil {
-		a = c.send(&l, e, k, req, resp)
-	}
-	a.connects = e.dialled != nil
-	a.timedOut = a.err != nil && bound > 0 && passed(l.context()) && ctx.Err() == nil
-	return a
 }
 
 // passed reports whether the deadline of a context has passed. The server has the same deadline, so

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -15,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 )
 
 // Conn returns a connection for the generated clients of package services, and for proxies. It sends each call
@@ -24,7 +26,7 @@ import (
 // Calls that may safely run twice are repeated like those of the client. Others are sent at most once. If no endpoint
 // can be reached, the error is that of errs.ErrUnreachable, and the call may be repeated. The context
 // of a stream must end after its last use, which releases the stream. A stream ends with the code Unavailable when
-// its endpoint is removed or does not respond.
+// its endpoint is removed or does not respond. Streams of watches and renewals also end when it is slow.
 func (c *Client) Conn() grpc.ClientConnInterface { return poolConn{c} }
 
 // poolConn is the connection that Conn returns.
@@ -32,7 +34,8 @@ type poolConn struct{ c *Client }
 
 // Invoke sends a unary call.
 func (p poolConn) Invoke(ctx context.Context, method string, req, resp any, _ ...grpc.CallOption) error {
-	k := call{method: method, bare: true}
+	md, _ := metadata.FromOutgoingContext(ctx)
+	k := call{method: method, bare: true, local: len(md[leaderKey]) == 0}
 	k.idempotent, k.waits = repeatable(req)
 	err := p.c.invoke(ctx, k, req, resp)
 	var failed *CallError
@@ -51,24 +54,31 @@ func unreachable(err error) bool {
 	return status.Code(err) == codes.Unavailable && !errors.As(err, &known)
 }
 
-// repeatable reports whether a server may run a request more than once, and whether the response can take any time.
-func repeatable(req any) (idempotent, waits bool) {
+// reads reports whether a request changes nothing, so that it may run at any later time.
+func reads(req any) bool {
 	switch r := req.(type) {
 	case *rpcpb.RangeRequest, *rpcpb.MemberListRequest, *rpcpb.StatusRequest, *rpcpb.HashRequest, *rpcpb.HashKVRequest,
 		*rpcpb.LeaseTimeToLiveRequest, *rpcpb.LeaseLeasesRequest, *rpcpb.AuthenticateRequest, *rpcpb.AuthStatusRequest,
 		*rpcpb.AuthUserGetRequest, *rpcpb.AuthUserListRequest, *rpcpb.AuthRoleGetRequest, *rpcpb.AuthRoleListRequest,
-		*electionpb.LeaderRequest, *coorddpb.DescribeRequest:
-		return true, false
+		*electionpb.LeaderRequest, *coorddpb.DescribeRequest, *coorddpb.ListLocksRequest, *coorddpb.ListQuotasRequest:
+		return true
 	case *rpcpb.AlarmRequest:
-		return r.GetAction() == rpcpb.AlarmRequest_GET, false
+		return r.GetAction() == rpcpb.AlarmRequest_GET
 	case *rpcpb.TxnRequest:
-		return r.ReadOnly(), false
+		return r.ReadOnly()
+	}
+	return false
+}
+
+// repeatable reports whether a server may run a request more than once, and whether the response can take any time.
+func repeatable(req any) (idempotent, waits bool) {
+	switch r := req.(type) {
 	case *lockpb.LockRequest: // a lease has at most one key in a queue
 		return r.GetLease() != 0 && len(r.GetConditionKey()) == 0, !r.GetTry()
 	case *electionpb.CampaignRequest:
 		return r.GetLease() != 0, true
 	}
-	return false, false
+	return reads(req), false
 }
 
 // NewStream opens a stream.
@@ -78,9 +88,13 @@ func (p poolConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method stri
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	untrack := p.c.pool.track(e, cancel)
+	moves := ifFailed
+	if method == services.Watch_Watch_FullMethodName || method == services.Lease_LeaseKeepAlive_FullMethodName {
+		moves = ifSlow // these can be resumed
+	}
+	w := p.c.pool.track(e, moves, p.c.opts.idleChecks, cancel)
 	context.AfterFunc(ctx, func() {
-		untrack()
+		p.c.pool.leave(e, w, false)
 		p.c.pool.release(e)
 	})
 	s, err := e.conn.NewStream(ctx, d, method, opts...)
@@ -93,11 +107,11 @@ func (p poolConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method stri
 
 // failed returns the error for the user of a stream, and sets the endpoint aside if that is not healthy.
 func (p poolConn) failed(ctx context.Context, e *endpoint, err error) error {
-	if cause := context.Cause(ctx); cause == errRemoved || cause == errSilent {
-		return status.Error(codes.Unavailable, cause.Error())
+	if moved(ctx) {
+		return status.Error(codes.Unavailable, context.Cause(ctx).Error())
 	}
 	if status.Code(err) == codes.Unavailable {
-		p.c.pool.setAside(e, err, false)
+		p.c.pool.setAside(e, err)
 	}
 	return err
 }

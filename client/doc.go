@@ -17,14 +17,19 @@
 //
 // The client has one connection to each endpoint. A call goes to the next healthy endpoint in turn. It does not
 // wait for one that is still connecting for long if another one is connected.
-// An endpoint is set aside when connections fail, when it does not respond, has no leader, or is a
-// learner. A probe then checks with increasing waits whether it is healthy again. If a probe gets
-// no response, the watches and keepalives of that endpoint move to another one. If all endpoints
-// are set aside, the client uses them anyway.
+// An endpoint is set aside when connections fail, or when it has no leader, is a learner, is silent
+// or is slow. It returns when it serves probes again. If all endpoints are set aside, the client
+// uses them anyway.
 //
-// The client detects a member that hangs without closing its connections in two ways. A read
-// without a response within [RetryPolicy].PerTry is sent to another endpoint. And pings close a
-// dead connection that has calls in flight ([WithKeepAlive]).
+// A probe is a linearizable read of the list of members, without a token. When a call is late or
+// the next event of a watch is overdue, the client probes that endpoint, and then another one. The
+// first is slow if its probe takes four times as long, and 50 ms more. Then its watches and renewals
+// move. So do its reads, and small writes that run exactly once, up to a tenth of all calls. If it
+// serves no probe for 2 s, all calls move that can be repeated, including waits for locks. If the
+// other endpoint is no better, nothing moves. [WithIdleChecks] is about watches without events.
+//
+// A single response may also get lost. So an attempt that can be repeated ends after
+// [RetryPolicy].PerTry. Pings close a dead connection that has calls in flight ([WithKeepAlive]).
 //
 // # TLS
 //
@@ -94,8 +99,8 @@
 // # Goroutines
 //
 // Close waits for all goroutines of the client. There are a sender and a receiver for the watch
-// stream while there are watchers, the same for the keepalive stream while there are leases, and for each stream of batches, a
-// probe for each endpoint that is set aside, one goroutine for each [Client.Lock] that waits, and
+// stream while there are watchers, the same for the keepalive stream while there are leases, and for each stream of batches,
+// two for each endpoint that is being checked, up to two for each request of [Client.Lock], and
 // one for [WithAutoSync].
 //
 // Client.mu, tracked.mu and pool.mu are taken last. watchMux.mu is taken before Watcher.mu, and leaseMux.mu

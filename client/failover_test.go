@@ -42,8 +42,8 @@ func TestReadsLeaveFrozenMember(t *testing.T) {
 		for range 9 {
 			get(t, c)
 		}
-		if took := time.Since(start); took < time.Second || took > 3*time.Second {
-			t.Fatalf("9 reads took %v, want one attempt of 2 s and no more", took)
+		if took := time.Since(start); took > 200*time.Millisecond {
+			t.Fatalf("9 reads took %v, want one short attempt at the frozen member", took)
 		}
 		n.at("b").thaw()
 		n.at("b").cut()                // data for a frozen member is lost in this network
@@ -69,6 +69,11 @@ func TestWritesLeaveFrozenMember(t *testing.T) {
 			}
 			c := n.client([]string{"a", "b", "c"})
 			synctest.Wait() // wait until all endpoints are connected
+			for range 3 {   // the first write at each member waits for a probe
+				if err := put(t, c); err != nil {
+					t.Fatal(err)
+				}
+			}
 			n.at("b").freeze()
 			failed := 0
 			for range 12 {

@@ -203,7 +203,7 @@ func (m *leaseMux) pause(d time.Duration) {
 // serve runs one stream. It returns the endpoint, whether the server sent any response, and the
 // error that ended the stream, or nil if no leases are left.
 func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error) {
-	s, err := m.c.openStream(avoid, call{method: services.Lease_LeaseKeepAlive_FullMethodName}, &services.Lease_ServiceDesc.Streams[0])
+	s, err := m.c.openStream(avoid, call{method: services.Lease_LeaseKeepAlive_FullMethodName}, &services.Lease_ServiceDesc.Streams[0], 0)
 	if s == nil {
 		return nil, false, err
 	}
@@ -234,8 +234,8 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	switch {
 	case err == nil:
 	case errors.Is(err, errSilent):
-		m.c.pool.setAside(s.e, err, true)
-	case context.Cause(s.ctx) == errRemoved, context.Cause(s.ctx) == errSilent:
+		m.c.pool.setAside(s.e, err)
+	case moved(s.ctx):
 	default:
 		m.failed(s.e, attempt{err: err, token: s.token})
 	}
@@ -376,7 +376,7 @@ func (m *leaseMux) failed(e *endpoint, a attempt) {
 		return
 	}
 	if v.setAside {
-		m.c.pool.setAside(e, v.err, false)
+		m.c.pool.setAside(e, v.err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

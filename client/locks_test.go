@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 )
@@ -39,11 +41,11 @@ func testLockWaits(t *testing.T, frozen bool) {
 	members := []*member{n.at("a"), n.at("b")}
 	for i, m := range members {
 		m.onLock = queue(&asked[i], free)
-		m.onStatus = func(context.Context, *rpcpb.StatusRequest) (*rpcpb.StatusResponse, error) {
+		m.onMemberList = func(context.Context, *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
 			if alone[i].Load() {
-				return &rpcpb.StatusResponse{}, nil
+				return nil, grpcerr.ToStatus(errs.ErrNoLeader)
 			}
-			return &rpcpb.StatusResponse{Leader: 1}, nil
+			return new(rpcpb.MemberListResponse), nil
 		}
 	}
 	c := n.client([]string{"a", "b"})

@@ -16,7 +16,7 @@ func (c *Client) at(ctx context.Context, name string, k call, req, resp any) err
 	}
 	defer done()
 	for renewed := false; ; renewed = true {
-		a := c.try(ctx, e, k, req, resp, 0)
+		a := c.try(ctx, e, k, req, resp)
 		if a.err == nil {
 			return nil
 		}

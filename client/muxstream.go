@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 )
@@ -14,19 +15,19 @@ type muxStream struct {
 	token             string          // the token that was sent
 	ctx               context.Context // ends with the stream
 	cancel            context.CancelCauseFunc
-	untrack           func()
+	wait              *wait
 }
 
 // openStream opens a stream at the next endpoint. It returns nil if there is no endpoint. Otherwise
-// the caller must call close, even if there is an error.
-func (c *Client) openStream(avoid *endpoint, k call, d *grpc.StreamDesc) (*muxStream, error) {
+// the caller must call close, even if there is an error. longest is wait.longest.
+func (c *Client) openStream(avoid *endpoint, k call, d *grpc.StreamDesc, longest time.Duration) (*muxStream, error) {
 	e, err := c.pool.connected(c.ctx, avoid)
 	if err != nil {
 		return nil, err
 	}
 	s := &muxStream{pool: c.pool, e: e}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
-	s.untrack = c.pool.track(e, s.cancel)
+	s.wait = c.pool.track(e, ifSlow, longest, s.cancel)
 	out, err := c.outgoing(s.ctx, k)
 	if err != nil {
 		return s, err
@@ -38,7 +39,7 @@ func (c *Client) openStream(avoid *endpoint, k call, d *grpc.StreamDesc) (*muxSt
 
 // close ends the stream and releases its endpoint.
 func (s *muxStream) close() {
-	s.untrack()
+	s.pool.leave(s.e, s.wait, false)
 	s.cancel(nil)
 	s.pool.release(s.e)
 }

@@ -90,10 +90,20 @@ func (c *Client) prepare(l *limit, e *endpoint, w *write) error {
 		return nil
 	}
 	o, err := offerOf(l, e)
-	if w.id = nil; err == nil && o.origin != 0 {
-		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: o.origin, Since: o.index}
+	if w.id = nil; err == nil {
+		c.setID(w, o)
 	}
 	return err
+}
+
+// setID sets the id of a write from an offer, unless an earlier attempt may have run.
+func (c *Client) setID(w *write, o *offer) {
+	if w.doubt != nil {
+		return
+	}
+	if w.id = nil; o.origin != 0 {
+		w.id = &coorddpb.WriteID{Client: c.slots.client, Slot: w.slot, Sequence: w.sequence, Origin: o.origin, Since: o.index}
+	}
 }
 
 // stamp is the option of a plain call that has an id. It takes effect below the interceptors of the user, which see a

@@ -46,6 +46,7 @@ type options struct {
 	maxReceive       int
 	watchBuffer      int64
 	retry            RetryPolicy
+	idleChecks       time.Duration
 	autoSync         time.Duration
 	httpProxy        func(*http.Request) (*url.URL, error) // nil = none
 	dialer           func(ctx context.Context, network, address string) (net.Conn, error)
@@ -65,6 +66,7 @@ func newOptions(list []Option) (options, error) {
 		maxSend:          DefaultMaxSendBytes,
 		maxReceive:       DefaultMaxReceiveBytes,
 		watchBuffer:      DefaultWatchBufferBytes,
+		idleChecks:       time.Minute,
 		retry:            DefaultRetryPolicy(),
 		dialer:           (&net.Dialer{}).DialContext,
 		log:              zap.NewNop(),
@@ -192,6 +194,14 @@ func WithRetry(p RetryPolicy) Option {
 		o.retry = p
 		return nil
 	}
+}
+
+// WithIdleChecks sets the longest time between two checks of a member at which a watch or a lock
+// waits in silence. With one second, even a watch of keys that rarely change leaves a silent member
+// within two seconds. A check is one small read. The default is a minute, and 15 s for locks, so
+// that thousands of idle clients cost little. A client with one endpoint makes no checks.
+func WithIdleChecks(interval time.Duration) Option {
+	return func(o *options) error { return positive(&o.idleChecks, interval, "WithIdleChecks") }
 }
 
 // WithAutoSync calls [Client.Sync] at an interval. By default the client does not call it.

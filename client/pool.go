@@ -2,13 +2,12 @@ package client
 
 import (
 	"context"
-	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 )
@@ -33,33 +32,27 @@ type endpoint struct {
 
 	refs    int  // number of calls and streams in flight
 	removed bool // gets no new calls
-	aside   bool // not healthy; a probe is running
-	streams map[*stream]struct{}
+	waits   []*wait
+	timer   *time.Timer // starts the next review; nil before the first
+	armed   time.Time   // time for which timer is set, or zero
+	standing
 }
-
-// stream is a long-lived stream of an endpoint.
-type stream struct {
-	move context.CancelCauseFunc // ends the stream, so that its owner opens it at another endpoint
-}
-
-// Causes with which the pool ends streams.
-var (
-	errSilent  = errors.New("client: endpoint does not respond")
-	errRemoved = errors.New("client: endpoint was removed")
-)
 
 // pool holds the endpoints of a client and their health.
 type pool struct {
 	opts *options
-	// checkHealth is Client.checkHealth.
-	checkHealth func(ctx context.Context, e *endpoint) health
-	ctx         context.Context
-	wg          *sync.WaitGroup // of the client; includes the probes
+	// probe is Client.probe.
+	probe  func(ctx context.Context, e *endpoint, linearizable bool) health
+	ctx    context.Context
+	wg     *sync.WaitGroup // of the client; includes the checks
+	budget budget
 
 	mu     sync.Mutex
 	closed bool
 	eps    []*endpoint
-	next   int // index at which the next pick starts
+	next   int           // index at which the next pick starts
+	usual  time.Duration // recent latency of calls
+	weary  bool          // an endpoint may rest for more than longestRest
 }
 
 // set replaces the endpoints. Endpoints that are in both lists keep their connections. Removed
@@ -85,7 +78,7 @@ func (p *pool) set(names []string) error {
 		conn, err := p.opts.connect(name)
 		if err != nil {
 			for _, e := range fresh {
-				e.dropLocked()
+				p.dropLocked(e)
 			}
 			return err
 		}
@@ -95,10 +88,13 @@ func (p *pool) set(names []string) error {
 	}
 	for _, e := range p.eps {
 		if !slices.Contains(next, e) {
-			e.dropLocked()
+			p.dropLocked(e)
 		}
 	}
 	p.eps = next
+	for _, e := range next {
+		p.reviewLocked(e) // a single endpoint had no checks
+	}
 	for _, e := range fresh {
 		e.dialled.Connect()
 	}
@@ -107,18 +103,19 @@ func (p *pool) set(names []string) error {
 
 // newEndpoint returns an endpoint that is not in the pool.
 func (p *pool) newEndpoint(name string, conn grpc.ClientConnInterface) *endpoint {
-	e := &endpoint{name: name, conn: conn, streams: map[*stream]struct{}{}}
+	e := &endpoint{name: name, conn: conn}
 	e.ctx, e.remove = context.WithCancel(p.ctx)
 	return e
 }
 
 // dropLocked removes the endpoint. Its connection is closed after the last call.
-func (e *endpoint) dropLocked() {
+func (p *pool) dropLocked(e *endpoint) {
 	e.removed = true
 	e.remove()
-	for s := range e.streams {
-		s.move(errRemoved)
+	if e.timer != nil {
+		e.timer.Stop()
 	}
+	p.moveLocked(e, errRemoved)
 	e.closeIfUnusedLocked()
 }
 
@@ -257,47 +254,38 @@ func (p *pool) release(e *endpoint) {
 	e.closeIfUnusedLocked()
 }
 
-// track registers a stream at an endpoint. The pool calls move when the endpoint is removed or does
-// not respond. The caller must call the returned function when the stream has ended.
-func (p *pool) track(e *endpoint, move context.CancelCauseFunc) func() {
-	s := &stream{move: move}
+// rival returns the endpoint with which to compare e, or nil if there is none. It returns failed
+// only if there is no third endpoint.
+func (p *pool) rival(e, failed *endpoint) (best *endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e.removed {
-		move(errRemoved)
+	bestRank := 0
+	for _, i := range rand.Perm(len(p.eps)) {
+		r := p.eps[i]
+		rank := r.rankLocked()
+		if r == failed {
+			rank += setAside + avoided
+		}
+		if r != e && (best == nil || rank < bestRank || rank == bestRank && r.served.After(best.served)) {
+			best, bestRank = r, rank
+		}
 	}
-	e.streams[s] = struct{}{}
-	return func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(e.streams, s)
-	}
-}
-
-// setAside marks an endpoint as not healthy, and starts a probe that checks when it is healthy
-// again. It does nothing if the client has no other endpoint. With suspect, the first check is
-// immediate.
-func (p *pool) setAside(e *endpoint, cause error, suspect bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed || e.removed || e.aside || len(p.eps) < 2 {
-		return
-	}
-	e.aside = true
-	p.opts.log.Info("endpoint set aside", zap.String("endpoint", e.name), zap.Error(cause))
-	p.wg.Go(func() { p.probe(e, suspect) })
+	return best
 }
 
 // close removes all endpoints. Calls in flight end with their connections.
 func (p *pool) close() {
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return
-	}
 	p.closed = true
-	for _, e := range p.eps {
-		e.refs = 0
-		e.dropLocked()
+	all := p.eps
+	for _, e := range all {
+		e.refs++ // closing a connection can take a while, so that happens without the lock
+		p.dropLocked(e)
+	}
+	p.mu.Unlock()
+	for _, e := range all {
+		if e.dialled != nil {
+			_ = e.dialled.Close() // only fails if the connection is already closed
+		}
 	}
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,7 +17,7 @@ type RetryPolicy struct {
 	Max time.Duration
 	// PerTry is the time limit of one attempt, if the call can be repeated and there are several
 	// endpoints. It doubles after each round over all endpoints, so that slow responses arrive in
-	// the end.
+	// the end. It is eight times as long while second attempts exceed a tenth of the calls.
 	PerTry time.Duration
 	// MaxAttempts is the maximum number of attempts. 0 means that only the context limits them.
 	MaxAttempts int
@@ -52,4 +53,40 @@ func (p RetryPolicy) pause(failures, endpoints int) time.Duration {
 // perTry returns the time limit of the attempt after a number of consecutive failures.
 func (p RetryPolicy) perTry(failures, endpoints int) time.Duration {
 	return p.PerTry << min(failures/max(endpoints, 1), 6)
+}
+
+const (
+	// callsPerAttempt is the number of calls that earn one second attempt.
+	callsPerAttempt = 10
+	// A new client has firstAttempts second attempts, and can save up savedAttempts more.
+	firstAttempts = 5
+	savedAttempts = 500
+	// spentFactor multiplies RetryPolicy.PerTry while the budget is spent.
+	spentFactor = 8
+)
+
+// budget bounds the second attempts of late calls, so that they cannot feed an overload. Attempts
+// after a failure are not counted.
+type budget struct{ calls atomic.Int64 }
+
+// earn counts a call.
+func (b *budget) earn() {
+	if b.calls.Load() < savedAttempts*callsPerAttempt {
+		b.calls.Add(1)
+	}
+}
+
+// spent reports whether no second attempt is left.
+func (b *budget) spent() bool { return b.calls.Load() < (1-firstAttempts)*callsPerAttempt }
+
+// charge counts a second attempt. Later calls pay off any debt.
+func (b *budget) charge() { b.calls.Add(-callsPerAttempt) }
+
+// take counts a second attempt if one is left, and reports whether it did.
+func (b *budget) take() bool {
+	if b.spent() {
+		return false
+	}
+	b.charge()
+	return true
 }

@@ -108,7 +108,7 @@ func (s *Scan) from(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 	}
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
-	defer s.c.pool.track(e, cancel)()
+	defer s.c.pool.leave(e, s.c.pool.track(e, ifFailed, s.c.opts.idleChecks, cancel), false)
 	ctx, err := s.c.outgoing(ctx, call{local: s.req.Serializable})
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (s *Scan) page(e *endpoint, yield func(*kvpb.KeyValue, error) bool) error {
 		s.req.Limit = min(s.left, scanPage)
 	}
 	resp := new(rpcpb.RangeResponse)
-	a := s.c.try(s.ctx, e, rangeCall(s.req), s.req, resp, 0)
+	a := s.c.try(s.ctx, e, rangeCall(s.req), s.req, resp)
 	s.token = a.token
 	if a.err != nil {
 		return a.err
@@ -206,7 +206,7 @@ func (s *Scan) failed(e *endpoint, err error, failures int) error {
 		return nil
 	}
 	if v.setAside {
-		s.c.pool.setAside(e, err, false)
+		s.c.pool.setAside(e, err)
 	}
 	limit := s.c.opts.retry.MaxAttempts
 	if !v.again(failures, s.c.pool.size()) || limit > 0 && failures >= limit {

@@ -79,6 +79,9 @@ func (c *Client) sendBatched(l *limit, e *endpoint, k call, id *coorddpb.WriteID
 	}
 	method, _ := batch.MethodOf(k.method)
 	call := &batchCall{BatchCall: coorddpb.BatchCall{Method: method, RequireLeader: !k.local, Write: id}, until: l.until}
+	if l.wait != nil {
+		call.done = l.wait.wake
+	}
 	var err error
 	if call.Request, err = req.(message).MarshalVT(); err == nil && c.tokens != nil {
 		if token := c.tokens.value.Load(); token != nil {

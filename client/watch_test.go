@@ -332,8 +332,8 @@ func TestWatchLeavesFrozenMember(t *testing.T) {
 func TestWatchLeavesMemberWithoutLeader(t *testing.T) {
 	n, h := watched(t, "a", "b")
 	var asked atomic.Int64
-	n.at("a").onStatus = func(context.Context, *rpcpb.StatusRequest) (*rpcpb.StatusResponse, error) {
-		return new(rpcpb.StatusResponse), nil
+	n.at("a").onMemberList = func(context.Context, *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+		return nil, grpcerr.ToStatus(errs.ErrNoLeader)
 	}
 	n.at("a").onWatch = func(g grpc.BidiStreamingServer[rpcpb.WatchRequest, rpcpb.WatchResponse]) error {
 		if md, _ := metadata.FromIncomingContext(g.Context()); len(md.Get("hasleader")) == 1 {

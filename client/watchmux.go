@@ -198,7 +198,8 @@ func (m *watchMux) cause(ctx context.Context) error {
 // serve runs one stream until it ends. It returns the endpoint, whether the server sent any
 // response, and the error that ended the stream.
 func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error) {
-	s, err := m.c.openStream(avoid, call{method: services.Watch_Watch_FullMethodName, local: !m.leader}, &services.Watch_ServiceDesc.Streams[0])
+	k := call{method: services.Watch_Watch_FullMethodName, local: !m.leader}
+	s, err := m.c.openStream(avoid, k, &services.Watch_ServiceDesc.Streams[0], m.c.opts.idleChecks)
 	if s == nil {
 		return nil, false, err
 	}
@@ -219,6 +220,9 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		}
 		answered = true
 		m.c.outage.answered()
+		if len(resp.Events) > 0 {
+			m.c.pool.heard(s.e, s.wait)
+		}
 		m.mu.Lock()
 		m.failure = nil
 		sess.handle(resp)
@@ -233,7 +237,7 @@ func (m *watchMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 		return s.e, false, cause // if this happens again and again, run waits longer each time
 	case cause == context.Canceled: // there are no watchers left
 		return nil, answered, cause
-	case cause == errRemoved, cause == errSilent: // the pool has ended the stream
+	case moved(s.ctx):
 	default:
 		m.failed(s.e, attempt{err: err, token: s.token})
 	}
@@ -300,7 +304,7 @@ func (m *watchMux) send(ctx context.Context, g *grpc.GenericClientStream[rpcpb.W
 			overdue := sess.overdue(now)
 			m.mu.Unlock()
 			if overdue {
-				m.c.pool.setAside(e, errSilent, true) // the probe decides whether the stream moves
+				m.c.pool.setAside(e, errSilent) // a check decides whether the stream moves
 			}
 		}
 	}
@@ -323,7 +327,7 @@ func (m *watchMux) failed(e *endpoint, a attempt) {
 		return
 	}
 	if v.setAside {
-		m.c.pool.setAside(e, v.err, false)
+		m.c.pool.setAside(e, v.err)
 	}
 	if !v.retry && permanent(v.err) && !m.c.refusedForNow(v.err) {
 		m.mu.Lock()

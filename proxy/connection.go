@@ -2,8 +2,10 @@ package proxy
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
@@ -40,7 +42,9 @@ func (c *connection) ownConn() (grpc.ClientConnInterface, error) {
 		return nil, grpcerr.ToStatus(errs.ErrStopped)
 	}
 	if c.own == nil {
-		own, err := client.New(c.p.client.Endpoints(), c.p.cfg.Client...)
+		// There may be thousands of these clients, so they check their members rarely.
+		opts := append(slices.Clone(c.p.cfg.Client), client.WithIdleChecks(time.Minute))
+		own, err := client.New(c.p.client.Endpoints(), opts...)
 		if err != nil {
 			return nil, err
 		}

@@ -96,6 +96,7 @@ func New(cfg Config) (*Proxy, error) {
 	retry.MaxAttempts = maxAttempts
 	cfg.Client = append([]client.Option{
 		client.WithRetry(retry), client.WithLogger(cfg.Logger), client.WithMaxSendBytes(cfg.MaxRequestBytes + requestOverhead),
+		client.WithIdleChecks(time.Second),
 	}, cfg.Client...)
 	c, err := client.New(cfg.Endpoints, cfg.Client...)
 	if err != nil {

@@ -261,7 +261,7 @@ func (s *settings) connect(endpoints ...string) (*client.Client, error) {
 	opts := []client.Option{
 		client.WithDialTimeout(s.dialTimeout), client.WithHTTPProxy(http.ProxyFromEnvironment),
 		client.WithKeepAlive(s.keepAlive, s.keepAliveWait),
-		client.WithPermanentErrors(s.permanent),
+		client.WithPermanentErrors(s.permanent), client.WithIdleChecks(time.Second),
 	}
 	if s.maxRequest > 0 {
 		opts = append(opts, client.WithMaxSendBytes(s.maxRequest))
