@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/spelling"
@@ -29,6 +30,7 @@ type gatewayFlags struct {
 	srvName     string
 	insecureSRV bool
 	ca          string
+	cert, key   string
 	retryDelay  time.Duration
 }
 
@@ -47,6 +49,8 @@ func newGateway(stdout, stderr io.Writer) *cobra.Command {
 	f.StringVar(&o.srv, "discovery-srv", "", "DNS domain whose SRV records _etcd-client-ssl._tcp and _etcd-client._tcp replace --endpoints")
 	f.StringVar(&o.srvName, "discovery-srv-name", "", "suffix of the service names in the SRV records, after a hyphen")
 	f.StringVar(&o.ca, "trusted-ca-file", "", "CA file in PEM format; members from SRV records need a certificate from it")
+	f.StringVar(&o.cert, "cert", "", "certificate file in PEM format for the probes, if the members require client certificates")
+	f.StringVar(&o.key, "key", "", "key file of --cert")
 	f.BoolVar(&o.insecureSRV, "insecure-discovery", false, "also use SRV records of members without TLS")
 	f.DurationVar(&o.retryDelay, "retry-delay", time.Minute, "time between two attempts to connect to a member that is down, and between two look-ups of the SRV records")
 	c := &cobra.Command{
@@ -79,7 +83,12 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if o.retryDelay <= 0 {
 		return fmt.Errorf("--retry-delay is %v: it must be greater than 0", o.retryDelay)
 	}
-	cfg := tcp.Config{CheckInterval: o.retryDelay, Logger: lg}
+	// A probe contains no secret, and only its duration is used. Clients verify the members themselves.
+	files := transport.TLSOptions{CertFile: o.cert, KeyFile: o.key, InsecureSkipVerify: true}
+	if _, err := files.Client(); err != nil {
+		return fmt.Errorf("--cert and --key: %w", err)
+	}
+	cfg := tcp.Config{CheckInterval: o.retryDelay, Logger: lg, ProbeInterval: time.Second, ProbeOptions: []client.Option{client.WithTLSFiles(files)}}
 	if o.srv != "" {
 		cfg.Find = func(ctx context.Context) ([]string, error) { return o.discover(ctx, net.DefaultResolver, lg) }
 		found, err := cfg.Find(ctx)

@@ -1,5 +1,5 @@
 // Package tcp forwards TCP connections of clients to the members of a cluster. The command coordd gateway runs
-// it. It does not look into the connections, so TLS passes through.
+// it. It does not decode the connections, so TLS passes through.
 //
 // # Types
 //
@@ -7,8 +7,15 @@
 // address of a member, and copies bytes in both directions until one end closes the connection.
 //
 // The targets take turns. A target to which no connection could be opened is down, and gets no clients while
-// another target is up. The checker tries all targets that are down at an interval. A target that is up needs no
-// checks, since the next client finds out, and members would log each check as a client that sent nothing.
+// another target is up. The checker tries all targets that are down at an interval.
+//
+// # Probes
+//
+// With [Config].ProbeInterval, the forwarder sends a linearizable read to all targets at once, while
+// it has clients. A target that is much slower than the best one is sick, and gets no new clients.
+// It keeps its connections, because closing one fails its writes and ends its locks without a lease.
+// Only a target that serves nothing for three rounds, while another is quick, loses them. A target
+// that cannot be probed, for example for lack of a certificate, takes its turns.
 //
 // # End
 //
@@ -19,7 +26,8 @@
 //
 // Serve has a goroutine for each connection and a second one for the opposite direction, and each has a buffer of 32
 // KiB. The caller bounds the connections with the limit of its listener. The checker is one more goroutine, and
-// starts another for each target that is down. Close waits for all of them.
+// starts another for each target that is down. The probes likewise have one, and one for each target.
+// Each attempt to connect has one. Close waits for all of them.
 //
 // Forwarder.mu guards the targets and the set of open connections. It is not held during calls that may block.
 package tcp

@@ -4,18 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/bits"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// dialTimeout is the time in which a member must accept a connection.
-const dialTimeout = 3 * time.Second
+const (
+	// dialTimeout is the time in which a member must accept a connection.
+	dialTimeout = 3 * time.Second
+	// dialPatience is the time after which the next member is tried as well.
+	dialPatience = 200 * time.Millisecond
+	// tlsHandshake is the first byte that a server with TLS sends.
+	tlsHandshake = 0x16
+)
 
 // Config has the settings of a [Forwarder].
 type Config struct {
@@ -28,14 +37,19 @@ type Config struct {
 	// Pause is the time without traffic after which Close closes a connection; 0 = 1 s.
 	Pause  time.Duration
 	Logger *zap.Logger // nil = none
+	// ProbeInterval is the time between two comparisons of the targets; 0 = none.
+	ProbeInterval time.Duration
+	// ProbeOptions configure the clients that send the probes, for example for TLS.
+	ProbeOptions []client.Option
 }
 
 // Forwarder forwards connections to targets. Any goroutine may call its methods.
 type Forwarder struct {
-	o    Config
-	ctx  context.Context // ends with Close
-	stop context.CancelFunc
-	wg   sync.WaitGroup // the checker and all connections
+	o      Config
+	ctx    context.Context // ends with Close
+	stop   context.CancelFunc
+	wg     sync.WaitGroup // all goroutines
+	dialer func(ctx context.Context, network, address string) (net.Conn, error)
 
 	mu       sync.Mutex
 	closed   bool
@@ -43,13 +57,21 @@ type Forwarder struct {
 	targets  []*target
 	next     int // index at which the next turn starts
 	open     map[*link]struct{}
+	used     time.Time // of the last first response to a client
+	scheme   string    // "http://" or "https://", as in that response
 }
 
-// target is the address of a member. Forwarder.mu guards down.
+// target is the address of a member. Forwarder.mu guards down, slow and failed.
 type target struct {
 	address string
 	down    bool
+	slow    uint8  // a bit for each of the last rounds in which its probe was slow
+	failed  int    // rounds in a row in which it did not serve, but another target did
+	prober  prober // belongs to probeAll
 }
+
+// sick reports whether new clients should avoid the target.
+func (t *target) sick() bool { return bits.OnesCount8(t.slow) >= slowRounds }
 
 // New returns a forwarder. The caller must call Close.
 func New(o Config) (*Forwarder, error) {
@@ -65,10 +87,13 @@ func New(o Config) (*Forwarder, error) {
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()
 	}
-	f := &Forwarder{o: o, open: map[*link]struct{}{}}
+	f := &Forwarder{o: o, dialer: new(net.Dialer).DialContext, open: map[*link]struct{}{}}
 	f.ctx, f.stop = context.WithCancel(context.Background())
 	f.setTargets(o.Targets)
 	f.wg.Go(f.check)
+	if o.ProbeInterval > 0 {
+		f.wg.Go(f.probeAll)
+	}
 	return f, nil
 }
 
@@ -86,6 +111,7 @@ func (f *Forwarder) setTargets(addresses []string) {
 		if t == nil {
 			t = &target{address: a}
 		}
+		delete(old, a) // an address that is listed twice has two probers
 		f.targets = append(f.targets, t)
 	}
 }
@@ -137,7 +163,7 @@ func (f *Forwarder) forward(l *link) {
 		f.mu.Unlock()
 	}()
 	defer l.client.Close() //nolint:errcheck // there is nobody to tell
-	member, err := f.connect()
+	member, t, err := f.connect()
 	if err != nil {
 		if f.ctx.Err() == nil {
 			f.o.Logger.Warn("closed a client connection, because no member accepts connections",
@@ -145,30 +171,64 @@ func (f *Forwarder) forward(l *link) {
 		}
 		return
 	}
-	l.run(member)
+	f.mu.Lock()
+	l.target = t
+	f.mu.Unlock()
+	l.run(member, f.greeted)
 }
 
-// connect opens a connection to the next target that accepts one.
-func (f *Forwarder) connect() (net.Conn, error) {
-	var failed error
-	for _, t := range f.turn() {
-		conn, err := f.dial(f.ctx, t)
-		if err == nil {
-			return conn, nil
-		}
-		if f.ctx.Err() != nil {
-			return nil, err
-		}
-		failed = errors.Join(failed, err)
+// greeted records the first byte that a member has sent to a client. It shows whether probes need TLS.
+func (f *Forwarder) greeted(first byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.used, f.scheme = time.Now(), "http://"; first == tlsHandshake {
+		f.scheme = "https://"
 	}
-	return nil, failed
+}
+
+// connect opens a connection to the next target that accepts one. After dialPatience it also tries
+// the target after that, and uses the connection that is open first.
+func (f *Forwarder) connect() (net.Conn, *target, error) {
+	type result struct {
+		conn net.Conn
+		t    *target
+		err  error
+	}
+	results, returned := make(chan result), make(chan struct{})
+	defer close(returned)
+	var failed error
+	for left, running := f.turn(), 0; len(left)+running > 0; {
+		if len(left) > 0 {
+			t := left[0]
+			left, running = left[1:], running+1
+			f.wg.Go(func() {
+				conn, err := f.dial(f.ctx, t)
+				select {
+				case results <- result{conn, t, err}:
+				case <-returned:
+					if err == nil {
+						_ = conn.Close() // nothing was sent
+					}
+				}
+			})
+		}
+		select {
+		case r := <-results:
+			if r.err == nil {
+				return r.conn, r.t, nil
+			}
+			failed, running = errors.Join(failed, r.err), running-1
+		case <-time.After(dialPatience):
+		}
+	}
+	return nil, nil, failed
 }
 
 // turn returns all targets in the order in which the next client tries them: first those that are up.
 func (f *Forwarder) turn() []*target {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var up, down []*target
+	var up, sick, down []*target
 	begin := f.next
 	f.next = begin + 1
 	for i := range f.targets {
@@ -177,20 +237,24 @@ func (f *Forwarder) turn() []*target {
 			down = append(down, t)
 			continue
 		}
+		if t.sick() {
+			sick = append(sick, t)
+			continue
+		}
 		if len(up) == 0 {
 			f.next = begin + i + 1 // otherwise the target after those that are down would get their clients
 		}
 		up = append(up, t)
 	}
 	f.next %= len(f.targets)
-	return append(up, down...)
+	return slices.Concat(up, sick, down)
 }
 
 // dial connects to a target, and records whether that was possible.
 func (f *Forwarder) dial(ctx context.Context, t *target) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", t.address)
+	conn, err := f.dialer(ctx, "tcp", t.address)
 	if f.ctx.Err() != nil {
 		return conn, err
 	}
@@ -279,28 +343,33 @@ func (f *Forwarder) closeIdle(all bool) {
 // link is a client with its connection to a member.
 type link struct {
 	client net.Conn
+	target *target // guarded by Forwarder.mu
 	member atomic.Pointer[net.Conn]
 	last   atomic.Int64 // Unix time of the last traffic in nanoseconds; 0 before the member is connected
 }
 
 // run copies bytes in both directions until both are finished, or one has failed.
-func (l *link) run(member net.Conn) {
+func (l *link) run(member net.Conn, greeted func(byte)) {
 	l.member.Store(&member)
 	l.touch()
 	var wg sync.WaitGroup
-	wg.Go(func() { l.copy(l.client, member) })
-	l.copy(member, l.client)
+	wg.Go(func() { l.copy(l.client, member, greeted) })
+	l.copy(member, l.client, nil)
 	wg.Wait()
 	l.close()
 }
 
 // copy copies from one connection to the other. If from sends no more, copy also ends the sending direction of
-// to, so that a response can still pass.
-func (l *link) copy(to, from net.Conn) {
+// to, so that a response can still pass. first, if not nil, gets the first byte.
+func (l *link) copy(to, from net.Conn, first func(byte)) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
+			if first != nil {
+				first(buf[0])
+				first = nil
+			}
 			l.touch()
 			if _, failed := to.Write(buf[:n]); failed != nil {
 				l.close()

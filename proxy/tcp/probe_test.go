@@ -1,0 +1,112 @@
+package tcp
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/coordd/coordd/api/codec"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// lagging is a member whose linearizable reads take a time.
+type lagging struct {
+	services.UnimplementedClusterServer
+	name string
+	ln   *bufconn.Listener
+	lag  atomic.Int64
+	off  atomic.Bool // attempts to connect get no response
+}
+
+func (m *lagging) MemberList(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+	if r.Linearizable {
+		if err := backoff.Sleep(ctx, time.Duration(m.lag.Load())); err != nil {
+			return nil, err
+		}
+	}
+	return &rpcpb.MemberListResponse{Members: []*rpcpb.Member{{Name: m.name}}}, nil
+}
+
+// gateway returns two members behind a forwarder. connect returns a new client, as a function that
+// returns the name of its member.
+func gateway(t *testing.T) (a, b *lagging, connect func() func() string) {
+	members := map[string]*lagging{"a:1": {name: "a"}, "b:1": {name: "b"}}
+	for _, m := range members {
+		m.ln = bufconn.Listen(1 << 16)
+		s := grpc.NewServer(grpc.ForceServerCodecV2(codec.New()))
+		services.RegisterClusterServer(s, m)
+		go func() { _ = s.Serve(m.ln) }()
+		t.Cleanup(s.Stop)
+	}
+	f, _ := New(Config{Targets: []string{"a:1", "b:1"}, ProbeInterval: time.Second})
+	f.dialer = func(ctx context.Context, _, address string) (net.Conn, error) {
+		if members[address].off.Load() {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		return members[address].ln.DialContext(ctx)
+	}
+	ln := bufconn.Listen(1 << 16)
+	go func() { _ = f.Serve(ln) }()
+	t.Cleanup(func() { f.Close(t.Context()) })
+	dial := client.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) { return ln.DialContext(ctx) })
+	return members["a:1"], members["b:1"], func() func() string {
+		c, _ := client.New([]string{"gateway"}, dial)
+		t.Cleanup(func() { _ = c.Close() })
+		return func() string {
+			resp, err := services.NewClusterClient(c.Conn()).MemberList(t.Context(), new(rpcpb.MemberListRequest))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return resp.Members[0].Name
+		}
+	}
+}
+
+func TestSickTargets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, connect := gateway(t)
+		old := connect()
+		old()
+		for _, step := range []struct {
+			a, b  time.Duration
+			old   string
+			fresh int // of four new clients, those at a
+		}{
+			{time.Hour, time.Hour, "a", 2},
+			{300 * time.Millisecond, 200 * time.Millisecond, "a", 2},
+			{300 * time.Millisecond, 0, "a", 0},
+			{time.Hour, 0, "b", 0},
+			{0, 0, "b", 2},
+		} {
+			a.lag.Store(int64(step.a))
+			b.lag.Store(int64(step.b))
+			time.Sleep(10500 * time.Millisecond)
+			at, fresh := old(), connect()()+connect()()+connect()()+connect()()
+			if at != step.old || strings.Count(fresh, "a") != step.fresh {
+				t.Errorf("%v: the old client is at %s, new ones at %s", step, at, fresh)
+			}
+		}
+	})
+}
+
+func TestSilentTargetDelaysLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, connect := gateway(t)
+		a.off.Store(true)
+		begin := time.Now()
+		if at := connect()(); at != "b" || time.Since(begin) > dialPatience {
+			t.Errorf("at %s after %v", at, time.Since(begin))
+		}
+	})
+}
