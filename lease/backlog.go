@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"bytes"
+	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -18,11 +20,12 @@ const (
 	maxVisits = 10_000
 )
 
-// party is a group of leases that takes turns with the others. Leases that were renewed are mostly
-// sessions. So these do not wait for the leases that a client of etcd grants for single keys.
+// party is a group of leases that takes turns with the others. So locks do not wait for the leases
+// that a client of etcd grants for single keys. Nor do other sessions, once they were renewed.
 type party struct {
 	owner   string
 	renewed bool
+	locks   bool // see [Table.hasLocked]
 }
 
 // backlog has the deadlines of one kind of leases, and those leases whose time is over. The zero
@@ -34,7 +37,7 @@ type backlog struct {
 }
 
 // collect moves leases whose time is over from the deadlines to their parties.
-func (b *backlog) collect(now time.Duration) {
+func (b *backlog) collect(now time.Duration, t *Table) {
 	for range maxVisits {
 		it := b.deadlines.first()
 		if it == nil || it.at[byDeadline] > now {
@@ -48,7 +51,7 @@ func (b *backlog) collect(now time.Duration) {
 		if b.overdue == nil {
 			b.overdue = make(map[party][]*item)
 		}
-		p := party{it.owner, it.renewed}
+		p := party{it.owner, it.renewed, t.hasLocked(it.id)}
 		if b.overdue[p] == nil {
 			b.turns = append(b.turns, p)
 		}
@@ -83,7 +86,7 @@ func (e *Expirer) expired(limit int) Batch {
 	b := Batch{Term: e.term}
 	now := e.clock()
 	for _, from := range []*backlog{&e.granted, &e.implicit} {
-		from.collect(now)
+		from.collect(now, e.table)
 		for len(b.IDs) < limit && len(from.turns) > 0 {
 			if from == &e.granted && !e.limit.AllowN(time.Unix(0, 0).Add(now), 1) {
 				break
@@ -99,7 +102,7 @@ func (e *Expirer) expired(limit int) Batch {
 // expireBatches passes batches of a backlog to expire, while few enough are under way.
 func (e *Expirer) expireBatches(from *backlog, underWay *atomic.Int32, expire func(Batch, func())) {
 	e.mu.Lock()
-	from.collect(e.clock())
+	from.collect(e.clock(), e.table)
 	e.mu.Unlock()
 	for range maxBatches - underWay.Load() {
 		b := e.fill(from)
@@ -137,4 +140,21 @@ func (t *Table) weight(id ID) int {
 		weight += 1 + len(key)/weightBytes
 	}
 	return max(weight, 1)
+}
+
+// hasLocked reports whether this member has seen a lease with an owner key of a lock or an election.
+func (t *Table) hasLocked(id ID) bool {
+	s := t.shard(id)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	e := s.leases[id]
+	return e != nil && e.keys.locked
+}
+
+// isOwnerKey reports whether a key ends with a slash and the ID of its lease in hex. Scripts may write
+// the ID with leading zeros.
+func isOwnerKey(key []byte, id ID) bool {
+	var hex [17]byte
+	name, ok := bytes.CutSuffix(key, strconv.AppendInt(hex[:0], int64(id), 16))
+	return ok && bytes.HasSuffix(bytes.TrimRight(name, "0"), []byte("/"))
 }

@@ -102,15 +102,23 @@ func TestPartiesTakeTurns(t *testing.T) {
 	for name, c := range map[string]struct {
 		crowd, other Details
 		renew        bool
+		key          string // format for the id
 	}{
 		"keys":    {crowd: Details{Owner: "a", Implicit: true}, other: Details{Owner: "b", Implicit: true}},
 		"leases":  {crowd: Details{Owner: "a"}, other: Details{Owner: "b"}},
 		"session": {renew: true},
+		"lock":    {key: "jobs/%x"},
+		"script":  {key: "jobs/%016x"},
 	} {
 		for _, inherited := range []bool{false, true} {
 			withLeader(t, func(t *testing.T, l *leader) {
 				l.grant(2*maxVisits, 2, c.crowd)
 				other := l.grant(1, 5, c.other)
+				if c.key != "" {
+					l.leases.Attach(other-1, fmt.Appendf(nil, "jobs/1%x", other-1))
+					l.leases.Attach(other, fmt.Appendf(nil, c.key, other))
+					l.leases.Attach(other, []byte("record"))
+				}
 				if inherited {
 					l.Promote(2, l.leases, 0)
 				}

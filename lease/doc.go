@@ -46,8 +46,8 @@
 // # Backlogs
 //
 // Implicit leases and granted ones wait in separate backlogs, so no session waits for keys with a
-// TTL. Within a backlog, owners take turns lease by lease. An owner's leases that were renewed under
-// this leader have a turn of their own.
+// TTL. Within a backlog, owners take turns lease by lease. An owner's leases with an owner key of a
+// lock have turns of their own, and so have those that were renewed under this leader.
 //
 // One entry ends a batch of leases ([Duties.Expire]). A batch is full at [maxWeight] keys, but the
 // keys of a lease always end together. Each backlog has at most [maxBatches] under way. Below format

@@ -16,6 +16,7 @@ type keySet struct {
 	tree   *btree.BTreeG[string] // nil unless there are several keys
 	only   string                // the key, if single is set
 	single bool
+	locked bool // see [Table.hasLocked]; here it takes no memory
 }
 
 func (s *keySet) len() int {
@@ -45,7 +46,7 @@ func (s *keySet) add(key []byte) {
 		tree := btree.NewWithFreeListG(keysDegree, cmp.Less[string], btree.NewFreeListG[string](0))
 		tree.ReplaceOrInsert(s.only)
 		tree.ReplaceOrInsert(string(key))
-		*s = keySet{tree: tree}
+		s.tree, s.only, s.single = tree, "", false
 	}
 }
 
@@ -58,7 +59,7 @@ func (s *keySet) remove(key string) {
 			s.tree = nil
 		}
 	case s.only == key:
-		*s = keySet{}
+		s.only, s.single = "", false
 	}
 }
 

@@ -208,6 +208,7 @@ func (t *Table) Attach(id ID, key []byte) {
 	defer s.mu.Unlock()
 	if e := s.leases[id]; e != nil {
 		e.keys.add(key)
+		e.keys.locked = e.keys.locked || isOwnerKey(key, id)
 	}
 }
 
