@@ -52,6 +52,8 @@ type leaseRecord struct {
 	byUser  bool          // and that was acknowledged
 	leveled bool          // the cluster had the format level for names and marks before the grant
 	ended   int64         // revision that deleted its keys; set by check
+
+	nextLost bool // the next lease with this id was gone before its TTL was over
 }
 
 // leaseUser grants one lease after another, renews each for a while and then revokes it or lets it
@@ -69,6 +71,10 @@ func newLeaseUser(c *cluster, i int) *leaseUser {
 }
 
 func (h *leaseUser) run() {
+	if h.i == leaseUsers-1 {
+		h.runReuse()
+		return
+	}
 	for n := 1; h.c.stop.Err() == nil; n++ {
 		pause(h.c.stop, time.Duration(h.rng.Int64N(int64(time.Second))))
 		t := &leaseRecord{id: int64(1_000_000*(h.i+1) + n), habit: habit(h.rng.IntN(int(habits))), at: h.rng.IntN(len(h.c.all()))}

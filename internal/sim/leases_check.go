@@ -28,6 +28,7 @@ func (h *leaseUser) checkKey(r *replay, key string, byID map[int64]*leaseRecord,
 			h.c.checkLate(t, put, end, "did not end")
 		case vs[i+1].cell.Version == 0:
 			h.checkEnd(t, put, vs[i+1].rev, r.l.changes[vs[i+1].rev].seen)
+			h.checkReuse(t, vs[i+1].expired, r.l.changes[vs[i+1].rev].seen)
 			if expired := vs[i+1].expired; expired && t.byUser || !expired && !t.revoked && t.leveled {
 				h.c.violateAt(r.l.changes[vs[i+1].rev].seen, "revision %d deletes %s with the wrong mark: expired is %v", vs[i+1].rev, key, expired)
 			}

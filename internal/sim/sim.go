@@ -202,7 +202,7 @@ type workload struct {
 const (
 	recorders    = 4
 	moreWatchers = 4
-	leaseUsers   = 4
+	leaseUsers   = 5
 )
 
 func newWorkload(c *cluster) *workload {
