@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/archive"
@@ -48,7 +49,10 @@ func (n *Node) newArchiver() *archiver.Archiver {
 	if c.Archive == nil {
 		return nil
 	}
-	c.Archive.RecordVolumeIn(filepath.Join(n.cfg.dir().Member(), "archive-volume"))
+	c.Archive.RecordVolumeIn(filepath.Join(n.cfg.dir().Member(), "archive-volume"), func(err error) {
+		n.lg.Warn("could not record the volume of the archive; trying again. Until then, a restart may overlook that "+
+			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
+	})
 	return archiver.New(archiver.Options{
 		Archive: c.Archive, Member: archivedMember{n}, ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Withhold: c.Withhold, Logger: n.lg,
 	})

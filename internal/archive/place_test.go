@@ -49,20 +49,26 @@ func TestMissingVolume(t *testing.T) {
 	_, err = a.LoadWhole(t.Context())
 	wantError(t, err, "not mounted")
 	must(t, os.Remove(filepath.Join(etc, "fstab"))) // a volume that was seen needs no line there
-	record := filepath.Join(t.TempDir(), "volume")
-	a.RecordVolumeIn(record)
+	record := filepath.Join(t.TempDir(), "late", "volume")
+	failures := 0
+	a.RecordVolumeIn(record, func(error) { failures++ })
 	for range 2 {
 		must(t, syscall.Mount("tmpfs", point, "tmpfs", 0, ""))
 		must(t, a.CheckVolume(t.Context()))
+		must(t, a.CheckVolume(t.Context()))
+		must(t, os.MkdirAll(filepath.Dir(record), 0o700)) // the next check can write the file
 		must(t, syscall.Unmount(point, 0))
 		wantError(t, (&Survey{Archive: a}).Check(t.Context(), Position{}).Problem, point, "not mounted")
+	}
+	if failures != 1 {
+		t.Errorf("%d failed writes were reported", failures)
 	}
 	for url, mounted := range map[string]bool{a.Location: false, t.TempDir(): true} {
 		restarted, err := Access{URL: url}.Open(nil)
 		must(t, err)
 		own := filepath.Join(t.TempDir(), "member")
 		must(t, os.CopyFS(own, os.DirFS(filepath.Dir(record))))
-		restarted.RecordVolumeIn(filepath.Join(own, "volume"))
+		restarted.RecordVolumeIn(filepath.Join(own, "volume"), func(err error) { t.Error(err) })
 		if err := restarted.CheckVolume(t.Context()); (err == nil) != mounted {
 			t.Errorf("after a restart with %s: %v", url, err)
 		}
