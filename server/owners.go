@@ -25,7 +25,7 @@ func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*co
 }
 
 // ListOwners returns the users who have leases, or whose leases are isolated. A caller without the
-// role root gets only itself.
+// role root gets only itself, with the ids of its leases.
 func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 	if err := l.catchUp(ctx); err != nil {
 		return nil, err
@@ -48,7 +48,25 @@ func (l *Leases) ListOwners(ctx context.Context) ([]*coorddpb.Owner, error) {
 			owners = append(owners, &coorddpb.Owner{User: name, Leases: u.Explicit, ImplicitLeases: u.Implicit, MaxLeases: limit})
 		}
 	}
+	if len(owners) > 0 && v.Users.Admin(v.Caller) != nil {
+		owners[0].LeaseIds = listedIDs(v.Leases, v.Caller.User)
+	}
 	return owners, nil
+}
+
+// maxListedIDs bounds [coorddpb.Owner.LeaseIds].
+const maxListedIDs = 10_000
+
+// listedIDs returns the leases of an owner. If there are too many, it omits the implicit ones first,
+// since their keys lead to them.
+func listedIDs(t *lease.Table, owner string) (ids []int64) {
+	all := t.OwnedBy(owner)
+	for _, id := range all {
+		if len(all) <= maxListedIDs || len(ids) < maxListedIDs && !t.Details(id).Implicit {
+			ids = append(ids, int64(id))
+		}
+	}
+	return ids
 }
 
 // LeaseOwner returns the owner of a lease as this member knows it, or "". It checks no permissions.

@@ -34,7 +34,10 @@ type Owner struct {
 	// implicit_leases is the number of leases that puts with a TTL have created.
 	ImplicitLeases int64 `protobuf:"varint,3,opt,name=implicit_leases,json=implicitLeases,proto3" json:"implicit_leases,omitempty"`
 	// max_leases is the limit for leases if they are isolated, and otherwise 0.
-	MaxLeases     int64 `protobuf:"varint,4,opt,name=max_leases,json=maxLeases,proto3" json:"max_leases,omitempty"`
+	MaxLeases int64 `protobuf:"varint,4,opt,name=max_leases,json=maxLeases,proto3" json:"max_leases,omitempty"`
+	// lease_ids has the leases in ascending order, if the caller is this user and lacks the role root.
+	// Of more than 10,000, it has only the first 10,000 that are not implicit.
+	LeaseIds      []int64 `protobuf:"varint,5,rep,packed,name=lease_ids,json=leaseIds,proto3" json:"lease_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,6 +98,13 @@ func (x *Owner) GetMaxLeases() int64 {
 		return x.MaxLeases
 	}
 	return 0
+}
+
+func (x *Owner) GetLeaseIds() []int64 {
+	if x != nil {
+		return x.LeaseIds
+	}
+	return nil
 }
 
 // SetOwnerRequest isolates the leases of a user, or shares them again.
@@ -294,13 +304,14 @@ var File_coordd_native_owners_proto protoreflect.FileDescriptor
 
 const file_coordd_native_owners_proto_rawDesc = "" +
 	"\n" +
-	"\x1acoordd/native/owners.proto\x12\rcoordd.native\x1a\x17coordd/rpc/header.proto\"{\n" +
+	"\x1acoordd/native/owners.proto\x12\rcoordd.native\x1a\x17coordd/rpc/header.proto\"\x98\x01\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06leases\x18\x02 \x01(\x03R\x06leases\x12'\n" +
 	"\x0fimplicit_leases\x18\x03 \x01(\x03R\x0eimplicitLeases\x12\x1d\n" +
 	"\n" +
-	"max_leases\x18\x04 \x01(\x03R\tmaxLeases\"D\n" +
+	"max_leases\x18\x04 \x01(\x03R\tmaxLeases\x12\x1b\n" +
+	"\tlease_ids\x18\x05 \x03(\x03R\bleaseIds\"D\n" +
 	"\x0fSetOwnerRequest\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1d\n" +
 	"\n" +

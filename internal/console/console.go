@@ -76,7 +76,7 @@ var certificateMethods = []string{
 var routes = map[string]func(*visit, context.Context, *query) (any, error){
 	"session": (*visit).session, "overview": (*visit).overview, "activity": (*visit).activity,
 	"list": (*visit).list, "search": (*visit).search, "history": (*visit).history,
-	"leases": (*visit).leases, "locks": (*visit).locks, "queues": (*visit).queues,
+	"leases": (*visit).leases, "limits": (*visit).leaseLimits, "locks": (*visit).locks, "queues": (*visit).queues,
 }
 
 // streams contains the routes that write lines of JSON. They return an error only before the first line.

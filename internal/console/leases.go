@@ -53,12 +53,19 @@ func keyOf(cursor []byte) ([]byte, bool) {
 func (v *visit) leaseIDs(ctx context.Context, cursor []byte) (ids []int64, total int, err error) {
 	resp, err := v.lease.LeaseLeases(ctx, &rpcpb.LeaseLeasesRequest{})
 	for _, l := range resp.GetLeases() {
-		if len(cursor) != 9 || l.ID >= int64(binary.BigEndian.Uint64(cursor[1:])) {
-			ids = append(ids, l.ID)
-		}
+		ids = append(ids, l.ID)
 	}
 	slices.Sort(ids)
-	return ids, len(resp.GetLeases()), err
+	return fromCursor(ids, cursor), len(ids), err
+}
+
+// fromCursor returns the part of sorted ids that begins at a cursor.
+func fromCursor(ids []int64, cursor []byte) []int64 {
+	if len(cursor) != 9 {
+		return ids
+	}
+	i, _ := slices.BinarySearch(ids, int64(binary.BigEndian.Uint64(cursor[1:])))
+	return ids[i:]
 }
 
 // eachLease calls each with the index and the state of the leases that still exist, from several goroutines.
@@ -92,8 +99,9 @@ type lease struct {
 	Owner   string   `json:"owner,omitempty"`
 	Left    int64    `json:"left"`
 	Granted int64    `json:"granted"`
-	Keys    [][]byte `json:"keys,omitempty"` // the first ones
-	Count   int      `json:"count"`          // of all keys
+	Keys    [][]byte `json:"keys,omitempty"`   // the first ones
+	Count   int      `json:"count"`            // of all keys
+	Hidden  bool     `json:"hidden,omitempty"` // whether the keys are missing, because not all are readable
 	size    weight   // of Keys
 }
 
@@ -105,19 +113,44 @@ func (l *lease) addKey(key []byte) {
 	}
 }
 
-// leases returns a page of all leases. A user who may not read all keys gets the leases of the readable keys.
+// leases returns a page of all leases. A user who may not read all keys gets its own leases, and then
+// those of the readable keys.
 func (v *visit) leases(ctx context.Context, q *query) (any, error) {
 	rights, err := v.rights(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if from, scanning := keyOf(q.Cursor); scanning || !rights.readsAll() {
-		return v.leasesOfKeys(ctx, from)
+	from, scanning := keyOf(q.Cursor)
+	if !scanning && rights.readsAll() {
+		ids, total, err := v.leaseIDs(ctx, q.Cursor)
+		if err != nil {
+			return nil, err
+		}
+		p, err := v.firstLeases(ctx, ids)
+		p.Total = int64(total)
+		return p, err
 	}
-	ids, total, err := v.leaseIDs(ctx, q.Cursor)
+	own, err := v.ownLeases(ctx)
 	if err != nil {
 		return nil, err
 	}
+	if scanning || len(own) == 0 {
+		return v.leasesOfKeys(ctx, from, own)
+	}
+	p, err := v.firstLeases(ctx, fromCursor(own, q.Cursor))
+	for _, l := range p.Items {
+		if l.Hidden = l.Owner == ""; l.Hidden {
+			l.Owner = v.user
+		}
+	}
+	if p.Partial = true; p.Next == nil {
+		p.Next = []byte{byKey}
+	}
+	return p, err
+}
+
+// firstLeases returns a page with the first of some leases.
+func (v *visit) firstLeases(ctx context.Context, ids []int64) (p page[*lease], err error) {
 	found := make([]*lease, min(len(ids), leasesPerPage))
 	err = v.eachLease(ctx, ids[:len(found)], true, func(i int, l *rpcpb.LeaseTimeToLiveResponse) {
 		found[i] = &lease{ID: l.ID, Name: l.Name, Owner: l.Owner, Left: l.TTL, Granted: l.GrantedTTL}
@@ -126,7 +159,6 @@ func (v *visit) leases(ctx context.Context, q *query) (any, error) {
 			found[i].addKey(key)
 		}
 	})
-	p := page[*lease]{Total: int64(total)}
 	var size weight
 	for ; len(found) > 0 && !size.full(); found, ids = found[1:], ids[1:] {
 		if l := found[0]; l != nil {
@@ -138,8 +170,8 @@ func (v *visit) leases(ctx context.Context, q *query) (any, error) {
 }
 
 // leasesOfKeys returns the leases of the readable keys from a key on. Several pages can contain the same lease,
-// each with the keys that it has found.
-func (v *visit) leasesOfKeys(ctx context.Context, from []byte) (any, error) {
+// each with the keys that it has found. omit is sorted.
+func (v *visit) leasesOfKeys(ctx context.Context, from []byte, omit []int64) (any, error) {
 	r, err := v.readable(ctx, span{})
 	if err != nil {
 		return nil, err
@@ -148,7 +180,7 @@ func (v *visit) leasesOfKeys(ctx context.Context, from []byte) (any, error) {
 	var ids []int64
 	var size weight
 	next, err := v.scan(ctx, r.from(from), func(kv *kvpb.KeyValue) bool {
-		if kv.Lease == 0 {
+		if _, omitted := slices.BinarySearch(omit, kv.Lease); omitted || kv.Lease == 0 {
 			return true
 		}
 		i := slices.Index(ids, kv.Lease)

@@ -37,3 +37,37 @@ func TestOwnersOfLeases(t *testing.T) {
 		t.Errorf("leases: %+v, after the answer %s", got, answer)
 	}
 }
+
+func TestUserSeesItsOwnLeases(t *testing.T) {
+	s := newSite(t, nil)
+	ctx, c := testnode.Context(t), s.node.Client()
+	testnode.AwaitLeaseLevel(t, c)
+	s.must(c.Grant(ctx, 3600, client.WithLeaseID(1000))) // without an owner
+	s.must(c.Put(ctx, "a/shared", "", client.WithLease(1000)))
+	s.enableAuth("a/")
+	as := func(user string) *client.Client {
+		c, err := client.NewFromConn(s.node.Conn(), client.WithCredentials(user, "secret"))
+		testnode.Must(t, err)
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	alice, root := as("alice"), as("root")
+	const own = leasesPerPage + 1
+	for id := range client.LeaseID(own) {
+		s.must(alice.Grant(ctx, 3600, client.WithLeaseID(id+1)))
+	}
+	s.must(root.Grant(ctx, 3600))
+	s.must(root.Put(ctx, "a/k", "", client.WithLease(1)))
+	s.must(root.Put(ctx, "secret", "", client.WithLease(2)))
+	s.logIn("alice")
+	for _, limits := range []string{"[]", "[{alice 51 60}]"} {
+		got := all[lease](s, "leases", query{})
+		if len(got) != own+1 || got[0].Count != 1 || !got[1].Hidden || got[1].Keys != nil || got[own-1].Owner != "alice" || got[own].ID != 1000 {
+			t.Errorf("leases: %+v", got)
+		}
+		if got := fmt.Sprint(all[leaseLimit](s, "limits", query{})); got != limits {
+			t.Errorf("limits: %s, want %s", got, limits)
+		}
+		s.must(root.Users().IsolateLeases(ctx, "alice", 60))
+	}
+}

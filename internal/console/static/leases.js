@@ -5,7 +5,7 @@ import { call } from "./api.js";
 import { count, leaseHex, leaseID, nameLabel, number } from "./text.js";
 import { Dialog, Empty, Icon, KeyLink, LeaseLink, More, NeedsLogin, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad } from "./ui.js";
 
-/** @typedef {{id: string, name?: string, owner?: string, left: number, granted: number, keys?: string[], count: number}} Lease */
+/** @typedef {{id: string, name?: string, owner?: string, left: number, granted: number, keys?: string[], count: number, hidden?: boolean}} Lease */
 
 /** @param {import("./ui.js").Props} props */
 export function Leases({ session, params }) {
@@ -24,7 +24,27 @@ export function Leases({ session, params }) {
     ${id && session?.byCertificate && !session.readOnly && html`<${NeedsLogin} what="revoke a lease" />`}
     ${id ? html`<${LeaseView} key=${id} id=${id} writable=${session && !session.readOnly && !session.byCertificate} />`
       : params.id ? html`<div class="card"><${Empty} icon="lease" title="This is no id of a lease">An id has up to 16 hex digits.<//></div>`
-      : html`<${LeaseList} />`}`;
+      : html`${session?.auth && html`<${Limits} />`}<${LeaseList} />`}`;
+}
+
+/** Shows the limits of users with isolated leases. */
+function Limits() {
+  const list = useList("limits", {}, (/** @type {{user: string, leases: number, max: number}} */ limit) => limit.user, { step: 5, every: 2000 });
+  const items = list.data?.items ?? [];
+  return items.length > 0 && html`
+    <section class="card">
+      <header><h2>Limits</h2></header>
+      <table>
+        <thead><tr><th>Owner</th><th>Leases, without keys with a TTL</th></tr></thead>
+        <tbody>${items.map(({ user, leases, max }) => html`
+          <tr key=${user}>
+            <td class="name">${nameLabel(user)}</td>
+            <td>${number(leases)} of ${number(max)}${leases >= max && ": new ones are refused"}</td>
+          </tr>`)}
+        </tbody>
+      </table>
+      <${More} list=${list} />
+    </section>`;
 }
 
 function LeaseList() {
@@ -32,7 +52,7 @@ function LeaseList() {
   const { items = [], total = 0, partial, searching } = list.data ?? {};
   const owned = items.some((lease) => lease.owner);
   return html`
-    ${partial && html`<${Notice}>This page shows only the leases of keys that your roles permit you to read.<//>`}
+    ${partial && html`<${Notice}>This page shows only your own leases, and those of keys that your roles permit you to read.<//>`}
     <${Progress} of=${list} />
     ${list.data && !searching && items.length === 0 && html`
       <div class="card"><${Empty} icon="lease" title="No leases">To try one, run <code>coordd lease grant 60</code>.<//></div>`}
@@ -47,7 +67,7 @@ function LeaseList() {
               ${owned && html`<td class="name">${nameLabel(lease.owner ?? "")}</td>`}
               <td><${TimeLeft} left=${lease.left} granted=${lease.granted} /></td>
               <td>
-                ${lease.keys?.map((key) => html`<div><${KeyLink} name=${atob(key)} /></div>`) ?? html`<span class="muted">none</span>`}
+                ${lease.keys?.map((key) => html`<div><${KeyLink} name=${atob(key)} /></div>`) ?? html`<span class="muted">${lease.hidden ? "not all readable" : "none"}</span>`}
                 ${lease.keys && lease.count > lease.keys.length && html`<span class="muted">and ${number(lease.count - lease.keys.length)} more</span>`}
               </td>
             </tr>`)}
