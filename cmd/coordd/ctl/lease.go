@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -159,6 +160,12 @@ func newLeaseTimeToLive(s *settings) *cobra.Command {
 				r, err := c.TimeToLive(ctx, id, opts...)
 				if err != nil {
 					return err
+				}
+				if ofKey && r.TTL < 0 {
+					if still, _ := leaseOfKey(ctx, c, args[0]); still == id { // an expiry deletes the key
+						return &advised{fmt.Errorf("the lease %016x of this key belongs to another user, and isolation hides it", int64(id)),
+							"ask as its owner, or as root"}
+					}
 				}
 				if err := p.show(timeToLiveView(r, keys)); err != nil || r.TTL >= 0 {
 					return err

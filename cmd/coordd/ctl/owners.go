@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -122,6 +123,10 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 				r, err := c.Users().IsolateLeases(ctx, args[0], limit)
 				if err != nil {
 					return asRoot(err, "isolation")
+				}
+				if user, _ := c.Users().Get(ctx, args[0]); args[0] == root || slices.Contains(user.GetRoles(), root) {
+					fmt.Fprintln(p.errOut, "Warning: with the role root, this user still sees all leases. But the limit now applies to all its programs, "+
+						"and other users can no longer use its leases. To undo that:", keytext.Command("coordd", "lease", "share", "--", args[0]))
 				}
 				noteIsolation(ctx, c, p, findOwner(owners, args[0]).GetLeases(), limit)
 				return p.show(done(r.Header, r, "The leases of user %s are isolated, and limited to %d", args[0], limit))

@@ -134,6 +134,9 @@ func (r *revertReport) left(w *lines, plan *revert.Plan) {
 			w.line("Left out: %s (%s).", keyCount(n), leftBecause[a])
 		}
 	}
+	if plan.Counts[revert.LeaseEnded] > 0 {
+		w.line("A lease also looks ended if isolation hides it from this user. Root can revert the keys of such leases.")
+	}
 }
 
 // result prints what was done. finished reports whether the command has reached the end of the plan.

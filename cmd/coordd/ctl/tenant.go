@@ -1,13 +1,16 @@
 package ctl
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/errs"
@@ -87,7 +90,67 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *printer) error {
 		return asRoot(err, "tenants")
 	}
 	noteIsolation(ctx, c, p, findOwner(owners, t.name).GetLeases(), limit)
-	return p.show(done(r.Header, r, "Tenant %s has the prefix %s, a quota, and up to %d isolated leases", t.name, keytext.Key([]byte(t.prefix)), limit))
+	for _, note := range storeNotes(ctx, c) {
+		fmt.Fprintln(p.errOut, "Note:", note)
+	}
+	return p.show(done(r.Header, r, "Tenant %s has the prefix %s, %s, and up to %d isolated leases",
+		t.name, keytext.Key([]byte(t.prefix)), limitsText(t.quota), limit))
+}
+
+// limitsText describes the limits of a quota.
+func limitsText(q client.QuotaLimits) string {
+	var limits []string
+	if q.Keys > 0 {
+		limits = append(limits, keyCount(q.Keys))
+	}
+	if q.Bytes > 0 {
+		limits = append(limits, humanize.IBytes(uint64(q.Bytes)))
+	}
+	if limits == nil {
+		return "a quota without limits"
+	}
+	return "a quota of " + strings.Join(limits, " and ")
+}
+
+// storeNotes returns the settings of members that do not suit tenants.
+func storeNotes(ctx context.Context, c *client.Client) (notes []string) {
+	quotas, failed := c.Quotas(ctx)
+	d, err := c.Describe(ctx, "")
+	if err = cmp.Or(failed, err); err != nil {
+		return []string{fmt.Sprintf("could not check the size of the store and its compaction: %v", err)}
+	}
+	var store int64 // the smallest quota of a member
+	var keeping []string
+	for _, m := range d.Members {
+		space := m.Report.GetSpace()
+		if n := space.GetQuotaBytes(); n > 0 {
+			store = min(cmp.Or(store, n), n)
+		}
+		if space != nil && !space.AutoCompaction {
+			keeping = append(keeping, keytext.Printable(m.Member.GetName()))
+		}
+	}
+	if sum := permittedBytes(quotas); store > 0 && sum > uint64(store/2) {
+		notes = append(notes, fmt.Sprintf("the quotas permit %s together, and the store has %s. A full store refuses everybody's writes. "+
+			"Keep the sum below half of it: lower --bytes, or raise --quota-backend-bytes.", humanize.IBytes(sum), humanize.IBytes(uint64(store))))
+	}
+	if keeping != nil {
+		notes = append(notes, fmt.Sprintf("--auto-compaction-retention is not set on %s. Tenants cannot compact, so their old versions "+
+			"take space until root does.", strings.Join(keeping, ", ")))
+	}
+	return notes
+}
+
+// permittedBytes returns the sum of the limits of bytes, without those within another limited prefix.
+func permittedBytes(quotas []*client.Quota) (sum uint64) {
+	slices.SortFunc(quotas, func(a, b *client.Quota) int { return bytes.Compare(a.Prefix, b.Prefix) })
+	var outer []byte
+	for _, q := range quotas {
+		if q.MaxBytes > 0 && (outer == nil || !bytes.HasPrefix(q.Prefix, outer)) {
+			outer, sum = q.Prefix, min(sum+uint64(q.MaxBytes), math.MaxInt64)
+		}
+	}
+	return sum
 }
 
 // checkName returns an error if a user or a role of the tenant's name has another purpose.
@@ -160,6 +223,7 @@ func (t *tenant) create(ctx context.Context, c *client.Client, p *printer, lease
 	if err != nil {
 		return nil, err
 	}
+	t.quota = client.QuotaLimits{Keys: q.MaxKeys, Bytes: q.MaxBytes} // an omitted limit has kept its value
 	if q.MaxBytes == 0 {
 		fmt.Fprintln(p.errOut, "Note: without --bytes, the tenant can still fill the store.")
 	} else if note := limitNote(q); note != "" {

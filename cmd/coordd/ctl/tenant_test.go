@@ -85,3 +85,26 @@ func TestTenantTakesNoPrefixOfAnotherRole(t *testing.T) {
 	}
 	tl.expect("tenant add b:pw --keys 2", 0)
 }
+
+func TestTenantAddChecksTheStore(t *testing.T) {
+	tl := newNamingTool(t)
+	tl.expect("quota set /tenants/a/inner/ --bytes 9TiB", 0)
+	out := tl.expect("tenant add a:pw --bytes 1MiB", 0, "a quota of 1.0 MiB,", "--auto-compaction-retention is not set")
+	if strings.Contains(out, "together") {
+		t.Error(out)
+	}
+	tl.expect("tenant add a:pw --keys 5", 0, "a quota of 5 keys and 1.0 MiB,")
+	tl.expect("tenant add b:pw --bytes 1TiB", 0, "the quotas permit 1.0 TiB together")
+}
+
+func TestHiddenLeaseIsNotCalledExpired(t *testing.T) {
+	tl := newNamingTool(t)
+	tl.expect("tenant add a:pw --keys 9", 0)
+	tl.expect("auth enable --add-root --user root:pw", 0)
+	id := strings.Fields(tl.expect("lease grant 1h --user root:pw", 0))[1]
+	tl.expect("put /tenants/a/k old --user root:pw --lease "+id, 0)
+	tl.expect("lease timetolive --of-key /tenants/a/k --user a:pw", exitError, "belongs to another user")
+	tl.expect("put /tenants/a/k new --user a:pw", 0)
+	tl.expect("revert /tenants/a/k --rev 2 --yes --user a:pw", 0, "if isolation hides it")
+	tl.expect("lease isolate root --user root:pw", 0, "still sees all leases", "coordd lease share")
+}
