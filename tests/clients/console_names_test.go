@@ -39,4 +39,26 @@ func consoleNames(t *testing.T, browser context.Context) {
 	b.see(".facts dt", "Name")
 	b.open("keys")
 	b.see(".change", "Expiredshort")
+	consoleOwnLeases(s, c, browser, members.Members[0].ClientURL)
+}
+
+// consoleOwnLeases checks that a tenant sees its limit, and its lease without keys. It enables authentication.
+func consoleOwnLeases(s *store, c *client.Client, browser context.Context, url string) {
+	users := c.Users()
+	s.must(users.Add(s.ctx(), "root", "secret"))
+	s.must(users.GrantRole(s.ctx(), "root", "root"))
+	s.must(users.Add(s.ctx(), "shop", "secret"))
+	s.must(users.IsolateLeases(s.ctx(), "shop", 1))
+	s.must(users.Enable(s.ctx()))
+	shop, err := client.New([]string{url}, client.WithCredentials("shop", "secret"))
+	s.must(shop, err)
+	defer shop.Close()
+	s.must(shop.Grant(s.ctx(), 3600, client.WithLeaseName("leaked")))
+	b := newTab(s.t, browser, s.console)
+	b.logIn("shop", "secret")
+	b.see("aside", "shop")
+	b.open("leases")
+	b.see("td", "1 of 1: new ones are refused")
+	b.see("tr", "leakedshop")
+	b.screenshot("own-leases")
 }
