@@ -142,6 +142,14 @@
 // A firewall can make a living leader look gone. So a new leader may commit entries a few
 // milliseconds after a majority has confirmed the old one. Nothing in this package depends on that time.
 //
+// # Contact with the leader
+//
+// [Node.Silence] measures how long a voter has been without a leader that answers. It needs no
+// messages of its own. A leader counts the ticks since each voter's last response, and writes that
+// age into the field LogTerm of its heartbeats, which raft does not use. So a follower also learns
+// that it is not heard. Leaders of release 0.4 and earlier report no age. A turn takes at most one
+// tick, so the time in which this member was paused or has waited for its disk does not count.
+//
 // # Reads
 //
 // A linearizable read must see all writes that were acknowledged before it began. So it asks the

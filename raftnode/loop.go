@@ -94,6 +94,7 @@ func (n *Node) turn() error {
 	if w.tick {
 		n.loop.blocked = false
 		n.tickHolds()
+		n.contact.tick(n.cfg.ID, n.role.Load().state == raft.StateLeader, n.conf.Load().state.GetVoters())
 		n.loop.vacancy.ticks = max(0, n.loop.vacancy.ticks-1)
 		n.requeueDeferred()
 		n.tick()
@@ -122,6 +123,7 @@ func isSnapshot(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgSnap }
 func (n *Node) step(msgs []*raftpb.Message, props []*Proposal) []*Proposal {
 	for _, m := range msgs {
 		n.holds.hear(m.GetFrom())
+		n.contact.receive(m, n.role.Load())
 		if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= n.loop.term {
 			n.holds.follow(m.GetIndex(), n.mem.floor.Index)
 		}

@@ -37,6 +37,7 @@ type Node struct {
 	commit    atomic.Uint64              // written by the drive loop
 	applied   atomic.Uint64              // written by Applied
 	followers atomic.Pointer[[]Follower] // written by the drive loop
+	contact   contact
 
 	loop loopState
 }

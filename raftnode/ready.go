@@ -39,6 +39,7 @@ func (n *Node) serve(rd raft.Ready) error {
 			early = append(early, m)
 		case raftpb.MsgHeartbeat:
 			m.Index = new(n.holds.shared.need) // raft does not use this field of heartbeats
+			n.contact.report(m)
 			early = append(early, m)
 		case raftpb.MsgApp, raftpb.MsgSnap, raftpb.MsgHeartbeatResp, raftpb.MsgReadIndexResp:
 			early = append(early, m)
@@ -111,6 +112,7 @@ func (n *Node) updateRole(rd raft.Ready) {
 	if now == old {
 		return
 	}
+	n.contact.restart(now.leader)
 	n.role.Store(&now)
 	if now.leader == old.leader && now.term == old.term {
 		return

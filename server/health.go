@@ -3,6 +3,7 @@ package server
 import (
 	"time"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/server/internal/health"
 	"github.com/coordd/coordd/server/internal/stall"
@@ -25,6 +26,8 @@ func (n *Node) Health() health.State {
 	if me := n.members.Get(n.id); me != nil && me.IsLearner {
 		s.Learner, s.Promoting = true, me.AutoPromote
 		s.Replica, s.Lagging = me.IsReplica, me.IsReplica && n.lag.Lagging()
+	} else if s.Starting == "" && s.Withdrawn() == "" {
+		s.Contact = n.monitor.Contact()
 	}
 	return s
 }
@@ -57,26 +60,55 @@ func (c Config) watchDisks() (Config, *stall.Guard) {
 	return c, &stall.Guard{Disks: []*stall.Disk{log, data}, Interval: c.Tick, Logger: c.Logger}
 }
 
-// newRelief returns the part that asks the others while a disk hangs. n.transport and n.handover must be set.
+// newRelief returns the part that asks the others whether they serve. n.transport must be set.
 func (n *Node) newRelief() stall.Relief {
 	return stall.Relief{
 		ID: n.id, Voters: func() []uint64 { return n.data.Members().ConfState().GetVoters() },
-		Info: n.transport.Info, MoveLeader: n.MoveLeader, Timeout: n.cfg.requestTimeout(),
+		Info: n.transport.Info, Timeout: n.cfg.requestTimeout(),
 	}
 }
 
-// newMonitor returns the part that announces the state. n.hub and n.members must be set.
+// newMonitor returns the part that announces the state. n.hub, n.raft and n.members must be set.
 func (n *Node) newMonitor() *health.Monitor {
+	n.AddToReports(func(r *coorddpb.MemberReport) { r.CutOff = n.Health().CutOff() })
 	return health.NewMonitor(health.Options{
 		State: n.Health, Leader: n.Leader, Published: n.members.Ready(), Tick: n.cfg.Tick,
 		Wake: n.withdrawal.Wake, Suspend: n.hub.Suspend, OnLeader: n.cfg.OnLeader, Logger: n.lg,
+		Probe: &health.ContactProbe{
+			Silence: n.silence, Isolated: n.isolated, OthersServe: n.newRelief().Relieve, ElectionTimeout: n.cfg.electionTimeout(),
+		},
 	})
+}
+
+// silence is [raftnode.Node.Silence]. A learner is never cut off, so it has no reason to ask others.
+func (n *Node) silence() (timeouts, unheard int) {
+	if timeouts, unheard = n.raft.Silence(); timeouts > 0 && n.IsLearner() {
+		return 0, 0
+	}
+	return timeouts, unheard
+}
+
+// isolated reports whether this member has heard no majority of the voters for an election timeout.
+func (n *Node) isolated() bool {
+	t, ok := n.transport.(interface{ Heard(id uint64) time.Time })
+	if !ok {
+		return false
+	}
+	voters, heard := n.data.Members().ConfState().GetVoters(), 0
+	for _, id := range voters {
+		if id == n.id || time.Since(t.Heard(id)) < n.cfg.electionTimeout() {
+			heard++
+		}
+	}
+	return heard <= len(voters)/2
 }
 
 // registerHealth registers the metrics of the state. Alarms have their own.
 func (n *Node) registerHealth(r *registry) {
 	r.gaugeFunc("coordd_disk_hangs", "1 while a write to a disk of this member does not finish.",
 		func() float64 { return bit(n.Health().Disk != "") })
+	r.gaugeFunc("coordd_cut_off", "1 while this voter sends its clients away because no leader answers it.",
+		func() float64 { return bit(n.Health().CutOff() != "") })
 	r.gaugeFunc("coordd_stands_aside", "1 while this member serves nobody because it may not belong to the real cluster.",
 		func() float64 { return bit(n.Health().Aside != "") })
 }

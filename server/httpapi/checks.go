@@ -65,10 +65,12 @@ func (a *API) readyz() []check {
 		a.canRead(),
 		{"linearizable_read", func(ctx context.Context) error {
 			switch s := a.state(); {
-			case s.Replica && s.NoLeader: // it has waited for an election timeout already
+			case s.NoLeader && (s.Replica || s.CutOff() != ""): // it has waited for an election timeout already
 				return fmt.Errorf("%w: %s", errs.ErrNoLeader, withoutLeader)
 			case s.Lagging:
 				return errors.New(health.Lag)
+			case s.CutOff() != "":
+				return errors.New(s.CutOff())
 			}
 			err := a.read(ctx, false)
 			if err != nil && a.cfg.Node.Leader() == 0 {

@@ -62,7 +62,7 @@ func (a *API) unhealthyReason(r *http.Request) string {
 		}
 	}
 	serializable := r.URL.Query().Get("serializable") == "true"
-	if !serializable && a.cfg.Node.Leader() == 0 {
+	if !serializable && (a.cfg.Node.Leader() == 0 || a.state().CutOff() != "") {
 		return "RAFT NO LEADER"
 	}
 	if err := a.read(r.Context(), serializable); err != nil {

@@ -22,7 +22,7 @@
 // The wrapper has the task of a chain of interceptors. It looks up everything that depends on the
 // method only once, at registration, and a call allocates nothing for it. In each call:
 //
-//  1. The state of the member may refuse the call (refusal.go). Otherwise the wrapper
+//  1. The state of the member may refuse the call (refusal.go, cutoff.go). Otherwise the wrapper
 //     finds out who calls (callers.go), if authentication is enabled.
 //  2. gRPC decodes the request.
 //  3. The wrapper counts the call (metrics.go).
@@ -46,6 +46,25 @@
 //
 // A stream with the metadata "hasleader" ends when the cluster has had no leader for some time
 // (leader.go). The cause is errs.ErrNoLeader.
+//
+// # A member that is cut off
+//
+// A voter that no leader answers refuses calls that need one (cutoff.go), and ends streams of
+// renewals (leader.go). It decides before the service sees a call, so a refused write was never
+// proposed. The member often cannot know whether others serve. So the rule depends on the caller,
+// and on [health.Contact]:
+//
+//   - Calls and streams with "hasleader" get errs.ErrNoLeader from CutOff on.
+//   - etcd's Go client repeats refused calls at its next endpoint, so it is refused from CutOff on.
+//     Each refusal is delayed, since the client would spend its attempts within a short loss of the
+//     quorum. While the member is Adrift, new calls wait here, where they can still be refused.
+//   - That client's renewals and logins are refused from Adrift on. It renews after a third of the
+//     TTL, and pauses for 500 ms before each new stream. So CutOff is too late for a lease of 5 s.
+//     A wrong guess delays a renewal by that pause. Its renewals always have "hasleader", but
+//     they get a refusal until CutOff, because errs.ErrNoLeader is final for some of its callers.
+//   - Other clients may repeat nothing. They wait as usual until the member is LeftOut.
+//
+// Watches without "hasleader" stay. Their revision may be compacted, so a move could end them.
 //
 // # Permissions
 //

@@ -76,13 +76,19 @@ func (g *gate) admit(ctx context.Context, m *method, req any) (requireLeader boo
 		}
 	}
 	versions.count(version)
-	if v := metadata.ValueFromIncomingContext(ctx, metaLeader); len(v) == 0 || v[0] != "true" {
+	if !requiresLeader(ctx) {
 		return false, nil
 	}
 	if g.state.Leader() == 0 {
 		return true, errs.ErrNoLeader
 	}
 	return true, nil
+}
+
+// requiresLeader reports whether the client wants a call to fail while there is no leader.
+func requiresLeader(ctx context.Context) bool {
+	v := metadata.ValueFromIncomingContext(ctx, metaLeader)
+	return len(v) > 0 && v[0] == "true"
 }
 
 // admitMember refuses calls that this member cannot answer, because it is a learner or the cluster

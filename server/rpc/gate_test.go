@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // somethingOfEach returns calls of all kinds, by name.
@@ -193,8 +194,8 @@ func TestLeaderWatch(t *testing.T) {
 		st.leader.Store(1)
 		w := &leaderWatch{state: st, every: time.Second}
 		begin := time.Now()
-		ctx, done := w.watch(t.Context())
-		early, doneEarly := w.watch(t.Context())
+		ctx, done := w.watch(t.Context(), streamRule{true, health.CutOff})
+		early, doneEarly := w.watch(t.Context(), streamRule{true, health.CutOff})
 		at := func(d time.Duration) {
 			<-time.After(d - time.Since(begin))
 			synctest.Wait()
@@ -220,7 +221,7 @@ func TestLeaderWatch(t *testing.T) {
 		done()
 		synctest.Wait()
 		st.leader.Store(1)
-		again, doneAgain := w.watch(t.Context()) // starts anew
+		again, doneAgain := w.watch(t.Context(), streamRule{true, health.CutOff}) // starts anew
 		defer doneAgain()
 		at(20 * time.Second)
 		if again.Err() != nil {

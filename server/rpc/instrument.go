@@ -49,6 +49,7 @@ type handlers struct {
 	audit    *audit.Log
 	trace    trace.Start // nil if disabled
 	leader   *leaderWatch
+	cutoff   *cutoff
 	calls    *sync.Pool // of *call
 	activity *activity.Recorder
 }
@@ -133,7 +134,11 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 			ctx = trace.NewContext(ctx, c.span)
 		}
 		c.m, c.ctx, c.dec, c.users = m, ctx, dec, h.rights.Users()
-		if c.who = h.gate.refusal(m); c.who == nil && c.users.Enabled {
+		state := h.gate.health()
+		if c.who = refusalIn(state, m); c.who == nil && state.Contact != health.InTouch {
+			c.who = c.screen(state.Contact, srv, next)
+		}
+		if c.who == nil && c.users.Enabled {
 			c.ctx, c.who = h.identify(ctx, m)
 		}
 		reply, err := next(srv, c.ctx, c.read, interceptor)
@@ -256,8 +261,13 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		// resetting it.
 		return m.status(err)
 	}
-	if err := h.gate.refusal(m); err != nil {
-		return h.gate.answer(ctx, m, err)
+	state := h.gate.health()
+	refused := refusalIn(state, m)
+	if refused == nil && state.Contact != health.InTouch {
+		refused = h.cutoff.screen(ctx, state.Contact, m, nil)
+	}
+	if refused != nil {
+		return h.gate.answer(ctx, m, refused)
 	}
 	users := h.rights.Users()
 	ctx, who := h.identify(ctx, m)
@@ -278,9 +288,9 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		h.audit.StreamEnd(ctx, m.name, nil, err)
 		return err
 	}
-	if required {
+	if required || m.renews() {
 		var done func()
-		ctx, done = h.leader.watch(ctx)
+		ctx, done = h.leader.watch(ctx, streamRule{required, refusesFrom(ctx, m)})
 		defer done()
 	}
 	if m.need == needEach {

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // leaderChecks is the number of successive checks without a leader after which streams end.
 const leaderChecks = 3
 
-// leaderWatch ends streams that require a leader when there has been none for some time. Its
+// leaderWatch ends streams that need a leader when none has answered for some time. Its
 // goroutine runs while there are such streams.
 type leaderWatch struct {
 	state State
@@ -22,14 +23,23 @@ type leaderWatch struct {
 	stop    chan struct{} // closed to end the goroutine; nil if none runs
 }
 
-// leaderStream is a stream that requires a leader.
-type leaderStream struct{ cancel context.CancelCauseFunc }
+// leaderStream is a stream that needs a leader.
+type leaderStream struct {
+	streamRule
+	cancel context.CancelCauseFunc
+}
 
-// watch returns a context derived from ctx. It ends when there has been no leader for some time,
-// with errs.ErrNoLeader as its cause. The caller must call done when the stream ends.
-func (w *leaderWatch) watch(ctx context.Context) (_ context.Context, done func()) {
+// streamRule decides when a stream ends.
+type streamRule struct {
+	required bool           // it ends with errs.ErrNoLeader when the leader is lost
+	from     health.Contact // otherwise it ends with a refusal at this contact
+}
+
+// watch returns a context derived from ctx. It ends by the rule, with the error for the client
+// as its cause. The caller must call done when the stream ends.
+func (w *leaderWatch) watch(ctx context.Context, rule streamRule) (_ context.Context, done func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	s := &leaderStream{cancel}
+	s := &leaderStream{rule, cancel}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.streams == nil {
@@ -61,27 +71,35 @@ func (w *leaderWatch) remove(s *leaderStream) {
 func (w *leaderWatch) run(stop chan struct{}) {
 	tick := time.NewTicker(w.every)
 	defer tick.Stop()
+	follow := health.Follower(w.state)
 	for missing := 0; ; {
+		s, changed := follow()
+		if lost := missing >= leaderChecks; lost || s.Contact != health.InTouch {
+			w.end(s.Contact, lost || s.Contact >= health.CutOff)
+			missing %= leaderChecks
+		}
 		select {
+		case <-changed:
 		case <-tick.C:
+			if missing++; w.state.Leader() != 0 {
+				missing = 0
+			}
 		case <-stop:
 			return
-		}
-		if missing++; w.state.Leader() != 0 {
-			missing = 0
-		}
-		if missing >= leaderChecks {
-			w.cancelAll()
-			missing = 0
 		}
 	}
 }
 
-// cancelAll ends all current streams.
-func (w *leaderWatch) cancelAll() {
+// end ends the current streams whose rule applies.
+func (w *leaderWatch) end(contact health.Contact, lost bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for s := range w.streams {
-		s.cancel(errs.ErrNoLeader)
+		switch {
+		case s.required && lost:
+			s.cancel(errs.ErrNoLeader)
+		case contact >= s.from:
+			s.cancel(errs.Refusal(contact.Reason()))
+		}
 	}
 }

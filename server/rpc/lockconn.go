@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -67,7 +68,7 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 	if err != nil {
 		return conn, info, err
 	}
-	tracked := &trackedConn{pingConn: newPingConn(conn), in: t.open, host: transport.Origin(conn.RemoteAddr())}
+	tracked := &trackedConn{pingConn: newPingConn(conn), in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
 	tracked.long = budget.Sender{Steps: t.steps, Client: tracked.host}
 	tracked.alive, tracked.end = context.WithCancel(context.Background())
 	if !t.open.add(tracked) {
@@ -101,6 +102,7 @@ func (o *openConns) remove(c *trackedConn) {
 type trackedConn struct {
 	*pingConn
 	in    *openConns
+	since time.Time
 	host  string          // see transport.Origin
 	alive context.Context // ends when the connection is closed
 	end   context.CancelFunc
@@ -164,9 +166,10 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 
 // dismiss asks the client of a call to connect again, so that it or its load balancer chooses a member anew. A
 // connection that has asked for locks stays: its end could release a lock without the knowledge of the holder.
-func dismiss(ctx context.Context) {
+// So does one that is younger than minAge.
+func dismiss(ctx context.Context, minAge time.Duration) {
 	if p, ok := peer.FromContext(ctx); ok {
-		if a, ok := p.Addr.(trackedAddr); ok && a.conn.fate.CompareAndSwap(0, dismissed) {
+		if a, ok := p.Addr.(trackedAddr); ok && time.Since(a.conn.since) >= minAge && a.conn.fate.CompareAndSwap(0, dismissed) {
 			a.conn.goAway()
 		}
 	}

@@ -2,8 +2,10 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -30,14 +32,18 @@ func classOf(name string) health.Call {
 	return health.Data
 }
 
-// refusal returns an error if the member answers no call of m in its state. It needs no caller, since such a member
+// refusalIn returns an error if the member answers no call of m in its state. It needs no caller, since such a member
 // may be unable to verify credentials.
-func (g *gate) refusal(m *method) error {
-	if why := g.health().Refuses(m.class); why != "" {
+func refusalIn(s health.State, m *method) error {
+	if why := s.Refuses(m.class); why != "" {
 		return errs.Refusal(why)
 	}
 	return nil
 }
+
+// shortestStay is the age from which a member that is left out dismisses a connection. A client
+// without another member would otherwise connect anew for each attempt.
+const shortestStay = time.Second
 
 // answer returns the status for the error of a call. If the member has refused the call, answer also sends the
 // client elsewhere.
@@ -47,10 +53,13 @@ func (g *gate) answer(ctx context.Context, m *method, err error) error {
 	}
 	s := g.health()
 	if s.Absent() != "" {
-		dismiss(ctx)
+		dismiss(ctx, 0)
+	} else if s.Contact == health.LeftOut {
+		dismiss(ctx, shortestStay)
 	}
 	refusal := status.Convert(grpcerr.ToStatus(err))
-	if s.Elsewhere() && mayWrite(m) && fromEtcdClient(ctx) {
+	away := errors.As(err, new(sentAway))
+	if (mayWrite(m) && (away || s.Elsewhere()) || away && m.logsIn()) && fromEtcdClient(ctx) {
 		if repeat, err := status.New(codes.Unavailable, errs.NotSent).WithDetails(refusal.Proto()); err == nil {
 			return repeat.Err()
 		}
@@ -60,8 +69,7 @@ func (g *gate) answer(ctx context.Context, m *method, err error) error {
 
 // mayWrite reports whether a client may have a reason not to repeat a call of m.
 func mayWrite(m *method) bool {
-	return !m.stream && !m.read &&
-		m.name != services.KV_Range_FullMethodName && m.name != services.Auth_Authenticate_FullMethodName
+	return !m.stream && !m.read && m.name != services.KV_Range_FullMethodName && !m.logsIn()
 }
 
 // fromEtcdClient reports whether the caller is etcd's Go client. Package client sends a version, too, but it names its

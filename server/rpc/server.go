@@ -209,6 +209,7 @@ func newHandlers(cfg *Config, m *metrics, limits *clients) *handlers {
 		audit:    cfg.Audit,
 		trace:    cfg.Trace,
 		leader:   &leaderWatch{state: n, every: cfg.ElectionTimeout},
+		cutoff:   &cutoff{follow: health.Follower(n), limits: limits, electionTimeout: cfg.ElectionTimeout},
 		calls:    new(sync.Pool),
 		activity: new(activity.Recorder),
 	}

@@ -5,8 +5,8 @@
 // disk nor for another member, so each call can do it.
 //
 // New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
-// The goroutines are [Monitor.Run] and [LagProbe.Run]. Monitor.mu is taken before Changes.mu, and before the lock of
-// the watch hub.
+// The goroutines are [Monitor.Run], which starts [ContactProbe.Run], and [LagProbe.Run].
+// Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
 package health
 
 import (
@@ -32,6 +32,7 @@ type State struct {
 	Split    string // two clusters have both served
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	NoLeader bool
+	Contact  Contact // of a voter
 	Learner  bool
 	Replica  bool // it is a learner that serves
 	Lagging  bool // it is a replica that does not keep up with the leader
@@ -91,6 +92,14 @@ func (s State) Absent() string { return s.Refuses(Data) }
 // then knows no leader for a moment.
 func (s State) Elsewhere() bool { return s.Withdrawn() != "" || s.Diverged || !s.NoLeader }
 
+// CutOff returns why the member refuses calls that need a leader, or "".
+func (s State) CutOff() string {
+	if s.Contact < CutOff {
+		return ""
+	}
+	return s.Contact.Reason()
+}
+
 // Unfit returns the reason why all checks of health and readiness fail, whatever they exclude, or "". Wrong data
 // are no such reason, since the checks report them as an alarm.
 func (s State) Unfit() string { return cmp.Or(s.Refuses(Operation), s.Disk) }
@@ -98,7 +107,7 @@ func (s State) Unfit() string { return cmp.Or(s.Refuses(Operation), s.Disk) }
 // Ready reports whether the member should get requests.
 func (s State) Ready() bool {
 	return s.Unfit() == "" && !s.Alarmed(rpcpb.AlarmType_CORRUPT) && !s.Corrupt && !s.NoLeader &&
-		(!s.Learner || s.Replica) && !s.Lagging
+		(!s.Learner || s.Replica) && !s.Lagging && s.Contact < CutOff
 }
 
 // Lag is the text for [State.Lagging].
@@ -129,6 +138,9 @@ func (s State) Errors(id uint64) (texts []string) {
 	}
 	if s.Disk != "" && s.Disk != why {
 		texts = append(texts, s.Disk)
+	}
+	if s.CutOff() != "" {
+		texts = append(texts, s.CutOff())
 	}
 	if s.Lagging {
 		texts = append(texts, Lag)

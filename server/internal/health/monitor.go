@@ -8,12 +8,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// Options are what a Monitor needs of its member. All are required, except OnLeader.
+// Options are what a Monitor needs of its member. All are required, except Probe and OnLeader.
 type Options struct {
 	State     func() State
 	Leader    func() uint64   // returns the leader, or 0 while the member is withdrawn
 	Published <-chan struct{} // closed when the member has caught up after its start
 	Tick      time.Duration   // between two looks at the state
+	Probe     *ContactProbe
 
 	Wake     func()               // lets waiting requests read the state, see [Withdrawal.Wake]
 	Suspend  func(suspended bool) // stops or resumes the events of watches
@@ -33,6 +34,7 @@ type Monitor struct {
 	serving   bool
 	suspended bool
 	withdrawn bool
+	cutOff    string
 }
 
 // NewMonitor returns a Monitor that has announced nothing yet.
@@ -43,11 +45,19 @@ func NewMonitor(o Options) *Monitor {
 // Follow is [Changes.Follow]. The monitor sees a change within a tick.
 func (m *Monitor) Follow() (State, <-chan struct{}) { return m.changes.Follow() }
 
+// Contact is [ContactProbe.Contact]. The monitor must have a probe.
+func (m *Monitor) Contact() Contact { return m.o.Probe.Contact() }
+
 // Ready returns a channel that is closed when the member serves for the first time.
 func (m *Monitor) Ready() <-chan struct{} { return m.ready }
 
 // Run calls Announce at each tick, and when the member is published, until ctx ends.
 func (m *Monitor) Run(ctx context.Context) error {
+	var probe sync.WaitGroup
+	defer probe.Wait()
+	if m.o.Probe != nil {
+		probe.Go(func() { m.o.Probe.Run(ctx) })
+	}
 	tick := time.NewTicker(m.o.Tick)
 	defer tick.Stop()
 	for published := m.o.Published; ; m.Announce() {
@@ -88,7 +98,14 @@ func (m *Monitor) Announce() {
 		m.served = true
 		close(m.ready)
 	}
-	m.withdrawn, m.serving = withdrawn, serving
+	switch why := s.CutOff(); {
+	case why == m.cutOff:
+	case why != "":
+		m.o.Logger.Warn("this member is cut off, and sends its clients to other members", zap.String("reason", why))
+	case serving:
+		m.o.Logger.Info("a leader answers this member again")
+	}
+	m.withdrawn, m.serving, m.cutOff = withdrawn, serving, s.CutOff()
 }
 
 // AnnounceLeader calls OnLeader, unless the member is withdrawn.

@@ -1,0 +1,128 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/apply/check"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/server/internal/health"
+)
+
+// cutoff sends clients away while no leader answers this member. The package comment has the rules.
+type cutoff struct {
+	follow          func() (health.State, <-chan struct{})
+	limits          *clients
+	electionTimeout time.Duration
+}
+
+// refusesFrom returns the contact from which on the member refuses a call that needs a leader.
+func refusesFrom(ctx context.Context, m *method) health.Contact {
+	switch {
+	case !fromEtcdClient(ctx):
+		return health.LeftOut
+	case m.renews(), m.logsIn(): // it logs in for each new stream
+		return health.Adrift
+	}
+	return health.CutOff
+}
+
+func (m *method) renews() bool { return m.name == services.Lease_LeaseKeepAlive_FullMethodName }
+
+func (m *method) logsIn() bool { return m.name == services.Auth_Authenticate_FullMethodName }
+
+// needsLeader reports whether a call is known to wait for a leader. req is nil for a stream.
+func needsLeader(m *method, req any) bool {
+	switch r := req.(type) {
+	case nil:
+		return m.renews()
+	case interface{ GetSerializable() bool }:
+		return !r.GetSerializable()
+	case *rpcpb.TxnRequest:
+		return !check.Serializable(r)
+	case *rpcpb.MemberListRequest:
+		return r.GetLinearizable()
+	case *rpcpb.LeaseLeasesRequest:
+		return false
+	}
+	return m.class == health.Data && !m.read || strings.HasPrefix(m.name, "/"+services.Auth_ServiceDesc.ServiceName+"/")
+}
+
+// screen returns the error for a call that arrives at a member with the given contact, or nil if
+// the call may go on. It may wait. req is nil for a stream.
+func (c *cutoff) screen(ctx context.Context, contact health.Contact, m *method, req any) error {
+	from := refusesFrom(ctx, m)
+	switch required := requiresLeader(ctx); {
+	case required && contact >= health.CutOff:
+		return errs.ErrNoLeader
+	case !needsLeader(m, req), contact < from && (required || from == health.LeftOut):
+		return nil
+	}
+	client, err := c.limits.enter(ctx, m, nil)
+	if err != nil {
+		return err
+	}
+	defer c.limits.leave(client, m)
+	if contact < from {
+		c.awaitVerdict(ctx)
+	} else if fromEtcdClient(ctx) {
+		_ = backoff.Sleep(ctx, c.delay()) // ctx is checked below
+	}
+	s, _ := c.follow()
+	if ctx.Err() != nil || s.Contact < from {
+		return ctx.Err()
+	}
+	return sentAway{errs.Refusal(s.Contact.Reason())}
+}
+
+// sentAway is a refusal after which etcd's client must repeat the call, even if it is a login.
+type sentAway struct{ error }
+
+func (e sentAway) Unwrap() error { return e.error }
+
+// delay returns the time for which a refusal waits: 60 ms by default. With their own pauses, the
+// 100 attempts of etcd's client then last as long as a request may wait at a member.
+func (c *cutoff) delay() time.Duration { return 40*time.Millisecond + c.electionTimeout/50 }
+
+// awaitVerdict waits while the member is adrift. The time is limited, because the state of a member
+// that has stopped never changes.
+func (c *cutoff) awaitVerdict(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, health.CutOffTimeouts*c.electionTimeout)
+	defer cancel()
+	for s, changed := c.follow(); s.Contact == health.Adrift; s, changed = c.follow() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// errScreened keeps a handler from calling its service.
+var errScreened = errors.New("rpc: the request was only screened")
+
+// screen is [cutoff.screen] for a unary call. It precedes the identification of the caller, which
+// may wait for a leader. Only the handler knows the type of the request, so screen lets it decode
+// the request, and keeps the result for the real call of the handler.
+func (c *call) screen(contact health.Contact, srv any, handler grpc.MethodHandler) (verdict error) {
+	_, _ = handler(srv, c.ctx, func(req any) error { // its own errors recur in the real call
+		err := c.dec(req)
+		c.dec = func(v any) error {
+			proto.Merge(v.(proto.Message), req.(proto.Message))
+			return err
+		}
+		if err == nil {
+			verdict = c.h.cutoff.screen(c.ctx, contact, c.m, req)
+		}
+		return errScreened
+	}, nil)
+	return verdict
+}
