@@ -19,8 +19,10 @@ import (
 
 // The flags of the limits for one client.
 const (
-	callsFlag = "max-client-calls"
-	rateFlag  = "max-client-request-rate"
+	callsFlag  = "max-client-calls"
+	rateFlag   = "max-client-request-rate"
+	workFlag   = "max-txn-keys"
+	leasesFlag = "leases" // of the command "lease isolate"
 )
 
 // urgent are the methods that keep or end leases. They have a limit of their own, and their bytes

@@ -147,6 +147,7 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 			reply, err = c.repeat(srv, next, interceptor)
 		}
 		if err != nil {
+			h.limits.noteFailure(c.ctx, err)
 			reply, err = nil, h.gate.answer(ctx, m, err)
 		}
 		c.end(reply, err)
@@ -297,7 +298,9 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 		ctx = context.WithValue(ctx, clientKey{}, from)
 	}
 	counted := &countedStream{ServerStream: stream, h: h, m: m, ctx: ctx, users: users}
-	err = h.gate.answer(ctx, m, next(srv, counted))
+	err = next(srv, counted)
+	h.limits.noteFailure(ctx, err)
+	err = h.gate.answer(ctx, m, err)
 	h.audit.StreamEnd(ctx, m.name, counted.req, err)
 	return err
 }

@@ -2,11 +2,15 @@ package rpc
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/server/internal/cost"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -31,6 +35,22 @@ func (c *clients) refuse(name, flag string) {
 		c.refusals = slices.Delete(c.refusals, 0, 1)
 	}
 	c.refusals = append(c.refusals, limitHit{name, flag, time.Now()})
+}
+
+// noteFailure counts and remembers the error of a handler, if a limit of the client has caused it.
+func (c *clients) noteFailure(ctx context.Context, err error) {
+	var flag string
+	switch {
+	case errors.Is(err, cost.ErrTooMuchWork):
+		flag = workFlag
+	case errors.Is(err, errs.ErrTooManyLeases):
+		flag = leasesFlag
+	default:
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refuse(clientName(ctx), flag)
 }
 
 // recentRefusals returns the refusals for a report.

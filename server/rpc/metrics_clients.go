@@ -13,8 +13,9 @@ func newRefused(to prometheus.Registerer) (*prometheus.CounterVec, error) {
 	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "coordd_client_calls_refused_total", Help: "Number of calls refused because of a limit for one client, by the flag of the limit.",
 	}, []string{"flag"})
-	refused.WithLabelValues(callsFlag) // export the value 0
-	refused.WithLabelValues(rateFlag)
+	for _, flag := range []string{callsFlag, rateFlag, workFlag, leasesFlag} {
+		refused.WithLabelValues(flag) // export the value 0
+	}
 	return refused, registered(to.Register(refused))
 }
 
