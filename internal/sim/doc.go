@@ -144,6 +144,8 @@
 //     links is down, all members serve again within 4 s. A silent one costs writes at most 450 ms
 //     and a quick election. The limits are those of the slowest clock.
 //   - A sick follower, one slow link and a pause of all members change no leader.
+//   - A member that is cut off has the state in which it refuses clients within 5 s, and loses it
+//     after the cure. A slow one does not have it. Package server/rpc tests the refusals themselves.
 //   - A slow leader stays and reports why: with --keep-slow-leader, if each majority needs it, and
 //     after two moves that have not helped.
 //   - The reports name the sick member or link, nothing else, and the move. After the cure they

@@ -17,6 +17,7 @@ const (
 	linkMoveWithin = 4 * time.Second        // a voter leads that reaches both ends of a link
 	silentWithin   = 450 * time.Millisecond // the quick election after a silent leader begins
 	namedWithin    = 5 * time.Second        // the reports name a symptom
+	cutOffWithin   = 5 * time.Second        // a member that no leader answers sends its clients away
 	clearedWithin  = 26 * time.Second       // they name none after the cure
 	setbackWait    = 10 * time.Second       // a voter may lead again after its first setback
 )
@@ -115,6 +116,7 @@ func (w *ward) slowLeader(f Fault, kinds ...coorddpb.Symptom_Kind) {
 	w.wantServed(healthy, w.afterMove())
 	w.wantNamed(healthy, want)
 	w.wantMove(healthy, want)
+	w.wantNoRefusal()
 	w.wantChanges(1)
 	w.discharge(cure)
 }
@@ -134,6 +136,7 @@ func (w *ward) sickFollower(f Fault, kind coorddpb.Symptom_Kind) {
 	cure := w.afflict(0, f, m, nil)
 	w.wantServed(w.others(m), slowMoveWithin)
 	w.wantNamed(w.others(m), diagnose(kind, m, nil))
+	w.wantNoRefusal()
 	w.wantChanges(0)
 	w.discharge(cure)
 }
@@ -176,18 +179,25 @@ func (w *ward) silentLeader() {
 	w.discharge(func() { w.revive(w.first) })
 }
 
-// cutOff checks that a member without any link refuses its clients, while the others serve.
+// cutOff checks that a member that reaches nobody sends its clients away, while the others serve.
+// In every second run, it still hears them.
 func (w *ward) cutOff() {
 	m, changes := w.others(w.first)[0], 0
 	if w.rng.IntN(2) == 0 {
 		m, changes = w.first, 1
 	}
 	w.timeline.add("fault", "%s is cut off", m.name)
-	w.partition(0, []*member{m}, true)
+	w.partition(0, []*member{m}, w.rng.IntN(2) == 0)
+	end := w.now() + w.shape.longest(cutOffWithin)
 	if m == w.first {
 		w.wantSuccessor(w.others(m), silentWithin+w.quickPause())
 	}
-	w.wantServed(w.others(m), 4*time.Second)
+	w.wantNoRefusal() // clients must be able to wait for an election
+	w.wantServed(w.others(m), 2*time.Second)
+	if !w.until(end-w.now(), m.sendsAway) || m.ownReport().GetCutOff() == "" {
+		w.violate("%s is cut off, but does not send its clients away, or does not report it", m.name)
+	}
+	w.wantServed(w.others(m), time.Second)
 	w.wantChanges(changes)
 	w.discharge(w.heal)
 }
@@ -270,6 +280,7 @@ func (w *ward) discharge(cure func()) {
 		return
 	}
 	w.wantCleared()
+	w.wantNoRefusal()
 	if w.wantPreferred(); !w.shape.priorities {
 		w.wantChanges(changes)
 	}

@@ -74,11 +74,30 @@ func (w *ward) wantPreferred() {
 	}
 }
 
+// sendsAway reports whether a member has the state in which its services refuse calls that need a
+// leader. The simulation calls the node, which is below these services.
+func (m *member) sendsAway() bool {
+	n := m.running()
+	return n != nil && n.Health().CutOff() != ""
+}
+
+// wantNoRefusal checks that no member sends its clients away.
+func (w *ward) wantNoRefusal() {
+	for _, m := range w.all() {
+		if m.sendsAway() {
+			w.violate("%s sends its clients away, although a leader has answered it recently", m.name)
+		}
+	}
+}
+
 // serve writes and reads through a member. It returns an error unless both succeed promptly.
 func (m *member) serve() error {
 	n, life := m.live()
 	if n == nil {
 		return errors.New("it does not run")
+	}
+	if m.sendsAway() {
+		return errors.New("it sends its clients away")
 	}
 	ctx, cancel := context.WithTimeout(life, promptly)
 	defer cancel()

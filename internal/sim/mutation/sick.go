@@ -10,6 +10,7 @@ func sickMutations() []Mutation {
 		{"sick-wait-for-a-silent-leader", dir + "loop.go", "const silentPulses = ", "const silentPulses = 10 * "},
 		{"sick-suspect-alone", dir + "rule.go", "n >= w.quorum", "n >= 1"},
 		{"sick-ignore-a-broken-link", dir + "rule.go", "v.reach() > self.reach()", "v.reach() < 0"},
+		{"sick-keep-clients-when-cut-off", "server/health.go", "s.Contact = n.monitor.Contact()", "_ = n.monitor.Contact()"},
 		{"sick-move-without-a-limit", dir + "history.go", "< maxGuesses", "< maxMoves"},
 		{"sick-suspect-after-a-pause", dir + "loop.go", "l.awake = now", "l.awake = time.Time{}"},
 	}
