@@ -81,7 +81,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} stands aside and serves nobody."
       - alert: CoorddMemberWithoutLeader
-        expr: etcd_server_has_leader == 0 and on (job) max by (job) (etcd_server_has_leader) == 1
+        expr: (etcd_server_has_leader == 0 or coordd_cut_off == 1) and on (job) max by (job) (etcd_server_has_leader) == 1
         for: 2m
         labels: {severity: warning}
         annotations:

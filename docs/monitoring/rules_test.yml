@@ -214,6 +214,8 @@ tests:
     input_series:
       - {series: 'etcd_server_has_leader{job="coordd", instance="a"}', values: '1x9'}
       - {series: 'etcd_server_has_leader{job="coordd", instance="b"}', values: '1 0x9'}
+      - {series: 'etcd_server_has_leader{job="coordd", instance="c"}', values: '1x9'} # hears the leader, but gets no answers
+      - {series: 'coordd_cut_off{job="coordd", instance="c"}', values: '0 1x9'}
     alert_rule_test:
       - {alertname: CoorddMemberWithoutLeader, eval_time: 2m}
       - alertname: CoorddMemberWithoutLeader
@@ -221,6 +223,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: b}
             exp_annotations: {summary: "b does not reach the leader, but other members do."}
+          - exp_labels: {severity: warning, job: coordd, instance: c}
+            exp_annotations: {summary: "c does not reach the leader, but other members do."}
 
   - name: CoorddPeerUnreachable
     interval: 1m

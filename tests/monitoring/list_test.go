@@ -157,6 +157,7 @@ coordd_backup_last_size_bytes gauge
 coordd_backup_last_success_timestamp_seconds gauge
 coordd_backup_wrong_settings gauge
 coordd_client_calls_refused_total counter flag
+coordd_cut_off gauge
 coordd_data_file_lag_entries gauge
 coordd_disk_hangs gauge
 coordd_stands_aside gauge

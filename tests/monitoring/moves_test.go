@@ -262,7 +262,7 @@ func breakCluster(t *testing.T, cl *cluster.Cluster, o observed) {
 			}
 		}
 	})
-	o.until(t, alone, "etcd_server_proposals_pending", "etcd_server_proposals_failed_total", "etcd_server_read_indexes_failed_total",
+	o.until(t, alone, "coordd_cut_off", "etcd_server_proposals_pending", "etcd_server_proposals_failed_total", "etcd_server_read_indexes_failed_total",
 		"etcd_server_slow_read_indexes_total", "etcd_server_health_failures", "etcd_network_disconnected_peers_total",
 		"etcd_network_peer_sent_failures_total", "etcd_network_peer_received_failures_total", "etcd_network_server_stream_failures_total")
 }
