@@ -177,7 +177,8 @@ func (e *exam) differentClusters(sides [][]Answer) {
 func (e *exam) silentEndpoints(answers []Answer) {
 	for _, a := range answers {
 		explains := func(m *member) bool {
-			return m.Report == nil && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
+			silent := m.Report == nil || e.slowness(m) != "" && !aboutTLS(fmt.Sprint(a.Err))
+			return silent && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
 		}
 		// A new member has not published its client URLs yet.
 		isNew := strings.Contains(fmt.Sprint(a.Err), "has not received the users")

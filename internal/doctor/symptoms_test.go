@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -148,6 +149,16 @@ func TestFaults(t *testing.T) {
 				t.Errorf("may restart %v; %+v", mayRestart, found)
 			}
 		})
+	}
+}
+
+// The endpoint of a starved member answers too late, which is no second fault.
+func TestEndpointOfSlowMember(t *testing.T) {
+	w := newWard(3)
+	w.show(starved, 3, 0)
+	w.Members[2].Member.ClientURLs = []string{"http://m3:2379"}
+	if found := Examine([]Answer{{Description: w.DescribeResponse}, {Endpoint: "m3:2379", Err: context.Canceled}}, nil); len(found) != 1 {
+		t.Errorf("%+v", found)
 	}
 }
 
