@@ -4,6 +4,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestTenantsHaveTheirOwnLeases(t *testing.T) {
@@ -107,4 +110,28 @@ func TestHiddenLeaseIsNotCalledExpired(t *testing.T) {
 	tl.expect("put /tenants/a/k new --user a:pw", 0)
 	tl.expect("revert /tenants/a/k --rev 2 --yes --user a:pw", 0, "if isolation hides it")
 	tl.expect("lease isolate root --user root:pw", 0, "still sees all leases", "coordd lease share")
+}
+
+func TestDoctorNamesTenantAtItsLimits(t *testing.T) {
+	ctx, cfg := testnode.Context(t), embed.NewTestConfig(filepath.Join(t.TempDir(), "data"))
+	cfg.MaxTxnKeys = 1
+	node, err := embed.Start(ctx, cfg)
+	testnode.Must(t, err)
+	defer node.Close()
+	testnode.Must(t, node.WaitReady(ctx))
+	testnode.AwaitLeaseLevel(t, node.Client())
+	tl := &tool{t: t, node: node, env: map[string]string{}}
+	for _, line := range []string{
+		"tenant add a:pw --prefix a/ --keys 9 --leases 1", "put a/k v", "auth enable --add-root --user root:pw", "lease grant 1h --user a:pw",
+	} {
+		tl.expect(line, 0)
+	}
+	tl.expect("lease grant 1h --user a:pw", exitError)
+	_, refusal, _ := tl.run(ctx, strings.Repeat("value(\"a/k\") = \"v\"\n", 9)+"\nput a/k w\n\n\n", "txn", "--user", "a:pw")
+	out, _, _ := tl.run(ctx, "", "doctor", "--user", "root:pw")
+	for _, want := range []string{"user a has reached its limit of leases", "coordd lease owners", "user a has reached --max-txn-keys"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %q after %s:\n%s", want, refusal, out)
+		}
+	}
 }
