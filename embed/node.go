@@ -208,7 +208,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
-	n.certificates.last.Store(new(n.readCertificates()))
+	n.certificates.last.Store(n.readTLS())
 	n.member.AddToReports(n.addToReport)
 	return nil
 }

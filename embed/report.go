@@ -27,7 +27,7 @@ func (n *Node) addToReport(r *coorddpb.MemberReport) {
 			s.PlainClientUrls = append(s.PlainClientUrls, l.url)
 		}
 	}
-	s.Certificates = n.certificates.list(n.readCertificates)
+	proto.Merge(s, n.certificates.list(n.readTLS))
 }
 
 // certificateWait is the time for which a report waits for the files of certificates.
@@ -36,17 +36,17 @@ const certificateWait = 100 * time.Millisecond
 // certificateList keeps the certificates that were read last. Their files may be on a disk that hangs.
 type certificateList struct {
 	reading atomic.Bool
-	last    atomic.Pointer[[]*coorddpb.Certificate] // set before the first report
+	last    atomic.Pointer[coorddpb.Setup] // set before the first report
 }
 
-// list returns copies of the current certificates, or of the last ones if read does not return soon. At most one
-// goroutine calls read.
-func (l *certificateList) list(read func() []*coorddpb.Certificate) (list []*coorddpb.Certificate) {
+// list returns a copy of the current state of the files, or of the last one if read does not return
+// soon. At most one goroutine calls read.
+func (l *certificateList) list(read func() *coorddpb.Setup) *coorddpb.Setup {
 	if l.reading.CompareAndSwap(false, true) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			l.last.Store(new(read()))
+			l.last.Store(read())
 			l.reading.Store(false)
 		}()
 		select {
@@ -54,10 +54,30 @@ func (l *certificateList) list(read func() []*coorddpb.Certificate) (list []*coo
 		case <-time.After(certificateWait):
 		}
 	}
-	for _, c := range *l.last.Load() {
-		list = append(list, proto.CloneOf(c))
+	return proto.CloneOf(l.last.Load())
+}
+
+// readTLS returns what the present TLS files mean for a report.
+func (n *Node) readTLS() *coorddpb.Setup {
+	s := &coorddpb.Setup{Certificates: n.readCertificates(), ClientsPassAsMembers: n.clientsPassAsMembers()}
+	if err := n.tls.readAgain(); err != nil {
+		s.TlsError = err.Error()
 	}
-	return list
+	return s
+}
+
+// clientsPassAsMembers reports whether the peer port accepts each certificate of an authority of
+// clients. It does so too if an authority of members has signed that one.
+func (n *Node) clientsPassAsMembers() bool {
+	clients, peers := n.cfg.ClientTLS, n.cfg.PeerTLS
+	if n.tls.clients == nil || n.tls.peers == nil || clients.TrustedCAFile == "" || peers.TrustedCAFile == "" ||
+		len(peers.AllowedCNs)+len(peers.AllowedHostnames) > 0 {
+		return false
+	}
+	trusted := n.tls.certificatesIn(peers.TrustedCAFile)
+	return slices.ContainsFunc(n.tls.certificatesIn(clients.TrustedCAFile), func(c *x509.Certificate) bool {
+		return slices.ContainsFunc(trusted, func(p *x509.Certificate) bool { return c.Equal(p) || c.CheckSignatureFrom(p) == nil })
+	})
 }
 
 // readCertificates returns the certificates of the node and of its authorities.

@@ -13,16 +13,16 @@ import (
 func TestReportWithHangingCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l certificateList
-		l.last.Store(&[]*coorddpb.Certificate{{Subject: "old"}})
+		l.last.Store(&coorddpb.Setup{Certificates: []*coorddpb.Certificate{{Subject: "old"}}})
 		var reads atomic.Int64
 		disk := make(chan string)
 		check := func(subject string, wait time.Duration, wantReads int64) {
 			t.Helper()
 			begin := time.Now()
-			list := l.list(func() []*coorddpb.Certificate {
+			list := l.list(func() *coorddpb.Setup {
 				reads.Add(1)
-				return []*coorddpb.Certificate{{Subject: <-disk}}
-			})
+				return &coorddpb.Setup{Certificates: []*coorddpb.Certificate{{Subject: <-disk}}}
+			}).Certificates
 			if took := time.Since(begin); len(list) != 1 || list[0].Subject != subject || took != wait || reads.Load() != wantReads {
 				t.Fatalf("got %v after %v and %d reads, want %s after %v and %d", list, took, reads.Load(), subject, wait, wantReads)
 			}

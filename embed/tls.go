@@ -58,6 +58,8 @@ type security struct {
 	peers     *transport.ServerTLS // for peer listeners
 	dialPeers *transport.ClientTLS // for connections to other members
 
+	servers, dialers []transport.TLSOptions // of the fields above, unless their certificate is generated
+
 	files       *usertext.Files
 	authorities []string      // CA files
 	reloaded    chan struct{} // contains a value when a changed file is in use
@@ -92,6 +94,9 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 		if err == nil {
 			s.clients, err = t.Server()
 		}
+		if c.ClientTLS.CertFile != "" {
+			s.servers = append(s.servers, t)
+		}
 		if err != nil {
 			return s, fmt.Errorf("embed: TLS for clients: %w", err)
 		}
@@ -110,7 +115,27 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	if err != nil {
 		return s, fmt.Errorf("embed: TLS for other members: %w", err)
 	}
+	if c.PeerTLS.CertFile != "" {
+		s.servers, s.dialers = append(s.servers, t), append(s.dialers, t)
+	}
 	return s, nil
+}
+
+// readAgain returns the error that a start with the present files would have.
+func (s security) readAgain() error {
+	for _, t := range s.servers {
+		t.OnReload = nil
+		if _, err := t.Server(); err != nil {
+			return err
+		}
+	}
+	for _, t := range s.dialers {
+		t.OnReload = nil
+		if _, err := t.Client(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hosts returns the hosts for a generated certificate: those of the URLs, and this machine.

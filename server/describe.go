@@ -23,6 +23,7 @@ import (
 // reporting is the state from which a member makes its report, besides that of its parts.
 type reporting struct {
 	samples    report.Samples
+	handshakes *report.Handshakes
 	catchUps   catchup.Tracker
 	lastBackup atomic.Pointer[backupAttempt] // nil before the first
 
@@ -69,6 +70,7 @@ func (n *Node) AddToReports(add func(*coorddpb.MemberReport)) {
 
 // report returns what this member says about itself.
 func (n *Node) report() *coorddpb.MemberReport {
+	failures := n.reporting.handshakes.Failures() // first, because it may wait
 	h := n.Health()
 	r := &coorddpb.MemberReport{
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),
@@ -87,6 +89,11 @@ func (n *Node) report() *coorddpb.MemberReport {
 	}
 	if leader := n.Leader(); n.place.Connected(leader) { // Raft forgets it only after an election timeout
 		r.Leader = leader
+	}
+	for _, l := range r.Links {
+		if l.Connected {
+			l.HandshakeError = failures[l.To]
+		}
 	}
 	r.Space.FileBytes, _ = n.data.File().Size()
 	r.Space.FreeBytes, r.Space.DiskBytes = n.space.Reserve.Disk()
@@ -126,6 +133,20 @@ func (n *Node) followCatchUps(ctx context.Context) error {
 		return slices.Concat(all.GetVoters(), all.GetLearners())
 	}
 	return t.Run(ctx)
+}
+
+// newHandshakes returns the part that tries new connections. Learners need none to each other.
+// n.transport must be set.
+func (n *Node) newHandshakes() *report.Handshakes {
+	t, ok := n.transport.(*peer.Transport)
+	return report.NewHandshakes(func() (ids []uint64) {
+		for _, m := range n.data.Members().Members() {
+			if id := uint64(m.ID); ok && id != n.id && n.place.Connected(id) && (!m.IsLearner || !n.IsLearner()) {
+				ids = append(ids, id)
+			}
+		}
+		return ids
+	}, t.TryTLS, n.lg)
 }
 
 // links returns the connections to the other members.

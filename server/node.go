@@ -225,7 +225,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Membership: n.members, Own: n.cfg.release(), Informant: n.transport, IsLeader: leaderView{n}.IsSelf, Interval: n.cfg.VersionInterval,
 		Accepted: n.cfg.acceptedLevel(),
 	}
-	n.fitness = n.newJudge()
+	n.fitness, n.reporting.handshakes = n.newJudge(), n.newHandshakes()
 	n.handover = &handover{
 		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
 		rank: n.rank, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
@@ -265,6 +265,7 @@ func (n *Node) start() {
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.countQuotas, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
 		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.fitness.Run, n.probeLag, n.compareClocks,
+		n.reporting.handshakes.Run,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

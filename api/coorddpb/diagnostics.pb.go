@@ -1344,9 +1344,11 @@ type Link struct {
 	RoundTripUs int64 `protobuf:"varint,5,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"`
 	// reversed is true if the member cannot connect, and sends on a connection that the other member
 	// has opened. Then connected is true, and error is the reason.
-	Reversed      bool `protobuf:"varint,6,opt,name=reversed,proto3" json:"reversed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reversed bool `protobuf:"varint,6,opt,name=reversed,proto3" json:"reversed,omitempty"`
+	// handshake_error is the reason why TLS fails for new connections, although this one is open.
+	HandshakeError string `protobuf:"bytes,7,opt,name=handshake_error,json=handshakeError,proto3" json:"handshake_error,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
@@ -1419,6 +1421,13 @@ func (x *Link) GetReversed() bool {
 		return x.Reversed
 	}
 	return false
+}
+
+func (x *Link) GetHandshakeError() string {
+	if x != nil {
+		return x.HandshakeError
+	}
+	return ""
 }
 
 // MemberCopy is a process that runs on a copy of a member's data directory.
@@ -2184,9 +2193,14 @@ type Setup struct {
 	// TLS.
 	PlainClientUrls []string `protobuf:"bytes,9,rep,name=plain_client_urls,json=plainClientUrls,proto3" json:"plain_client_urls,omitempty"`
 	// certificates contains its own certificates and those of its authorities.
-	Certificates  []*Certificate `protobuf:"bytes,10,rep,name=certificates,proto3" json:"certificates,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Certificates []*Certificate `protobuf:"bytes,10,rep,name=certificates,proto3" json:"certificates,omitempty"`
+	// tls_error is the reason why it could not start with its present TLS files.
+	TlsError string `protobuf:"bytes,11,opt,name=tls_error,json=tlsError,proto3" json:"tls_error,omitempty"`
+	// clients_pass_as_members is true if its peer port trusts an authority of its clients, and allows
+	// any name.
+	ClientsPassAsMembers bool `protobuf:"varint,12,opt,name=clients_pass_as_members,json=clientsPassAsMembers,proto3" json:"clients_pass_as_members,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Setup) Reset() {
@@ -2287,6 +2301,20 @@ func (x *Setup) GetCertificates() []*Certificate {
 		return x.Certificates
 	}
 	return nil
+}
+
+func (x *Setup) GetTlsError() string {
+	if x != nil {
+		return x.TlsError
+	}
+	return ""
+}
+
+func (x *Setup) GetClientsPassAsMembers() bool {
+	if x != nil {
+		return x.ClientsPassAsMembers
+	}
+	return false
 }
 
 // Certificate is a certificate that a member uses.
@@ -2806,14 +2834,15 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12'\n" +
 	"\x0fclient_revision\x18\x02 \x01(\x03R\x0eclientRevision\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x03R\brevision\x12\x1a\n" +
-	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\x9e\x01\n" +
+	"\bwatchers\x18\x04 \x01(\x03R\bwatchers\"\xc7\x01\n" +
 	"\x04Link\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x1c\n" +
 	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04urls\x18\x04 \x03(\tR\x04urls\x12\"\n" +
 	"\rround_trip_us\x18\x05 \x01(\x03R\vroundTripUs\x12\x1a\n" +
-	"\breversed\x18\x06 \x01(\bR\breversed\"u\n" +
+	"\breversed\x18\x06 \x01(\bR\breversed\x12'\n" +
+	"\x0fhandshake_error\x18\a \x01(\tR\x0ehandshakeError\"u\n" +
 	"\n" +
 	"MemberCopy\x12\x1b\n" +
 	"\tpeer_urls\x18\x01 \x03(\tR\bpeerUrls\x12\x19\n" +
@@ -2890,7 +2919,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xe7\x02\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xbb\x03\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -2903,7 +2932,9 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0eopen_peer_urls\x18\b \x03(\tR\fopenPeerUrls\x12*\n" +
 	"\x11plain_client_urls\x18\t \x03(\tR\x0fplainClientUrls\x12>\n" +
 	"\fcertificates\x18\n" +
-	" \x03(\v2\x1a.coordd.native.CertificateR\fcertificates\"\x9d\x01\n" +
+	" \x03(\v2\x1a.coordd.native.CertificateR\fcertificates\x12\x1b\n" +
+	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
+	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\"\x9d\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +

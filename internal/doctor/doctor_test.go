@@ -165,6 +165,9 @@ func TestFindings(t *testing.T) {
 		if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || !strings.HasPrefix(got[0], c.want)) {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
+		if strings.HasPrefix(c.want, "broken") && Summarize(d).Condition == Healthy {
+			t.Errorf("the summary is healthy despite %q", got)
+		}
 	}
 }
 

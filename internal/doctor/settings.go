@@ -133,10 +133,10 @@ func (e *exam) certificates() {
 				continue
 			}
 			reported = append(reported, c.File+c.Subject)
-			severity, when := Advice, "expires in "+Span(left)
+			severity := Advice
 			switch {
 			case left <= 0:
-				severity, when = Broken, "has expired "+Span(left)+" ago"
+				severity = Broken
 			case left < expiresUrgently:
 				severity = Urgent
 			}
@@ -153,7 +153,7 @@ func (e *exam) certificates() {
 				means = "All certificates of this authority are refused after that time."
 				next = Step{Text: "Add a new authority to the file on all machines, replace the certificates, and then remove the old authority (docs/tls.md)."}
 			}
-			e.add("certificate-expires", severity, fmt.Sprintf("On %s, the certificate %q in %s %s.", m.name, c.Subject, c.File, when), means, next)
+			e.add("certificate-expires", severity, m.expiry(c), means, next)
 		}
 	}
 }

@@ -50,7 +50,7 @@ type Member struct {
 	Role       string   `json:"role"`    // leader, voter, replica or learner
 	Trouble    string   `json:"trouble"` // "" if it works and is not slow
 	Answers    bool     `json:"answers"`
-	MayRestart bool     `json:"may_restart"` // without it, writes neither stop nor become slow
+	MayRestart bool     `json:"may_restart"` // writes neither stop nor become slow, and its TLS works
 	Lag        uint64   `json:"lag_entries"`
 	Release    string   `json:"release"` // "" if it is unknown
 	UsedBytes  int64    `json:"used_bytes"`
@@ -77,7 +77,7 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	impaired := len(s.Alarms) > 0 || len(s.Faults) > 0
 	for _, m := range c.members {
 		row := c.summarize(m)
-		row.MayRestart = c.mayRestart(m, working)
+		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m)
 		if m.Report.GetBackups().GetError() != "" {
 			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
 		}

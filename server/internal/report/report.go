@@ -1,12 +1,12 @@
 // Package report collects what members say about themselves, for the call Describe.
 //
 // A report is the state of one member. It has only facts that the parts of the member have
-// published, so making it waits neither for a disk nor for another member. Package doctor draws the
-// conclusions.
+// published, so it needs neither a disk nor another member. It waits a moment for [Handshakes].
+// Package doctor draws the conclusions.
 //
 // A sample is the counters of a member at one time. A report has several, so one call shows whether
-// something grows or stands still. [Samples.Run] is the only goroutine. [Gather] starts one for each
-// member, and waits for them. Samples.mu is never held during a call.
+// something grows or stands still. The goroutines are [Samples.Run] and [Handshakes.Run]. The latter
+// and [Gather] start one for each member, and wait for them. No mutex is held during a call.
 package report
 
 import (

@@ -1,0 +1,97 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+const noRestart = "Open connections stay open, but a restarted member may not return."
+
+// failedHandshakes returns the members at both ends of the new connections that fail, and one example.
+func (c *cluster) failedHandshakes() (ends []*member, example string) {
+	fails := func(from, to *member) string { return from.link(to).GetHandshakeError() }
+	for _, m := range c.members {
+		if slices.ContainsFunc(c.members, func(o *member) bool { return fails(m, o)+fails(o, m) != "" }) {
+			ends = append(ends, m)
+		}
+		for _, o := range c.members {
+			if example == "" && fails(m, o) != "" {
+				example = fmt.Sprintf("%s cannot connect to %s %s", m.name, o.name, failure(o, fails(m, o)))
+			}
+		}
+	}
+	return ends, example
+}
+
+// wouldReturn reports whether the TLS of a member is not known to fail after a restart.
+func (c *cluster) wouldReturn(m *member) bool {
+	ends, _ := c.failedHandshakes()
+	return !slices.Contains(ends, m) && m.Report.GetSetup().GetTlsError() == ""
+}
+
+// restartFaults returns the faults of TLS that would show only after a restart.
+func (c *cluster) restartFaults() (all []Fault) {
+	if ends, example := c.failedHandshakes(); len(ends) > 0 {
+		all = append(all, newFault("tls-fails", ends,
+			fmt.Sprintf("With the present certificates, new connections fail among %s. For example, %s", names(ends), example), noRestart))
+	}
+	for _, m := range c.members {
+		if why := m.Report.GetSetup().GetTlsError(); why != "" {
+			all = append(all, newFault("tls-files-invalid", []*member{m},
+				fmt.Sprintf("%s cannot use its TLS files: %s", m.name, sentence(why)), "It keeps their last valid content, but would not start again."))
+		}
+	}
+	return all
+}
+
+// expiryFaults returns a fault for each member with an expired certificate that it needs.
+func (c *cluster) expiryFaults() (all []Fault) {
+	for _, m := range c.members {
+		certificates := m.Report.GetSetup().GetCertificates()
+		if i := slices.IndexFunc(certificates, func(c *coorddpb.Certificate) bool {
+			return c.ExpiryUnixMs <= m.Report.UnixMs && (!c.Authority || !m.hasLastingAuthority(c.File))
+		}); i >= 0 {
+			all = append(all, newFault("certificate-expires", []*member{m}, m.expiry(certificates[i])))
+		}
+	}
+	return all
+}
+
+// expiry returns a sentence about the end of a certificate of m.
+func (m *member) expiry(c *coorddpb.Certificate) string {
+	left := millis(c.ExpiryUnixMs - m.Report.UnixMs)
+	when := "expires in " + Span(left)
+	if left <= 0 {
+		when = "has expired " + Span(left) + " ago"
+	}
+	return fmt.Sprintf("On %s, the certificate %q in %s %s.", m.name, c.Subject, c.File, when)
+}
+
+// handshakes reports members that would not return from a restart.
+func (e *exam) handshakes() {
+	for _, f := range e.restartFaults() {
+		e.add(f.Check, Urgent, f.Evidence, f.Response, Step{Text: "Correct the files, or put the old ones back. " +
+			"Members read them without a restart, and their logs have the details (docs/tls.md#find-out-what-is-wrong)."}, e.again())
+	}
+}
+
+// sharedAuthority reports peer ports that accept the certificates of clients. Without
+// authentication, clients may do everything anyway.
+func (e *exam) sharedAuthority() {
+	open := e.those(func(m *member) bool { return m.Report.GetSetup().GetClientsPassAsMembers() })
+	if len(open) == 0 {
+		return
+	}
+	severity := Advice
+	if e.AuthEnabled {
+		severity = Urgent
+	}
+	e.add("clients-pass-as-members", severity,
+		fmt.Sprintf("The peer port of %s trusts an authority of clients, and allows any name.", names(open)),
+		"A client that reaches this port can act as a member. It can then read and change all data, whatever its roles permit.",
+		Step{"On each member, see the common name (CN) in --peer-cert-file, or in --peer-client-cert-file if that is set:", "openssl x509 -noout -subject -in FILE"},
+		e.restart(open, "with all these names in --peer-cert-allowed-cn, separated by commas"),
+		Step{Text: "If a client has one of these names, give the members an authority of their own instead (SECURITY.md)."})
+}

@@ -1,0 +1,103 @@
+package report
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/member"
+)
+
+const (
+	handshakeInterval = time.Minute            // between two tries without a report
+	handshakeFresh    = time.Second            // for which the results of a try serve further reports
+	handshakeWait     = 400 * time.Millisecond // of a report for a try
+)
+
+// Handshakes proves that this member could connect to the others again. Open connections outlive
+// their certificates, so a wrong one would otherwise show only after a restart. Each report causes
+// a try, because either end may have changed its files a moment ago.
+type Handshakes struct {
+	members func() []uint64
+	try     func(ctx context.Context, id uint64) (known bool, err error)
+	lg      *zap.Logger
+	wake    chan struct{}
+
+	mu       sync.Mutex // guards the fields below
+	failures map[uint64]string
+	next     chan struct{} // closed at the end of the running try, or else of the next one
+	ended    time.Time     // of the last try
+}
+
+// NewHandshakes returns Handshakes with the connected members that a function returns. try is
+// TryTLS of package peer.
+func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (bool, error), lg *zap.Logger) *Handshakes {
+	return &Handshakes{
+		members: members, try: try, lg: lg,
+		wake: make(chan struct{}, 1), failures: map[uint64]string{}, next: make(chan struct{}),
+	}
+}
+
+// Failures returns why new connections fail, by member. For a member that does not answer soon, it
+// has the last known result. Any goroutine may call it.
+func (h *Handshakes) Failures() map[uint64]string {
+	h.mu.Lock()
+	next, stale := h.next, time.Since(h.ended) >= handshakeFresh
+	if stale && len(h.wake) == 0 {
+		h.wake <- struct{}{} // all senders hold the lock
+	}
+	h.mu.Unlock()
+	if stale {
+		select {
+		case <-next:
+		case <-time.After(handshakeWait):
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.failures)
+}
+
+// Run makes the tries until ctx ends. It returns nil.
+func (h *Handshakes) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-h.wake:
+		case <-time.After(handshakeInterval):
+		case <-ctx.Done():
+			return nil
+		}
+		ids := h.members()
+		var wg sync.WaitGroup
+		for _, id := range ids {
+			wg.Go(func() {
+				if known, err := h.try(ctx, id); known {
+					h.record(id, err)
+				}
+			})
+		}
+		wg.Wait()
+		h.mu.Lock()
+		maps.DeleteFunc(h.failures, func(id uint64, _ string) bool { return !slices.Contains(ids, id) })
+		close(h.next)
+		h.next, h.ended = make(chan struct{}), time.Now()
+		h.mu.Unlock()
+	}
+}
+
+func (h *Handshakes) record(id uint64, err error) {
+	h.mu.Lock()
+	_, failed := h.failures[id]
+	if delete(h.failures, id); err != nil {
+		h.failures[id] = err.Error()
+	}
+	h.mu.Unlock()
+	if err != nil && !failed {
+		h.lg.Warn("new connections to another member fail; restart neither, and run coordd doctor",
+			zap.Stringer("member", member.ID(id)), zap.Error(err))
+	}
+}

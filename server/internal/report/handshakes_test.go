@@ -1,0 +1,39 @@
+package report
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// Member 1 refuses the first try and is silent afterwards. Member 2 refuses only the first one.
+func TestHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var tries [3]atomic.Int64
+		h := NewHandshakes(func() []uint64 { return []uint64{1, 2} }, func(ctx context.Context, id uint64) (bool, error) {
+			if tries[id].Add(1) == 1 {
+				return true, errors.New("refused")
+			} else if id == 1 {
+				<-ctx.Done()
+			}
+			return id == 2, nil
+		}, zap.NewNop())
+		go h.Run(t.Context())
+		time.Sleep(handshakeInterval + time.Millisecond)
+		if tries[1].Load() != 1 || len(h.Failures()) != 2 || tries[1].Load() != 1 {
+			t.Errorf("%d tries, failures %v", tries[1].Load(), h.Failures())
+		}
+		time.Sleep(handshakeFresh)
+		for range 3 {
+			begin := time.Now()
+			if got := h.Failures(); len(got) != 1 || got[1] != "refused" || time.Since(begin) != handshakeWait || tries[1].Load() != 2 {
+				t.Errorf("got %v after %v and %d tries", got, time.Since(begin), tries[1].Load())
+			}
+		}
+	})
+}
