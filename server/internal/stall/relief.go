@@ -11,11 +11,10 @@ import (
 
 // Relief finds out whether the other members serve without this one.
 type Relief struct {
-	ID         uint64 // of this member
-	Voters     func() []uint64
-	Info       func(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
-	MoveLeader func(ctx context.Context, to uint64) error
-	Timeout    time.Duration // of Relieve; it must outlast an election among the others
+	ID      uint64 // of this member
+	Voters  func() []uint64
+	Info    func(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error)
+	Timeout time.Duration // of Relieve; it must outlast an election among the others
 }
 
 // Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,
