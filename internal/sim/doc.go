@@ -141,8 +141,8 @@
 // take sickCases in turn, and every third one has priorities.
 //
 //   - A slow leader hands over once within 4 s, and does not return while it is slow. If one of its
-//     links is down, all members serve again within 4 s. A silent one costs writes at most 450 ms
-//     and a quick election. The limits are those of the slowest clock.
+//     links is down, all members serve again within 4 s, or 4.6 s if one direction works. A silent
+//     one costs writes at most 450 ms and a quick election. The limits follow the slowest clock.
 //   - A sick follower, one slow link and a pause of all members change no leader.
 //   - A member that is cut off has the state in which it refuses clients within 5 s, and loses it
 //     after the cure. A slow one does not have it. Package server/rpc tests the refusals themselves.

@@ -13,13 +13,14 @@ import (
 
 // Limits for the response to a sick member, on the slowest clock.
 const (
-	slowMoveWithin = 4 * time.Second        // a slow leader has handed over
-	linkMoveWithin = 4 * time.Second        // a voter leads that reaches both ends of a link
-	silentWithin   = 450 * time.Millisecond // the quick election after a silent leader begins
-	namedWithin    = 5 * time.Second        // the reports name a symptom
-	cutOffWithin   = 5 * time.Second        // a member that no leader answers sends its clients away
-	clearedWithin  = 26 * time.Second       // they name none after the cure
-	setbackWait    = 10 * time.Second       // a voter may lead again after its first setback
+	slowMoveWithin = 4 * time.Second         // a slow leader has handed over
+	linkMoveWithin = 4 * time.Second         // a voter leads that reaches both ends of a link
+	halfMoveWithin = 4600 * time.Millisecond // the same if the two ends notice one after the other
+	silentWithin   = 450 * time.Millisecond  // the quick election after a silent leader begins
+	namedWithin    = 5 * time.Second         // the reports name a symptom
+	cutOffWithin   = 5 * time.Second         // a member that no leader answers sends its clients away
+	clearedWithin  = 26 * time.Second        // they name none after the cure
+	setbackWait    = 10 * time.Second        // a voter may lead again after its first setback
 )
 
 // ward is a cluster under a light load, in which one member or link is sick.
@@ -48,7 +49,7 @@ var (
 var sickCases = []sickCase{
 	{"leader with a slow disk", func(w *ward) { w.slowLeader(slowFlushes, coorddpb.Symptom_SLOW_DISK) }},
 	{"silent leader", (*ward).silentLeader},
-	{"link down", func(w *ward) { w.brokenLink(LinkDown) }},
+	{"link down", func(w *ward) { w.brokenLink(LinkDown, linkMoveWithin) }},
 	{"follower with a slow disk", func(w *ward) { w.sickFollower(slowFlushes, coorddpb.Symptom_SLOW_DISK) }},
 	{"leader with a lossy network", func(w *ward) { w.slowLeader(lossyNetwork, coorddpb.Symptom_SLOW_NETWORK) }},
 	{"starved follower", func(w *ward) { w.sickFollower(longPauses, coorddpb.Symptom_STARVED) }},
@@ -57,7 +58,7 @@ var sickCases = []sickCase{
 	{"slow leader that must stay", (*ward).keptLeader},
 	{"pause of all members", (*ward).commonPause},
 	{"slow link", (*ward).slowLink},
-	{"one-way link", func(w *ward) { w.brokenLink(HalfLink) }},
+	{"one-way link", func(w *ward) { w.brokenLink(HalfLink, halfMoveWithin) }},
 	{"follower with a lossy network", func(w *ward) { w.sickFollower(lossyNetwork, coorddpb.Symptom_SLOW_NETWORK) }},
 	// Timers continue during a simulated pause, so short pauses can look like a slow network.
 	{"starved leader", func(w *ward) { w.slowLeader(shortPauses, coorddpb.Symptom_STARVED, coorddpb.Symptom_SLOW_NETWORK) }},
@@ -152,11 +153,11 @@ func (w *ward) slowLink() {
 }
 
 // brokenLink checks that all members serve again while a link of the first leader is down.
-func (w *ward) brokenLink(kind Kind) {
+func (w *ward) brokenLink(kind Kind, limit time.Duration) {
 	others := w.others(w.first)
 	want := diagnose(coorddpb.Symptom_LINK_DOWN, w.first, others[0])
 	cure := w.afflict(0, Fault{Kind: kind, Sync: w.rng.IntN(2) == 0}, w.first, others[0])
-	w.wantSuccessor(w.all(), linkMoveWithin)
+	w.wantSuccessor(w.all(), limit)
 	w.wantServed(w.all(), w.afterMove())
 	w.wantNamed(w.all(), want)
 	w.wantMove(w.all(), want)
