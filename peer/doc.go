@@ -21,7 +21,7 @@
 // waits. The sender takes all that is in the queue, up to frameBytes, so a frame holds what was
 // queued while the last one was written. Heartbeats, votes and responses overtake append messages
 // and proposals, so a backlog of log entries does not make a leader look dead. Append messages and
-// proposals keep their order.
+// proposals keep their order within a stream.
 //
 // Raft tolerates loss. Messages are dropped when the queue is full and while the member cannot be
 // reached. ReportUnreachable tells Raft, so that the leader probes the member again. The entries of
@@ -95,7 +95,8 @@
 // (sender.go). That one takes over if the old one is still silent a moment later. So a link that
 // has healed does not wait for TCP's backoff. The old stream stays open until it has delivered its
 // frames, is dead, or is the second one to be replaced. No message is sent twice. If the guess was
-// wrong, some messages overtake others, which Raft tolerates.
+// wrong, some messages overtake others, which Raft tolerates. So a write whose caller has given up
+// may be applied after a later write at the same member.
 //
 // # A link that works in one direction
 //
