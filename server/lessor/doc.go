@@ -13,8 +13,9 @@
 //     The leader notes such leases when it appends the entry (unapplied).
 //   - A majority must have confirmed the leader not long ago (leadership). The next leader may be
 //     elected at any time after that, and does not know the renewal. So it extends every lease, and
-//     keeps revokes from its log until the confirmation has lapsed ([Lessor.Deferred]). During a
-//     transfer of leadership, the majority is asked each time, and revokes do not wait.
+//     keeps revokes from its log until the confirmation has lapsed ([Lessor.Deferred]). After a
+//     transfer of leadership, revokes do not wait. So a leader that has attempted one asks the
+//     majority each time.
 //
 // Two kinds of renewals take longer. If the log has less time left for the lease than the client is
 // about to be told, a checkpoint must be applied first. And whoever asks for an expired lease is

@@ -27,6 +27,8 @@ type leadership struct {
 	last    atomic.Pointer[confirmation] // nil before the first
 	// doubtful is the time, by clock, up to which no earlier confirmation is trusted.
 	doubtful atomic.Int64
+	// offered is the last term with an attempt to transfer leadership.
+	offered atomic.Uint64
 }
 
 // confirmation records that a majority confirmed this member as the leader of a term. It is valid in
@@ -37,7 +39,7 @@ type confirmation struct {
 }
 
 // doubtFor is how long no earlier confirmation is trusted after an attempt to transfer leadership, in
-// election timeouts. Raft gives up the attempt after one.
+// election timeouts. It covers an attempt that Raft begins in a later term than leadership.offered.
 const doubtFor = 2
 
 const (
@@ -76,8 +78,10 @@ func (l *Lessor) Deferred() func(*raftpb.Entry) bool {
 }
 
 // ExpectSuccessor must be called before each attempt to transfer leadership. The successor does not
-// defer revokes, so for a while this member asks the majority each time.
+// defer revokes, so this member asks the majority each time for the rest of its term. Even after
+// Raft has given up the attempt, the successor obeys a request to campaign that arrives late.
 func (l *Lessor) ExpectSuccessor() {
+	l.leading.offered.Store(l.o.Member.Status().Term)
 	l.leading.doubtful.Store(int64(l.leading.clock() + doubtFor*l.o.ElectionTimeout))
 }
 
@@ -89,8 +93,8 @@ func (l *leadership) confirm(ctx context.Context) error {
 		return errs.ErrNotPrimaryLessor
 	}
 	begin := l.clock()
-	doubtful := time.Duration(l.doubtful.Load())
-	if c := l.last.Load(); c != nil && begin >= doubtful && c.term == st.Term && begin-c.begin <= l.valid {
+	trusts := begin >= time.Duration(l.doubtful.Load()) && st.Term > l.offered.Load()
+	if c := l.last.Load(); c != nil && trusts && c.term == st.Term && begin-c.begin <= l.valid {
 		return nil
 	}
 	return l.ask(ctx)

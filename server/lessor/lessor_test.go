@@ -429,6 +429,14 @@ func TestConfirmationEnds(t *testing.T) {
 			t.Error("renewed with a confirmation from before a transfer of leadership")
 		}
 		time.Sleep(doubtFor * electionTimeout)
+		if c.cut = false; !renew() {
+			t.Fatal("not renewed after a failed transfer")
+		}
+		if c.cut = true; renew() {
+			t.Error("a confirmation is trusted, though the successor may still get the request to campaign")
+		}
+		c.term++
+		leader.Applied(c.index, c.term)
 		confirmed()
 		c.term++
 		leader.Applied(c.index, c.term)
