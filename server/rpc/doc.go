@@ -60,7 +60,7 @@
 //     quorum. While the member is Adrift, new calls wait here, where they can still be refused.
 //   - That client's renewals and logins are refused from Adrift on. It renews after a third of the
 //     TTL, and pauses for 500 ms before each new stream. So CutOff is too late for a lease of 5 s.
-//     A wrong guess delays a renewal by that pause. Its renewals always have "hasleader", but
+//     A wrong guess delays a renewal by that pause. Most of its renewals have "hasleader", but
 //     they get a refusal until CutOff, because errs.ErrNoLeader is final for some of its callers.
 //   - Other clients may repeat nothing. They wait as usual until the member is LeftOut.
 //
