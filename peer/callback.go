@@ -90,6 +90,9 @@ func (r *remote) callBack(url string) error {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, 2*dialTimeout)
 	defer cancel()
+	if !t.atHome(ctx) {
+		return errNoCallback
+	}
 	conn, err := t.cfg.dialStream(ctx, url)
 	if err != nil {
 		return err

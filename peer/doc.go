@@ -95,8 +95,8 @@
 // (sender.go). That one takes over if the old one is still silent a moment later. So a link that
 // has healed does not wait for TCP's backoff. The old stream stays open until it has delivered its
 // frames, is dead, or is the second one to be replaced. No message is sent twice. If the guess was
-// wrong, some messages overtake others, which Raft tolerates. So a write whose caller has given up
-// may be applied after a later write at the same member.
+// wrong, some messages overtake others, which Raft tolerates. But overtaken proposals are dropped,
+// and their writes time out (order.go).
 //
 // # A link that works in one direction
 //
@@ -110,7 +110,8 @@
 // An address no longer shows which of several copies of a member is reached. So each Transport
 // names its process by a random number. A process is not asked to call back while another one is
 // heard, or if it has run while another one answered at the member's URL. Release 0.4 names none,
-// and is never asked. Calls without a Transport, such as FetchInfo, are always direct.
+// and is never asked. Calls without a Transport, such as FetchInfo, are always direct. A
+// member calls back only from a machine that has the address of one of its URLs (home.go).
 //
 // # A member that is gone
 //

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -144,7 +145,9 @@ func (t *Transport) receive(in *inbound, from uint64) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", errFrame, err)
 		}
-		t.cfg.Raft.Step(withoutSnapshots(msgs))
+		if err := in.deliver(withoutSnapshots(msgs)); err != nil {
+			return err
+		}
 	}
 }
 
@@ -173,6 +176,10 @@ type inbound struct {
 	callbacks chan net.Conn // the connections that were asked for on this stream
 	ended     chan struct{} // closed when the stream has ended
 	acked     time.Time     // time of the last acknowledgement; used by the reading goroutine only
+
+	overtaking sync.Once  // before the first proposal
+	mu         sync.Mutex // guards overtaken, and is held while Raft gets proposals
+	overtaken  bool
 }
 
 // Read implements net.Conn.

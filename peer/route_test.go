@@ -131,7 +131,7 @@ func (p *pair) talk(d time.Duration) {
 	synctest.Wait()
 }
 
-// expect checks the direction, that the proposals from first on have arrived, and none twice.
+// expect checks the direction, that the proposals from first on have arrived, in order, and none twice.
 func (p *pair) expect(reversed bool, first uint64) {
 	t := p.a.t
 	t.Helper()
@@ -140,7 +140,10 @@ func (p *pair) expect(reversed bool, first uint64) {
 	}
 	count := make([]int, p.sent+1)
 	p.b.note(func() {
-		for _, m := range p.b.got {
+		for i, m := range p.b.got {
+			if i > 0 && m.GetIndex() < p.b.got[i-1].GetIndex() {
+				t.Errorf("proposal %d has arrived after %d", m.GetIndex(), p.b.got[i-1].GetIndex())
+			}
 			count[m.GetIndex()]++
 		}
 	})
@@ -191,7 +194,7 @@ func TestReversal(t *testing.T) {
 	}
 }
 
-// A stream that was only delayed still delivers its proposals after it is replaced.
+// A stream that was only delayed delivers no proposals after later ones.
 func TestStalledStreamIsReplaced(t *testing.T) {
 	for _, state := range []int32{healed, dropping} {
 		synctest.Test(t, func(t *testing.T) {
@@ -199,13 +202,24 @@ func TestStalledStreamIsReplaced(t *testing.T) {
 			since := p.a.tr.ActiveSince(2)
 			p.state.Store(state)
 			p.talk(2 * time.Second)
-			p.expect(state == dropping, p.sent)
+			first := p.sent
+			p.expect(state == dropping, first)
 			p.state.Store(passing)
 			p.talk(5 * time.Second)
-			if p.expect(false, 1); p.a.tr.ActiveSince(2) != since {
+			if p.expect(false, first); p.a.tr.ActiveSince(2) != since {
 				t.Error("the member counted as disconnected")
 			}
 		})
+	}
+}
+
+// The address is reserved for documentation, and nobody connects to it.
+func TestCloneIsNotAtHome(t *testing.T) {
+	for url, want := range map[string]bool{"http://127.0.0.1:1": true, "https://[::1]:1": true, "http://203.0.113.77:1": false} {
+		tr := new(Transport)
+		if advertising(url)(&tr.cfg); tr.atHome(t.Context()) != want {
+			t.Errorf("%s: want %t", url, want)
+		}
 	}
 }
 
