@@ -15,7 +15,8 @@
 // it has clients. A target that is much slower than the best one is sick, and gets no new clients.
 // It keeps its connections, because closing one fails its writes and ends its locks without a lease.
 // Only a target that serves nothing for three rounds, while another is quick, loses them. A target
-// that cannot be probed, for example for lack of a certificate, takes its turns.
+// that cannot be probed, for example for lack of a certificate, takes its turns. One that has not
+// responded to any probe keeps its connections.
 //
 // # End
 //

@@ -36,12 +36,15 @@ type prober struct {
 	c     *client.Client // nil without a connection
 	retry time.Time      // earliest next attempt to connect
 	pause time.Duration  // before retry
+	// reached means that the member has responded to c. Until then it may only lack room for
+	// another connection, and serve those that it has.
+	reached bool
 }
 
 func (p *prober) close() {
 	if p.c != nil {
 		_ = p.c.Close() // returns nil
-		p.c = nil
+		p.c, p.reached = nil, false
 	}
 }
 
@@ -102,9 +105,10 @@ func (f *Forwarder) probe(p *prober, url string) time.Duration {
 	case took >= probeTimeout || ctx.Err() != nil:
 		return probeTimeout
 	case err == nil, errors.Is(err, errs.ErrUserEmpty), errors.Is(err, errs.ErrPermissionDenied):
-		p.pause = 0
+		p.pause, p.reached = 0, true
 		return took // a member refuses a stranger only after the read
 	case errors.Is(err, errs.ErrNoLeader), errors.Is(err, errs.ErrNotSupportedForLearner), strings.Contains(err.Error(), errs.NotReady):
+		p.reached = true
 		return probeTimeout
 	}
 	return f.cannotProbe(p, url, err)
@@ -136,7 +140,7 @@ func (f *Forwarder) judge(targets []*target, took []time.Duration) {
 		if t.slow <<= 1; slow {
 			t.slow |= 1
 		}
-		if t.failed++; !slow || took[i] < probeTimeout {
+		if t.failed++; !slow || took[i] < probeTimeout || !t.prober.reached {
 			t.failed = 0
 		}
 		if t.sick() && !was {

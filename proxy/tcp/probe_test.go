@@ -110,3 +110,16 @@ func TestSilentTargetDelaysLittle(t *testing.T) {
 		}
 	})
 }
+
+// A member at its limit of connections lets that of the probes wait, but serves its clients.
+func TestFullTargetKeepsItsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, connect := gateway(t)
+		old := connect()
+		old()
+		a.off.Store(true)
+		if time.Sleep(30500 * time.Millisecond); old() != "a" {
+			t.Error("the client has lost its connection")
+		}
+	})
+}
