@@ -89,8 +89,11 @@ func (p poolConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method stri
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	moves := ifFailed
-	if method == services.Watch_Watch_FullMethodName || method == services.Lease_LeaseKeepAlive_FullMethodName {
+	switch method {
+	case services.Watch_Watch_FullMethodName, services.Lease_LeaseKeepAlive_FullMethodName:
 		moves = ifSlow // these can be resumed
+	case services.Locks_Hold_FullMethodName, services.Maintenance_Snapshot_FullMethodName:
+		moves = ifGone // the lock or the download would be lost
 	}
 	w := p.c.pool.track(e, moves, p.c.opts.idleChecks, cancel)
 	context.AfterFunc(ctx, func() {

@@ -171,15 +171,18 @@ func (p *pool) compare(e *endpoint) bool {
 	})
 	found := p.probe(ctx, e, true)
 	for found >= notServing && backoff.Sleep(ctx, 2*probeFirst) == nil {
-		found = p.probe(ctx, e, true)
+		found = min(found, p.probe(ctx, e, true)) // the last one may have had no time
 	}
 	cancel()
 	wg.Wait()
 	if e.ctx.Err() != nil {
 		return false
 	}
+	if found == silent && winner != nil {
+		p.demote(e, nil, errStuck)
+	}
 	// Without a quorum no rival wins, but one that responds is still better than a dead endpoint.
-	if found >= notServing && (winner != nil || heard && p.probeOnce(e.ctx, e, false) == silent) {
+	if found == notServing && winner != nil || found >= notServing && heard && p.probeOnce(e.ctx, e, false) == silent {
 		p.demote(e, nil, errSilent)
 	}
 	return found == healthy
@@ -207,7 +210,7 @@ func (p *pool) challenge(ctx context.Context, e *endpoint) (winner *endpoint, he
 	return nil, heard
 }
 
-// demote sets an endpoint aside, and moves its work. The cause is errSlow or errSilent. The winner,
+// demote sets an endpoint aside, and moves the work that may leave for a cause. The winner,
 // if not nil, takes turns from now on, so slowness never sets all endpoints aside.
 func (p *pool) demote(e, winner *endpoint, cause error) {
 	p.mu.Lock()

@@ -36,7 +36,8 @@ func (c *Client) QueryLocks(ctx context.Context, r *coorddpb.ListLocksRequest) (
 // ErrUnknownOutcome, change that key, so that the request cannot succeed any more.
 //
 // When ctx ends, the server removes the caller from the queue, but may not have done so when Lock
-// returns. Package concurrency also handles that case, and keeps the lease alive.
+// returns. If the request was repeated, its key may stay until Unlock or the end of the lease.
+// Package concurrency handles both cases, and keeps the lease alive.
 //
 // A response without Acquired and without Key means that a request with Try found the lock taken. A
 // response with a Key but without Acquired comes from another server, which only knows the name and

@@ -7,10 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // queue makes a member answer Lock calls when free is closed, and counts the calls.
@@ -79,4 +83,88 @@ func testLockWaits(t *testing.T, frozen bool) {
 	if r := <-got; !r.GetAcquired() || r.GetLease() != 7 || asked[1-at].Load() != 1 {
 		t.Errorf("answer %v", r)
 	}
+}
+
+// lag makes a member respond to nothing that needs the leader.
+func lag(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+	if r.Linearizable {
+		<-ctx.Done()
+	}
+	return new(rpcpb.MemberListResponse), ctx.Err()
+}
+
+// etcd deletes the key of a canceled request, even if another request holds the lock with it.
+func TestLockAtEtcdHasOneRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "a", "b")
+		var open [2]atomic.Int64
+		var lags, alone atomic.Bool
+		for i, name := range []string{"a", "b"} {
+			n.at(name).onLock = func(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
+				defer open[i].Add(-1)
+				return queue(&open[i], nil)(ctx, r)
+			}
+		}
+		n.at("a").onMemberList = func(ctx context.Context, r *rpcpb.MemberListRequest) (*rpcpb.MemberListResponse, error) {
+			if alone.Load() {
+				return nil, grpcerr.ToStatus(errs.ErrNoLeader)
+			}
+			r.Linearizable = r.Linearizable && lags.Load()
+			return lag(ctx, r)
+		}
+		c := n.client([]string{"a", "b"})
+		synctest.Wait() // all endpoints are connected, so the first call goes to the first one
+		go func() { _, _ = c.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("m"), Lease: 7}) }()
+		for at, fault := range []*atomic.Bool{&lags, &alone} {
+			time.Sleep(time.Second)
+			fault.Store(true)
+			for range 60 {
+				time.Sleep(time.Second)
+				if synctest.Wait(); open[0].Load()+open[1].Load() > 1 {
+					t.Fatal("two requests are open")
+				}
+			}
+			if open[at].Load() != 1 {
+				t.Fatalf("the request is not at member %d", at)
+			}
+		}
+	})
+}
+
+func TestSnapshotStaysAtLaggingMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "a", "b")
+		n.at("a").onMemberList = lag
+		n.at("a").onSnapshot = func(_ *rpcpb.SnapshotRequest, g grpc.ServerStreamingServer[rpcpb.SnapshotResponse]) error {
+			_ = backoff.Sleep(g.Context(), time.Minute)
+			return g.Send(new(rpcpb.SnapshotResponse))
+		}
+		c := n.client([]string{"a", "b"})
+		synctest.Wait()
+		s, err := services.NewMaintenanceClient(c.Conn()).Snapshot(t.Context(), new(rpcpb.SnapshotRequest))
+		if err == nil {
+			_, err = s.Recv()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestCloseEndsLockAtRemovedEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, "a", "b")
+		n.at("a").onLock = queue(new(atomic.Int64), nil)
+		c, ctx := n.client([]string{"a", "b"}), deadline(t, time.Minute)
+		synctest.Wait()
+		go func() { _, _ = c.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: 7}) }()
+		time.Sleep(time.Second)
+		if err := c.SetEndpoints("b"); err != nil {
+			t.Fatal(err)
+		}
+		begin := time.Now()
+		if _ = c.Close(); time.Since(begin) > time.Second {
+			t.Errorf("Close took %v", time.Since(begin))
+		}
+	})
 }

@@ -81,7 +81,7 @@ func (c *Client) tryNext(ctx context.Context, e *endpoint, k call, req, resp any
 		return attempt{err: errMoved, connects: true}
 	}
 	if k.waits {
-		return c.tryWaiting(ctx, e, k, req, resp)
+		return c.tryWaiting(ctx, e, k, req, resp, c.opts.retry.perTry(failures, n))
 	}
 	return c.watched(ctx, e, moves, bound, !k.local, func(l *limit) attempt { return c.send(l, e, k, req, resp) })
 }
@@ -145,16 +145,40 @@ func interrupted(err error) bool {
 // tryWaiting makes an attempt of a call that waits in a queue. The attempt ends if its member has
 // failed, since that member would never learn that the wait is over. A member deletes the key of a
 // canceled request. So the request stays open until the next one has had time to adopt the key.
-func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp any) attempt {
+//
+// etcd also deletes an adopted key, whose owner may hold the lock by then. So unless an offer proves
+// that the member is coordd, the request moves only if it must, and ends before the next one begins.
+// bound is the time limit for getting the offer.
+func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp any, bound time.Duration) attempt {
+	// Without a lease, the next request has another key, and would wait behind this one.
+	moves, lingers := ifFailed, false
+	if r, ok := req.(interface{ GetLease() int64 }); ok && r.GetLease() != 0 {
+		ask := func(l *limit) attempt {
+			o, err := offerOf(l, e)
+			lingers = err == nil && o.origin != 0
+			return attempt{err: err}
+		}
+		if a := c.watched(ctx, e, ifFailed, bound, false, ask); a.err != nil {
+			return a
+		}
+		if !lingers {
+			moves = ifGone
+		}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	now, longest := time.Now(), min(lockCheckInterval, c.opts.idleChecks)
-	w := &wait{moves: ifFailed, wake: make(chan bool, 1), since: now, due: now.Add(min(streamPatience, longest)), longest: longest}
+	w := &wait{moves: moves, wake: make(chan bool, 1), since: now, due: now.Add(min(streamPatience, longest)), longest: longest}
 	c.pool.enter(e, w)
 	defer c.pool.leave(e, w, false)
 	// The request may outlive this call, so it has its own messages.
 	in, out := proto.Clone(req.(proto.Message)), resp.(proto.Message).ProtoReflect().New().Interface()
 	done := make(chan attempt, 1)
-	if !c.start(func() { done <- c.try(ctx, e, k, in, out); cancel() }) {
+	request := func() {
+		defer cancel()
+		defer context.AfterFunc(c.ctx, cancel)() // Close leaves a removed endpoint connected
+		done <- c.try(ctx, e, k, in, out)
+	}
+	if !c.start(request) {
 		cancel()
 		return attempt{err: ErrClosed}
 	}
@@ -169,8 +193,7 @@ func (c *Client) tryWaiting(ctx context.Context, e *endpoint, k call, req, resp 
 		_ = backoff.Sleep(ctx, lingerTime) // ends early with the request
 		cancel()
 	}
-	// Without a lease, the next request has another key, and would wait behind this one.
-	if r, ok := req.(interface{ GetLease() int64 }); !ok || r.GetLease() == 0 || !c.start(linger) {
+	if !lingers || !c.start(linger) {
 		cancel()
 	}
 	return attempt{err: errMoved, sent: true, connects: true}

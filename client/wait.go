@@ -22,6 +22,7 @@ const (
 // Causes with which the pool moves work.
 var (
 	errSlow    = errors.New("client: endpoint is much slower than another one")
+	errStuck   = errors.New("client: endpoint serves no linearizable reads")
 	errSilent  = errors.New("client: endpoint does not respond")
 	errRemoved = errors.New("client: endpoint was removed")
 )
@@ -29,7 +30,7 @@ var (
 // moved reports whether the pool has ended a context.
 func moved(ctx context.Context) bool {
 	cause := context.Cause(ctx)
-	return cause == errSlow || cause == errSilent || cause == errRemoved
+	return cause == errSlow || cause == errStuck || cause == errSilent || cause == errRemoved
 }
 
 // mobility is the condition under which work leaves its endpoint.
@@ -37,6 +38,7 @@ type mobility uint8
 
 const (
 	never    mobility = iota // it could run twice
+	ifGone                   // a move does harm, so the member must be silent or without a leader
 	ifFailed                 // a move is expensive
 	ifSlow
 )
@@ -159,6 +161,7 @@ func (p *pool) moveLocked(e *endpoint, cause error) {
 		switch {
 		case w.cause != nil, w.moves == never:
 		case cause == errRemoved && !w.stream:
+		case cause == errStuck && w.moves == ifGone:
 		case cause == errSlow && w.moves != ifSlow:
 		case cause == errSlow && !w.stream && !p.budget.take():
 		default:
