@@ -146,6 +146,9 @@ func (j *Judge) Rank(id uint64) int64 {
 	return j.priority(id)
 }
 
+// Sick reports whether this member is slow. A leader of an earlier release cannot see that itself.
+func (j *Judge) Sick() bool { return sick(j.Report().GetSymptoms(), j.o.ID) }
+
 // sick reports whether a voter has a symptom that is not one of a single link.
 func sick(symptoms []*coorddpb.Symptom, id uint64) bool {
 	return slices.ContainsFunc(symptoms, func(s *coorddpb.Symptom) bool { return s.Member == id && s.Other == 0 })

@@ -107,6 +107,7 @@ func TestLeaderStays(t *testing.T) {
 		"the others are behind":  {others(func(m *machine) { m.behind = true }), slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"the others are unfit":   {others(func(m *machine) { m.unfit = true }), slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"the others are old":     {others(func(m *machine) { m.old = true }), slowDisks(1), "", ""},
+		"one other is old":       {func(r *rig) { r.machines[3].old = true }, slowDisks(1), "SLOW_DISK 1", "earlier release"},
 		"only the arbiter":       {func(r *rig) { priorities(1, 1)(r); r.machines[2].unfit = true }, slowDisks(1), "SLOW_DISK 1", "no voter"},
 		"slow, with the flag":    {func(r *rig) { r.machines[1].keep = true }, slowDisks(1), "SLOW_DISK 1", "--keep-slow-leader"},
 		"silent, with the flag":  {others(func(m *machine) { m.keep = true }), network(1, 0, -1), "", ""},
@@ -254,7 +255,7 @@ func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
 
 func TestSickVoterIsTheLastSuccessor(t *testing.T) {
 	inRig(t, 3, func(r *rig) { priorities(3, 2, 1)(r); slowDisks(2)(r) }, func(r *rig) {
-		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 {
+		if a, b := r.judges[1].Rank(2), r.judges[1].Rank(3); a != math.MinInt64 || b != 1 || !r.judges[2].Sick() || r.judges[3].Sick() {
 			r.t.Errorf("ranks %d and %d", a, b)
 		}
 	})

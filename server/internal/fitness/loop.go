@@ -1,7 +1,6 @@
 package fitness
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -80,7 +79,7 @@ func (l *loop) look(s State, now time.Time) {
 	var c choice
 	if s.Leader == l.o.ID {
 		if c = w.choose(); c.reason == noReason && sick(r.Symptoms, l.o.ID) {
-			r.Stays = cmp.Or(w.restrain, "no voter that may lead would be much faster")
+			r.Stays = w.whyStays()
 		}
 	}
 	l.follow(c, now)

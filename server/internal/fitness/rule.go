@@ -2,6 +2,7 @@ package fitness
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -62,6 +63,17 @@ func (w view) consider(v voter) choice {
 		return choice{reason: forPriority, to: v}
 	}
 	return choice{}
+}
+
+// whyStays returns why choose has found no successor for a slow leader.
+func (w view) whyStays() string {
+	switch {
+	case w.restrain != "":
+		return w.restrain
+	case slices.ContainsFunc(w.voters, func(v voter) bool { return !v.measured() }):
+		return "a voter of an earlier release cannot be compared"
+	}
+	return "no voter that may lead is known to be much faster"
 }
 
 // fitter compares two candidates.
