@@ -101,7 +101,11 @@ func (m *Monitor) Announce() {
 	switch why := s.CutOff(); {
 	case why == m.cutOff:
 	case why != "":
-		m.o.Logger.Warn("this member is cut off, and sends its clients to other members", zap.String("reason", why))
+		level := zap.InfoLevel // the last member of a cluster that is being stopped is cut off, too
+		if s.Contact == LeftOut {
+			level = zap.WarnLevel
+		}
+		m.o.Logger.Log(level, "this member is cut off, and sends its clients to other members", zap.String("reason", why))
 	case serving:
 		m.o.Logger.Info("a leader answers this member again")
 	}
