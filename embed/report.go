@@ -2,6 +2,7 @@ package embed
 
 import (
 	"cmp"
+	"context"
 	"crypto/x509"
 	"net"
 	"path/filepath"
@@ -30,29 +31,30 @@ func (n *Node) addToReport(r *coorddpb.MemberReport) {
 	proto.Merge(s, n.certificates.list(n.readTLS))
 }
 
-// certificateWait is the time for which a report waits for the files of certificates.
-const certificateWait = 100 * time.Millisecond
+// certificateWait is the time for which a report waits for the files of certificates. Package
+// transport takes 100 ms to give up on an invalid file.
+const certificateWait = 400 * time.Millisecond
 
 // certificateList keeps the certificates that were read last. Their files may be on a disk that hangs.
 type certificateList struct {
-	reading atomic.Bool
-	last    atomic.Pointer[coorddpb.Setup] // set before the first report
+	reading atomic.Pointer[context.Context] // nil, or ends when the running read is done or late
+	last    atomic.Pointer[coorddpb.Setup]  // set before the first report
 }
 
 // list returns a copy of the current state of the files, or of the last one if read does not return
 // soon. At most one goroutine calls read.
 func (l *certificateList) list(read func() *coorddpb.Setup) *coorddpb.Setup {
-	if l.reading.CompareAndSwap(false, true) {
-		done := make(chan struct{})
+	ctx, done := context.WithTimeout(context.Background(), certificateWait)
+	defer done()
+	if l.reading.CompareAndSwap(nil, &ctx) {
 		go func() {
-			defer close(done)
+			defer done()
 			l.last.Store(read())
-			l.reading.Store(false)
+			l.reading.Store(nil)
 		}()
-		select {
-		case <-done:
-		case <-time.After(certificateWait):
-		}
+	}
+	if running := l.reading.Load(); running != nil {
+		<-(*running).Done()
 	}
 	return proto.CloneOf(l.last.Load())
 }

@@ -28,16 +28,18 @@ func TestReportWithHangingCertificates(t *testing.T) {
 			}
 			list[0].Subject = "changed by the caller"
 		}
-		check("old", 100*time.Millisecond, 1)
+		check("old", certificateWait, 1)
 		for range 100 {
 			check("old", 0, 1)
 		}
 		disk <- "late"
 		synctest.Wait()
-		check("late", 100*time.Millisecond, 2)
+		check("late", certificateWait, 2)
 		disk <- "late"
 		synctest.Wait()
 		time.AfterFunc(99*time.Millisecond, func() { disk <- "new" })
+		time.AfterFunc(time.Millisecond, func() { check("new", 98*time.Millisecond, 3) }) // waits for the same read
 		check("new", 99*time.Millisecond, 3)
+		synctest.Wait()
 	})
 }

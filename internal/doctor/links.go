@@ -139,7 +139,8 @@ func linkAdvice(why string, from, to *member) string {
 	}
 	switch {
 	case aboutTLS(why):
-		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart.", from.name, to.name)
+		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart. "+
+			"Also check --peer-cert-allowed-cn, which needs one.", from.name, to.name)
 	case has("no such host", "lookup "):
 		return fmt.Sprintf("Make the host name in that address resolve on the machine of %s.", from.name)
 	case has("refused"):

@@ -72,8 +72,8 @@ func (m *member) expiry(c *coorddpb.Certificate) string {
 // handshakes reports members that would not return from a restart.
 func (e *exam) handshakes() {
 	for _, f := range e.restartFaults() {
-		e.add(f.Check, Urgent, f.Evidence, f.Response, Step{Text: "Correct the files, or put the old ones back. " +
-			"Members read them without a restart, and their logs have the details (docs/tls.md#find-out-what-is-wrong)."}, e.again())
+		e.add(f.Check, Urgent, f.Evidence, f.Response, Step{Text: "Correct the files that have changed, or put the old ones back. " +
+			"Members read them without a restart. Their logs name the refused certificate (docs/tls.md#find-out-what-is-wrong)."}, e.again())
 	}
 }
 

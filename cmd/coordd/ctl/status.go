@@ -76,6 +76,8 @@ func writeStatus(w *lines, s doctor.Summary) {
 	switch {
 	case s.Condition == doctor.Unavailable:
 		restart = "unknown without a leader"
+	case len(restartable) == 0 && slices.ContainsFunc(s.Faults, func(f doctor.Fault) bool { return strings.HasPrefix(f.Check, "tls-") }):
+		restart = "no member, until TLS works"
 	case len(restartable) > 1:
 		restart += " (one at a time)"
 	}

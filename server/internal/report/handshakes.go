@@ -10,11 +10,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
 	handshakeInterval = time.Minute            // between two tries without a report
-	handshakeFresh    = time.Second            // for which the results of a try serve further reports
+	handshakePause    = 100 * time.Millisecond // at most, after a try, so that reports use up no ports
 	handshakeWait     = 400 * time.Millisecond // of a report for a try
 )
 
@@ -30,7 +31,6 @@ type Handshakes struct {
 	mu       sync.Mutex // guards the fields below
 	failures map[uint64]string
 	next     chan struct{} // closed at the end of the running try, or else of the next one
-	ended    time.Time     // of the last try
 }
 
 // NewHandshakes returns Handshakes with the connected members that a function returns. try is
@@ -46,16 +46,14 @@ func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (b
 // has the last known result. Any goroutine may call it.
 func (h *Handshakes) Failures() map[uint64]string {
 	h.mu.Lock()
-	next, stale := h.next, time.Since(h.ended) >= handshakeFresh
-	if stale && len(h.wake) == 0 {
+	next := h.next
+	if len(h.wake) == 0 {
 		h.wake <- struct{}{} // all senders hold the lock
 	}
 	h.mu.Unlock()
-	if stale {
-		select {
-		case <-next:
-		case <-time.After(handshakeWait):
-		}
+	select {
+	case <-next:
+	case <-time.After(handshakeWait):
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +69,7 @@ func (h *Handshakes) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		ids := h.members()
+		ids, begin := h.members(), time.Now()
 		var wg sync.WaitGroup
 		for _, id := range ids {
 			wg.Go(func() {
@@ -84,8 +82,9 @@ func (h *Handshakes) Run(ctx context.Context) error {
 		h.mu.Lock()
 		maps.DeleteFunc(h.failures, func(id uint64, _ string) bool { return !slices.Contains(ids, id) })
 		close(h.next)
-		h.next, h.ended = make(chan struct{}), time.Now()
+		h.next = make(chan struct{})
 		h.mu.Unlock()
+		_ = backoff.Sleep(ctx, min(20*time.Since(begin), handshakePause)) // the loop ends with ctx
 	}
 }
 

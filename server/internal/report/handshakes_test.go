@@ -25,10 +25,9 @@ func TestHandshakes(t *testing.T) {
 		}, zap.NewNop())
 		go h.Run(t.Context())
 		time.Sleep(handshakeInterval + time.Millisecond)
-		if tries[1].Load() != 1 || len(h.Failures()) != 2 || tries[1].Load() != 1 {
-			t.Errorf("%d tries, failures %v", tries[1].Load(), h.Failures())
+		if tries[1].Load() != 1 {
+			t.Errorf("%d tries without a report", tries[1].Load())
 		}
-		time.Sleep(handshakeFresh)
 		for range 3 {
 			begin := time.Now()
 			if got := h.Failures(); len(got) != 1 || got[1] != "refused" || time.Since(begin) != handshakeWait || tries[1].Load() != 2 {
