@@ -273,6 +273,8 @@ func TestPreferredVoterThatIsBehind(t *testing.T) {
 		}
 		l.throttle("m1", "m2", 0)
 		l.settle()
+		l.want("status", 2, "m2 leads", "A link is slow") // the symptom lingers
+		l.settle()
 		l.want("status", 0, "m2 leads")
 	})
 }
