@@ -127,6 +127,21 @@ func TestLeaderStays(t *testing.T) {
 	}
 }
 
+func TestStarvedClusterBlamesNoDisk(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		r.with(func() {
+			for _, m := range r.machines {
+				m.pause = 200 * ms
+			}
+			r.machines[2].flush = time.Second
+		})
+		r.after(time.Minute, 0, 1)
+		if got := r.judges[1].Report().Symptoms; len(got) > 0 {
+			r.t.Errorf("symptoms: %v", got)
+		}
+	})
+}
+
 func TestOneStallMovesNothing(t *testing.T) {
 	inRig(t, 3, nil, func(r *rig) {
 		for range 10 {

@@ -68,6 +68,9 @@ func (w view) symptoms() (found []symptom) {
 			}
 		}
 		compare := func(p place, us int64, others []int64) {
+			if p.kind != coorddpb.Symptom_STARVED && (w.late(p.member) || w.late(p.other)) {
+				return // even if all are late, so that none counts as starved
+			}
 			if len(others) > 0 && w.slow(micros(us), micros(median(others))) {
 				found = append(found, symptom{p, micros(us), micros(median(others))})
 			}
@@ -90,6 +93,9 @@ func (w view) symptoms() (found []symptom) {
 	}
 	return found
 }
+
+// late reports whether the timers of a voter are so late that its other figures prove nothing.
+func (w view) late(id uint64) bool { return micros(w.find(id).GetLateUs()) >= w.floor }
 
 // median sorts the numbers, and returns the lower one of the middle.
 func median(numbers []int64) int64 {
