@@ -24,7 +24,7 @@
 #   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
 #                    docs/performance.md. This takes about 10 minutes. BENCH has other flags, such as -help.
 #   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
-#                    about 16 minutes. SICK has other flags, such as -help.
+#                    about 24 minutes. SICK has other flags, such as -help.
 #   make gen         generate the code in api/ again (tools/)
 
 SHELL       := bash
@@ -39,7 +39,7 @@ ETCD        ?=
 RELEASES    ?=
 CUTS        ?= 0
 BENCH       ?= -page ../docs/performance.md
-SICK        ?= -parallel 3
+SICK        ?= -parallel 2
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # The modules beside the root module, and the packages for the race detector.

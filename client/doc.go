@@ -99,9 +99,9 @@
 // # Goroutines
 //
 // Close waits for all goroutines of the client. There are a sender and a receiver for the watch
-// stream while there are watchers, the same for the keepalive stream while there are leases, and for each stream of batches,
-// two for each endpoint that is being checked, up to two for each request of [Client.Lock], and
-// one for [WithAutoSync].
+// stream while there are watchers, the same for the keepalive stream while there are leases,
+// and for each stream of batches, two for each endpoint that is being checked, up to two for each
+// request of [Client.Lock], and one for [WithAutoSync].
 //
 // Client.mu, tracked.mu and pool.mu are taken last. watchMux.mu is taken before Watcher.mu, and leaseMux.mu
 // before Keeper.mu.

@@ -35,7 +35,8 @@ func (r *volumeRecord) save(dir, point string) {
 }
 
 // RecordVolumeIn makes [Archive.CheckVolume] keep what it has seen in a file, which has the directory of the archive and
-// its mount point as two lines. If the file cannot be written, CheckVolume calls failed once, and each later check tries again.
+// its mount point as two lines. If the file cannot be written, CheckVolume calls failed once,
+// and each later check tries again.
 func (a *Archive) RecordVolumeIn(file string, failed func(error)) {
 	if a.volume != nil {
 		a.volume.record.Store(&volumeRecord{path: file, failed: failed})
