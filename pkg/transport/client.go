@@ -19,7 +19,7 @@ type ClientTLS struct {
 	options     TLSOptions
 	pair        *cached[*tls.Certificate] // nil without a certificate
 	authorities *cached[*x509.CertPool]   // nil for those of the system
-	revoked     *revocations              // nil without revocation lists
+	revoked     *revocations              // nil without revocation lists and an issuer
 }
 
 // Client returns the TLS of a client. It returns an error if a file is invalid; see [FileError].
@@ -81,10 +81,13 @@ func (c *ClientTLS) Handshake(ctx context.Context, conn net.Conn, host string, p
 	if cfg.ServerName == "" {
 		cfg.ServerName = host
 	}
+	if c.options.Issuer != nil {
+		c.options.Issuer.Configure(cfg)
+	}
 	conn, watch := c.revoked.below(conn, func(error) {})
 	secure := tls.Client(conn, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {
-		return nil, err
+		return nil, explained(c.options.Issuer, cfg.ServerName, err)
 	}
 	watch(secure.ConnectionState())
 	return secure, nil

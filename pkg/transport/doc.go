@@ -4,6 +4,7 @@
 // # From a URL to two servers
 //
 //	Listen(ctx, url, options…)   listens; with WithTLS, Accept returns connections after their handshake
+//	Secure(listener, tls)        adds TLS to a listener from elsewhere
 //	Split(listener)              returns one listener for gRPC and one for HTTP/1.1
 //	Fork(listener, choose)       returns two listeners, between which choose decides for each connection
 //	NewAdopter(listener)         returns a listener with the same TLS for connections from elsewhere
@@ -27,7 +28,8 @@
 // file cannot be used, its last valid content remains in use, and TLSOptions.OnReload gets the error.
 //
 // Open connections are checked against changed revocation lists every two seconds, and closed if
-// the certificate of the other end is revoked.
+// the certificate of the other end is revoked. An [Issuer] can supply certificates from memory, and takes
+// part in these checks.
 //
 // # Goroutines
 //

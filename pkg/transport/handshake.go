@@ -10,6 +10,13 @@ import (
 // handshakeRecord is the first byte of a TLS client (RFC 8446, section 5.1).
 const handshakeRecord = 22
 
+// Secure returns a listener that adds TLS to the connections of ln.
+func Secure(ln net.Listener, t *ServerTLS, opts ...Option) net.Listener {
+	o := collect(opts)
+	o.tls = t
+	return handshakes(ln, o)
+}
+
 // handshakes returns a listener whose Accept returns connections after their TLS handshake. Each
 // handshake has its own goroutine.
 func handshakes(ln net.Listener, o options) net.Listener {

@@ -3,8 +3,11 @@ package transport
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"maps"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,34 +15,39 @@ import (
 const recheckInterval = 2 * time.Second
 
 // revocations are the revocation lists in a file, and the open connections that are checked against
-// them. A timer runs while there are such connections.
+// them and by the issuer. A timer runs while there are such connections.
 type revocations struct {
-	lists *cached[*revoked]
+	lists  *cached[*revoked] // nil without a file
+	issuer Issuer            // may be nil
 
 	mu    sync.Mutex // guards the fields below
 	conns map[*checkedConn]struct{}
 	timer *time.Timer // nil while there are no connections
 }
 
-// revocations returns the content of CRLFile, or nil if the options have none.
+// revocations returns the content of CRLFile with the issuer, or nil if the options have neither.
 func (t TLSOptions) revocations() (*revocations, error) {
-	if t.CRLFile == "" {
+	if t.CRLFile == "" && t.Issuer == nil {
 		return nil, nil
 	}
-	r := &revocations{conns: map[*checkedConn]struct{}{}, lists: &cached[*revoked]{
+	r := &revocations{conns: map[*checkedConn]struct{}{}, issuer: t.Issuer}
+	if t.CRLFile == "" {
+		return r, nil
+	}
+	r.lists = &cached[*revoked]{
 		files: []string{t.CRLFile}, source: t.Files, report: t.OnReload,
 		parse: func(contents [][]byte) (*revoked, error) {
 			r, err := parseRevoked(contents[0])
 			return &r, err
 		},
-	}}
+	}
 	_, err := r.lists.load()
 	return r, err
 }
 
 // check returns nil if one of the verified chains has no revoked certificate.
 func (r *revocations) check(chains [][]*x509.Certificate) error {
-	if r == nil || len(chains) == 0 { // no lists, or no verified certificate
+	if r == nil || r.lists == nil || len(chains) == 0 { // no lists, or no verified certificate
 		return nil
 	}
 	lists, err := r.lists.load()
@@ -55,8 +63,8 @@ type checkedConn struct {
 	net.Conn
 	in      *revocations
 	chains  [][]*x509.Certificate
-	against *revoked    // guarded by in.mu; the lists that chains were last checked against
-	refuse  func(error) // called before the connection is closed
+	against atomic.Pointer[revoked] // the lists that chains were last checked against
+	refuse  func(error)             // called before the connection is closed
 }
 
 // NetConn returns the connection below, as tls.Conn.NetConn does.
@@ -64,7 +72,7 @@ func (c *checkedConn) NetConn() net.Conn { return c.Conn }
 
 // below returns the connection to use below a TLS connection instead of conn. Call watch after the
 // handshake. Then the connection is checked until it is closed. refuse is called before a
-// connection with a revoked certificate is closed. Without revocation lists, below returns conn.
+// connection with a revoked certificate is closed. If r is nil, below returns conn.
 func (r *revocations) below(conn net.Conn, refuse func(error)) (_ net.Conn, watch func(tls.ConnectionState)) {
 	if r == nil {
 		return conn, func(tls.ConnectionState) {}
@@ -73,6 +81,7 @@ func (r *revocations) below(conn net.Conn, refuse func(error)) (_ net.Conn, watc
 	return c, func(s tls.ConnectionState) {
 		if c.chains = s.VerifiedChains; len(c.chains) > 0 {
 			r.add(c)
+			c.recheck(nil) // a check of all connections may have run since the handshake
 		}
 	}
 }
@@ -82,7 +91,7 @@ func (r *revocations) add(c *checkedConn) {
 	defer r.mu.Unlock()
 	r.conns[c] = struct{}{}
 	if r.timer == nil {
-		r.timer = time.AfterFunc(recheckInterval, r.recheck)
+		r.timer = time.AfterFunc(recheckInterval, r.tick)
 	}
 }
 
@@ -92,32 +101,47 @@ func (c *checkedConn) Close() error {
 	r.mu.Lock()
 	delete(r.conns, c)
 	if len(r.conns) == 0 && r.timer != nil && r.timer.Stop() {
-		r.timer = nil // otherwise recheck is running and does this
+		r.timer = nil // otherwise tick is running and does this
 	}
 	r.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// recheck closes the open connections whose certificates are revoked. The timer calls it.
-func (r *revocations) recheck() {
-	lists, _ := r.lists.load() // fails only if the first load, in revocations, has failed
-	refused := map[*checkedConn]error{}
+// tick is the function of the timer.
+func (r *revocations) tick() {
+	r.recheck()
 	r.mu.Lock()
-	for c := range r.conns {
-		if c.against == lists {
-			continue
-		}
-		if err := lists.check(c.chains); err != nil {
-			refused[c] = err
-		}
-		c.against = lists
-	}
+	defer r.mu.Unlock()
 	r.timer = nil
 	if len(r.conns) > 0 {
-		r.timer = time.AfterFunc(recheckInterval, r.recheck)
+		r.timer = time.AfterFunc(recheckInterval, r.tick)
 	}
+}
+
+// recheck closes the open connections whose certificates are revoked.
+func (r *revocations) recheck() {
+	var lists *revoked
+	if r.lists != nil {
+		lists, _ = r.lists.load() // fails only if the first load, in revocations, has failed
+	}
+	r.mu.Lock()
+	conns := slices.Collect(maps.Keys(r.conns))
 	r.mu.Unlock()
-	for c, err := range refused {
+	for _, c := range conns {
+		c.recheck(lists)
+	}
+}
+
+// recheck closes the connection if the issuer or the lists, which may be nil, refuse its certificate.
+func (c *checkedConn) recheck(lists *revoked) {
+	var err error
+	if lists != nil && c.against.Swap(lists) != lists {
+		err = lists.check(c.chains)
+	}
+	if err == nil && c.in.issuer != nil {
+		err = c.in.issuer.Check(c.chains)
+	}
+	if err != nil {
 		c.refuse(err)
 		_ = c.Close() // fails if it is closed already
 	}

@@ -27,10 +27,13 @@ func (o options) refuse(conn net.Conn, r Rejection, err error) error {
 		err, answered = errDisplaced, false
 	case errors.As(err, &notTLS) && notTLS.Conn != nil:
 		answered = answerHTTP(conn, notTLS.RecordHeader)
-		err = fmt.Errorf("transport: the client does not use TLS, but this address requires it: its first bytes are %q", notTLS.RecordHeader[:])
+		err = fmt.Errorf("transport: the client does not use TLS, but this address requires it: its first bytes are %q: %w", notTLS.RecordHeader[:], err)
 	// crypto/tls calls an alert a remote error. OpenSSL, and so curl, may send it without encryption.
 	case errors.As(err, &network) && (network.Op == "remote error" || network.Err.Error() == "tls: bad record MAC"):
 		err = fmt.Errorf("transport: the client refuses this server, perhaps because it does not trust its certificate: %w", err)
+	}
+	if o.tls != nil {
+		err = explained(o.tls.issuer, r.ServerName, err)
 	}
 	r.RemoteAddr, r.Err = conn.RemoteAddr(), err
 	o.reject(r)

@@ -16,7 +16,8 @@ import (
 type ServerTLS struct {
 	config  *tls.Config
 	pair    *cached[*tls.Certificate]
-	revoked *revocations // nil without revocation lists
+	revoked *revocations // nil without revocation lists and an issuer
+	issuer  Issuer       // may be nil
 }
 
 // Server returns the TLS of a server. It returns an error if a file is invalid; see [FileError]. It
@@ -26,35 +27,33 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 		return nil, err
 	}
 	t.Files = cmp.Or(t.Files, new(usertext.Files))
-	if t.CertFile == "" {
+	if t.CertFile == "" && t.Issuer == nil {
 		return nil, errors.New("transport: a TLS server needs a certificate: give a cert file and a key file")
 	}
 	cfg := t.base()
 	cfg.NextProtos = []string{protoHTTP1, protoHTTP2}
-	pair := t.keyPair(t.CertFile, t.KeyFile)
-	if _, err := pair.load(); err != nil {
-		return nil, err
+	var pair *cached[*tls.Certificate]
+	if t.CertFile != "" {
+		pair = t.keyPair(t.CertFile, t.KeyFile)
+		if _, err := pair.load(); err != nil {
+			return nil, err
+		}
+		cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return pair.load() }
 	}
-	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return pair.load() }
 	if t.ClientCertAuth || t.TrustedCAFile != "" {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
-		// A resumed session would skip the check against the present authorities.
-		cfg.SessionTicketsDisabled = true
 	}
+	// A resumed session would skip the check against the present authorities.
+	cfg.SessionTicketsDisabled = cfg.ClientAuth != tls.NoClientCert || t.Issuer != nil
+	var authorities *cached[*x509.CertPool]
 	if t.TrustedCAFile != "" {
-		authorities := t.authorities()
+		authorities = t.authorities()
 		if _, err := authorities.load(); err != nil {
 			return nil, err
 		}
-		cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			pool, err := authorities.load()
-			if err != nil {
-				return nil, err
-			}
-			c := cfg.Clone()
-			c.GetConfigForClient, c.ClientCAs = nil, pool
-			return c, nil
-		}
+	}
+	if authorities != nil || t.Issuer != nil {
+		cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return t.forClient(cfg, authorities) }
 	}
 	revoked, err := t.revocations()
 	if err != nil {
@@ -69,10 +68,32 @@ func (t TLSOptions) Server() (*ServerTLS, error) {
 		}
 		return t.checkName(s.VerifiedChains[0][0])
 	}
-	return &ServerTLS{cfg, pair, revoked}, nil
+	return &ServerTLS{cfg, pair, revoked, t.Issuer}, nil
 }
 
-// Certificate returns the certificate that the next client will get.
+// forClient returns the configuration for one handshake. authorities may be nil.
+func (t TLSOptions) forClient(base *tls.Config, authorities *cached[*x509.CertPool]) (c *tls.Config, err error) {
+	c = base.Clone()
+	c.GetConfigForClient = nil
+	if authorities != nil {
+		if c.ClientCAs, err = authorities.load(); err != nil {
+			return nil, err
+		}
+	}
+	if t.Issuer != nil {
+		t.Issuer.Configure(c)
+	}
+	return c, nil
+}
+
+// Recheck checks all open connections now, and closes those whose certificates are revoked.
+func (s *ServerTLS) Recheck() {
+	if s.revoked != nil {
+		s.revoked.recheck()
+	}
+}
+
+// Certificate returns the certificate that the next client will get, or nil if it is in no file.
 func (s *ServerTLS) Certificate() *x509.Certificate { return leaf(s.pair) }
 
 // leaf returns the present certificate, or nil if pair is nil.

@@ -45,6 +45,8 @@ type TLSOptions struct {
 	// OnReload is called when files have changed. If err is not nil, they cannot be used, and their
 	// last valid content remains in use. Any goroutine may call OnReload. Nil ignores changes.
 	OnReload func(files []string, err error)
+	// Issuer, if not nil, adds to the files or takes their place.
+	Issuer Issuer
 	// Files reads the files. Options that name the same pipe must share it. Nil is enough for one client or server.
 	Files *usertext.Files
 }
