@@ -28,13 +28,19 @@ type User struct {
 	Since uint64
 	// MaxLeases, if not 0, isolates the leases of the user and limits their number.
 	MaxLeases int64
+	// Generation is what the certificates of the user must name if the secret of the cluster has
+	// issued them: 32 hexadecimal digits. It is empty if none is valid.
+	Generation string
 
 	access atomic.Pointer[access] // computed on first use, see State.access
 }
 
 // clone returns a copy of u that can be changed.
 func (u *User) clone() *User {
-	return &User{Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: u.Roles, Since: u.Since, MaxLeases: u.MaxLeases}
+	return &User{
+		Name: u.Name, Hash: u.Hash, NoPassword: u.NoPassword, Roles: u.Roles, Since: u.Since,
+		MaxLeases: u.MaxLeases, Generation: u.Generation,
+	}
 }
 
 // has reports whether the user has a role.

@@ -2199,8 +2199,13 @@ type Setup struct {
 	// clients_pass_as_members is true if its peer port trusts an authority of its clients, and allows
 	// any name.
 	ClientsPassAsMembers bool `protobuf:"varint,12,opt,name=clients_pass_as_members,json=clientsPassAsMembers,proto3" json:"clients_pass_as_members,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// secrets contains the public ids of its secrets, oldest first.
+	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	// credentials contains certificates of these secrets with which clients have connected, and which
+	// are not revoked. Those that expire first come first, and there are at most 256.
+	Credentials   []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Setup) Reset() {
@@ -2317,6 +2322,93 @@ func (x *Setup) GetClientsPassAsMembers() bool {
 	return false
 }
 
+func (x *Setup) GetSecrets() []string {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *Setup) GetCredentials() []*UsedCredentials {
+	if x != nil {
+		return x.Credentials
+	}
+	return nil
+}
+
+// UsedCredentials is a certificate that a client has used since the start of a member.
+type UsedCredentials struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// user is the name in it.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// secret is the id of the secret that has issued it.
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// expiry_unix_ms is the time at which it expires.
+	ExpiryUnixMs int64 `protobuf:"varint,3,opt,name=expiry_unix_ms,json=expiryUnixMs,proto3" json:"expiry_unix_ms,omitempty"`
+	// idle_ms is the time since a connection with it was last open, to within 2 seconds.
+	IdleMs        int64 `protobuf:"varint,4,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UsedCredentials) Reset() {
+	*x = UsedCredentials{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UsedCredentials) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UsedCredentials) ProtoMessage() {}
+
+func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
+func (*UsedCredentials) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *UsedCredentials) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *UsedCredentials) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *UsedCredentials) GetExpiryUnixMs() int64 {
+	if x != nil {
+		return x.ExpiryUnixMs
+	}
+	return 0
+}
+
+func (x *UsedCredentials) GetIdleMs() int64 {
+	if x != nil {
+		return x.IdleMs
+	}
+	return 0
+}
+
 // Certificate is a certificate that a member uses.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2336,7 +2428,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2440,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2453,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2413,7 +2505,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2517,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2530,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -2485,7 +2577,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2589,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2602,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -2595,7 +2687,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2699,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2712,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -2671,7 +2763,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2683,7 +2775,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2696,7 +2788,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2919,7 +3011,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xbb\x03\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\x97\x04\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -2934,7 +3026,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fcertificates\x18\n" +
 	" \x03(\v2\x1a.coordd.native.CertificateR\fcertificates\x12\x1b\n" +
 	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
-	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\"\x9d\x01\n" +
+	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
+	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
+	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\"|\n" +
+	"\x0fUsedCredentials\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
+	"\x0eexpiry_unix_ms\x18\x03 \x01(\x03R\fexpiryUnixMs\x12\x17\n" +
+	"\aidle_ms\x18\x04 \x01(\x03R\x06idleMs\"\x9d\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +
@@ -2979,7 +3078,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -3003,21 +3102,22 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*ArchiveVerdict)(nil),       // 19: coordd.native.ArchiveVerdict
 	(*Refusal)(nil),              // 20: coordd.native.Refusal
 	(*Setup)(nil),                // 21: coordd.native.Setup
-	(*Certificate)(nil),          // 22: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 23: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 24: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 25: coordd.native.MethodActivity
-	(*Tally)(nil),                // 26: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 27: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 28: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 29: coordd.rpc.Member
+	(*UsedCredentials)(nil),      // 22: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 23: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 24: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 25: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 26: coordd.native.MethodActivity
+	(*Tally)(nil),                // 27: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 28: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 29: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 30: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	27, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	28, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	5,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	28, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	29, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	29, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	30, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	6,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
 	14, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
 	13, // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
@@ -3026,7 +3126,7 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	17, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
 	20, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
 	21, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	26, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	27, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
 	12, // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
 	11, // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
 	10, // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
@@ -3038,20 +3138,21 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	1,  // 22: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
 	18, // 23: coordd.native.Backups.archive:type_name -> coordd.native.Archive
 	19, // 24: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	22, // 25: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	27, // 26: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	25, // 27: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	26, // 28: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	26, // 29: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	26, // 30: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	26, // 31: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	26, // 32: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	26, // 33: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	23, // 25: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	22, // 26: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	28, // 27: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	26, // 28: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	27, // 29: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	27, // 30: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	27, // 31: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	27, // 32: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	27, // 33: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	27, // 34: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -3066,7 +3167,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,6 +22,7 @@ var layers = []layer{
 	{"internal/spelling", 0, "numbers, paths and endpoints as people type them"},
 	{"internal/memnet", 0, "a network in memory, for embedded members and tests"},
 	{"internal/pace", 0, "bulk work yields to the WAL"},
+	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/statefile", 1, "small files with a checksum, which are replaced as a whole"},
 	{"internal/fstab", 1, "whether the volume of a directory is mounted"},
 	{"api", 1, "messages, services and errors that all other packages share"},
