@@ -77,6 +77,7 @@ var layers = []layer{
 	{"examples", toolsLayer, "programs that users copy"},
 	{"internal/sim", toolsLayer, "whole clusters in one process"},
 	{"internal/test", toolsLayer, "tools of tests; only tests import them"},
+	{"embed/coorddtest", toolsLayer, "clusters for the tests of other programs"},
 	{"internal/archtest", toolsLayer, "the rules of this table"},
 }
 
@@ -106,6 +107,7 @@ var alsoAllowed = []edge{
 	{from: []string{"server"}, to: []string{"server/integrity"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/founding"}, why: "the server assembles a member from its parts"},
 	{from: []string{"server"}, to: []string{"server/internal"}, why: "the server and its services share these parts"},
+	{from: []string{"embed/coorddtest"}, to: []string{"internal/test/testnode", "internal/test/testbed"}, why: "other programs cannot import an internal package"},
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
 	{from: []string{"server/internal/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
 	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/replica"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},

@@ -197,6 +197,13 @@ func (b *Bed) Heal(host string) {
 	delete(b.cut, host)
 }
 
+// IsCut reports whether a host is cut off.
+func (b *Bed) IsCut(host string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.cut[host]
+}
+
 // conn is a connection between two hosts.
 type conn struct {
 	net.Conn

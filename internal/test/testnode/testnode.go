@@ -5,12 +5,14 @@
 // The nodes use short timeouts, do not sync their files, and open no ports, except for examples.
 // They can run in the virtual time of testing/synctest if they are started there. All their
 // goroutines end before the test does, so goleak finds none.
+//
+// A [Group] is a cluster whose members a test stops and isolates. Package embed/coorddtest offers
+// it to users. So this package and its imports must define no flags and change no global state.
 package testnode
 
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"testing"
@@ -32,7 +34,8 @@ func Context(t testing.TB) context.Context { return testbed.Context(t) }
 // test.
 func Start(t testing.TB) *embed.Node {
 	t.Helper()
-	n := start(t, embed.NewTestConfig(t.TempDir()))
+	n := start(t, newConfig(t.TempDir()))
+	t.Cleanup(func() { stop(t, n) })
 	Must(t, n.WaitReady(Context(t)))
 	return n
 }
@@ -81,43 +84,34 @@ type Dial = testbed.Dial
 // memory.
 func Cluster(t testing.TB, size int, links func(name string, dial Dial) Dial) []*embed.Node {
 	t.Helper()
-	bed := testbed.InMemory(t)
-	var members []testbed.Member
-	for i := range size {
-		members = append(members, bed.Add(Name(i)))
-	}
-	var nodes []*embed.Node
-	for _, m := range members {
-		cfg := embed.NewTestConfig(t.TempDir())
-		// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
-		// virtual clock.
-		cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
-		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, links(m.Name, m.Dial)
-		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(members)
-		nodes = append(nodes, start(t, cfg))
-	}
-	for _, n := range nodes {
-		Must(t, n.WaitReady(Context(t)))
-	}
-	return nodes
+	return StartGroup(t, size, func(cfg *embed.Config) { cfg.PeerDialer = links(cfg.Name, cfg.PeerDialer) }).nodes
 }
 
 // Name returns the name of the node with index i in a cluster: m0, m1, and so on.
 func Name(i int) string { return fmt.Sprintf("m%d", i) }
 
-// start starts a node that stops at the end of the test.
+// newConfig returns the configuration of a node with a data directory.
+func newConfig(dir string) *embed.Config {
+	cfg := embed.NewTestConfig(dir)
+	cfg.BcryptCost = 4 // the lowest; by default, each password takes a tenth of a second
+	return cfg
+}
+
+// start starts a node.
 func start(t testing.TB, cfg *embed.Config) *embed.Node {
 	t.Helper()
-	cfg.BcryptCost = 4 // the lowest; by default, each password takes a tenth of a second
-	ctx, cancel := context.WithTimeout(context.Background(), testbed.Patience)
-	defer cancel()
-	n, err := embed.Start(ctx, cfg)
-	Must(t, err)
-	t.Cleanup(func() {
-		// A member that the test has removed from its cluster ends with an error.
-		if err := n.Close(); err != nil && !strings.Contains(err.Error(), "permanently removed") {
-			t.Errorf("cannot close a node: %v", err)
-		}
-	})
+	n, err := embed.Start(Context(t), cfg)
+	if err != nil {
+		t.Fatalf("cannot start member %s: %v", cfg.Name, err)
+	}
 	return n
+}
+
+// stop closes a node, which may be nil.
+func stop(t testing.TB, n *embed.Node) {
+	t.Helper()
+	// A member that the test has removed from its cluster ends with an error.
+	if err := n.Close(); err != nil && !strings.Contains(err.Error(), "permanently removed") {
+		t.Errorf("cannot close a node: %v", err)
+	}
 }

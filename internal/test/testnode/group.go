@@ -1,0 +1,127 @@
+package testnode
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/member"
+)
+
+// Group is a cluster in memory whose members can stop and start again. Any goroutine may call
+// Node. Only that of the test may call the other methods.
+type Group struct {
+	Bed     *testbed.Bed
+	t       testing.TB
+	places  []testbed.Member
+	configs []*embed.Config
+
+	mu    sync.Mutex    // guards the elements of nodes
+	nodes []*embed.Node // the latest node of each member
+}
+
+// StartGroup starts a cluster and waits until all members are ready. They stop at the end of the
+// test. It calls configure once for each member, in the order of their indexes.
+func StartGroup(t testing.TB, size int, configure func(*embed.Config)) *Group {
+	t.Helper()
+	g := &Group{Bed: testbed.InMemory(t), t: t, nodes: make([]*embed.Node, size)}
+	for i := range size {
+		g.places = append(g.places, g.Bed.Add(Name(i)))
+	}
+	for _, m := range g.places {
+		cfg := newConfig(t.TempDir())
+		// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
+		// virtual clock.
+		cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
+		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
+		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(g.places)
+		configure(cfg)
+		g.configs = append(g.configs, cfg)
+	}
+	t.Cleanup(func() {
+		for i := size - 1; i >= 0; i-- {
+			g.Stop(i)
+		}
+	})
+	for i, cfg := range g.configs {
+		g.nodes[i] = start(t, cfg)
+	}
+	g.awaitReady()
+	return g
+}
+
+// AwaitLevel waits until a new cluster has the highest format level that its members accept. The
+// level rises only while all members run.
+func (g *Group) AwaitLevel() {
+	g.t.Helper()
+	ctx, want := Context(g.t), uint32(member.MaxLevel)
+	for _, cfg := range g.configs {
+		want = min(want, cmp.Or(cfg.MaxFormatLevel, want))
+	}
+	for _, n := range g.nodes {
+		testbed.Eventually(g.t, "the format level", func() error {
+			d, err := n.Client().Describe(ctx, "")
+			if err == nil && d.FormatLevel < want {
+				return fmt.Errorf("it is %d, want %d", d.FormatLevel, want)
+			}
+			return err
+		})
+	}
+}
+
+// Node returns the node of a member, or nil if it has ended.
+func (g *Group) Node(i int) *embed.Node {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	select {
+	case <-g.nodes[i].Done():
+		return nil
+	default:
+		return g.nodes[i]
+	}
+}
+
+// Stop stops a member, unless it has ended.
+func (g *Group) Stop(i int) {
+	g.t.Helper()
+	stop(g.t, g.nodes[i])
+}
+
+// Restart stops a member and starts it on its data. It waits until the members of [Group.Quorum]
+// are ready.
+func (g *Group) Restart(i int) {
+	g.t.Helper()
+	g.Stop(i)
+	g.configs[i].PeerListeners = []net.Listener{g.Bed.Listen(g.places[i].Address)}
+	n := start(g.t, g.configs[i])
+	g.mu.Lock()
+	g.nodes[i] = n
+	g.mu.Unlock()
+	g.awaitReady()
+}
+
+// Quorum returns the nodes that run and reach each other, by index. It returns nil if they are no
+// majority of the members with which the group has started.
+func (g *Group) Quorum() map[int]*embed.Node {
+	nodes := map[int]*embed.Node{}
+	for i := range g.nodes {
+		if n := g.Node(i); n != nil && !g.Bed.IsCut(Name(i)) {
+			nodes[i] = n
+		}
+	}
+	if len(nodes) <= len(g.nodes)/2 {
+		return nil
+	}
+	return nodes
+}
+
+func (g *Group) awaitReady() {
+	g.t.Helper()
+	for _, n := range g.Quorum() {
+		Must(g.t, n.WaitReady(Context(g.t)))
+	}
+}
