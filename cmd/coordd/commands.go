@@ -22,7 +22,6 @@ func command(ctx context.Context, name string, args []string, stdout, stderr io.
 	root := newRoot(stdout, stderr)
 	root.Use = name
 	root.SetArgs(args)
-	root.InitDefaultHelpCmd() // otherwise Find does not find help
 	if isCompletion(args) {
 		if err := addServerFlags(root); err != nil {
 			return fail(stderr, err)
@@ -65,7 +64,6 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	}
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.AddGroup(&cobra.Group{ID: "run", Title: "Run:"}, &cobra.Group{ID: "client", Title: "Use a running cluster:"})
 	for _, c := range []*cobra.Command{
 		newCluster(stdout, stderr),
 		newGateway(stdout, stderr),
@@ -75,7 +73,6 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 			RunE: func(*cobra.Command, []string) error { return embed.WriteSample(stdout) },
 		},
 	} {
-		c.GroupID = "run"
 		ctl.ReadAsTyped(c)
 		root.AddCommand(c)
 	}
@@ -83,13 +80,14 @@ func newRoot(stdout, stderr io.Writer) *cobra.Command {
 		if c.Name() == "version" { // the command below also prints the versions of the server
 			continue
 		}
-		c.GroupID = "client"
 		root.AddCommand(c)
 	}
 	root.AddCommand(ctl.NewCompletion("coordd"), &cobra.Command{
 		Use: "version", Short: "Print the versions", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return status(printVersion(stdout, stderr, true)) },
 	})
+	root.InitDefaultHelpCmd() // otherwise help has no group, and Find does not find it
+	groupByTask(root)
 	return root
 }
 

@@ -142,16 +142,3 @@ func stopReason(err error) error {
 	}
 	return err
 }
-
-// help prints the flags of the server, and returns the exit code.
-func help(stdout, stderr io.Writer) int {
-	_, err := io.WriteString(stdout, `Usage:
-  coordd [flags]        run one member of a cluster
-  coordd cluster        run three members on loopback, to try things out
-  coordd help           list the other commands: get, put, watch, …
-`)
-	if err := errors.Join(err, embed.WriteHelp(stdout)); err != nil {
-		return fail(stderr, err)
-	}
-	return 0
-}

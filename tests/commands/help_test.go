@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	helpTitle   = regexp.MustCompile(`^([A-Z][\w -]* )?(?:commands|Commands:)$|^(?:Run|Use a running cluster):$`)
+	helpTitle   = regexp.MustCompile(`^([A-Z][\w -]* )?(?:commands|Commands:)$`)
 	helpCommand = regexp.MustCompile(`^  ([a-z][a-z-]*) +\S`)
 	// helpFlag matches the short name, the name, the type and the default value of a flag.
 	helpFlag = regexp.MustCompile(`^ {2,6}(?:-(\w), )?--([a-z-]+)(?:\[=true\|false\])?(?: (\w+))?  .*?(?:\(default (.*)\))?$`)
@@ -45,7 +45,8 @@ func described(t *testing.T, program string) map[string]string {
 				found[strings.TrimSpace(name+" --"+f[2])] = strings.TrimSpace("flag " + f[1] + " " + f[3] + " " + strings.Trim(f[4], `"`))
 				continue
 			}
-			commands = helpTitle.MatchString(line) || commands && line != ""
+			task := len(path) == 0 && strings.HasSuffix(line, ":") && line != "Usage:"
+			commands = task || helpTitle.MatchString(line) || commands && line != ""
 			if c := helpCommand.FindStringSubmatch(line); commands && c != nil && c[1] != "help" {
 				visit(append(slices.Clone(path), c[1]))
 			}
