@@ -8,6 +8,9 @@
 //
 // If the process dies, another one leads 7 to 11 s later; [WithTTL] changes that.
 //
+// [Every] runs a function once per period in one of several processes. [OncePer] does that for
+// programs that cron starts.
+//
 // # Types
 //
 // A [Session] is a lease that is kept alive. Its locks and leaderships are lost when it ends. A

@@ -75,6 +75,7 @@ type Session struct {
 	c       *client.Client
 	id      client.LeaseID
 	ttl     time.Duration
+	name    string
 	adopted bool // the lease existed before the session
 	keeper  *client.Keeper
 	ctx     context.Context // ends with the session; its cause is the result of Err
@@ -94,7 +95,7 @@ func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*
 		o(&cfg)
 	}
 	s := &Session{
-		c: c, id: cfg.lease, adopted: cfg.lease != 0, ended: make(chan struct{}),
+		c: c, id: cfg.lease, name: cfg.name, adopted: cfg.lease != 0, ended: make(chan struct{}),
 		slots: slots{byKey: map[string]*slot{}},
 	}
 	start := time.Now() // before the grant, so that the lease does not end earlier than the session expects

@@ -28,6 +28,7 @@ var layers = []layer{
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/doctor", 2, "conclusions from descriptions of a cluster"},
+	{"internal/period", 2, "when a periodic job is due, and the record of its last run"},
 	{"internal/locklist", 2, "lists of locks for the commands and the console"},
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},
 	{"snap", 2, "snapshot files, which are uninterpreted bytes, too"},
@@ -135,7 +136,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/batch"}, why: "the client imports only api, pkg and internal/batch, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/batch", "internal/period"}, why: "the client imports only api, pkg, internal/batch and internal/period, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.

@@ -1,0 +1,112 @@
+package concurrency
+
+import (
+	"context"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/client/internal/ended"
+)
+
+// OncePer calls f under the lock with a name, unless a run has succeeded in this period. It is for
+// programs that a scheduler such as cron starts on several machines. It reports whether it has called
+// f, which it does at most once. The context of f is as for [WithLock], with [Holds] and [Token].
+//
+// The first run sets the rhythm, by the clock of the cluster's leader. The next run is due one period
+// later, and may start an eighth of a period early. A run that is late by more than half a period
+// sets a new rhythm. Missed periods are not made up. The period must be at least a second. With etcd,
+// or below format level 4, the clocks of the callers count.
+//
+// A run succeeds if f returns nil and the lock is still held. Otherwise OncePer returns an error, and
+// the next caller repeats the run, so f must tolerate that. OncePer waits while another process runs
+// the job, and takes over unless that run succeeds. If no server can be reached, it tries until ctx ends.
+//
+// The key name + ".last-run" describes the last run, with the text of its error. Deleting it makes the
+// job due. The user needs permission to read and write all keys that begin with the name.
+func OncePer(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) (ran bool, err error) {
+	j, err := newJob(period, f)
+	if err != nil {
+		return false, err
+	}
+	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
+	defer done()
+	t, err := j.lockAndOffer(ctx, c, name, opts)
+	if err != nil {
+		return t.ran, err
+	}
+	return t.ran, t.failure
+}
+
+// Every calls f once per period in one of the processes that call Every with the same name. The first
+// run starts at once. The rules are those of [OncePer], but a run starts at most a second early.
+//
+// An error of f does not end Every, so f should log it. The run is repeated after an eighth of the
+// period. If a process dies during a run, another one repeats the run after the TTL of the session.
+// A run that lasts longer than the period delays the next one.
+//
+// Every returns the cause of ctx, an error that wraps client.ErrClosed, or an error that another attempt
+// cannot change, such as a missing permission.
+func Every(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) error {
+	j, err := newJob(period, f)
+	if err != nil {
+		return err
+	}
+	j.Loops = true
+	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
+	defer done()
+	for {
+		t, err := j.lockAndOffer(ctx, c, name, opts)
+		if err != nil && !mayPass(err) && ctx.Err() == nil {
+			return err
+		}
+		select {
+		case <-time.After(time.Until(t.again)):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// OncePer is like the function [OncePer], for a caller that has just acquired m, for example with
+// TryLock. It does not release the lock. It returns ErrNotHeld if the lock is not held.
+func (m *Mutex) OncePer(ctx context.Context, period time.Duration, f func(ctx context.Context) error) (ran bool, err error) {
+	j, err := newJob(period, f)
+	if err != nil {
+		return false, err
+	}
+	k := m.current()
+	if k == nil {
+		return false, ErrNotHeld
+	}
+	held, done := m.WhileHeld(ctx)
+	defer done()
+	t, err := j.offer(context.WithValue(held, heldKey{}, k), k)
+	if err != nil {
+		return t.ran, err
+	}
+	return t.ran, t.failure
+}
+
+// lockAndOffer calls offer under the lock with a name. It tries again after errors that may pass,
+// unless the job has run.
+func (j job) lockAndOffer(ctx context.Context, c *client.Client, name string, opts []SessionOption) (t turn, err error) {
+	var m *Mutex
+	acquire := func(ctx context.Context, s *Session) (*holder, error) {
+		m = NewMutex(s, name)
+		return &m.holder, m.Lock(ctx)
+	}
+	offer := func(held context.Context) (err error) {
+		t, err = j.offer(held, m.current())
+		return err
+	}
+	for n := 0; ; n++ {
+		_, _, err = holdOnce(ctx, c, offer, opts, acquire)
+		if err == nil || t.ran || !mayPass(err) && ctx.Err() == nil {
+			return t, err
+		}
+		if ctx.Err() != nil || retries.Wait(ctx, n) != nil {
+			return t, ended.Cause(ctx, err)
+		}
+	}
+}
