@@ -27,6 +27,9 @@ var ownMethods = []string{
 	"/coordd.Quotas/List coordd.native.ListQuotasRequest coordd.native.ListQuotasResponse",
 	"/coordd.Owners/Set coordd.native.SetOwnerRequest coordd.native.SetOwnerResponse",
 	"/coordd.Owners/List coordd.native.ListOwnersRequest coordd.native.ListOwnersResponse",
+	"/coordd.Credentials/Get coordd.native.GenerationRequest coordd.native.GenerationResponse",
+	"/coordd.Credentials/Issue coordd.native.GenerationRequest coordd.native.GenerationResponse",
+	"/coordd.Credentials/Revoke coordd.native.RevokeGenerationRequest coordd.native.GenerationResponse",
 	"/coordd.Diagnostics/Describe coordd.native.DescribeRequest coordd.native.DescribeResponse",
 	"/coordd.Diagnostics/Activity coordd.native.ActivityRequest coordd.native.ActivityResponse",
 	"/coordd.Calls/Begin coordd.native.BeginRequest coordd.native.BeginResponse",
@@ -61,6 +64,7 @@ func TestServerMethods(t *testing.T) {
 	services.RegisterElectionsServer(s, services.UnimplementedElectionsServer{})
 	services.RegisterHistoryServer(s, services.UnimplementedHistoryServer{})
 	services.RegisterOwnersServer(s, services.UnimplementedOwnersServer{})
+	services.RegisterCredentialsServer(s, services.UnimplementedCredentialsServer{})
 	services.RegisterQuotasServer(s, services.UnimplementedQuotasServer{})
 	services.RegisterDiagnosticsServer(s, services.UnimplementedDiagnosticsServer{})
 	services.RegisterCallsServer(s, services.UnimplementedCallsServer{})
@@ -113,7 +117,7 @@ func TestClientMethods(t *testing.T) {
 		services.NewKVClient(r), services.NewWatchClient(r), services.NewLeaseClient(r), services.NewClusterClient(r),
 		services.NewMaintenanceClient(r), services.NewAuthClient(r), services.NewLockClient(r), services.NewElectionClient(r),
 		services.NewLocksClient(r), services.NewElectionsClient(r), services.NewHistoryClient(r), services.NewDiagnosticsClient(r), services.NewCallsClient(r), services.NewPeerClient(r),
-		services.NewQuotasClient(r), services.NewOwnersClient(r),
+		services.NewQuotasClient(r), services.NewOwnersClient(r), services.NewCredentialsClient(r),
 	}
 	var got []string
 	for _, client := range clients {

@@ -113,6 +113,7 @@ func (m *Machine) LowerLevel(level member.Level) {
 	m.Members.SetLevel(level)
 	m.Leases.DropDetails()
 	m.Auth.ShareAllLeases()
+	m.Auth.DropGenerations()
 	m.Times.DropAll()
 	m.Quotas.DropAll()
 }

@@ -123,7 +123,7 @@ func (x *executor) setAttributes(r *requestpb.InternalRaftRequest) Result {
 // isAuth reports whether the request is about authentication, users or roles.
 func isAuth(r *requestpb.InternalRaftRequest) bool {
 	return r.GetAuthEnable() != nil || r.GetAuthDisable() != nil || r.GetAuthStatus() != nil ||
-		r.GetAuthenticate() != nil || r.GetOwnerSet() != nil ||
+		r.GetAuthenticate() != nil || r.GetOwnerSet() != nil || r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil ||
 		r.GetAuthUserAdd() != nil || r.GetAuthUserDelete() != nil || r.GetAuthUserGet() != nil ||
 		r.GetAuthUserChangePassword() != nil || r.GetAuthUserGrantRole() != nil ||
 		r.GetAuthUserRevokeRole() != nil || r.GetAuthUserList() != nil ||

@@ -41,7 +41,8 @@ func isDated(e *raftpb.Entry) bool {
 	return BeginsRun(e) && !has(e, fieldnum.InternalRaftRequestClusterVersionSet) || has(e,
 		fieldnum.InternalRaftRequestPut, fieldnum.InternalRaftRequestTxn, fieldnum.InternalRaftRequestDeleteRange,
 		fieldnum.InternalRaftRequestLeaseGrant, fieldnum.InternalRaftRequestLeaseRevoke, fieldnum.InternalRaftRequestLeaseExpiry,
-		fieldnum.InternalRaftRequestQuotaSet, fieldnum.InternalRaftRequestQuotaDelete, fieldnum.InternalRaftRequestOwnerSet)
+		fieldnum.InternalRaftRequestQuotaSet, fieldnum.InternalRaftRequestQuotaDelete, fieldnum.InternalRaftRequestOwnerSet,
+		fieldnum.InternalRaftRequestGenerationBegin, fieldnum.InternalRaftRequestGenerationRevoke)
 }
 
 func has(e *raftpb.Entry, fields ...protowire.Number) bool {

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
 )
 
 // Login is a token that a user has got. All members accept it from now on.
@@ -66,6 +67,12 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 		return &rpcpb.AuthUserAddResponse{Header: x.header()}, x.auth.AddUser(a.GetName(), []byte(a.GetHashedPassword()), a.GetOptions().GetNoPassword())
 	case r.GetOwnerSet() != nil:
 		return &coorddpb.SetOwnerResponse{Header: x.header()}, x.setOwner(r.GetOwnerSet())
+	case r.GetGenerationBegin() != nil:
+		b := r.GetGenerationBegin()
+		return x.changeGeneration(x.auth.BeginGeneration, b.GetUser(), b.GetGeneration())
+	case r.GetGenerationRevoke() != nil:
+		v := r.GetGenerationRevoke()
+		return x.changeGeneration(x.auth.RevokeGeneration, v.GetUser(), v.GetGeneration())
 	case r.GetAuthUserDelete() != nil:
 		return &rpcpb.AuthUserDeleteResponse{Header: x.header()}, x.auth.DeleteUser(r.GetAuthUserDelete().GetName())
 	case r.GetAuthUserChangePassword() != nil:
@@ -79,6 +86,17 @@ func (x *executor) userRequest(r *requestpb.InternalRaftRequest) (resp any, err 
 		return &rpcpb.AuthUserRevokeRoleResponse{Header: x.header()}, x.auth.RevokeRole(v.GetName(), v.GetRole())
 	}
 	return nil, nil
+}
+
+// changeGeneration calls change, and responds with the generation that the user has afterwards.
+func (x *executor) changeGeneration(change func(user, generation string) error, user, generation string) (any, error) {
+	if x.members.Level() < member.OwnerLevel {
+		return nil, errs.ErrCredentialsUnsupported
+	}
+	if err := change(user, generation); err != nil {
+		return nil, err
+	}
+	return &coorddpb.GenerationResponse{Header: x.header(), Generation: x.auth.Current().User(user).Generation}, nil
 }
 
 func (x *executor) roleRequest(r *requestpb.InternalRaftRequest) (resp any, err error) {

@@ -71,7 +71,7 @@ func (s *State) loadUser(key, value []byte) error {
 	slices.Sort(pb.Roles)
 	s.setUser(&User{
 		Name: string(pb.Name), Hash: pb.Password, NoPassword: pb.Options.GetNoPassword(), Roles: pb.Roles, Since: pb.Since,
-		MaxLeases: pb.MaxLeases,
+		MaxLeases: pb.MaxLeases, Generation: pb.Generation,
 	})
 	return nil
 }
@@ -118,7 +118,10 @@ func (s *Store) change(f func(st *State)) {
 // putUser stores a new version of a user.
 func (s *Store) putUser(st *State, u *User) {
 	st.setUser(u)
-	pb := authpb.User{Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles, Since: u.Since, MaxLeases: u.MaxLeases}
+	pb := authpb.User{
+		Name: []byte(u.Name), Password: u.Hash, Roles: u.Roles, Since: u.Since,
+		MaxLeases: u.MaxLeases, Generation: u.Generation,
+	}
 	pb.Options = &authpb.UserAddOptions{NoPassword: u.NoPassword}
 	s.b.Put(backend.BucketAuthUsers, []byte(u.Name), encode(&pb))
 }

@@ -7,7 +7,7 @@ import (
 
 // Lowering describes what the choice of a clock does to the format level. By default, the level falls to the
 // lowest one that has the clock, so that earlier releases can open the data. That removes all quotas,
-// and the isolation of leases.
+// the isolation of leases, and the generations of credentials.
 type Lowering struct {
 	// KeepLevel keeps the level, with the quotas and all other state that needs it.
 	KeepLevel bool
@@ -15,6 +15,8 @@ type Lowering struct {
 	Removed func(*coorddpb.Quota)
 	// Shared, if it is set, is called with each user whose leases were isolated, and with their limit.
 	Shared func(user string, maxLeases int64)
+	// Revoked, if it is set, is called with each user whose credentials are no longer valid.
+	Revoked func(user string)
 }
 
 // setClock selects the clock in the first data of the member.
@@ -37,6 +39,9 @@ func (n New) setClock(data *apply.Machine) error {
 	for _, name := range users.Users() {
 		if limit := users.MaxLeases(name); limit != 0 && n.Lowering.Shared != nil {
 			n.Lowering.Shared(name, limit)
+		}
+		if users.User(name).Generation != "" && n.Lowering.Revoked != nil {
+			n.Lowering.Revoked(name)
 		}
 	}
 	return nil

@@ -24,8 +24,8 @@ const (
 	// LeaseLevel is the level from which leases have names, puts have a TTL, deletions record
 	// that a lease has expired, revisions have times, prefixes have quotas, and learners can be replicas.
 	LeaseLevel Level = 4
-	// OwnerLevel is the level from which leases have owners, users can have isolated leases, and one
-	// entry expires many leases.
+	// OwnerLevel is the level from which leases have owners, users can have isolated leases and
+	// generations of credentials, and one entry expires many leases.
 	OwnerLevel Level = 5
 	// MaxLevel is the highest level that this release supports. It grows with new releases.
 	MaxLevel = OwnerLevel

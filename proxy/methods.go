@@ -36,7 +36,7 @@ func methods() map[string]*method {
 		&services.KV_ServiceDesc, &services.Watch_ServiceDesc, &services.Lease_ServiceDesc, &services.Cluster_ServiceDesc,
 		&services.Maintenance_ServiceDesc, &services.Auth_ServiceDesc, &services.Lock_ServiceDesc, &services.Election_ServiceDesc,
 		&services.Locks_ServiceDesc, &services.Elections_ServiceDesc, &services.History_ServiceDesc, &services.Diagnostics_ServiceDesc,
-		&services.Quotas_ServiceDesc, &services.Owners_ServiceDesc,
+		&services.Quotas_ServiceDesc, &services.Owners_ServiceDesc, &services.Credentials_ServiceDesc,
 	} {
 		server := reflect.TypeOf(d.HandlerType).Elem()
 		for _, m := range d.Methods { // Put(context.Context, *PutRequest) (*PutResponse, error)

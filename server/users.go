@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/access"
 )
 
@@ -15,6 +17,11 @@ func (n *Node) Access() *access.Access { return n.access }
 func (n *Node) ChangeUsers(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
 	if err := n.mayPropose(ctx, r); err != nil {
 		return nil, err
+	}
+	if r.GetGenerationBegin() != nil || r.GetGenerationRevoke() != nil {
+		if err := n.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrCredentialsUnsupported); err != nil {
+			return nil, err
+		}
 	}
 	return n.propose(ctx, r)
 }

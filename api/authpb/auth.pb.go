@@ -139,7 +139,10 @@ type User struct {
 	Since uint64 `protobuf:"varint,20000,opt,name=since,proto3" json:"since,omitempty"`
 	// max_leases, if not 0, isolates the leases of the user and limits their number. It needs format
 	// level 5.
-	MaxLeases     int64 `protobuf:"varint,20001,opt,name=max_leases,json=maxLeases,proto3" json:"max_leases,omitempty"`
+	MaxLeases int64 `protobuf:"varint,20001,opt,name=max_leases,json=maxLeases,proto3" json:"max_leases,omitempty"`
+	// generation is what the user's certificates must name if the secret of the cluster has issued
+	// them. It needs format level 5.
+	Generation    string `protobuf:"bytes,20002,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -214,6 +217,13 @@ func (x *User) GetMaxLeases() int64 {
 		return x.MaxLeases
 	}
 	return 0
+}
+
+func (x *User) GetGeneration() string {
+	if x != nil {
+		return x.Generation
+	}
+	return ""
 }
 
 // Permission allows access to a range of keys.
@@ -343,7 +353,7 @@ const file_coordd_auth_auth_proto_rawDesc = "" +
 	"\x16coordd/auth/auth.proto\x12\vcoordd.auth\"1\n" +
 	"\x0eUserAddOptions\x12\x1f\n" +
 	"\vno_password\x18\x01 \x01(\bR\n" +
-	"noPassword\"\xbc\x01\n" +
+	"noPassword\"\xde\x01\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x1a\n" +
 	"\bpassword\x18\x02 \x01(\fR\bpassword\x12\x14\n" +
@@ -351,7 +361,10 @@ const file_coordd_auth_auth_proto_rawDesc = "" +
 	"\aoptions\x18\x04 \x01(\v2\x1b.coordd.auth.UserAddOptionsR\aoptions\x12\x16\n" +
 	"\x05since\x18\xa0\x9c\x01 \x01(\x04R\x05since\x12\x1f\n" +
 	"\n" +
-	"max_leases\x18\xa1\x9c\x01 \x01(\x03R\tmaxLeases\"\xa1\x01\n" +
+	"max_leases\x18\xa1\x9c\x01 \x01(\x03R\tmaxLeases\x12 \n" +
+	"\n" +
+	"generation\x18\xa2\x9c\x01 \x01(\tR\n" +
+	"generation\"\xa1\x01\n" +
 	"\n" +
 	"Permission\x128\n" +
 	"\bpermType\x18\x01 \x01(\x0e2\x1c.coordd.auth.Permission.TypeR\bpermType\x12\x10\n" +

@@ -44,4 +44,7 @@ var (
 	// ErrAuthOldRevision means that users or roles have changed since the permissions of the
 	// request were checked.
 	ErrAuthOldRevision = newError(InvalidArgument, "etcdserver: revision of auth store is old")
+	// ErrCredentialsUnsupported means that the format level of the cluster has no generations of
+	// credentials yet.
+	ErrCredentialsUnsupported = newError(FailedPrecondition, "coordd: credentials wait for format level 5: upgrade all members to release 0.5, and remove --max-format-level")
 )

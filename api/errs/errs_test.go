@@ -121,6 +121,7 @@ var reference = []struct {
 	{errs.ErrPutTTLUnsupported, "ErrPutTTLUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: a put with a TTL needs coordd with format level 4, which a cluster gets when all its members run and accept it: until then, grant a lease and attach the key to it"},
 	{errs.ErrTooManyLeases, "ErrTooManyLeases", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: the user has reached its limit of leases: revoke some, or let root raise the limit with coordd lease isolate"},
 	{errs.ErrLeaseLimitInvalid, "ErrLeaseLimitInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the limit of leases is invalid: use a positive number"},
+	{errs.ErrCredentialsUnsupported, "ErrCredentialsUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: credentials wait for format level 5: upgrade all members to release 0.5, and remove --max-format-level"},
 	{errs.ErrOwnersUnsupported, "ErrOwnersUnsupported", errs.FailedPrecondition, errs.FailedPrecondition, "coordd: owners of leases wait for format level 5: upgrade all members to release 0.5, and remove --max-format-level"},
 	{errs.ErrPrefixQuota, "ErrPrefixQuota", errs.ResourceExhausted, errs.ResourceExhausted, "etcdserver: mvcc: database space exceeded: a prefix has reached its quota"},
 	{errs.ErrQuotaInvalid, "ErrQuotaInvalid", errs.InvalidArgument, errs.InvalidArgument, "coordd: the quota is not valid: give a prefix of 1 to 1024 bytes, and limits that are not negative"},

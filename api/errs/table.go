@@ -104,6 +104,7 @@ var table = []*Error{
 	ErrTooManyLeases,
 	ErrLeaseLimitInvalid,
 	ErrOwnersUnsupported,
+	ErrCredentialsUnsupported,
 	ErrPrefixQuota,
 	ErrQuotaInvalid,
 	ErrTooManyQuotas,

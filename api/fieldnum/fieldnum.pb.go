@@ -131,4 +131,6 @@ const (
 	InternalRaftRequestQuotaCount               protowire.Number = 20006
 	InternalRaftRequestLeaseExpiry              protowire.Number = 20010
 	InternalRaftRequestOwnerSet                 protowire.Number = 20020
+	InternalRaftRequestGenerationBegin          protowire.Number = 20021
+	InternalRaftRequestGenerationRevoke         protowire.Number = 20022
 )

@@ -252,9 +252,12 @@ type InternalRaftRequest struct {
 	QuotaCount  *QuotaCountRequest           `protobuf:"bytes,20006,opt,name=quota_count,json=quotaCount,proto3" json:"quota_count,omitempty"`
 	LeaseExpiry *LeaseExpiryRequest          `protobuf:"bytes,20010,opt,name=lease_expiry,json=leaseExpiry,proto3" json:"lease_expiry,omitempty"`
 	// owner_set needs format level 5.
-	OwnerSet      *coorddpb.SetOwnerRequest `protobuf:"bytes,20020,opt,name=owner_set,json=ownerSet,proto3" json:"owner_set,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OwnerSet *coorddpb.SetOwnerRequest `protobuf:"bytes,20020,opt,name=owner_set,json=ownerSet,proto3" json:"owner_set,omitempty"`
+	// The requests about generations need format level 5.
+	GenerationBegin  *BeginGenerationRequest           `protobuf:"bytes,20021,opt,name=generation_begin,json=generationBegin,proto3" json:"generation_begin,omitempty"`
+	GenerationRevoke *coorddpb.RevokeGenerationRequest `protobuf:"bytes,20022,opt,name=generation_revoke,json=generationRevoke,proto3" json:"generation_revoke,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *InternalRaftRequest) Reset() {
@@ -574,6 +577,74 @@ func (x *InternalRaftRequest) GetOwnerSet() *coorddpb.SetOwnerRequest {
 	return nil
 }
 
+func (x *InternalRaftRequest) GetGenerationBegin() *BeginGenerationRequest {
+	if x != nil {
+		return x.GenerationBegin
+	}
+	return nil
+}
+
+func (x *InternalRaftRequest) GetGenerationRevoke() *coorddpb.RevokeGenerationRequest {
+	if x != nil {
+		return x.GenerationRevoke
+	}
+	return nil
+}
+
+// BeginGenerationRequest sets the generation of a user's credentials, unless the user has one.
+type BeginGenerationRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// generation is random. The proposing member chooses it for this request alone.
+	Generation    string `protobuf:"bytes,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginGenerationRequest) Reset() {
+	*x = BeginGenerationRequest{}
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginGenerationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginGenerationRequest) ProtoMessage() {}
+
+func (x *BeginGenerationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_request_request_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginGenerationRequest.ProtoReflect.Descriptor instead.
+func (*BeginGenerationRequest) Descriptor() ([]byte, []int) {
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *BeginGenerationRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *BeginGenerationRequest) GetGeneration() string {
+	if x != nil {
+		return x.Generation
+	}
+	return ""
+}
+
 // LeaseExpiryRequest ends leases whose time is over, each at its own revision. It needs format
 // level 5, and lease_term in the header.
 type LeaseExpiryRequest struct {
@@ -586,7 +657,7 @@ type LeaseExpiryRequest struct {
 
 func (x *LeaseExpiryRequest) Reset() {
 	*x = LeaseExpiryRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +669,7 @@ func (x *LeaseExpiryRequest) String() string {
 func (*LeaseExpiryRequest) ProtoMessage() {}
 
 func (x *LeaseExpiryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[3]
+	mi := &file_coordd_request_request_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +682,7 @@ func (x *LeaseExpiryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseExpiryRequest.ProtoReflect.Descriptor instead.
 func (*LeaseExpiryRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{3}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LeaseExpiryRequest) GetIds() []int64 {
@@ -633,7 +704,7 @@ type QuotaCountRequest struct {
 
 func (x *QuotaCountRequest) Reset() {
 	*x = QuotaCountRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +716,7 @@ func (x *QuotaCountRequest) String() string {
 func (*QuotaCountRequest) ProtoMessage() {}
 
 func (x *QuotaCountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[4]
+	mi := &file_coordd_request_request_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +729,7 @@ func (x *QuotaCountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCountRequest.ProtoReflect.Descriptor instead.
 func (*QuotaCountRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{4}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *QuotaCountRequest) GetCompacted() int64 {
@@ -689,7 +760,7 @@ type QuotaCount struct {
 
 func (x *QuotaCount) Reset() {
 	*x = QuotaCount{}
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +772,7 @@ func (x *QuotaCount) String() string {
 func (*QuotaCount) ProtoMessage() {}
 
 func (x *QuotaCount) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[5]
+	mi := &file_coordd_request_request_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +785,7 @@ func (x *QuotaCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaCount.ProtoReflect.Descriptor instead.
 func (*QuotaCount) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{5}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QuotaCount) GetPrefix() []byte {
@@ -749,7 +820,7 @@ type EpochEndRequest struct {
 
 func (x *EpochEndRequest) Reset() {
 	*x = EpochEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +832,7 @@ func (x *EpochEndRequest) String() string {
 func (*EpochEndRequest) ProtoMessage() {}
 
 func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[6]
+	mi := &file_coordd_request_request_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +845,7 @@ func (x *EpochEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochEndRequest.ProtoReflect.Descriptor instead.
 func (*EpochEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{6}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EpochEndRequest) GetEpoch() uint64 {
@@ -794,7 +865,7 @@ type WindowEndRequest struct {
 
 func (x *WindowEndRequest) Reset() {
 	*x = WindowEndRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +877,7 @@ func (x *WindowEndRequest) String() string {
 func (*WindowEndRequest) ProtoMessage() {}
 
 func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[7]
+	mi := &file_coordd_request_request_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +890,7 @@ func (x *WindowEndRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowEndRequest.ProtoReflect.Descriptor instead.
 func (*WindowEndRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{7}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
 }
 
 // DivergenceRequest raises the alarm CORRUPT for a member whose data differ from those of the
@@ -842,7 +913,7 @@ type DivergenceRequest struct {
 
 func (x *DivergenceRequest) Reset() {
 	*x = DivergenceRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +925,7 @@ func (x *DivergenceRequest) String() string {
 func (*DivergenceRequest) ProtoMessage() {}
 
 func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[8]
+	mi := &file_coordd_request_request_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +938,7 @@ func (x *DivergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceRequest.ProtoReflect.Descriptor instead.
 func (*DivergenceRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{8}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DivergenceRequest) GetMember() uint64 {
@@ -916,7 +987,7 @@ type DivergenceAnswer struct {
 
 func (x *DivergenceAnswer) Reset() {
 	*x = DivergenceAnswer{}
-	mi := &file_coordd_request_request_proto_msgTypes[9]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -928,7 +999,7 @@ func (x *DivergenceAnswer) String() string {
 func (*DivergenceAnswer) ProtoMessage() {}
 
 func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[9]
+	mi := &file_coordd_request_request_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -941,7 +1012,7 @@ func (x *DivergenceAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DivergenceAnswer.ProtoReflect.Descriptor instead.
 func (*DivergenceAnswer) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{9}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DivergenceAnswer) GetMember() uint64 {
@@ -967,7 +1038,7 @@ type EmptyResponse struct {
 
 func (x *EmptyResponse) Reset() {
 	*x = EmptyResponse{}
-	mi := &file_coordd_request_request_proto_msgTypes[10]
+	mi := &file_coordd_request_request_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1050,7 @@ func (x *EmptyResponse) String() string {
 func (*EmptyResponse) ProtoMessage() {}
 
 func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[10]
+	mi := &file_coordd_request_request_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1063,7 @@ func (x *EmptyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EmptyResponse.ProtoReflect.Descriptor instead.
 func (*EmptyResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{10}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{11}
 }
 
 // InternalAuthenticateRequest stores the token of a user.
@@ -1010,7 +1081,7 @@ type InternalAuthenticateRequest struct {
 
 func (x *InternalAuthenticateRequest) Reset() {
 	*x = InternalAuthenticateRequest{}
-	mi := &file_coordd_request_request_proto_msgTypes[11]
+	mi := &file_coordd_request_request_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1093,7 @@ func (x *InternalAuthenticateRequest) String() string {
 func (*InternalAuthenticateRequest) ProtoMessage() {}
 
 func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_request_request_proto_msgTypes[11]
+	mi := &file_coordd_request_request_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1106,7 @@ func (x *InternalAuthenticateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalAuthenticateRequest.ProtoReflect.Descriptor instead.
 func (*InternalAuthenticateRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_request_request_proto_rawDescGZIP(), []int{11}
+	return file_coordd_request_request_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InternalAuthenticateRequest) GetName() string {
@@ -1063,7 +1134,7 @@ var File_coordd_request_request_proto protoreflect.FileDescriptor
 
 const file_coordd_request_request_proto_rawDesc = "" +
 	"\n" +
-	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x1acoordd/native/owners.proto\x1a\x1acoordd/native/quotas.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
+	"\x1ccoordd/request/request.proto\x12\x0ecoordd.request\x1a\x1acoordd/member/member.proto\x1a\x19coordd/native/calls.proto\x1a\x1fcoordd/native/credentials.proto\x1a\x1acoordd/native/owners.proto\x1a\x1acoordd/native/quotas.proto\x1a\x15coordd/rpc/auth.proto\x1a\x13coordd/rpc/kv.proto\x1a\x16coordd/rpc/lease.proto\x1a\x1ccoordd/rpc/maintenance.proto\"\xb8\x02\n" +
 	"\rRequestHeader\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12\x1a\n" +
 	"\busername\x18\x02 \x01(\tR\busername\x12#\n" +
@@ -1077,7 +1148,7 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\x04room\x18\xa5\x9c\x01 \x01(\x04R\x04room\">\n" +
 	"\x0eIdempotencyKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
-	"\arequest\x18\x02 \x01(\fR\arequest\"\xe4\x16\n" +
+	"\arequest\x18\x02 \x01(\fR\arequest\"\x90\x18\n" +
 	"\x13InternalRaftRequest\x125\n" +
 	"\x06header\x18d \x01(\v2\x1d.coordd.request.RequestHeaderR\x06header\x12\x0e\n" +
 	"\x02ID\x18\x01 \x01(\x04R\x02ID\x12.\n" +
@@ -1132,7 +1203,14 @@ const file_coordd_request_request_proto_rawDesc = "" +
 	"\vquota_count\x18\xa6\x9c\x01 \x01(\v2!.coordd.request.QuotaCountRequestR\n" +
 	"quotaCount\x12G\n" +
 	"\flease_expiry\x18\xaa\x9c\x01 \x01(\v2\".coordd.request.LeaseExpiryRequestR\vleaseExpiry\x12=\n" +
-	"\towner_set\x18\xb4\x9c\x01 \x01(\v2\x1e.coordd.native.SetOwnerRequestR\bownerSetJ\x04\b\x02\x10\x03R\x02v2\"&\n" +
+	"\towner_set\x18\xb4\x9c\x01 \x01(\v2\x1e.coordd.native.SetOwnerRequestR\bownerSet\x12S\n" +
+	"\x10generation_begin\x18\xb5\x9c\x01 \x01(\v2&.coordd.request.BeginGenerationRequestR\x0fgenerationBegin\x12U\n" +
+	"\x11generation_revoke\x18\xb6\x9c\x01 \x01(\v2&.coordd.native.RevokeGenerationRequestR\x10generationRevokeJ\x04\b\x02\x10\x03R\x02v2\"L\n" +
+	"\x16BeginGenerationRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x02 \x01(\tR\n" +
+	"generation\"&\n" +
 	"\x12LeaseExpiryRequest\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x10R\x03ids\"e\n" +
 	"\x11QuotaCountRequest\x12\x1c\n" +
@@ -1173,103 +1251,107 @@ func file_coordd_request_request_proto_rawDescGZIP() []byte {
 	return file_coordd_request_request_proto_rawDescData
 }
 
-var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_coordd_request_request_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_coordd_request_request_proto_goTypes = []any{
 	(*RequestHeader)(nil),                         // 0: coordd.request.RequestHeader
 	(*IdempotencyKey)(nil),                        // 1: coordd.request.IdempotencyKey
 	(*InternalRaftRequest)(nil),                   // 2: coordd.request.InternalRaftRequest
-	(*LeaseExpiryRequest)(nil),                    // 3: coordd.request.LeaseExpiryRequest
-	(*QuotaCountRequest)(nil),                     // 4: coordd.request.QuotaCountRequest
-	(*QuotaCount)(nil),                            // 5: coordd.request.QuotaCount
-	(*EpochEndRequest)(nil),                       // 6: coordd.request.EpochEndRequest
-	(*WindowEndRequest)(nil),                      // 7: coordd.request.WindowEndRequest
-	(*DivergenceRequest)(nil),                     // 8: coordd.request.DivergenceRequest
-	(*DivergenceAnswer)(nil),                      // 9: coordd.request.DivergenceAnswer
-	(*EmptyResponse)(nil),                         // 10: coordd.request.EmptyResponse
-	(*InternalAuthenticateRequest)(nil),           // 11: coordd.request.InternalAuthenticateRequest
-	(*coorddpb.WriteID)(nil),                      // 12: coordd.native.WriteID
-	(*rpcpb.RangeRequest)(nil),                    // 13: coordd.rpc.RangeRequest
-	(*rpcpb.PutRequest)(nil),                      // 14: coordd.rpc.PutRequest
-	(*rpcpb.DeleteRangeRequest)(nil),              // 15: coordd.rpc.DeleteRangeRequest
-	(*rpcpb.TxnRequest)(nil),                      // 16: coordd.rpc.TxnRequest
-	(*rpcpb.CompactionRequest)(nil),               // 17: coordd.rpc.CompactionRequest
-	(*rpcpb.LeaseGrantRequest)(nil),               // 18: coordd.rpc.LeaseGrantRequest
-	(*rpcpb.LeaseRevokeRequest)(nil),              // 19: coordd.rpc.LeaseRevokeRequest
-	(*rpcpb.AlarmRequest)(nil),                    // 20: coordd.rpc.AlarmRequest
-	(*rpcpb.LeaseCheckpointRequest)(nil),          // 21: coordd.rpc.LeaseCheckpointRequest
-	(*rpcpb.AuthEnableRequest)(nil),               // 22: coordd.rpc.AuthEnableRequest
-	(*rpcpb.AuthDisableRequest)(nil),              // 23: coordd.rpc.AuthDisableRequest
-	(*rpcpb.AuthStatusRequest)(nil),               // 24: coordd.rpc.AuthStatusRequest
-	(*rpcpb.AuthUserAddRequest)(nil),              // 25: coordd.rpc.AuthUserAddRequest
-	(*rpcpb.AuthUserDeleteRequest)(nil),           // 26: coordd.rpc.AuthUserDeleteRequest
-	(*rpcpb.AuthUserGetRequest)(nil),              // 27: coordd.rpc.AuthUserGetRequest
-	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 28: coordd.rpc.AuthUserChangePasswordRequest
-	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 29: coordd.rpc.AuthUserGrantRoleRequest
-	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 30: coordd.rpc.AuthUserRevokeRoleRequest
-	(*rpcpb.AuthUserListRequest)(nil),             // 31: coordd.rpc.AuthUserListRequest
-	(*rpcpb.AuthRoleListRequest)(nil),             // 32: coordd.rpc.AuthRoleListRequest
-	(*rpcpb.AuthRoleAddRequest)(nil),              // 33: coordd.rpc.AuthRoleAddRequest
-	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 34: coordd.rpc.AuthRoleDeleteRequest
-	(*rpcpb.AuthRoleGetRequest)(nil),              // 35: coordd.rpc.AuthRoleGetRequest
-	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 36: coordd.rpc.AuthRoleGrantPermissionRequest
-	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 37: coordd.rpc.AuthRoleRevokePermissionRequest
-	(*memberpb.ClusterVersionSetRequest)(nil),     // 38: coordd.member.ClusterVersionSetRequest
-	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 39: coordd.member.ClusterMemberAttrSetRequest
-	(*memberpb.DowngradeInfoSetRequest)(nil),      // 40: coordd.member.DowngradeInfoSetRequest
-	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 41: coordd.rpc.DowngradeVersionTestRequest
-	(*coorddpb.SetQuotaRequest)(nil),              // 42: coordd.native.SetQuotaRequest
-	(*coorddpb.DeleteQuotaRequest)(nil),           // 43: coordd.native.DeleteQuotaRequest
-	(*coorddpb.SetOwnerRequest)(nil),              // 44: coordd.native.SetOwnerRequest
+	(*BeginGenerationRequest)(nil),                // 3: coordd.request.BeginGenerationRequest
+	(*LeaseExpiryRequest)(nil),                    // 4: coordd.request.LeaseExpiryRequest
+	(*QuotaCountRequest)(nil),                     // 5: coordd.request.QuotaCountRequest
+	(*QuotaCount)(nil),                            // 6: coordd.request.QuotaCount
+	(*EpochEndRequest)(nil),                       // 7: coordd.request.EpochEndRequest
+	(*WindowEndRequest)(nil),                      // 8: coordd.request.WindowEndRequest
+	(*DivergenceRequest)(nil),                     // 9: coordd.request.DivergenceRequest
+	(*DivergenceAnswer)(nil),                      // 10: coordd.request.DivergenceAnswer
+	(*EmptyResponse)(nil),                         // 11: coordd.request.EmptyResponse
+	(*InternalAuthenticateRequest)(nil),           // 12: coordd.request.InternalAuthenticateRequest
+	(*coorddpb.WriteID)(nil),                      // 13: coordd.native.WriteID
+	(*rpcpb.RangeRequest)(nil),                    // 14: coordd.rpc.RangeRequest
+	(*rpcpb.PutRequest)(nil),                      // 15: coordd.rpc.PutRequest
+	(*rpcpb.DeleteRangeRequest)(nil),              // 16: coordd.rpc.DeleteRangeRequest
+	(*rpcpb.TxnRequest)(nil),                      // 17: coordd.rpc.TxnRequest
+	(*rpcpb.CompactionRequest)(nil),               // 18: coordd.rpc.CompactionRequest
+	(*rpcpb.LeaseGrantRequest)(nil),               // 19: coordd.rpc.LeaseGrantRequest
+	(*rpcpb.LeaseRevokeRequest)(nil),              // 20: coordd.rpc.LeaseRevokeRequest
+	(*rpcpb.AlarmRequest)(nil),                    // 21: coordd.rpc.AlarmRequest
+	(*rpcpb.LeaseCheckpointRequest)(nil),          // 22: coordd.rpc.LeaseCheckpointRequest
+	(*rpcpb.AuthEnableRequest)(nil),               // 23: coordd.rpc.AuthEnableRequest
+	(*rpcpb.AuthDisableRequest)(nil),              // 24: coordd.rpc.AuthDisableRequest
+	(*rpcpb.AuthStatusRequest)(nil),               // 25: coordd.rpc.AuthStatusRequest
+	(*rpcpb.AuthUserAddRequest)(nil),              // 26: coordd.rpc.AuthUserAddRequest
+	(*rpcpb.AuthUserDeleteRequest)(nil),           // 27: coordd.rpc.AuthUserDeleteRequest
+	(*rpcpb.AuthUserGetRequest)(nil),              // 28: coordd.rpc.AuthUserGetRequest
+	(*rpcpb.AuthUserChangePasswordRequest)(nil),   // 29: coordd.rpc.AuthUserChangePasswordRequest
+	(*rpcpb.AuthUserGrantRoleRequest)(nil),        // 30: coordd.rpc.AuthUserGrantRoleRequest
+	(*rpcpb.AuthUserRevokeRoleRequest)(nil),       // 31: coordd.rpc.AuthUserRevokeRoleRequest
+	(*rpcpb.AuthUserListRequest)(nil),             // 32: coordd.rpc.AuthUserListRequest
+	(*rpcpb.AuthRoleListRequest)(nil),             // 33: coordd.rpc.AuthRoleListRequest
+	(*rpcpb.AuthRoleAddRequest)(nil),              // 34: coordd.rpc.AuthRoleAddRequest
+	(*rpcpb.AuthRoleDeleteRequest)(nil),           // 35: coordd.rpc.AuthRoleDeleteRequest
+	(*rpcpb.AuthRoleGetRequest)(nil),              // 36: coordd.rpc.AuthRoleGetRequest
+	(*rpcpb.AuthRoleGrantPermissionRequest)(nil),  // 37: coordd.rpc.AuthRoleGrantPermissionRequest
+	(*rpcpb.AuthRoleRevokePermissionRequest)(nil), // 38: coordd.rpc.AuthRoleRevokePermissionRequest
+	(*memberpb.ClusterVersionSetRequest)(nil),     // 39: coordd.member.ClusterVersionSetRequest
+	(*memberpb.ClusterMemberAttrSetRequest)(nil),  // 40: coordd.member.ClusterMemberAttrSetRequest
+	(*memberpb.DowngradeInfoSetRequest)(nil),      // 41: coordd.member.DowngradeInfoSetRequest
+	(*rpcpb.DowngradeVersionTestRequest)(nil),     // 42: coordd.rpc.DowngradeVersionTestRequest
+	(*coorddpb.SetQuotaRequest)(nil),              // 43: coordd.native.SetQuotaRequest
+	(*coorddpb.DeleteQuotaRequest)(nil),           // 44: coordd.native.DeleteQuotaRequest
+	(*coorddpb.SetOwnerRequest)(nil),              // 45: coordd.native.SetOwnerRequest
+	(*coorddpb.RevokeGenerationRequest)(nil),      // 46: coordd.native.RevokeGenerationRequest
 }
 var file_coordd_request_request_proto_depIdxs = []int32{
-	12, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
+	13, // 0: coordd.request.RequestHeader.write:type_name -> coordd.native.WriteID
 	1,  // 1: coordd.request.RequestHeader.key:type_name -> coordd.request.IdempotencyKey
 	0,  // 2: coordd.request.InternalRaftRequest.header:type_name -> coordd.request.RequestHeader
-	13, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
-	14, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
-	15, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
-	16, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
-	17, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
-	18, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
-	19, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
-	20, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
-	21, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
-	22, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
-	23, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
-	11, // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
-	24, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
-	25, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
-	26, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
-	27, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
-	28, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
-	29, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
-	30, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
-	31, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
-	32, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
-	33, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
-	34, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
-	35, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
-	36, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
-	37, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
-	38, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
-	39, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
-	40, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
-	41, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
-	7,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
-	8,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
-	6,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
-	42, // 36: coordd.request.InternalRaftRequest.quota_set:type_name -> coordd.native.SetQuotaRequest
-	43, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
-	4,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
-	3,  // 39: coordd.request.InternalRaftRequest.lease_expiry:type_name -> coordd.request.LeaseExpiryRequest
-	44, // 40: coordd.request.InternalRaftRequest.owner_set:type_name -> coordd.native.SetOwnerRequest
-	5,  // 41: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
-	9,  // 42: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	14, // 3: coordd.request.InternalRaftRequest.range:type_name -> coordd.rpc.RangeRequest
+	15, // 4: coordd.request.InternalRaftRequest.put:type_name -> coordd.rpc.PutRequest
+	16, // 5: coordd.request.InternalRaftRequest.delete_range:type_name -> coordd.rpc.DeleteRangeRequest
+	17, // 6: coordd.request.InternalRaftRequest.txn:type_name -> coordd.rpc.TxnRequest
+	18, // 7: coordd.request.InternalRaftRequest.compaction:type_name -> coordd.rpc.CompactionRequest
+	19, // 8: coordd.request.InternalRaftRequest.lease_grant:type_name -> coordd.rpc.LeaseGrantRequest
+	20, // 9: coordd.request.InternalRaftRequest.lease_revoke:type_name -> coordd.rpc.LeaseRevokeRequest
+	21, // 10: coordd.request.InternalRaftRequest.alarm:type_name -> coordd.rpc.AlarmRequest
+	22, // 11: coordd.request.InternalRaftRequest.lease_checkpoint:type_name -> coordd.rpc.LeaseCheckpointRequest
+	23, // 12: coordd.request.InternalRaftRequest.auth_enable:type_name -> coordd.rpc.AuthEnableRequest
+	24, // 13: coordd.request.InternalRaftRequest.auth_disable:type_name -> coordd.rpc.AuthDisableRequest
+	12, // 14: coordd.request.InternalRaftRequest.authenticate:type_name -> coordd.request.InternalAuthenticateRequest
+	25, // 15: coordd.request.InternalRaftRequest.auth_status:type_name -> coordd.rpc.AuthStatusRequest
+	26, // 16: coordd.request.InternalRaftRequest.auth_user_add:type_name -> coordd.rpc.AuthUserAddRequest
+	27, // 17: coordd.request.InternalRaftRequest.auth_user_delete:type_name -> coordd.rpc.AuthUserDeleteRequest
+	28, // 18: coordd.request.InternalRaftRequest.auth_user_get:type_name -> coordd.rpc.AuthUserGetRequest
+	29, // 19: coordd.request.InternalRaftRequest.auth_user_change_password:type_name -> coordd.rpc.AuthUserChangePasswordRequest
+	30, // 20: coordd.request.InternalRaftRequest.auth_user_grant_role:type_name -> coordd.rpc.AuthUserGrantRoleRequest
+	31, // 21: coordd.request.InternalRaftRequest.auth_user_revoke_role:type_name -> coordd.rpc.AuthUserRevokeRoleRequest
+	32, // 22: coordd.request.InternalRaftRequest.auth_user_list:type_name -> coordd.rpc.AuthUserListRequest
+	33, // 23: coordd.request.InternalRaftRequest.auth_role_list:type_name -> coordd.rpc.AuthRoleListRequest
+	34, // 24: coordd.request.InternalRaftRequest.auth_role_add:type_name -> coordd.rpc.AuthRoleAddRequest
+	35, // 25: coordd.request.InternalRaftRequest.auth_role_delete:type_name -> coordd.rpc.AuthRoleDeleteRequest
+	36, // 26: coordd.request.InternalRaftRequest.auth_role_get:type_name -> coordd.rpc.AuthRoleGetRequest
+	37, // 27: coordd.request.InternalRaftRequest.auth_role_grant_permission:type_name -> coordd.rpc.AuthRoleGrantPermissionRequest
+	38, // 28: coordd.request.InternalRaftRequest.auth_role_revoke_permission:type_name -> coordd.rpc.AuthRoleRevokePermissionRequest
+	39, // 29: coordd.request.InternalRaftRequest.cluster_version_set:type_name -> coordd.member.ClusterVersionSetRequest
+	40, // 30: coordd.request.InternalRaftRequest.cluster_member_attr_set:type_name -> coordd.member.ClusterMemberAttrSetRequest
+	41, // 31: coordd.request.InternalRaftRequest.downgrade_info_set:type_name -> coordd.member.DowngradeInfoSetRequest
+	42, // 32: coordd.request.InternalRaftRequest.downgrade_version_test:type_name -> coordd.rpc.DowngradeVersionTestRequest
+	8,  // 33: coordd.request.InternalRaftRequest.window_end:type_name -> coordd.request.WindowEndRequest
+	9,  // 34: coordd.request.InternalRaftRequest.divergence:type_name -> coordd.request.DivergenceRequest
+	7,  // 35: coordd.request.InternalRaftRequest.epoch_end:type_name -> coordd.request.EpochEndRequest
+	43, // 36: coordd.request.InternalRaftRequest.quota_set:type_name -> coordd.native.SetQuotaRequest
+	44, // 37: coordd.request.InternalRaftRequest.quota_delete:type_name -> coordd.native.DeleteQuotaRequest
+	5,  // 38: coordd.request.InternalRaftRequest.quota_count:type_name -> coordd.request.QuotaCountRequest
+	4,  // 39: coordd.request.InternalRaftRequest.lease_expiry:type_name -> coordd.request.LeaseExpiryRequest
+	45, // 40: coordd.request.InternalRaftRequest.owner_set:type_name -> coordd.native.SetOwnerRequest
+	3,  // 41: coordd.request.InternalRaftRequest.generation_begin:type_name -> coordd.request.BeginGenerationRequest
+	46, // 42: coordd.request.InternalRaftRequest.generation_revoke:type_name -> coordd.native.RevokeGenerationRequest
+	6,  // 43: coordd.request.QuotaCountRequest.counts:type_name -> coordd.request.QuotaCount
+	10, // 44: coordd.request.DivergenceRequest.answers:type_name -> coordd.request.DivergenceAnswer
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_coordd_request_request_proto_init() }
@@ -1283,7 +1365,7 @@ func file_coordd_request_request_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_request_request_proto_rawDesc), len(file_coordd_request_request_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

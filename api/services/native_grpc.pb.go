@@ -770,6 +770,196 @@ var Owners_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
+	Credentials_Get_FullMethodName    = "/coordd.Credentials/Get"
+	Credentials_Issue_FullMethodName  = "/coordd.Credentials/Issue"
+	Credentials_Revoke_FullMethodName = "/coordd.Credentials/Revoke"
+)
+
+// CredentialsClient is the client API for Credentials service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Credentials keeps the generations of users. A certificate that the secret of the cluster has issued
+// is valid only while its user has the generation that it names. All calls need the role root.
+type CredentialsClient interface {
+	// Get returns the generation of a user.
+	Get(ctx context.Context, in *coorddpb.GenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error)
+	// Issue is like Get, but first creates a generation if there is none. It needs format level 5.
+	Issue(ctx context.Context, in *coorddpb.GenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error)
+	// Revoke ends the generation of a user. It needs format level 5.
+	Revoke(ctx context.Context, in *coorddpb.RevokeGenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error)
+}
+
+type credentialsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewCredentialsClient(cc grpc.ClientConnInterface) CredentialsClient {
+	return &credentialsClient{cc}
+}
+
+func (c *credentialsClient) Get(ctx context.Context, in *coorddpb.GenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.GenerationResponse)
+	err := c.cc.Invoke(ctx, Credentials_Get_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *credentialsClient) Issue(ctx context.Context, in *coorddpb.GenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.GenerationResponse)
+	err := c.cc.Invoke(ctx, Credentials_Issue_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *credentialsClient) Revoke(ctx context.Context, in *coorddpb.RevokeGenerationRequest, opts ...grpc.CallOption) (*coorddpb.GenerationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(coorddpb.GenerationResponse)
+	err := c.cc.Invoke(ctx, Credentials_Revoke_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// CredentialsServer is the server API for Credentials service.
+// All implementations must embed UnimplementedCredentialsServer
+// for forward compatibility.
+//
+// Credentials keeps the generations of users. A certificate that the secret of the cluster has issued
+// is valid only while its user has the generation that it names. All calls need the role root.
+type CredentialsServer interface {
+	// Get returns the generation of a user.
+	Get(context.Context, *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error)
+	// Issue is like Get, but first creates a generation if there is none. It needs format level 5.
+	Issue(context.Context, *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error)
+	// Revoke ends the generation of a user. It needs format level 5.
+	Revoke(context.Context, *coorddpb.RevokeGenerationRequest) (*coorddpb.GenerationResponse, error)
+	mustEmbedUnimplementedCredentialsServer()
+}
+
+// UnimplementedCredentialsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedCredentialsServer struct{}
+
+func (UnimplementedCredentialsServer) Get(context.Context, *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
+}
+func (UnimplementedCredentialsServer) Issue(context.Context, *coorddpb.GenerationRequest) (*coorddpb.GenerationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Issue not implemented")
+}
+func (UnimplementedCredentialsServer) Revoke(context.Context, *coorddpb.RevokeGenerationRequest) (*coorddpb.GenerationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Revoke not implemented")
+}
+func (UnimplementedCredentialsServer) mustEmbedUnimplementedCredentialsServer() {}
+func (UnimplementedCredentialsServer) testEmbeddedByValue()                     {}
+
+// UnsafeCredentialsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to CredentialsServer will
+// result in compilation errors.
+type UnsafeCredentialsServer interface {
+	mustEmbedUnimplementedCredentialsServer()
+}
+
+func RegisterCredentialsServer(s grpc.ServiceRegistrar, srv CredentialsServer) {
+	// If the following call panics, it indicates UnimplementedCredentialsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Credentials_ServiceDesc, srv)
+}
+
+func _Credentials_Get_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.GenerationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CredentialsServer).Get(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Credentials_Get_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CredentialsServer).Get(ctx, req.(*coorddpb.GenerationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Credentials_Issue_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.GenerationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CredentialsServer).Issue(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Credentials_Issue_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CredentialsServer).Issue(ctx, req.(*coorddpb.GenerationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Credentials_Revoke_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(coorddpb.RevokeGenerationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CredentialsServer).Revoke(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Credentials_Revoke_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CredentialsServer).Revoke(ctx, req.(*coorddpb.RevokeGenerationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Credentials_ServiceDesc is the grpc.ServiceDesc for Credentials service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Credentials_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "coordd.Credentials",
+	HandlerType: (*CredentialsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Get",
+			Handler:    _Credentials_Get_Handler,
+		},
+		{
+			MethodName: "Issue",
+			Handler:    _Credentials_Issue_Handler,
+		},
+		{
+			MethodName: "Revoke",
+			Handler:    _Credentials_Revoke_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "coordd/services/native.proto",
+}
+
+const (
 	Diagnostics_Describe_FullMethodName = "/coordd.Diagnostics/Describe"
 	Diagnostics_Activity_FullMethodName = "/coordd.Diagnostics/Activity"
 )

@@ -122,6 +122,10 @@ var permissions = map[string]permission{
 	services.Owners_Set_FullMethodName:  {need: needRoot},
 	services.Owners_List_FullMethodName: {need: needUser, read: true},
 
+	services.Credentials_Get_FullMethodName:    {need: needRoot, read: true},
+	services.Credentials_Issue_FullMethodName:  {need: needRoot},
+	services.Credentials_Revoke_FullMethodName: {need: needRoot},
+
 	services.Diagnostics_Describe_FullMethodName: {need: needUser, read: true},
 	services.Diagnostics_Activity_FullMethodName: {need: needRoot, read: true},
 

@@ -259,6 +259,7 @@ func (s *Services) register(r registrar) {
 	services.RegisterElectionsServer(r, s.Elections)
 	services.RegisterHistoryServer(r, historyService{node: s.cfg.Node})
 	services.RegisterOwnersServer(r, newOwnersService(s.cfg.Node, s.cfg.Leases))
+	services.RegisterCredentialsServer(r, credentialsService{auth: s.Auth})
 	services.RegisterQuotasServer(r, newQuotasService(s.cfg.Node))
 	services.RegisterDiagnosticsServer(r, s.diagnostics)
 	s.registerCalls(r)

@@ -23,6 +23,7 @@ var wireNames = map[string]string{
 	"coordd.services.Elections":   "coordd.Elections",
 	"coordd.services.History":     "coordd.History",
 	"coordd.services.Owners":      "coordd.Owners",
+	"coordd.services.Credentials": "coordd.Credentials",
 	"coordd.services.Quotas":      "coordd.Quotas",
 	"coordd.services.Diagnostics": "coordd.Diagnostics",
 	"coordd.services.Calls":       "coordd.Calls",

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
@@ -52,7 +54,18 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 		return err
 	}
 	s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(uint64(n.Self)))
+	if err == nil && n.Fill != nil {
+		s.warnOfRevocations(cfg)
+	}
 	return err
+}
+
+// warnOfRevocations warns that the data of a new cluster may lack revocations of the old one.
+func (s *Storage) warnOfRevocations(cfg Config) {
+	if users := s.Machine.Auth.Current().WithGeneration(); len(users) > 0 {
+		cfg.Logger.Warn("credentials that were revoked after this state of the data are valid again: "+
+			"repeat `coordd credentials NAME --revoke` for them", zap.Strings("users-with-credentials", users))
+	}
 }
 
 // joiner describes a new member of a running cluster. Its log is empty, so the leader sends it a

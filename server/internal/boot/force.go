@@ -49,6 +49,7 @@ func (s *Storage) forceNewCluster(ctx context.Context, cfg Config, file string) 
 	if err := s.removeOthers(ctx, cfg); err != nil {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
+	s.warnOfRevocations(cfg)
 	f, err := cfg.Dir.FS.Create(file)
 	if err != nil {
 		return fmt.Errorf("cannot create %s: %w", file, err)
