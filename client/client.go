@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,10 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	c.dials = true
+	if f, ok := c.opts.secure.(folder); ok {
+		first := f.certificate() // before any connection
+		c.wg.Go(func() { c.pool.followRenewals(f, first) })
+	}
 	if err := c.pool.set(endpoints); err != nil {
 		c.stop()
 		return nil, err
@@ -141,7 +146,7 @@ func (c *Client) Sync(ctx context.Context) error {
 			found = append(found, m.ClientURLs...)
 		}
 	}
-	if len(found) == 0 {
+	if found = slices.DeleteFunc(found, c.opts.refuses); len(found) == 0 {
 		return fmt.Errorf("client: no voting member advertises a client URL: %w", ErrNoEndpoints)
 	}
 	return c.pool.set(found)

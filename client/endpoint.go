@@ -99,6 +99,12 @@ func withPort(host string) (string, error) {
 	return net.JoinHostPort(bare, defaultPort), nil
 }
 
+// refuses reports whether an endpoint lacks the TLS that the options require.
+func (o *options) refuses(name string) bool {
+	a, _ := parseEndpoint(name) // connect reports the error
+	return o.onlyTLS && a.security == plaintext
+}
+
 // connect returns the gRPC connection of an endpoint. It does not dial.
 func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	a, err := parseEndpoint(name)
@@ -107,6 +113,8 @@ func (o *options) connect(name string) (*grpc.ClientConn, error) {
 	}
 	creds := insecure.NewCredentials()
 	switch {
+	case o.refuses(name):
+		return nil, fmt.Errorf("client: endpoint %q has no TLS, which credentials and secrets need: use https:// or unixs://", name)
 	case a.security == plaintext || a.security == byOption && o.secure == nil:
 	case o.secure != nil:
 		creds = o.secure

@@ -32,8 +32,9 @@ type Option func(*options) error
 
 // options are the values that the Options have set. They never change after New.
 type options struct {
-	secure credentials.TransportCredentials // of WithTLS or WithTLSFiles; may be nil
-	token  string
+	secure  credentials.TransportCredentials // of WithTLS or WithTLSFiles; may be nil
+	onlyTLS bool                             // plain endpoints are errors
+	token   string
 	// credentials returns the user name and the password for a login. It is nil without them.
 	credentials func(ctx context.Context) (user, password string, err error)
 	// credentialsChange means that credentials may return others next time.
@@ -91,7 +92,7 @@ func WithTLS(config *tls.Config) Option {
 		if config == nil {
 			return fmt.Errorf("WithTLS needs a configuration; omit the option for plaintext connections")
 		}
-		o.secure = credentials.NewTLS(config)
+		o.secure, o.onlyTLS = credentials.NewTLS(config), false
 		return nil
 	}
 }
@@ -102,14 +103,14 @@ func WithTLS(config *tls.Config) Option {
 //
 // The client reads the files again for each new connection. So certificates can be replaced while
 // the program runs, and open connections stay open. If both options are given, the last one
-// applies.
+// applies. With an Issuer, endpoints without TLS are errors.
 func WithTLSFiles(files transport.TLSOptions) Option {
 	return func(o *options) error {
 		t, err := files.Client()
 		if err != nil {
 			return err
 		}
-		o.secure = t.Credentials()
+		o.secure, o.onlyTLS = t.Credentials(), files.Issuer != nil
 		return nil
 	}
 }

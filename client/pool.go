@@ -47,12 +47,13 @@ type pool struct {
 	wg     *sync.WaitGroup // of the client; includes the checks
 	budget budget
 
-	mu     sync.Mutex
-	closed bool
-	eps    []*endpoint
-	next   int           // index at which the next pick starts
-	usual  time.Duration // recent latency of calls
-	weary  bool          // an endpoint may rest for more than longestRest
+	mu       sync.Mutex
+	closed   bool
+	eps      []*endpoint
+	replaced []*endpoint   // by reconnect, while they had calls
+	next     int           // index at which the next pick starts
+	usual    time.Duration // recent latency of calls
+	weary    bool          // an endpoint may rest for more than longestRest
 }
 
 // set replaces the endpoints. Endpoints that are in both lists keep their connections. Removed
@@ -277,7 +278,7 @@ func (p *pool) rival(e, failed *endpoint) (best *endpoint) {
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true
-	all := p.eps
+	all := slices.Concat(p.eps, p.replaced)
 	for _, e := range all {
 		e.refs++ // closing a connection can take a while, so that happens without the lock
 		p.dropLocked(e)
