@@ -27,6 +27,7 @@ var layers = []layer{
 	{"internal/fstab", 1, "whether the volume of a directory is mounted"},
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/batch", 2, "what clients and members share about batches of calls"},
+	{"internal/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
 	{"internal/doctor", 2, "conclusions from descriptions of a cluster"},
 	{"internal/period", 2, "when a periodic job is due, and the record of its last run"},
 	{"internal/locklist", 2, "lists of locks for the commands and the console"},

@@ -59,6 +59,11 @@ var testedElsewhere = map[string]string{
 	"quota set":        "TestQuotaCommands in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
 	"snapshot convert": "tests/recovery",
+	"credentials":      "TestCredentials... in cmd/coordd/ctl",
+	"secret add":       "TestSecretCommands in cmd/coordd/ctl",
+	"secret list":      "TestSecretCommands in cmd/coordd/ctl",
+	"secret new":       "TestSecretCommands in cmd/coordd/ctl",
+	"secret remove":    "TestSecretCommands in cmd/coordd/ctl",
 }
 
 // TestOwnCommands runs the commands of coordd that etcd does not have.

@@ -45,6 +45,8 @@ func (s *settings) advise(err error) error {
 		return &advised{err, withoutLeader(s.endpoints) + "; a login with a password needs a leader, even for a serializable read"}
 	case errors.Is(err, errs.ErrNoLeader):
 		return noLeader(err, s.endpoints)
+	case errors.Is(err, errs.ErrUserEmpty) && s.credentials != "":
+		return &advised{err, "--credentials are no login if they are those of a proxy, or if the endpoint is a proxy: add --user name:password"}
 	case errors.Is(err, errs.ErrUserEmpty) && s.cert != "":
 		return &advised{err, "authentication is enabled, and the member took no user name from --cert: set --user name:password, or start the member with --client-cert-auth"}
 	case errors.Is(err, errs.ErrUserEmpty):
@@ -59,6 +61,8 @@ func (s *settings) advise(err error) error {
 		return &advised{err, fmt.Sprintf("user %q has no role that permits this: see `user get %s --detail`", s.user, s.user)}
 	case s.token != "":
 		return &advised{err, "the user of the token has no role that permits this, or does not exist"}
+	case s.credentials != "":
+		return &advised{err, fmt.Sprintf("--credentials are those of user %q, who has no role that permits this: see `user get %[1]s --detail`", s.commonName())}
 	case s.cert != "":
 		return &advised{err, fmt.Sprintf("--cert names the user %q, who has no role that permits this, or does not exist: grant a role, or set --user", s.commonName())}
 	}

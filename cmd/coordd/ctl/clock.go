@@ -24,6 +24,7 @@ type clockFlag struct {
 	keepLevel bool
 	removed   []string // a command for each quota that the lower format level has removed
 	shared    []string // a command for each user whose leases are no longer isolated
+	revoked   []string // the users whose credentials are no longer valid
 }
 
 func (c *clockFlag) register(f *pflag.FlagSet) {
@@ -33,7 +34,7 @@ func (c *clockFlag) register(f *pflag.FlagSet) {
 // registerWithLevel is like register, for commands whose data can have a format level above the first.
 func (c *clockFlag) registerWithLevel(f *pflag.FlagSet) {
 	c.register(f)
-	f.BoolVar(&c.keepLevel, "keep-format-level", false, "keep the format level, the quotas of prefixes and isolated leases, which --revision-clock otherwise gives up for earlier releases; equal for all members")
+	f.BoolVar(&c.keepLevel, "keep-format-level", false, "keep the format level, the quotas of prefixes, isolated leases and issued credentials, which --revision-clock otherwise gives up for earlier releases; equal for all members")
 }
 
 // check returns an error if the flags contradict each other.
@@ -50,6 +51,8 @@ func (c *clockFlag) lowering() datadir.Lowering {
 		c.removed = append(c.removed, quotaCommand(q))
 	}, Shared: func(user string, limit int64) {
 		c.shared = append(c.shared, keytext.Command("coordd", "lease", "isolate", "--leases", strconv.FormatInt(limit, 10), "--", user))
+	}, Revoked: func(user string) {
+		c.revoked = append(c.revoked, keytext.Printable(user))
 	}}
 }
 
@@ -94,9 +97,10 @@ func (c *clockFlag) note(cmd *cobra.Command, d datadir.Dir) {
 		_, _ = fmt.Fprint(cmd.ErrOrStderr(), clockNotes[clockOf(d)]) // the command has succeeded
 	}
 	c.noteRemoved(cmd)
+	warnOfRevocations(cmd, d)
 }
 
-// noteRemoved names the quotas and the isolation that the new member lacks, if there are any.
+// noteRemoved names the quotas, the isolation and the credentials that the new member lacks, if there are any.
 func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
 	const text = "Note: --revision-clock has lowered the format level, and so removed %s. --keep-format-level prevents that.\n" +
 		"To set the limits again, run this when the cluster has format level %d:\n  %s\n"
@@ -107,6 +111,10 @@ func (c *clockFlag) noteRemoved(cmd *cobra.Command) {
 	}
 	note(english.Plural(len(c.removed), "quota", ""), member.LeaseLevel, c.removed)
 	note("the isolation of the leases of "+english.Plural(len(c.shared), "user", ""), member.OwnerLevel, c.shared)
+	if len(c.revoked) > 0 {
+		cmd.PrintErrf("Note: --revision-clock has lowered the format level, and so revoked the credentials of %s. --keep-format-level prevents that.\n"+
+			"Issue them again with `coordd credentials` when the cluster has format level %d.\n", strings.Join(c.revoked, ", "), member.OwnerLevel)
+	}
 }
 
 // clockOf returns the clock by which the member in d will raise its revision, or "" if there was no choice.

@@ -34,6 +34,7 @@ func completions() map[string][]values {
 		"role grant-permission": {roleNames, permissions}, "role revoke-permission": {roleNames},
 		"snapshot save": {nil}, "snapshot status": {nil}, "snapshot verify": {nil}, "snapshot restore": {nil},
 		"hashkv": {nil}, "check data": {nil},
+		"credentials": {userNames}, "secret new": {nil}, "secret add": {nil}, "secret list": {nil}, "secret remove": {nil},
 	}
 }
 
@@ -80,7 +81,7 @@ func (s *settings) completeEndpoints(cmd *cobra.Command, _ []string, typed strin
 
 // ask returns values of the cluster, or nothing if it does not answer: a shell cannot report errors.
 func (s *settings) ask(cmd *cobra.Command, list values) []string {
-	if s.fromEnvironment(cmd.Flags()) != nil {
+	if s.fromEnvironment(cmd.Flags()) != nil || s.readIdentity("--") != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTime)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/usertext"
 )
@@ -32,6 +34,8 @@ type settings struct {
 	insecure       bool
 	skipVerify     bool
 	cert, key, ca  string
+	credentials    string
+	secretFile     string
 	user, password string
 	token          string
 	srv, srvName   string
@@ -41,6 +45,8 @@ type settings struct {
 	debug          bool
 	lockTimeout    time.Duration // of offline commands
 
+	secret *secret.Source                   // of secretFile, or nil
+	issues bool                             // the command needs the secret itself
 	files  usertext.Files                   // reads cert, key and ca
 	lookup func(name string) (string, bool) // returns an environment variable
 	extra  []client.Option                  // for tests
@@ -55,12 +61,12 @@ func commands(s *settings) []*cobra.Command {
 		newGet(s), newPut(s), newDel(s), newTxn(s), newWatch(s), newCompaction(s), newHistory(s), newRevert(s),
 		newLease(s), newMember(s), newEndpoint(s), newAlarm(s), newMoveLeader(s), newDowngrade(s), newDefrag(s), newSnapshot(s),
 		newLock(s), newLocks(s), newElect(s), newMakeMirror(s), newBench(s), newAuth(s), newUser(s), newRole(s), newQuota(s), newTenant(s))
-	list = append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s))
+	list = append(append(list, s.online(newStatus(s), newTop(s), newConsole(s))...), newDoctor(s), newCredentials(s))
 	for _, c := range list {
 		s.register(c.PersistentFlags())
 		prepare(c)
 	}
-	for _, c := range []*cobra.Command{newBackup(s), newHashKV(s), newMigrate(s), newCheck(s), newImport(s), newRecover(s), newOverrule(s), newAbortTakeover(s)} {
+	for _, c := range []*cobra.Command{newBackup(s), newSecret(s), newHashKV(s), newMigrate(s), newCheck(s), newImport(s), newRecover(s), newOverrule(s), newAbortTakeover(s)} {
 		s.registerOutput(c.PersistentFlags())
 		prepare(s.offline(c))
 		list = append(list, c)
@@ -77,7 +83,7 @@ func commands(s *settings) []*cobra.Command {
 func (s *settings) online(list ...*cobra.Command) []*cobra.Command {
 	for _, c := range list {
 		c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
-			if err := cmp.Or(s.fromEnvironment(cmd.Flags()), s.checkTimes()); err != nil {
+			if err := cmp.Or(s.fromEnvironment(cmd.Flags()), s.checkTimes(), s.readIdentity("--")); err != nil {
 				return err
 			}
 			if s.debug {
@@ -161,6 +167,8 @@ func (s *settings) register(f *pflag.FlagSet) {
 	f.DurationVar(&s.keepAliveWait, "keepalive-timeout", 6*time.Second, "timeout for the response to a ping")
 	f.BoolVar(&s.insecure, "insecure-transport", true, "connect without TLS, unless an endpoint or another flag requires TLS")
 	f.BoolVar(&s.skipVerify, "insecure-skip-tls-verify", false, "accept any server certificate, for tests only")
+	f.StringVar(&s.credentials, "credentials", "", "folder that the command credentials has written, for a cluster with a secret")
+	f.StringVar(&s.secretFile, "secret-file", "", "file with the secret of the cluster, to connect as root")
 	f.StringVar(&s.cert, "cert", "", "client certificate file in PEM format")
 	f.StringVar(&s.key, "key", "", "key file of the client certificate in PEM format")
 	f.StringVar(&s.ca, "cacert", "", "CA file for server certificates in PEM format")
@@ -182,29 +190,35 @@ func isServerFlag(name string) bool {
 	return strings.HasPrefix(name, "discovery-srv") || name == "max-request-bytes"
 }
 
+// variable returns the environment variable for a shared flag. The value is empty if none is set.
+func (s *settings) variable(flag string) (name, value string) {
+	for _, prefix := range []string{"COORDD_", "ETCDCTL_"} {
+		if prefix == "COORDD_" && isServerFlag(flag) {
+			continue
+		}
+		name = prefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+		if value, ok := s.lookup(name); ok && value != "" {
+			return name, value
+		}
+	}
+	return "", ""
+}
+
 // fromEnvironment sets the shared flags that are missing on the command line from the environment.
 func (s *settings) fromEnvironment(f *pflag.FlagSet) error {
 	shared := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(settings).register(shared)
 	var failed error
+	overruled := s.overruled(f)
 	shared.VisitAll(func(flag *pflag.Flag) {
 		given := f.Lookup(flag.Name)
 		if given == nil || given.Changed || failed != nil {
 			return
 		}
-		for _, prefix := range []string{"COORDD_", "ETCDCTL_"} {
-			if prefix == "COORDD_" && isServerFlag(flag.Name) {
-				continue
-			}
-			name := prefix + strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_"))
-			value, ok := s.lookup(name)
-			if !ok || value == "" {
-				continue
-			}
+		if name, value := s.variable(flag.Name); value != "" && !slices.Contains(overruled, flag.Name) {
 			if err := f.Set(flag.Name, value); err != nil {
 				failed = fail(exitArguments, "environment variable %s: %w", name, err)
 			}
-			return
 		}
 	})
 	if failed != nil {

@@ -96,7 +96,11 @@ func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doc
 // connectionFlags returns the flags with which another command connects like this one, without
 // endpoints and secrets.
 func (s *settings) connectionFlags() (flags []string) {
-	for _, f := range [][2]string{{"--cacert", s.ca}, {"--cert", s.cert}, {"--key", s.key}} {
+	files := [][2]string{{"--secret-file", s.secretFile}, {"--cacert", s.ca}, {"--cert", s.cert}, {"--key", s.key}}
+	if s.credentials != "" {
+		files = [][2]string{{"--credentials", s.credentials}}
+	}
+	for _, f := range files {
 		if f[1] != "" {
 			flags = append(flags, f[:]...)
 		}

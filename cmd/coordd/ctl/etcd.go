@@ -21,6 +21,7 @@ var additions = []string{
 	"etcdctl get --at", "etcdctl get --since", "etcdctl get --until", "etcdctl watch --since", "etcdctl watch --times",
 	"etcdctl auth enable --add-root", "etcdctl member remove --if-exists", "etcdctl member add --replica",
 	"etcdctl make-mirror --delete-extra", "etcdctl make-mirror --progress-key",
+	"etcdctl make-mirror --dest-credentials", "etcdctl make-mirror --dest-secret-file",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
 	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
@@ -35,6 +36,9 @@ func Etcdctl(version string) *cobra.Command {
 	s := &settings{lookup: os.LookupEnv}
 	root := newEtcdRoot("etcdctl", "A client for clusters of coordd and etcd")
 	s.register(root.PersistentFlags())
+	for _, addition := range []string{"credentials", "secret-file"} {
+		root.PersistentFlags().Lookup(addition).Hidden = true
+	}
 	add := func(id, title string, list ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: id, Title: title})
 		for _, c := range list {

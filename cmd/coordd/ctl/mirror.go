@@ -58,6 +58,9 @@ they are one cluster.`,
 			if f.noDestPrefix && f.destPrefix != "" {
 				return fail(exitArguments, "--dest-prefix and --no-dest-prefix exclude each other")
 			}
+			if err := f.dest.readIdentity("--dest-"); err != nil {
+				return err
+			}
 			if err := f.dest.askPassword(cmd, "--dest-"); err != nil {
 				return err
 			}
@@ -80,6 +83,8 @@ func (f *mirrorFlags) register(c *cobra.Command) {
 	fs.StringVar(&f.progress, "progress-key", "", "key at the destination that stores the progress")
 	fs.BoolVar(&f.deleteExtra, "delete-extra", false, "delete keys that only exist at the destination when comparing")
 	fs.BoolVar(&f.dest.insecure, "dest-insecure-transport", true, "connect to the destination without TLS, unless its endpoint or another flag requires TLS")
+	fs.StringVar(&f.dest.credentials, "dest-credentials", "", "folder with the credentials for the destination")
+	fs.StringVar(&f.dest.secretFile, "dest-secret-file", "", "file with the secret of the destination, to connect as root")
 	fs.StringVar(&f.dest.cert, "dest-cert", "", "client certificate file for the destination in PEM format")
 	fs.StringVar(&f.dest.key, "dest-key", "", "key file of the client certificate for the destination in PEM format")
 	fs.StringVar(&f.dest.ca, "dest-cacert", "", "CA file for the certificates of the destination in PEM format")
@@ -100,6 +105,9 @@ func (f *mirrorFlags) run(ctx context.Context, s *settings, from *client.Client,
 		return fmt.Errorf("the source does not respond: %w", err)
 	}
 	if err := s.reach(ctx, to); err != nil {
+		if a, ok := errors.AsType[*advised](err); ok {
+			a.step = strings.NewReplacer("--credentials", "--dest-credentials", "or --secret-file", "or --dest-secret-file").Replace(a.step)
+		}
 		return fmt.Errorf("the destination does not respond: %w", err)
 	}
 	var wg sync.WaitGroup

@@ -132,6 +132,7 @@ func newRecover(s *settings) *cobra.Command {
 			return err
 		}
 		clock.noteRemoved(cmd)
+		warnOfRevocations(cmd, r.To)
 		return s.printer(cmd).show(recoveredView(&report, self.ID, r.To.Root, func(w *lines) {
 			w.line("Created a new cluster with member %s in %s", recovery.Label(&self), r.To.Root)
 			if r.InsteadOf.Root != "" {

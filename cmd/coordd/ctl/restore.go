@@ -8,8 +8,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/keytext"
 	"github.com/coordd/coordd/internal/ownurls"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )
 
@@ -53,4 +56,21 @@ func (o *restoreFlags) restoring(cmd *cobra.Command) (snapshot.Restoring, error)
 		Name: o.name, PeerURLs: urls, Cluster: cluster, Token: o.token, KeepRevisions: o.keep,
 		Clock: o.clock.Clock, Lowering: o.clock.lowering(),
 	}, err
+}
+
+// warnOfRevocations warns if the new member in d has users with credentials.
+func warnOfRevocations(cmd *cobra.Command, d datadir.Dir) {
+	b, err := backend.Open(d.Data(), backend.Options{ReadOnly: true, TablesOnly: true})
+	if err != nil {
+		return // the member has started already
+	}
+	defer b.Close() //nolint:errcheck // only read
+	store, err := auth.Open(b)
+	if err != nil {
+		return // the start of the member reports it
+	}
+	if users := store.Current().WithGeneration(); len(users) > 0 {
+		warn(cmd, "credentials that were revoked after this state of the data are valid again. Repeat `coordd credentials NAME --revoke`\n"+
+			"for them, and issue again those of later users. Users with credentials: "+keytext.Printable(strings.Join(users, ", ")))
+	}
 }

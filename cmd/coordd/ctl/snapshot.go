@@ -39,7 +39,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 			if len(s.endpoints) != 1 {
 				return fail(exitArguments, "snapshot must be requested to one selected node, not multiple %v; give one with --endpoints", s.endpoints)
 			}
-			if err := cmp.Or(refuseTerminal(cmd, args[0]), refuseOverwrite(args[0], s.cert, s.key, s.ca)); err != nil {
+			if err := cmp.Or(refuseTerminal(cmd, args[0]), refuseOverwrite(args[0], s.cert, s.key, s.ca, s.secretFile)); err != nil {
 				return err
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {

@@ -7,11 +7,15 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
 // tls returns the option for TLS that the flags require, or nil for connections without TLS.
 func (s *settings) tls() (client.Option, error) {
+	if s.credentials != "" {
+		return client.WithCredentialsDir(s.credentials), nil
+	}
 	files, err := s.tlsFiles()
 	if files == nil || err != nil {
 		return nil, err
@@ -21,7 +25,7 @@ func (s *settings) tls() (client.Option, error) {
 
 // tlsFiles returns the TLS that the flags require, or nil for connections without TLS.
 func (s *settings) tlsFiles() (*transport.TLSOptions, error) {
-	wanted := !s.insecure || s.skipVerify || s.ca != "" || s.cert != "" || s.key != ""
+	wanted := !s.insecure || s.skipVerify || s.ca != "" || s.cert != "" || s.key != "" || s.secret != nil
 	for _, e := range s.endpoints {
 		wanted = wanted || strings.HasPrefix(strings.ToLower(e), "https:") || strings.HasPrefix(e, "unixs:")
 	}
@@ -32,6 +36,9 @@ func (s *settings) tlsFiles() (*transport.TLSOptions, error) {
 		return nil, fail(exitArguments, "set both --cert and --key, or neither")
 	}
 	files := &transport.TLSOptions{TrustedCAFile: s.ca, CertFile: s.cert, KeyFile: s.key, InsecureSkipVerify: s.skipVerify, Files: &s.files}
+	if s.secret != nil {
+		files.Issuer = &secret.Dialer{Source: s.secret, Port: secret.ClientPort}
+	}
 	if _, err := files.Client(); err != nil {
 		return nil, fail(exitArguments, "cannot use --cacert, --cert and --key: %w", err)
 	}
@@ -52,29 +59,61 @@ func (s *settings) permanent(endpoint string, err error) error {
 		return nil
 	case strings.Contains(text, "x509: "), strings.Contains(text, "remote error: tls: "),
 		strings.Contains(text, "first record does not look like a TLS handshake"):
-		return &client.CallError{Endpoint: endpoint, Err: tlsError(text)}
-	case strings.Contains(text, "error reading server preface") && s.requiresTLS(endpoint):
-		return &advised{
-			&client.CallError{Endpoint: endpoint, Err: tlsError("the server requires TLS")},
-			"set --endpoints to https:// addresses, and --cacert to the CA file",
+		return s.adviseTLS(endpoint, text)
+	case strings.Contains(text, "error reading server preface") && s.credentials == "" && s.secret == nil && !strings.HasPrefix(endpoint, "https://"):
+		refusal := &client.CallError{Endpoint: endpoint, Err: tlsError("the server requires TLS")}
+		if hasTLS, hasSecret := s.probeTLS(endpoint); hasSecret {
+			return &advised{refusal, secretStep}
+		} else if hasTLS {
+			return &advised{refusal, "set --endpoints to https:// addresses, and --cacert to the CA file"}
 		}
 	}
 	return nil
 }
 
-// requiresTLS reports whether the server at an endpoint without TLS responds to a TLS handshake.
-func (s *settings) requiresTLS(endpoint string) bool {
+const secretStep = "the cluster has a secret: set --credentials to a folder from `coordd credentials`, or --secret-file to act as root"
+
+// adviseTLS returns the error for a failed handshake, with advice if a secret is involved.
+func (s *settings) adviseTLS(endpoint, text string) error {
+	const explained = "the credentials in " // by client.WithCredentialsDir
+	text, cause, found := strings.Cut(text, ": "+explained)
+	err := &client.CallError{Endpoint: endpoint, Err: tlsError(text)}
+	switch {
+	case found:
+		return &advised{err, explained + cause}
+	case s.secret != nil:
+		return &advised{err, "the command has used the secret in " + s.secretFile + ": check --endpoints, and --secret-file or COORDD_SECRET_FILE"}
+	case s.credentials == "":
+		if _, hasSecret := s.probeTLS(endpoint); hasSecret {
+			return &advised{err, secretStep}
+		}
+	}
+	return err
+}
+
+// probeTLS reports whether the server at an endpoint responds to a TLS handshake, and whether a secret
+// has issued its certificate.
+func (s *settings) probeTLS(endpoint string) (hasTLS, hasSecret bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), s.dialTimeout)
 	defer cancel()
-	address := strings.TrimSuffix(strings.TrimPrefix(endpoint, "http://"), "/")
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		return false // a socket, or the default port
+	if strings.HasPrefix(endpoint, "unix:") || strings.HasPrefix(endpoint, "unixs:") {
+		return false, false
 	}
-	d := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // nothing is sent over this connection
+	address := strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(endpoint, "http://"), "https://"), "/")
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		address = net.JoinHostPort(strings.Trim(address, "[]"), "2379")
+	}
+	d := tls.Dialer{Config: &tls.Config{
+		InsecureSkipVerify: true, //nolint:gosec // nothing is sent over this connection
+		VerifyConnection: func(state tls.ConnectionState) error {
+			hasSecret = secret.ServerSecret(state.PeerCertificates[0]) != ""
+			return nil
+		},
+	}}
 	conn, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return strings.Contains(err.Error(), "remote error: tls: ") // a server that requires a client certificate
+		return strings.Contains(err.Error(), "remote error: tls: "), hasSecret // a server that requires a client certificate
 	}
 	_ = conn.Close() // nothing was written
-	return true
+	return true, hasSecret
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/spelling"
 )
 
 var (
 	// pathFlag matches the names of the flags with one path.
-	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert)$|^(from-snapshot|instead-of)$`)
+	pathFlag = regexp.MustCompile(`-(dir|file)$|^(dest-)?(cert|key|cacert|credentials)$|^(from-snapshot|instead-of)$`)
 	// pathArguments matches the usage of the commands whose arguments are paths.
 	pathArguments = regexp.MustCompile(`<file\b`)
 )
@@ -48,6 +49,9 @@ func warn(c *cobra.Command, warning string) {
 
 // readPath returns the real path for one as people type it.
 func readPath(c *cobra.Command, text string) string {
+	if secret.CheckPath(text) != nil {
+		return text // a warning would print the secret
+	}
 	path, warning := spelling.Path(text)
 	warn(c, warning)
 	return path

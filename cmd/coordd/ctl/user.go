@@ -239,8 +239,15 @@ func newUserGet(s *settings) *cobra.Command {
 						return err
 					}
 				}
+				issued, err := hasCredentials(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
 				v.simple = func(w *lines) {
 					w.line("User: %s", args[0])
+					if issued && cmd.Root().Name() != "etcdctl" {
+						w.line("Credentials: issued")
+					}
 					for i, name := range r.Roles {
 						w.line("")
 						w.role(name, roles[i])
@@ -250,8 +257,18 @@ func newUserGet(s *settings) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&detail, "detail", false, "also print the permissions of the roles")
+	c.Flags().BoolVar(&detail, "detail", false, "also print the permissions of the roles and, for root, whether credentials are issued")
 	return c
+}
+
+// hasCredentials reports whether a user has credentials that are not revoked. It reports false if the
+// server has no such call, or refuses it.
+func hasCredentials(ctx context.Context, c *client.Client, user string) (bool, error) {
+	generation, err := c.Users().Generation(ctx, user)
+	if errors.Is(err, errs.ErrCredentialsUnsupported) || errors.Is(err, errs.ErrPermissionDenied) {
+		return false, nil
+	}
+	return generation != "", err
 }
 
 func newUserList(s *settings) *cobra.Command {

@@ -1,0 +1,202 @@
+package ctl
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/authpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+)
+
+// account is the user of credentials with its rights. Like a tenant, it has a role of its own name.
+type account struct {
+	name            string
+	prefixes, roles []string
+	readOnly        bool
+
+	// plan sets the fields below.
+
+	exists  bool
+	granted []string                        // the roles that the user has already
+	missing []string                        // the prefixes that its own role lacks
+	result  map[string][]*authpb.Permission // all its roles after create
+}
+
+func (a *account) checkFlags(cmd *cobra.Command) error {
+	switch {
+	case slices.Contains(a.prefixes, ""):
+		return fail(exitArguments, "--prefix is empty: name one, such as /shop/, or permit everything with --role root")
+	case len(a.prefixes) > 0 && (a.name == root || a.name == auth.Backup):
+		return fail(exitArguments, "the role %s can read all keys: omit --prefix, or choose another name", a.name)
+	}
+	for _, p := range a.prefixes {
+		if strings.Contains(p, ",") {
+			warn(cmd, fmt.Sprintf("%q is one prefix. For several, repeat --prefix.", p))
+		} else if !strings.HasSuffix(p, "/") {
+			warn(cmd, fmt.Sprintf("the prefix %q does not end with a slash, so it also includes %q.", p, p+"2/"))
+		}
+	}
+	return nil
+}
+
+// permission returns the permission for one of the prefixes.
+func (a *account) permission(prefix string) *authpb.Permission {
+	p := &authpb.Permission{PermType: client.PermitReadWrite, Key: []byte(prefix), RangeEnd: kvpb.PrefixEnd([]byte(prefix))}
+	if a.readOnly {
+		p.PermType = client.PermitRead
+	}
+	return p
+}
+
+func isForPrefix(p *authpb.Permission) bool { return bytes.Equal(p.RangeEnd, kvpb.PrefixEnd(p.Key)) }
+
+// refuseAccount returns the error for rights that the operator may not intend.
+func refuseAccount(format string, args ...any) error {
+	return &advised{fmt.Errorf(format, args...), "nothing was changed: choose another name, " +
+		"or set the rights with `user` and `role`, and omit --prefix and --read-only"}
+}
+
+// plan finds what is missing, and changes nothing.
+func (a *account) plan(ctx context.Context, c *client.Client) error {
+	owners, err := c.LeaseOwners(ctx)
+	if errors.Is(err, errs.ErrOwnersUnsupported) { // generations have the same format level
+		return errs.ErrCredentialsUnsupported
+	} else if err != nil {
+		return err
+	}
+	u := c.Users()
+	user, err := u.Get(ctx, a.name)
+	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
+		return err
+	}
+	a.exists, a.granted, a.result = err == nil, user.GetRoles(), map[string][]*authpb.Permission{}
+	if a.name == root {
+		a.roles = append(a.roles, root)
+	}
+	for _, name := range slices.Concat(a.granted, a.roles) {
+		role, err := u.Role(ctx, name)
+		if err != nil && name != root { // that role need not exist
+			return fmt.Errorf("role %q: %w", name, err)
+		}
+		a.result[name] = role.GetPerm()
+	}
+	if err := a.planOwnRole(ctx, u); err != nil {
+		return err
+	}
+	if len(a.missing) > 0 && findOwner(owners, a.name).GetMaxLeases() != 0 {
+		return refuseAccount("user %q is a tenant, and its quota may not apply to %q", a.name, a.missing[0])
+	}
+	writes := func(p *authpb.Permission) bool { return p.PermType != client.PermitRead }
+	for name, permissions := range a.result {
+		switch {
+		case name == root && len(a.prefixes) > 0:
+			return refuseAccount("the role root lets user %q use all keys, whatever --prefix is", a.name)
+		case a.readOnly && (name == root || slices.ContainsFunc(permissions, writes)):
+			return refuseAccount("the role %q lets user %q write, in spite of --read-only", name, a.name)
+		}
+	}
+	return nil
+}
+
+// planOwnRole finds the missing prefixes. It returns an error if the role has another purpose.
+func (a *account) planOwnRole(ctx context.Context, u client.Users) error {
+	if len(a.prefixes) == 0 {
+		return nil
+	}
+	role, err := u.Role(ctx, a.name)
+	if err != nil && !errors.Is(err, errs.ErrRoleNotFound) {
+		return err
+	}
+	_, owned := a.result[a.name]
+	a.missing, a.result[a.name] = slices.Compact(slices.Sorted(slices.Values(a.prefixes))), role.GetPerm()
+	for _, p := range role.GetPerm() {
+		switch i := slices.Index(a.missing, string(p.Key)); {
+		case i < 0 || !isForPrefix(p):
+			if !owned {
+				return refuseAccount("role %q exists, and has another permission, for %s", a.name, keytext.Key(p.Key))
+			}
+		case p.PermType != a.permission(a.missing[i]).PermType:
+			return refuseAccount("role %q has the permission %s for %s (see --read-only)", a.name, p.PermType, keytext.Key(p.Key))
+		default:
+			a.missing = slices.Delete(a.missing, i, i+1)
+		}
+	}
+	for _, prefix := range a.missing {
+		a.result[a.name] = append(a.result[a.name], a.permission(prefix))
+	}
+	if role == nil || owned && len(a.missing) == 0 {
+		return nil
+	}
+	return a.checkSoleUser(ctx, u)
+}
+
+// checkSoleUser returns an error if another user has the role of the account.
+func (a *account) checkSoleUser(ctx context.Context, u client.Users) error {
+	all, err := u.List(ctx)
+	for _, name := range all.GetUsers() {
+		other, err := u.Get(ctx, name)
+		if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
+			return err
+		}
+		if name != a.name && slices.Contains(other.GetRoles(), a.name) {
+			return refuseAccount("role %q exists, and user %q has it", a.name, name)
+		}
+	}
+	return err
+}
+
+// create carries out the plan in steps that can be repeated, and returns the user's generation.
+func (a *account) create(ctx context.Context, u client.Users) (generation string, err error) {
+	if !a.exists {
+		if _, err := u.AddWithoutPassword(ctx, a.name); err != nil && !errors.Is(err, errs.ErrUserAlreadyExist) {
+			return "", err
+		}
+	}
+	if len(a.missing) > 0 {
+		if _, err := u.AddRole(ctx, a.name); err != nil && !errors.Is(err, errs.ErrRoleAlreadyExist) {
+			return "", err
+		}
+	}
+	for _, prefix := range a.missing {
+		if _, err := u.Grant(ctx, a.name, a.permission(prefix).PermType, prefix, client.WithPrefix()); err != nil {
+			return "", err
+		}
+	}
+	for role := range a.result {
+		if slices.Contains(a.granted, role) {
+			continue
+		}
+		if _, err := u.GrantRole(ctx, a.name, role); err != nil {
+			return "", err
+		}
+	}
+	return u.EnsureGeneration(ctx, a.name)
+}
+
+// rights describes all that the user may do, including what it could do before.
+func (a *account) rights() string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(a.result)) {
+		onlyPrefixes := !slices.ContainsFunc(a.result[name], func(p *authpb.Permission) bool { return !isForPrefix(p) })
+		if name != a.name || name == root || name == auth.Backup || !onlyPrefixes {
+			parts = append(parts, "the role "+keytext.Printable(name))
+			continue
+		}
+		for _, p := range a.result[name] {
+			verb := strings.Replace(strings.ToLower(p.PermType.String()), "readwrite", "read and write", 1)
+			parts = append(parts, verb+" below "+keytext.Key(p.Key))
+		}
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,272 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/credfiles"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/spelling"
+)
+
+// issuing is a run of the command credentials.
+type issuing struct {
+	s             *settings
+	cmd           *cobra.Command
+	account       account
+	order         credfiles.Order
+	out, validFor string
+	revoke        bool
+}
+
+func newCredentials(s *settings) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "credentials <name>",
+		Short: "Issue, renew or revoke the certificate of a program",
+		Long: `Writes ca.pem, cert.pem and key.pem for a user of a cluster with a secret. It creates the user, and a role of the same
+name for --prefix, if they are missing. It never takes rights away.
+
+Repeat the command to renew the files. They keep their key, and earlier copies stay valid until they expire.
+--revoke ends all certificates of the user, and closes their connections. The next ones get a new key.
+
+If members present their own certificates to clients, set --cacert. Its authorities are added to ca.pem.`,
+		Example: "  coordd credentials shop --prefix /shop/ --out shop/ --secret-file cluster.secret\n" +
+			"  coordd credentials kubernetes --role root --out kubernetes/ --secret-file cluster.secret\n" +
+			"  coordd credentials shop --revoke --secret-file cluster.secret",
+		Args: arguments(1, 1, "the name of a user"),
+	}
+	i, f := &issuing{s: s, cmd: c}, c.Flags()
+	f.StringVar(&i.out, "out", "", "folder for the files")
+	f.StringArrayVar(&i.account.prefixes, "prefix", nil, "prefix of the keys, locks and elections that the user may use; may be repeated")
+	f.BoolVar(&i.account.readOnly, "read-only", false, "permit only reads and watches")
+	f.StringArrayVar(&i.account.roles, "role", nil, "existing role to grant, such as root; may be repeated")
+	f.StringVar(&i.validFor, "valid-for", "365d", "time until the certificate expires, such as 12h or 90d")
+	f.StringSliceVar(&i.order.Hosts, "proxy", nil, "host names and addresses of a gRPC proxy, which gets server.pem and server-key.pem, and no rights")
+	f.BoolVar(&i.revoke, "revoke", false, "revoke all certificates of the user")
+	connect := s.online(c)[0].PersistentPreRunE
+	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		s.issues = !i.revoke
+		return connect(cmd, args)
+	}
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		i.account.name, i.order.User = args[0], args[0]
+		if err := cmp.Or(s.simpleOrJSON(), i.checkFlags()); err != nil {
+			return err
+		}
+		if i.revoke {
+			return s.run(cmd, i.revokeAll)
+		}
+		if err := i.completeOrder(); err != nil {
+			return &ExitError{exitArguments, err}
+		}
+		return s.follow(cmd, i.issue)
+	}
+	return c
+}
+
+func (i *issuing) checkFlags() error {
+	typed := func(names ...string) bool { return slices.ContainsFunc(names, i.cmd.Flags().Changed) }
+	switch name := i.account.name; {
+	case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
+		return fail(exitArguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
+	case i.revoke && typed("out", "prefix", "read-only", "role", "valid-for", "proxy"):
+		return fail(exitArguments, "--revoke takes only the name: issue new credentials with a second command")
+	case i.revoke:
+		return nil
+	case i.s.secret == nil:
+		return fail(exitArguments, "only the secret of the cluster can issue credentials: set --secret-file")
+	case i.out == "" || i.out == "-":
+		return fail(exitArguments, "name a folder for the files with --out")
+	case typed("proxy") && len(i.order.Hosts) == 0:
+		return fail(exitArguments, "--proxy needs the host names or addresses at which clients reach the proxy")
+	case typed("proxy") && typed("prefix", "read-only", "role"):
+		return fail(exitArguments, "a proxy has no rights, since its clients log in themselves: omit --prefix, --read-only and --role")
+	}
+	return i.account.checkFlags(i.cmd)
+}
+
+// completeOrder sets all fields of the order but the generation.
+func (i *issuing) completeOrder() error {
+	o := &i.order
+	validFor, err := spelling.LongDuration(i.validFor)
+	if err != nil {
+		return fmt.Errorf("--valid-for: %w", err)
+	} else if validFor < time.Second {
+		return errors.New("--valid-for must be at least a second, such as 90d")
+	}
+	i.out = readPath(i.cmd, i.out)
+	o.Set, o.Kind, o.Expiry = i.s.secret.Set(), secret.KindUser, time.Now().Add(validFor).UTC().Truncate(time.Second)
+	for _, host := range o.Hosts {
+		o.Kind = secret.KindProxy
+		if err := secret.CheckHost(host); err != nil {
+			return fmt.Errorf("--proxy: %w", err)
+		}
+	}
+	if i.s.ca == "" {
+		return nil
+	}
+	content, err := i.s.files.Read(i.s.ca)
+	o.Authorities = credfiles.Certificates(content)
+	return err
+}
+
+func (i *issuing) revokeAll(ctx context.Context, c *client.Client, p *printer) error {
+	name := i.account.name
+	revoked, err := c.Users().RevokeCredentials(ctx, name)
+	if err != nil {
+		return asRoot(err, "credentials")
+	}
+	return p.show(view{json: map[string]any{"user": name, "revoked": revoked}, simple: func(w *lines) {
+		if revoked {
+			w.line("Revoked all certificates of %s. The user keeps its roles, and its password if it has one.", name)
+		} else {
+			w.line("User %s has no certificates to revoke.", name)
+		}
+	}})
+}
+
+// issue writes the folder. Each step has its own timeout, since a silent member delays several of them.
+func (i *issuing) issue(ctx context.Context, c *client.Client, p *printer) error {
+	old, err := credfiles.Read(i.out)
+	if err != nil {
+		return fail(exitIO, "cannot use --out: %w", err)
+	}
+	var next credfiles.Folder
+	for _, step := range []func(context.Context) error{
+		func(ctx context.Context) error { return i.checkCluster(ctx, c) },
+		func(ctx context.Context) error { return i.checkFolder(ctx, c, old) },
+		func(ctx context.Context) error { return i.account.plan(ctx, c) },
+		func(ctx context.Context) (err error) {
+			if i.order.Generation, err = i.account.create(ctx, c.Users()); err == nil {
+				next, err = old.Renew(i.order)
+			}
+			return err
+		},
+		func(ctx context.Context) error { return i.try(ctx, next) },
+	} {
+		ctx, cancel := context.WithTimeout(ctx, i.s.commandTimeout)
+		err := step(ctx)
+		cancel()
+		if err != nil {
+			return asRoot(err, "credentials")
+		}
+	}
+	if err := next.Write(); err != nil {
+		return &advised{&ExitError{exitIO, err}, "correct that, and repeat the command"}
+	}
+	if len(old.OtherAuthorities()) > 0 && len(next.OtherAuthorities()) == 0 {
+		warn(i.cmd, "ca.pem no longer has the authority of --cacert. Repeat that flag if a member still presents its own certificate.")
+	}
+	return i.report(p)
+}
+
+func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {
+	d, err := c.Describe(ctx, "")
+	if err != nil {
+		return i.s.diagnosticError(err)
+	} else if d.Restricted {
+		return errs.ErrPermissionDenied
+	}
+	warnings, err := compareSecrets(d, i.order.Set)
+	for _, w := range warnings {
+		warn(i.cmd, w)
+	}
+	if !d.AuthEnabled {
+		warn(i.cmd, "authentication is off, so these credentials may do everything. Turn it on with `coordd auth enable`.")
+	}
+	return err
+}
+
+// compareSecrets returns an error if a member would refuse the credentials of a set, or they the member.
+func compareSecrets(d *coorddpb.DescribeResponse, set *secret.Set) (warnings []string, err error) {
+	for _, m := range d.Members {
+		name := keytext.Printable(cmp.Or(m.Member.GetName(), fmt.Sprintf("%x", m.Member.GetID())))
+		has := m.Report.GetSetup().GetSecrets()
+		switch other := slices.IndexFunc(has, func(id string) bool { return !slices.Contains(set.IDs(), id) }); {
+		case m.Report == nil:
+			warnings = append(warnings, fmt.Sprintf("member %s did not answer. It accepts the credentials only if it has the secret %s.", name, newestID(set)))
+		case other >= 0:
+			return nil, &advised{fmt.Errorf("member %s has the secret %s, which --secret-file lacks", name, has[other]),
+				"nothing was changed: use the newest secret file, and copy it to all members first"}
+		case !slices.Contains(has, newestID(set)):
+			return nil, &advised{fmt.Errorf("member %s lacks the secret %s, and would refuse the credentials", name, newestID(set)),
+				"nothing was changed: copy the secret file to all members first"}
+		}
+	}
+	return warnings, nil
+}
+
+func (i *issuing) checkFolder(ctx context.Context, c *client.Client, old credfiles.Folder) (err error) {
+	i.order.Generation, err = c.Users().Generation(ctx, i.order.User)
+	if err != nil && !errors.Is(err, errs.ErrUserNotFound) {
+		return err
+	}
+	if err := old.Check(i.order); err != nil {
+		return &advised{err, "nothing was changed: choose another --out, or move the files away if nobody needs them"}
+	}
+	return nil
+}
+
+// try makes a call with new credentials, as their program would.
+func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
+	config, err := f.TLS()
+	if err != nil {
+		return err
+	}
+	program := &settings{
+		endpoints: i.s.endpoints, dialTimeout: i.s.dialTimeout, keepAlive: i.s.keepAlive, keepAliveWait: i.s.keepAliveWait,
+		extra: append(slices.Clip(i.s.extra), client.WithTLS(config)),
+	}
+	c, err := program.connect()
+	if err != nil {
+		return err
+	}
+	defer c.Close() //nolint:errcheck // always returns nil
+	if i.order.Kind == secret.KindProxy {
+		_, err = c.Users().Status(ctx)
+	} else {
+		_, err = c.Users().Get(ctx, i.order.User)
+	}
+	step := "see the log of the member, and repeat the command"
+	switch text := fmt.Sprint(err); {
+	case err == nil:
+		return nil
+	case strings.Contains(text, "signed by unknown authority"):
+		step = "the member presents its own certificate, so set --cacert to its authority"
+	case strings.Contains(text, "expired"):
+		step = "check the clocks of this machine and of the member, and --valid-for"
+	case strings.Contains(text, "x509: "):
+		step = "use one of the member's names in --endpoints, or add this one to its --tls-san"
+	}
+	return &advised{fmt.Errorf("the new credentials do not work: %w", err), "no file was written: " + step}
+}
+
+func (i *issuing) report(p *printer) error {
+	o, rights := i.order, i.account.rights()
+	if o.Kind == secret.KindProxy {
+		rights = "none, as a proxy at " + strings.Join(o.Hosts, ", ")
+	} else if rights == "" {
+		rights = "none"
+		warn(i.cmd, "the user may use no key. Repeat the command with --prefix or --role.")
+	}
+	result := map[string]any{"user": o.User, "folder": i.out, "secret": newestID(o.Set), "expires": o.Expiry}
+	return p.show(view{json: result, simple: func(w *lines) {
+		w.line("Wrote the credentials of %s to %s", o.User, i.out)
+		w.line("Rights:  %s", rights)
+		w.line("Secret:  %s", newestID(o.Set))
+		w.line("Expires: %s; repeat this command before then", o.Expiry.Format(time.RFC3339))
+	}})
+}

@@ -1,0 +1,169 @@
+package credfiles
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/pkg/usertext"
+)
+
+// names are the files of a folder, in the order in which they are written.
+// The key of the client is last, so its pair fits only when all are complete.
+var names = []string{secret.CAFile, secret.CertFile, secret.ServerCertFile, secret.ServerKeyFile, secret.KeyFile}
+
+// Order describes the credentials for a folder.
+type Order struct {
+	secret.Claim
+	Set         *secret.Set
+	Hosts       []string            // of a proxy
+	Authorities []*x509.Certificate // for ca.pem, besides those of Set
+}
+
+// Folder is the content of a folder with credentials.
+type Folder struct {
+	dir   string
+	files map[string][]byte // by name
+}
+
+// Read returns the content of a folder, which need not exist.
+func Read(dir string) (Folder, error) {
+	f := Folder{dir, map[string][]byte{}}
+	for _, name := range names {
+		if content, err := read(filepath.Join(dir, name)); err == nil {
+			f.files[name] = content
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return f, err
+		}
+	}
+	return f, nil
+}
+
+// Certificates returns the valid certificates in a PEM file.
+func Certificates(content []byte) (list []*x509.Certificate) {
+	for block, rest := pem.Decode(usertext.PEM(content)); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			list = append(list, cert)
+		}
+	}
+	return list
+}
+
+// Claim returns what the client certificate states, if a secret has issued it.
+func (f Folder) Claim() (secret.Claim, bool) {
+	if list := Certificates(f.files[secret.CertFile]); len(list) > 0 {
+		return secret.Stated(list[0])
+	}
+	return secret.Claim{}, false
+}
+
+// OtherAuthorities returns the authorities in ca.pem that do not follow from a secret.
+func (f Folder) OtherAuthorities() []*x509.Certificate {
+	return slices.DeleteFunc(Certificates(f.files[secret.CAFile]), ofSecret)
+}
+
+func ofSecret(cert *x509.Certificate) bool { return secret.ServerSecret(cert) != "" }
+
+// Check returns an error if the order would overwrite anything but earlier credentials of its user.
+// The order has the present generation of the user, if there is one.
+func (f Folder) Check(o Order) error {
+	old, issued := f.Claim()
+	server := o.Kind != secret.KindProxy || slices.ContainsFunc(Certificates(f.files[secret.ServerCertFile]), ofSecret)
+	ours := map[string]bool{
+		secret.CAFile:   slices.ContainsFunc(Certificates(f.files[secret.CAFile]), ofSecret),
+		secret.CertFile: issued, secret.KeyFile: issued, secret.ServerCertFile: server, secret.ServerKeyFile: server,
+	}
+	for _, name := range names {
+		if len(f.files[name]) > 0 && !ours[name] {
+			return fmt.Errorf("%s is damaged, or \"coordd credentials\" has not written it", filepath.Join(f.dir, name))
+		}
+	}
+	switch {
+	case !issued:
+	case old.User != o.User:
+		return fmt.Errorf("%s has the credentials of the user %q", f.dir, old.User)
+	case old.Kind != o.Kind:
+		return fmt.Errorf("%s has the credentials of a %s, not of a %s (see --proxy)", f.dir, old.Kind, o.Kind)
+	case old.Generation != o.Generation && !slices.Contains(o.Set.IDs(), old.Secret):
+		return fmt.Errorf("%s has credentials of the secret %s, which may be that of another cluster", f.dir, old.Secret)
+	}
+	return nil
+}
+
+// Renew returns the folder with new credentials. It writes nothing.
+func (f Folder) Renew(o Order) (Folder, error) {
+	ca := o.Set.CA()
+	for _, cert := range o.Authorities {
+		if !ofSecret(cert) { // an earlier ca.pem must not keep a removed secret trusted
+			ca = append(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})...)
+		}
+	}
+	next := Folder{f.dir, map[string][]byte{secret.CAFile: ca}}
+	old, _ := f.Claim()
+	_, interrupted := f.TLS() // then the key of a proxy's server may be from before a revocation
+	add := func(cert, key string, pair secret.Pair, err error) error {
+		if err == nil && interrupted == nil && old.Generation == o.Generation {
+			pair, err = o.Set.KeepKey(pair, f.pair(cert, key))
+		}
+		next.files[cert], next.files[key] = pair.Cert, pair.Key
+		return err
+	}
+	pair, err := o.Set.Client(o.Claim)
+	if err = add(secret.CertFile, secret.KeyFile, pair, err); err != nil || o.Kind != secret.KindProxy {
+		return next, err
+	}
+	pair, err = o.Set.ProxyServer(o.Hosts, o.Expiry)
+	return next, add(secret.ServerCertFile, secret.ServerKeyFile, pair, err)
+}
+
+func (f Folder) pair(cert, key string) secret.Pair {
+	return secret.Pair{Cert: usertext.PEM(f.files[cert]), Key: usertext.PEM(f.files[key])}
+}
+
+// TLS returns the configuration of a client with these credentials.
+func (f Folder) TLS() (*tls.Config, error) {
+	p := f.pair(secret.CertFile, secret.KeyFile)
+	pair, err := tls.X509KeyPair(p.Cert, p.Key)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(f.files[secret.CAFile])
+	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, err
+}
+
+// Write creates the folder if it is missing, and writes the files that differ.
+func (f Folder) Write() error {
+	if _, err := os.Stat(f.dir); err != nil {
+		if err := os.MkdirAll(f.dir, 0o755); err != nil {
+			return err
+		}
+		if err := syncParent(f.dir); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		path, content, mode := filepath.Join(f.dir, name), f.files[name], fs.FileMode(0o644)
+		old, err := read(path)
+		if content == nil || bytes.Equal(old, content) {
+			continue
+		}
+		if name == secret.KeyFile || name == secret.ServerKeyFile {
+			mode = 0o600
+		}
+		if err == nil && len(old) == 0 { // nobody has chosen the mode of a placeholder for a key
+			if err := os.Chmod(path, mode); err != nil {
+				return err
+			}
+		}
+		if err := replace(path, content, mode); err != nil {
+			return err
+		}
+	}
+	return nil
+}
