@@ -57,8 +57,8 @@ func Certificates(content []byte) (list []*x509.Certificate) {
 	return list
 }
 
-// Claim returns what the client certificate states, if a secret has issued it.
-func (f Folder) Claim() (secret.Claim, bool) {
+// claim returns what the client certificate states, if a secret has issued it.
+func (f Folder) claim() (secret.Claim, bool) {
 	if list := Certificates(f.files[secret.CertFile]); len(list) > 0 {
 		return secret.Stated(list[0])
 	}
@@ -75,7 +75,7 @@ func ofSecret(cert *x509.Certificate) bool { return secret.ServerSecret(cert) !=
 // Check returns an error if the order would overwrite anything but earlier credentials of its user.
 // The order has the present generation of the user, if there is one.
 func (f Folder) Check(o Order) error {
-	old, issued := f.Claim()
+	old, issued := f.claim()
 	server := o.Kind != secret.KindProxy || slices.ContainsFunc(Certificates(f.files[secret.ServerCertFile]), ofSecret)
 	ours := map[string]bool{
 		secret.CAFile:   slices.ContainsFunc(Certificates(f.files[secret.CAFile]), ofSecret),
@@ -107,7 +107,7 @@ func (f Folder) Renew(o Order) (Folder, error) {
 		}
 	}
 	next := Folder{f.dir, map[string][]byte{secret.CAFile: ca}}
-	old, _ := f.Claim()
+	old, _ := f.claim()
 	_, interrupted := f.TLS() // then the key of a proxy's server may be from before a revocation
 	add := func(cert, key string, pair secret.Pair, err error) error {
 		if err == nil && interrupted == nil && old.Generation == o.Generation {
