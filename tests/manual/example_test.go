@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -104,15 +103,4 @@ func Example_etcdClient() {
 		return err
 	})
 	// Output: hello
-}
-
-func TestGreeting(t *testing.T) {
-	node, err := embed.Start(t.Context(), embed.NewTestConfig(t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	if _, err := node.Client().Put(t.Context(), "greeting", "hello"); err != nil {
-		t.Error(err)
-	}
 }

@@ -1,0 +1,63 @@
+package manual
+
+// This file has the test of docs/embedding.md, and uses its package with etcd's client.
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	etcdlock "go.etcd.io/etcd/client/v3/concurrency"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/embed/coorddtest"
+)
+
+func TestPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := coorddtest.Start(t, 3)
+		err := concurrency.WithLock(t.Context(), cluster.Node(0).Client(), "job", func(ctx context.Context) error {
+			cluster.Isolate(0)
+			<-ctx.Done() // after about 9 s of virtual time
+			return nil
+		})
+		if !errors.Is(err, concurrency.ErrLost) {
+			t.Errorf("got %v, want the loss of the lock", err)
+		}
+	})
+}
+
+func TestEtcdClientInTestCluster(t *testing.T) {
+	t.Parallel()
+	test := func(t *testing.T) {
+		cluster := coorddtest.Start(t, 3)
+		cluster.Stop(0)
+		cluster.Leader() // etcd's client does not repeat a write that meets an election
+		etcd, err := clientv3.New(clientv3.Config{
+			Endpoints:   cluster.Endpoints(),
+			DialOptions: []grpc.DialOption{grpc.WithContextDialer(cluster.Dial)},
+			Logger:      zap.NewNop(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer etcd.Close()
+		session, err := etcdlock.NewSession(etcd)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := etcdlock.NewMutex(session, "job").Lock(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		cluster.Expire("job")
+		if r, err := etcd.TimeToLive(t.Context(), session.Lease()); err != nil || r.TTL != -1 {
+			t.Errorf("the lease has not ended: %v, %v", r, err)
+		}
+	}
+	t.Run("real", test)
+	t.Run("virtual", func(t *testing.T) { synctest.Test(t, test) })
+}
