@@ -2,6 +2,12 @@
 
 Start a cluster with "coordd cluster", and run "python3 lock.py" in two terminals. One process works, and the other
 takes over when that one ends. To use the lock in your program, copy and import this file. docs/locks.md explains it.
+It reads these variables:
+
+    COORDD_ENDPOINTS                        addresses of all members, separated by commas
+    COORDD_CREDENTIALS                      folder of "coordd credentials", which may be renewed at any time
+    COORDD_CACERT, COORDD_CERT, COORDD_KEY  PEM files instead of those in that folder
+    COORDD_USER, COORDD_PASSWORD            login with a password; COORDD_USER may also be name:password
 """
 
 import base64
@@ -10,6 +16,7 @@ import json
 import os
 import signal
 import socket
+import ssl
 import sys
 import threading
 import time
@@ -18,15 +25,25 @@ import urllib.request
 import uuid
 from collections.abc import Callable
 from http.client import HTTPException
+from pathlib import Path
 from typing import Any
 
 ENDPOINTS = (os.environ.get("COORDD_ENDPOINTS") or "127.0.0.1:2379").split(",")
 TTL = int(os.environ.get("TTL") or 10)  # a dead holder keeps the lock for this number of seconds
+CREDENTIALS, CACERT, CERT, KEY, USER, PASSWORD = (
+    os.environ.get(f"COORDD_{name}", "") for name in ("CREDENTIALS", "CACERT", "CERT", "KEY", "USER", "PASSWORD")
+)
+_TLS_PATIENCE = 2  # seconds for which all members may refuse TLS, because they may not know new credentials yet
+_NEEDS_LOGIN = ("invalid auth token", "revision of auth store is old", "user name is empty")
+
 _first = 0  # index of the endpoint that has answered last
+_tokens: dict[str, str] = {}  # by URL; empty if authentication is off
+_failures: dict[str, str] = {}  # the last error of each URL and of the files, until they work again
+_loaded: tuple[list[bytes], ssl.SSLContext] | None = None  # the last usable contents of the files for TLS
 
 
 class Refused(Exception):
-    """An error that a member has answered with. The request must not be repeated."""
+    """The cluster has refused a request or the credentials. The request must not be repeated."""
 
     def __init__(self, answer: dict[str, Any]) -> None:
         super().__init__(answer.get("message"))
@@ -41,26 +58,112 @@ def encode(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
 
 
+def _tls() -> ssl.SSLContext | None:
+    """Returns the context for the present files, or for the former ones while they are being replaced."""
+    global _loaded
+    named = (CACERT, "ca.pem"), (CERT, "cert.pem"), (KEY, "key.pem")
+    ca, cert, key = (file or CREDENTIALS and os.path.join(CREDENTIALS, name) for file, name in named)
+    files = [file for file in (ca, cert, key) if file]
+    if not files:
+        return None
+    if bool(cert) != bool(key):
+        raise ValueError("set both COORDD_CERT and COORDD_KEY")
+    try:
+        contents = [Path(file).read_bytes() for file in files]
+        if not _loaded or contents != _loaded[0]:
+            context = ssl.create_default_context(cafile=ca or None)
+            if cert:
+                context.load_cert_chain(cert, key, password="")  # OpenSSL would ask the terminal
+            _loaded = contents, context
+        _failures.pop("files", None)
+    except OSError as error:
+        _failures["files"] = problem = f"cannot use {', '.join(files)}: {error}"
+        if not _loaded:
+            raise ValueError(problem) from None
+    return _loaded[1]
+
+
+def _url(endpoint: str, tls: bool) -> str:
+    """Returns the URL of a member. Only an explicit http:// lets a password travel unencrypted."""
+    endpoint = endpoint.strip().rstrip("/")
+    if "://" not in endpoint:
+        if USER and not tls:
+            raise ValueError(f"write https://{endpoint}, or http://{endpoint} to send the password unencrypted")
+        return f"{'https' if tls else 'http'}://{endpoint}"
+    if tls and not endpoint.lower().startswith("https://"):
+        raise ValueError(f"{endpoint} is unencrypted, but there are files for TLS: write https://")
+    return endpoint
+
+
+def _post(url: str, path: str, request: dict[str, Any], headers: dict[str, str]) -> Any:
+    """Sends one request to one member. After an error other than Refused, it may be sent again."""
+    post = urllib.request.Request(f"{url}/v3/{path}", json.dumps(request).encode())
+    for name, value in headers.items():
+        post.add_unredirected_header(name, value)  # a redirect must not get the token
+    try:
+        with urllib.request.urlopen(post, timeout=min(2, TTL / 4), context=_tls()) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        status, text = error.code, error.read().decode(errors="replace")
+    try:
+        answer = json.loads(text)
+        refused = Refused(answer if "message" in answer else answer["error"])  # a stream wraps its error
+    except (ValueError, KeyError, TypeError, AttributeError):  # the answer of a proxy
+        refused = Refused({"message": f"status {status}: {text[:200].strip()}"})
+    if USER and str(refused).endswith(_NEEDS_LOGIN):
+        _tokens.pop(url, None)
+    elif status < 500 and (status != 429 or refused.reason == "no_space") or "authentication failed" in str(refused):
+        raise refused
+    raise HTTPException(str(refused))
+
+
+def _login(url: str) -> dict[str, str]:
+    """Returns the header with the token for a member, and logs in there if necessary."""
+    token = _tokens.get(url)
+    if USER and token is None:
+        name, password = (USER, PASSWORD) if PASSWORD else USER.partition(":")[::2]
+        try:
+            token = _post(url, "auth/authenticate", {"name": name, "password": password}, {})["token"]
+        except Refused as error:
+            if not str(error).endswith("authentication is not enabled"):
+                raise Refused({"message": f"{error}: check COORDD_USER and COORDD_PASSWORD"}) from None
+            token = ""
+        _tokens[url] = token
+    return {"Authorization": token} if token else {}
+
+
+def _explain(problem: str) -> str:
+    """Adds the last failures to a message."""
+    return problem + "".join(f"\n  {url}: {failure}" for url, failure in _failures.copy().items())
+
+
 def call(path: str, request: dict[str, Any]) -> Any:
     """Calls the API. It tries one member after another, for about the TTL."""
     global _first
+    tls = _tls() is not None
+    urls = [_url(endpoint, tls) for endpoint in ENDPOINTS]
     headers = {"Idempotency-Key": str(uuid.uuid4())}  # a write runs only once, even if it is sent again
-    index, end = _first, time.monotonic() + TTL
+    index, start = _first, time.monotonic()
+    distrusted: set[str] = set()  # the URLs with which TLS has failed
     while True:
-        url = f"{'' if '://' in ENDPOINTS[index] else 'http://'}{ENDPOINTS[index]}/v3/{path}"
-        post = urllib.request.Request(url, json.dumps(request).encode(), headers)
+        url = urls[index]
         try:
-            with urllib.request.urlopen(post, timeout=min(2, TTL / 4)) as response:
-                _first = index
-                return json.load(response)
+            answer = _post(url, path, request, headers | _login(url))
+            _first = index
+            _failures.pop(url, None)
+            return answer
         except (OSError, HTTPException) as error:
-            if isinstance(error, urllib.error.HTTPError) and error.code < 500:
-                refused = Refused(json.load(error))
-                if error.code != 429 or refused.reason == "no_space":  # an overload passes
-                    raise refused from None
-            index = (index + 1) % len(ENDPOINTS)
-            if time.monotonic() >= end:
-                raise TimeoutError(f"no answer from {', '.join(ENDPOINTS)}") from error
+            cause = error.reason if isinstance(error, urllib.error.URLError) else error
+            if url not in distrusted:  # a refusal sometimes arrives as a broken connection
+                _failures[url] = str(cause)
+            if type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError):  # not the end of a connection
+                distrusted.add(url)
+            if distrusted == set(urls) and time.monotonic() >= start + _TLS_PATIENCE:
+                problem = "TLS fails with all members: check or renew the certificates (COORDD_CREDENTIALS)"
+                raise Refused({"message": _explain(problem)}) from None
+            if time.monotonic() >= start + TTL:
+                raise TimeoutError(_explain(f"no answer from {', '.join(ENDPOINTS)}")) from error
+        index = (index + 1) % len(urls)
         time.sleep(0.1)
 
 
@@ -74,6 +177,7 @@ class Lock:
         self.token = 0  # the fencing token, which grows with each holder
         self._name, self._on_lost, self._value = name, on_lost, encode(value)
         self._ended, self._once, self._used = threading.Event(), threading.Lock(), threading.Lock()
+        self._cause: Exception | None = None  # of the loss
 
     def __enter__(self) -> "Lock":
         """Waits for the lock."""
@@ -108,9 +212,9 @@ class Lock:
     def check(self) -> None:
         """Raises Lost if the lock may be lost."""
         if self._left() <= 0:
-            self._lose(Lost("no member has renewed the lease in time"))
+            self._lose(Lost(_explain("no member has renewed the lease in time")))
         if self._once.locked():
-            raise Lost(f"{self._name} is not held")
+            raise Lost(f"{self._name} is not held") from self._cause
 
     def put(self, key: str, value: str) -> None:
         """Writes a key, and raises Lost instead if the lock is lost."""
@@ -147,6 +251,7 @@ class Lock:
 
     def _lose(self, error: Exception) -> None:
         if self._once.acquire(blocking=False):
+            self._cause = error
             self._ended.set()
             if self.token:
                 self._on_lost(error)

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
+	"sync"
+	"testing"
 	"time"
 
 	"github.com/coordd/coordd/client"
@@ -22,8 +25,10 @@ type lockExample struct {
 	name     string
 	command  string // for sh
 	lostCode int
-	idle     bool // it writes nothing
-	portable bool // it has its own code for renewals and for the choice of a member
+	stopCode int              // after SIGTERM
+	needs    func(*testing.T) // skips the test if a program is missing; set if portable
+	idle     bool             // it writes nothing
+	portable bool             // it has its own code for renewals and for the choice of a member
 }
 
 // fencedWrite is the transaction of docs/locks.md.
@@ -37,14 +42,35 @@ END
 `
 
 var lockExamples = []lockExample{
-	{name: "node", command: `exec node ../../examples/node/main.js "$1"`, lostCode: 1, portable: true},
-	{name: "python", command: `exec python3 ../../examples/python/lock.py "$1"`, lostCode: 1, portable: true},
+	{name: "node", command: `exec node ../../examples/node/main.js "$1"`, lostCode: 1, portable: true, needs: needNode},
+	{name: "python", command: `exec python3 ../../examples/python/lock.py "$1"`, lostCode: 1, portable: true, needs: needPython},
+	{name: "java", command: `exec ` + java + ` -cp ` + javaClasses + ` CoorddLock "$1"`, lostCode: 1, stopCode: 143, portable: true, needs: needJava},
 	{name: "lock", lostCode: 76, command: `exec coordd lock --ttl $TTL --timeout 10m "$1" sh -c 'while sleep 1; do ` +
 		strings.Replace(fencedWrite, "jobs/report", "$0", 1) + `done' "$1"`},
 	{name: "elect", command: `exec coordd elect --ttl $TTL "$1" 10.0.1.1:8080`, lostCode: 1, idle: true},
 	{name: "WithLock", command: goHolder + `=WithLock exec "$0" "$1"`, lostCode: 1},
 	{name: "Lead", command: goHolder + `=Lead exec "$0" "$1"`, lostCode: 1},
 	{name: "Mutex", command: goHolder + `=Mutex exec "$0" "$1"`, lostCode: 1},
+}
+
+const (
+	java        = "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData" // starts with less processor time
+	javaSource  = "../../examples/java/CoorddLock.java"
+	javaClasses = "../../bin/java-tests"
+)
+
+// compileJava saves each process the seconds that it would need to compile the source.
+var compileJava = sync.OnceValues(exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-d", javaClasses, javaSource).CombinedOutput)
+
+func needNode(t *testing.T)   { program(t, "node", "nodejs") }
+func needPython(t *testing.T) { program(t, "python3", "python3") }
+
+func needJava(t *testing.T) {
+	program(t, "java", "default-jdk-headless")
+	program(t, "javac", "default-jdk-headless")
+	if out, err := compileJava(); err != nil {
+		t.Fatalf("javac: %v\n%s", err, out)
+	}
 }
 
 // goHolder is the variable that makes the program of the tests one of the examples in Go.

@@ -1,6 +1,6 @@
 package clients
 
-// This file runs the examples for Node.js and Python against answers that a cluster does not give on demand.
+// This file runs the examples for Node.js, Python and Java against answers that a cluster does not give on demand.
 
 import (
 	"cmp"
@@ -18,22 +18,29 @@ import (
 // mockMember returns the URL of a server that grants every lock. It calls answer first, which reports whether it has
 // handled the request.
 func mockMember(t *testing.T, answer func(w http.ResponseWriter, r *http.Request, body string) bool) string {
+	s := newMock(t, answer)
+	s.Start()
+	return s.URL
+}
+
+// newMock returns the server of mockMember before its start.
+func newMock(t *testing.T, answer func(w http.ResponseWriter, r *http.Request, body string) bool) *httptest.Server {
 	usual := map[string]string{
 		"/v3/lease/grant": `{"ID":"1"}`, "/v3/lease/keepalive": `{"result":{"TTL":"1"}}`,
 		"/v3/election/campaign": `{"leader":{"rev":"2"}}`, "/v3/election/leader": `{"kv":{}}`,
-		"/v3/kv/txn": `{"succeeded":true}`,
+		"/v3/kv/txn": `{"succeeded":true}`, "/v3/auth/authenticate": `{"token":"t"}`,
 	}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil && (answer == nil || !answer(w, r, string(body))) {
 			_, _ = io.WriteString(w, cmp.Or(usual[r.URL.Path], "{}")) // the example may have ended
 		}
 	}))
 	t.Cleanup(s.Close)
-	return s.URL
+	return s
 }
 
-// mockEnv returns the environment of an example that uses some mocks.
-func mockEnv(endpoints ...string) []string {
+// exampleEnv returns the environment of an example that uses these endpoints.
+func exampleEnv(endpoints ...string) []string {
 	return append(os.Environ(), "no_proxy=*", "COORDD_ENDPOINTS="+strings.Join(endpoints, ","))
 }
 
@@ -45,26 +52,39 @@ held = lock.Lock("a", lock.stop)
 for _ in range(2):
     with held:
         print("the body", "runs")`)
-	cmd.Env = append(mockEnv(mockMember(t, nil)), "TTL=600", "PYTHONPATH=../../examples/python")
+	cmd.Env = append(exampleEnv(mockMember(t, nil)), "TTL=600", "PYTHONPATH=../../examples/python")
 	out, err := cmd.CombinedOutput()
 	if err == nil || strings.Count(string(out), "the body runs") != 1 || !strings.Contains(string(out), "used before") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
 
+// TestPortableLockExamples runs all its subtests at once, regardless of -parallel, because they mostly wait.
+func TestPortableLockExamples(t *testing.T) {
+	t.Parallel()
+	var running sync.WaitGroup
+	for name, test := range map[string]func(*testing.T){
+		"ReadTheirKey":      examplesReadTheirKey,
+		"OutlastOverload":   examplesOutlastOverload,
+		"CampaignElsewhere": examplesCampaignElsewhere,
+		"LogIn":             examplesLogIn,
+		"LogInForRenewals":  examplesLogInForRenewals,
+		"FollowTheirFiles":  examplesFollowTheirFiles,
+		"RefuseSettings":    examplesRefuseSettings,
+	} {
+		running.Go(func() { t.Run(name, test) })
+	}
+	running.Wait()
+}
+
 // eachPortable runs a test for each example that has its own code for calls. The test sets the environment.
 func eachPortable(t *testing.T, ttl int, test func(t *testing.T, h *holder)) {
-	t.Parallel()
-	program(t, "node", "nodejs")
-	program(t, "python3", "python3")
-	for _, e := range lockExamples {
-		if e.portable {
-			t.Run(e.name, func(t *testing.T) {
-				t.Parallel()
-				test(t, &holder{store: &store{t: t}, t: t, lockExample: e, lock: "a", ttl: ttl})
-			})
-		}
-	}
+	cases := newLockCases(t)
+	cases.runPortable("mock", func(h *holder, _ func()) {
+		h.lock, h.ttl = "a", ttl
+		test(h.t, h)
+	})
+	cases.finish()
 }
 
 // startUntilSet runs the example until a mock has set a flag.
@@ -79,10 +99,10 @@ func (h *holder) startUntilSet(flag *atomic.Bool) {
 }
 
 // A member answers a transaction without operations from its own data, which may be old.
-func TestLockExamplesReadTheirKey(t *testing.T) {
+func examplesReadTheirKey(t *testing.T) {
 	eachPortable(t, shortTTL, func(t *testing.T, h *holder) {
 		var checked atomic.Bool
-		h.env = mockEnv(mockMember(t, func(_ http.ResponseWriter, r *http.Request, body string) bool {
+		h.env = exampleEnv(mockMember(t, func(_ http.ResponseWriter, r *http.Request, body string) bool {
 			if r.URL.Path == "/v3/kv/txn" && !strings.Contains(body, "request_put") {
 				if !strings.Contains(strings.ReplaceAll(body, " ", ""), `"request_range":{"key":"YS8x"}`) { // a/1
 					t.Errorf("the check does not read the key: %s", body)
@@ -96,11 +116,11 @@ func TestLockExamplesReadTheirKey(t *testing.T) {
 }
 
 // Each call meets an overload first. The second attempt of the write finds the cluster full, which ends the example.
-func TestLockExamplesOutlastOverload(t *testing.T) {
+func examplesOutlastOverload(t *testing.T) {
 	eachPortable(t, longTTL, func(t *testing.T, h *holder) {
 		var calls sync.Map
 		var full atomic.Bool
-		h.env = mockEnv(mockMember(t, func(w http.ResponseWriter, r *http.Request, _ string) bool {
+		h.env = exampleEnv(mockMember(t, func(w http.ResponseWriter, r *http.Request, _ string) bool {
 			switch _, again := calls.LoadOrStore(r.Header.Get("Idempotency-Key"), nil); {
 			case !again:
 				http.Error(w, `{"message":"too many requests"}`, http.StatusTooManyRequests)
@@ -120,7 +140,7 @@ func TestLockExamplesOutlastOverload(t *testing.T) {
 }
 
 // A waiter does not stay for its TTL with a member that never answers the campaign.
-func TestLockExamplesCampaignElsewhere(t *testing.T) {
+func examplesCampaignElsewhere(t *testing.T) {
 	eachPortable(t, longTTL, func(t *testing.T, h *holder) {
 		var frozen, written atomic.Bool
 		member := func(_ http.ResponseWriter, r *http.Request, _ string) bool {
@@ -133,7 +153,7 @@ func TestLockExamplesCampaignElsewhere(t *testing.T) {
 			}
 			return false
 		}
-		h.env = mockEnv(mockMember(t, member), mockMember(t, member))
+		h.env = exampleEnv(mockMember(t, member), mockMember(t, member))
 		h.startUntilSet(&written)
 	})
 }

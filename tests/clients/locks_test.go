@@ -29,8 +29,6 @@ const shortTTL, longTTL = 3, 600
 // TestLockExamples runs the examples of docs/locks.md under faults. All cases share one cluster, and run side by side.
 func TestLockExamples(t *testing.T) {
 	t.Parallel()
-	program(t, "node", "nodejs")
-	program(t, "python3", "python3")
 	bin := t.TempDir()
 	if err := os.Symlink(cluster.Program(t), filepath.Join(bin, "coordd")); err != nil {
 		t.Fatal(err)
@@ -42,20 +40,12 @@ func TestLockExamples(t *testing.T) {
 	healthy := c.Members[leader].ClientURL
 	etcd, native := c.Etcd(t, leader), c.Native(t, leader)
 
-	var ready, running sync.WaitGroup
-	faults := make(chan struct{})
+	cases := newLockCases(t)
 	run := func(e lockExample, fault string, test func(h *holder, awaitFaults func()), ttl int, endpoints ...string) {
-		ready.Add(1)
-		running.Go(func() {
-			done := sync.OnceFunc(ready.Done)
-			defer done()
-			t.Run(e.name+"/"+fault, func(t *testing.T) {
-				h := &holder{store: &store{t: t, Client: etcd}, t: t, native: native, lockExample: e, ttl: ttl}
-				h.lock = e.name + "-" + fault
-				h.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "no_proxy=*",
-					"COORDD_ENDPOINTS="+strings.Join(endpoints, ","), "COORDD_DIAL_TIMEOUT=1m")
-				test(h, func() { done(); <-faults })
-			})
+		cases.run(e, fault, func(h *holder, awaitFaults func()) {
+			h.Client, h.native, h.ttl = etcd, native, ttl
+			h.env = append(exampleEnv(endpoints...), "PATH="+bin+":"+os.Getenv("PATH"), "COORDD_DIAL_TIMEOUT=1m")
+			test(h, awaitFaults)
 		})
 	}
 	for _, e := range lockExamples {
@@ -68,12 +58,52 @@ func TestLockExamples(t *testing.T) {
 			run(e, "waiter-moves", waiterMoves, shortTTL, frozen.ClientURL, killed.ClientURL, healthy)
 		}
 	}
-	ready.Wait()
-	frozen.Pause()
 	defer frozen.Resume()
-	killed.Kill()
-	close(faults)
-	running.Wait()
+	cases.finish(frozen.Pause, killed.Kill)
+}
+
+// lockCases are subtests that mostly wait. So all of them run at once, regardless of -parallel.
+type lockCases struct {
+	t              *testing.T
+	ready, running sync.WaitGroup
+	faults         chan struct{} // closed after the faults
+}
+
+func newLockCases(t *testing.T) *lockCases { return &lockCases{t: t, faults: make(chan struct{})} }
+
+// run starts a case, whose holder has a lock of its own and the long TTL.
+func (c *lockCases) run(e lockExample, name string, test func(h *holder, awaitFaults func())) {
+	c.ready.Add(1)
+	c.running.Go(func() {
+		done := sync.OnceFunc(c.ready.Done)
+		defer done()
+		c.t.Run(e.name+"/"+name, func(t *testing.T) {
+			if e.portable {
+				e.needs(t)
+			}
+			h := &holder{store: &store{t: t}, t: t, lockExample: e, lock: e.name + "-" + name, ttl: longTTL}
+			test(h, func() { done(); <-c.faults })
+		})
+	})
+}
+
+// runPortable starts a case for each example that has its own code for calls.
+func (c *lockCases) runPortable(name string, test func(h *holder, awaitFaults func())) {
+	for _, e := range lockExamples {
+		if e.portable {
+			c.run(e, name, test)
+		}
+	}
+}
+
+// finish causes the faults when all cases wait for them, and waits for the end of the cases.
+func (c *lockCases) finish(faults ...func()) {
+	c.ready.Wait()
+	for _, fault := range faults {
+		fault()
+	}
+	close(c.faults)
+	c.running.Wait()
 }
 
 // The holder knows only the member that fails, and ends without a word from it.
@@ -109,7 +139,7 @@ func holderMoves(h *holder, awaitFaults func()) {
 	awaitFaults()
 	cluster.Eventually(h.t, limit, h.hasWritten(len(h.tokens())+2))
 	h.signal(syscall.SIGTERM)
-	if code := h.wait(); code != 0 || len(h.queue()) != 0 || !strings.Contains(h.output.String(), "leader: nobody") {
+	if code := h.wait(); code != h.stopCode || len(h.queue()) != 0 || !strings.Contains(h.output.String(), "leader: nobody") {
 		h.t.Errorf("exit code %d, with the queue %v:\n%s", code, h.queue(), h.output)
 	}
 }
@@ -166,20 +196,25 @@ func (h *holder) startUntil(check func() error) {
 				return err
 			}
 		}
-		self, failed := os.Executable()
-		h.must(nil, failed)
-		cmd, ended := command(h.t, "sh", "-c", h.command, self, h.lock), make(chan struct{})
-		h.cmd, h.output, h.ended = cmd, new(bytes.Buffer), ended
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(h.env, fmt.Sprint("TTL=", h.ttl)), h.output, h.output
-		cmd.WaitDelay = time.Second
-		h.must(nil, cmd.Start())
-		go func() {
-			defer close(ended)
-			_ = cmd.Wait() // wait returns the exit code
-		}()
-		h.t.Cleanup(func() { <-ended })
+		h.start()
 		return err
 	})
+}
+
+// start starts the process.
+func (h *holder) start() {
+	self, failed := os.Executable()
+	h.must(nil, failed)
+	cmd, ended := command(h.t, "sh", "-c", h.command, self, h.lock), make(chan struct{})
+	h.cmd, h.output, h.ended = cmd, new(bytes.Buffer), ended
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(h.env, fmt.Sprint("TTL=", h.ttl)), h.output, h.output
+	cmd.WaitDelay = time.Second
+	h.must(nil, cmd.Start())
+	go func() {
+		defer close(ended)
+		_ = cmd.Wait() // wait returns the exit code
+	}()
+	h.t.Cleanup(func() { <-ended })
 }
 
 // queue returns the fencing tokens of the holder and the waiters.
@@ -267,7 +302,7 @@ func TestLockExamplesAreThoseOfTheManual(t *testing.T) {
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	page := read("../../docs/locks.md")
 	for language, source := range map[string]string{
-		"go": read("holders_test.go"), "bash": fencedWrite,
+		"go": read("holders_test.go"), "bash": fencedWrite, "java": read(javaSource),
 		"js": read("../../examples/node/main.js"), "python": read("../../examples/python/lock.py"),
 	} {
 		blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1)
