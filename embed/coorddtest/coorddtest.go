@@ -11,7 +11,8 @@
 //
 // Call [Start] inside synctest.Test, with the t of that function. The test can then sleep through
 // elections and TTLs, and a busy machine causes no timeout. The clock stands still while a
-// goroutine waits for a real socket, so do not configure listeners there.
+// goroutine waits for a real socket, so do not configure listeners there. Members always have
+// timers, so synctest reports no deadlock: give each wait a deadline.
 //
 // # Goroutines
 //
@@ -38,7 +39,7 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// Cluster is the cluster of one test. Its members have indexes from 0, and the names m0, m1 and so on.
+// Cluster is the cluster of one test. Members have indexes from 0, and the names m0, m1 and so on.
 type Cluster struct {
 	t         testing.TB
 	group     *testnode.Group
@@ -117,7 +118,7 @@ func (c *Cluster) Client(opts ...client.Option) *client.Client {
 // Endpoints returns the addresses of the members, by index. Only [Cluster.Dial] reaches them.
 func (c *Cluster) Endpoints() []string { return slices.Clone(c.endpoints) }
 
-// Dial connects a gRPC client to an endpoint, without TLS. This is the configuration for etcd's client:
+// Dial connects a gRPC client to an endpoint, without TLS. etcd's client needs this:
 //
 //	clientv3.Config{
 //		Endpoints:   cluster.Endpoints(),
@@ -233,7 +234,7 @@ func leasesOf(ctx context.Context, c *client.Client, name string) (leases []clie
 	return leases, nil
 }
 
-// checkTest panics if the caller cannot belong to the test of the cluster, which t.Fatal would need.
+// checkTest panics if another test uses the cluster. t.Fatal would fail the wrong test.
 func (c *Cluster) checkTest() {
 	if c.ended.Load() {
 		panic("coorddtest: the cluster has ended with " + c.t.Name() + ": call Start in each test")

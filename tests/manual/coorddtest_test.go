@@ -3,10 +3,9 @@ package manual
 // This file has the test of docs/embedding.md, and uses its package with etcd's client.
 
 import (
-	"context"
-	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	etcdlock "go.etcd.io/etcd/client/v3/concurrency"
@@ -20,13 +19,14 @@ import (
 func TestPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := coorddtest.Start(t, 3)
-		err := concurrency.WithLock(t.Context(), cluster.Node(0).Client(), "job", func(ctx context.Context) error {
-			cluster.Isolate(0)
-			<-ctx.Done() // after about 9 s of virtual time
-			return nil
-		})
-		if !errors.Is(err, concurrency.ErrLost) {
-			t.Errorf("got %v, want the loss of the lock", err)
+		session, err := concurrency.NewSession(t.Context(), cluster.Node(0).Client())
+		if err != nil {
+			t.Fatal(err)
+		}
+		cluster.Isolate(0)
+		time.Sleep(session.TTL())
+		if session.Err() == nil {
+			t.Error("the isolated process still trusts its session")
 		}
 	})
 }

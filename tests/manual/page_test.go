@@ -78,6 +78,7 @@ func words(text string) string { return strings.Join(strings.Fields(text), " ") 
 
 func TestCodeIsPartOfExamples(t *testing.T) {
 	files := []string{
+		"tests/manual/coorddtest_test.go",
 		"tests/manual/example_test.go", "tests/manual/go_test.go", "console/example_test.go",
 		"examples/store/main.go", "examples/cluster/main.go",
 	}
