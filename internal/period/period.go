@@ -75,10 +75,13 @@ type Record struct {
 	Polled bool `json:"polled,omitempty"`
 }
 
+// maxRecord is the maximum size of a record in bytes. It bounds lists of jobs.
+const maxRecord = 8 << 10
+
 // Parse returns the record in the value of a key.
 func Parse(value []byte) (Record, error) {
 	var r Record
-	if json.Unmarshal(value, &r) != nil || r.State == "" || r.PeriodMs <= 0 || r.Start.IsZero() {
+	if len(value) > maxRecord || json.Unmarshal(value, &r) != nil || r.State == "" || r.PeriodMs <= 0 || r.Start.IsZero() {
 		return Record{}, errors.New("the value is not the record of a run")
 	}
 	return r, nil
@@ -137,7 +140,9 @@ func (c Caller) Decide(last Record, resting bool, now time.Time) (due time.Time,
 	return next, 0
 }
 
-// Polls reports whether a caller that may not run now must set Polled in the record.
+// Polls reports whether a caller that may not run now must set Polled in the record. One that has
+// barely missed the slack must not, or the due time would stay at that edge.
 func (c Caller) Polls(last Record, now time.Time) bool {
-	return !c.Loops && !last.Polled && now.Sub(last.Start) > slackOf(c.Period)
+	slack := slackOf(c.Period)
+	return !c.Loops && !last.Polled && now.Sub(last.Start) > slack && last.Next(c.Period).Sub(now) > 2*slack
 }

@@ -1,0 +1,90 @@
+package concurrency_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/embed/coorddtest"
+)
+
+func succeed(context.Context) error { return nil }
+
+// wantRun calls OncePer for the job j, and checks whether it runs.
+func wantRun(t *testing.T, c *client.Client, period time.Duration, want bool, f func(context.Context) error) {
+	t.Helper()
+	if ran, err := concurrency.OncePer(t.Context(), c, "j", period, f); ran != want || err != nil {
+		t.Errorf("ran: %v, want %v; error: %v", ran, want, err)
+	}
+}
+
+func TestOncePerWaitsForLongRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coorddtest.Start(t, 1).Client()
+		go wantRun(t, c, time.Minute, true, func(context.Context) error { time.Sleep(70 * time.Second); return nil })
+		time.Sleep(time.Second)
+		wantRun(t, c, time.Minute, false, succeed)
+		wantRun(t, c, time.Minute, true, succeed)
+		count(t, c, "j/", 0)
+	})
+}
+
+func TestOncePerFrequentCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coorddtest.Start(t, 1).Client()
+		for at := 0; at < 180; at += 5 {
+			wantRun(t, c, time.Minute, at == 0 || at%60 == 55, succeed)
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func TestOncePerRecordsTheEnd(t *testing.T) {
+	for name, event := range map[string]func(*flaky, *client.Client, context.CancelFunc){
+		"shutdown": func(_ *flaky, _ *client.Client, stop context.CancelFunc) { stop(); time.Sleep(20 * time.Second) },
+		"lost reply": func(f *flaky, _ *client.Client, _ context.CancelFunc) {
+			f.lose = []string{services.KV_Txn_FullMethodName}
+		},
+		"deleted record": func(_ *flaky, c *client.Client, _ context.CancelFunc) {
+			_, _ = c.Delete(context.Background(), "j.last-run")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, c := over(t, coorddtest.Start(t, 1).Node(0))
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				_, err := concurrency.OncePer(ctx, c, "j", time.Hour, func(context.Context) error { event(f, c, stop); return nil })
+				must(t, err)
+				wantRun(t, c, time.Hour, false, succeed)
+			})
+		})
+	}
+}
+
+func TestEveryPausesAfterFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := coorddtest.Start(t, 1)
+		c := cluster.Node(0).Client()
+		var calls atomic.Int64
+		ended := make(chan error)
+		for range 3 {
+			go func() {
+				ended <- concurrency.Every(t.Context(), c, "j", 80*time.Second, func(context.Context) error { calls.Add(1); return errors.New("no") })
+			}()
+		}
+		time.Sleep(45 * time.Second)
+		cluster.Stop(0)
+		for range 3 {
+			if err := <-ended; !errors.Is(err, client.ErrClosed) || calls.Load() != 5 {
+				t.Errorf("%d calls, and the error %v", calls.Load(), err)
+			}
+		}
+	})
+}
