@@ -1,5 +1,6 @@
 // Package locklist lists locks, semaphores and elections with their holders and waiters. The commands
-// locks and top and the console use it, so that they show the same.
+// locks and top and the console use it, so that they show the same. It also lists the last runs of
+// periodic jobs.
 //
 // Each lock is read at a revision of its own. Only [Read] starts goroutines, and waits for them.
 package locklist

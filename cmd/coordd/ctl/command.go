@@ -18,6 +18,12 @@ const stopTime = 10 * time.Second
 // errStubborn is the reason for killing a command that did not end when it was asked to.
 var errStubborn = fmt.Errorf("it was asked to end, but still ran after %v", stopTime)
 
+// lingering is the treatment of processes that outlive their command, such as a compressor of its output.
+type lingering struct {
+	limit time.Duration // after which they are asked to end
+	fails bool          // whether ending them turns a success into an error
+}
+
 // checkCommand returns an error if the program of a command does not exist, so that the user learns
 // it before waiting for the lock. An empty command is correct.
 func checkCommand(command []string) error {
@@ -42,7 +48,7 @@ func cannotRun(command []string, err error) error {
 // underLock runs a command and returns its exit code as an error. When it returns, no process of
 // the command is left, unless the lock is lost. The command is killed when held ends, which is the
 // loss of the lock. When ctx ends, which is an interrupt by the user, the command is asked to end.
-func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []string) error {
+func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []string, linger lingering) error {
 	if ctx.Err() != nil {
 		return interrupted(ctx, ctx.Err())
 	}
@@ -62,11 +68,24 @@ func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []str
 		time.AfterFunc(stopTime, func() { kill(errStubborn) }) // has no effect on a command that has ended
 	})
 	err = c.Wait()
-	stop()
+	asked := !stop()
 	killed := context.Cause(running)
-	j.endRest(held)
-	if err != nil && held.Err() != nil {
+	waiting, giveUp := context.WithTimeout(held, linger.limit)
+	defer giveUp()
+	defer context.AfterFunc(ctx, giveUp)()
+	complete := j.awaitRest(waiting)
+	if !complete {
+		j.endRest(held)
+	}
+	if (err != nil || !complete) && held.Err() != nil {
 		return fmt.Errorf("command %q was killed: %w", command[0], lost(context.Cause(held)))
+	}
+	if !complete && (!asked || err == nil) {
+		cut := fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
+		if err == nil && linger.fails {
+			return cut
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", cut) //nolint:errcheck // there is no other place to report it
 	}
 	return exitStatus(command[0], err, killed, ctx.Err() != nil)
 }

@@ -54,7 +54,8 @@ func newConsole(s *settings) *cobra.Command {
 				return fail(exitArguments, "cannot serve the console: %w; choose another --port, or omit it", err)
 			}
 			defer ln.Close() //nolint:errcheck // the server may have closed it
-			cfg := console.Config{Conn: s.consoleConn(c.Conn()), ReadOnly: readOnly, User: s.userName(), Flags: s.connectionFlags()}
+			conn := &steadyActivity{ClientConnInterface: s.consoleConn(c.Conn()), client: c}
+			cfg := console.Config{Conn: conn, ReadOnly: readOnly, User: s.userName(), Flags: s.connectionFlags()}
 			handler, address := console.Local(cfg, ln.Addr())
 			if _, err := fmt.Fprintln(p.out, address); err != nil {
 				return err

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/period"
 )
 
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.
@@ -29,23 +32,40 @@ type lockFlags struct {
 	holder nameFlag
 	limit  int64
 	delay  time.Duration
+	period time.Duration
+	linger lingering
 	wait   waitFlags
 }
 
-func newLock(s *settings) *cobra.Command {
-	var f lockFlags
-	var name string
-	var command []string
-	c := &cobra.Command{
-		Use:   "lock [flags] <name> [command [args...]]",
-		Short: "Acquire a lock and hold it, or run a command under it",
-		Long: `Acquires a lock. Without a command, it prints the key of the lock and holds the lock until it is interrupted.
+// check returns an error if the flags cannot work, and sets the other fields.
+func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
+	switch periodic := s.Changed("once-per"); {
+	case f.limit < 1 || f.delay < 0 || f.delay > 24*time.Hour:
+		return fail(exitArguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
+	case f.linger.limit < 0:
+		return fail(exitArguments, "--linger is %v: it must not be negative", f.linger.limit)
+	case periodic && f.period < period.Min:
+		return fail(exitArguments, "--once-per is %v: it must be at least %v", f.period, period.Min)
+	case periodic && (len(command) == 0 || f.limit > 1):
+		return fail(exitArguments, "--once-per needs a command, and does not work with --limit")
+	}
+	// Scripts for etcdctl and for earlier releases expect the exit code of their command.
+	f.linger.fails = f.linger.limit > 0 && (s.Changed("linger") || f.period > 0)
+	return cmp.Or(f.wait.check(s), f.wait.exit(lockFailed, checkCommand(command)))
+}
+
+const lockHelp = `Acquires a lock. Without a command, it prints the key of the lock and holds the lock until it is interrupted.
 With a command, it runs the command and then releases the lock.
 
 The command is killed, with all processes that it has started, as soon as the lock is lost. SIGTERM, SIGINT and SIGHUP
 are passed on as SIGTERM, and the lock is held until the command has ended. On a terminal, ^C goes to the command alone.
-Processes that the command leaves behind are asked to end before the lock is released. What still runs 10 s after it was
-asked to end is killed. Daemons, which start a session of their own (setsid), are left alone.
+Processes that the command leaves behind may finish under the lock for the time of --linger. Then they are asked to end,
+with a warning. That is an error if --linger or --once-per is set, except with --linger 0. What still runs 10 s after it
+was asked to end is killed. Daemons, which start a session of their own (setsid), are left alone.
+
+--once-per is for a job that cron starts on several machines. If a run has succeeded in this period, the command does not
+run, and the exit code is 0. The first run sets the rhythm, and a run may start an eighth of the period early. After a
+failure or a crash, the next caller runs the command. The key <name>.last-run has the last run: delete it to run again.
 
 The exit code is that of the command, or 128 plus the number of the signal that ended it. Without a command it is 0 after
 an interrupt. It is 1 if the lock is lost, 5 after an interrupt while waiting for the lock, and 6 if the command cannot
@@ -62,16 +82,22 @@ The command finds these variables in its environment:
   COORDD_LOCK_TOKEN               fencing token, which grows with each holder
   COORDD_LOCK_LEASE               id of the lease, in hexadecimal
 
-To acquire a lock with the name list, write: coordd lock -- list`,
+To acquire a lock with the name list, write: coordd lock -- list`
+
+func newLock(s *settings) *cobra.Command {
+	var f lockFlags
+	var name string
+	var command []string
+	c := &cobra.Command{
+		Use:     "lock [flags] <name> [command [args...]]",
+		Short:   "Acquire a lock and hold it, or run a command under it",
+		Long:    lockHelp,
 		Example: "  coordd lock jobs/nightly\n  coordd lock jobs/nightly sh -c 'echo $COORDD_LOCK_TOKEN'\n  coordd lock --ttl 30 --timeout 5m jobs/nightly make report",
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if name, command, err = nameAndCommand(cmd, args); err != nil {
 				return err
 			}
-			if f.limit < 1 || f.delay < 0 || f.delay > 24*time.Hour {
-				return fail(exitArguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
-			}
-			return cmp.Or(f.wait.check(cmd.Flags()), f.wait.exit(lockFailed, checkCommand(command)))
+			return f.check(cmd.Flags(), command)
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			outcome := lockFailed
@@ -86,6 +112,8 @@ To acquire a lock with the name list, write: coordd lock -- list`,
 	c.Flags().Int64Var(&f.limit, "limit", 1, "maximum number of holders; all callers must use the same number")
 	c.Flags().DurationVar(&f.delay, "delay", 0, "additional time that others wait after this process has lost the lock")
 	c.Flags().Var(&f.holder, "holder", holderUsage)
+	c.Flags().DurationVar(&f.period, "once-per", 0, "skip the command if it has succeeded in this period, such as 1h or 1d")
+	c.Flags().DurationVar(&f.linger.limit, "linger", stopTime, "time to wait for processes that the command leaves behind")
 	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
 	c.AddCommand(newLockList(s))
@@ -138,6 +166,9 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 	if f.limit == 1 && f.delay == 0 {
 		return concurrency.NewMutex(session, name)
 	}
+	if f.period > 0 { // only a Mutex runs jobs
+		return concurrency.NewMutex(session, name, concurrency.WithLockDelay(f.delay))
+	}
 	return concurrency.NewSemaphore(session, name, f.limit, concurrency.WithLockDelay(f.delay))
 }
 
@@ -146,20 +177,18 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer,
 	name string, f lockFlags, command []string,
 ) (outcome int, err error) {
-	session, err := s.session(ctx, c, f.ttl, f.holder)
-	if err != nil {
-		return lockFailed, interrupted(ctx, err)
+	session, m, err := s.awaitLock(ctx, c, name, f)
+	if session != nil {
+		defer func() { closeSession(session, p, err) }()
 	}
-	defer func() { closeSession(session, p, err) }()
-	m := f.locker(session, name)
-	if err := f.wait.acquire(ctx, m, s.commandTimeout); errors.Is(err, concurrency.ErrLocked) {
+	if errors.Is(err, concurrency.ErrLocked) {
 		return lockBusy, interrupted(ctx, fmt.Errorf("others hold the lock %q: `lock list` shows them", name))
 	} else if err != nil {
 		return lockFailed, interrupted(ctx, lost(err))
 	}
 	held, done := m.WhileHeld(context.WithoutCancel(ctx)) // the command can outlive ctx, and must still be killed if the lock is lost
 	defer done()
-	err = useLock(ctx, held, cmd, c, p, m, session.Lease(), command)
+	err = f.ifDue(ctx, m, p, func() error { return useLock(ctx, held, cmd, c, p, m, session.Lease(), command, f.linger) })
 	if f.wait.distinct && held.Err() != nil && !errors.As(err, new(*loss)) { // the command has ended by itself
 		err = &loss{context.Cause(held)}
 	}
@@ -178,9 +207,24 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 	return lockFailed, err
 }
 
+// ifDue calls use under a held lock, unless --once-per is set and the job is not due.
+func (f lockFlags) ifDue(ctx context.Context, m locker, p *printer, use func() error) error {
+	if f.period == 0 {
+		return use()
+	}
+	ran, err := m.(*concurrency.Mutex).OncePer(ctx, f.period, func(context.Context) error { return use() })
+	if ran {
+		return lost(err)
+	}
+	if out, ok := p.errOut.(*os.File); err == nil && ok && term.IsTerminal(int(out.Fd())) { // cron would mail it
+		p.hint("The command has already succeeded in this period. `coordd locks` shows the last run.")
+	}
+	return interrupted(ctx, lost(err))
+}
+
 // useLock runs the command under a lock, or prints the key and holds the lock.
 func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p *printer,
-	m locker, lease client.LeaseID, command []string,
+	m locker, lease client.LeaseID, command []string, linger lingering,
 ) error {
 	r, err := c.Get(held, m.Key())
 	if err != nil {
@@ -193,7 +237,7 @@ func useLock(ctx, held context.Context, cmd *cobra.Command, c *client.Client, p 
 			fmt.Sprintf("COORDD_LOCK_TOKEN=%d", m.FencingToken()),
 			fmt.Sprintf("COORDD_LOCK_LEASE=%x", int64(lease)),
 		}
-		return underLock(ctx, held, cmd, command, env)
+		return underLock(ctx, held, cmd, command, env, linger)
 	}
 	if err := p.show(rangeView(r, false)); err != nil {
 		return err

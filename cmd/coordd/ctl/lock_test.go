@@ -220,7 +220,7 @@ func TestLockWaitsForBackground(t *testing.T) {
 		"is interrupted": "trap 'exit 3' TERM; echo begun; while :; do sleep 0.01; done",
 	} {
 		ready, done := filepath.Join(t.TempDir(), "ready"), filepath.Join(t.TempDir(), "done")
-		begun, stop, end := tl.background(1, "lock", "m", "sh", "-c", fmt.Sprintf(background, done, ready)+then)
+		begun, stop, end := tl.background(1, "lock", "--linger=10ms", "m", "sh", "-c", fmt.Sprintf(background, done, ready)+then)
 		<-begun
 		if name != "exits" {
 			stop()

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,11 +24,14 @@ func newLocks(s *settings) *cobra.Command {
 	var limit, entries int64
 	c := &cobra.Command{
 		Use:   "locks [flags] [prefix]",
-		Short: "List all locks, semaphores and elections, with their holders and waiters",
+		Short: "List locks, semaphores and elections with their holders, and periodic jobs",
 		Long: `Lists the locks, semaphores and elections whose keys begin with the prefix, or all of them. The user must be allowed to
 read all keys with the prefix. Each holder and waiter has its lease, its fencing token, the remaining and the granted TTL,
 and its name, if it has one. A holder has the time at which it got the lock, and a candidate of an election the first 256
 bytes of its value. The role "delay" keeps a lost lock from others for the lock delay, which can end before its TTL.
+
+The last run of each job of "lock --once-per" follows. It is running, succeeded, failed, or abandoned if it has lost the
+lock. Jobs are found among the first 10,000 keys with the prefix, or among all with --limit 0.
 
 The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
 		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json",
@@ -45,7 +49,11 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 				if err != nil {
 					return err
 				}
-				return l.show(p)
+				l.jobs, l.jobsCut, err = s.findJobs(ctx, c, prefix, limit)
+				if err != nil {
+					err = fmt.Errorf("cannot list the periodic jobs: %w", err)
+				}
+				return cmp.Or(l.show(p), err)
 			})
 		},
 	}
@@ -59,6 +67,9 @@ type lockListing struct {
 	prefix string
 	locks  []locklist.Lock
 	more   int64 // number of locks beyond --limit
+
+	jobs    jobList
+	jobsCut bool // whether there may be more jobs
 }
 
 // findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
@@ -79,7 +90,7 @@ func (s *settings) findLocks(ctx context.Context, c *client.Client, prefix strin
 	}
 	locks, err := locklist.Read(ctx, list, names, locklist.Options{Entries: entries, Parallel: parallelLocks, Since: true})
 	released := func(l locklist.Lock) bool { return l.Holding == 0 && l.Err == nil }
-	return &lockListing{prefix, slices.DeleteFunc(locks, released), more}, err
+	return &lockListing{prefix: prefix, locks: slices.DeleteFunc(locks, released), more: more}, err
 }
 
 // show prints the listing, and returns an error if a lock could not be read.
@@ -92,6 +103,9 @@ func (l *lockListing) show(p *printer) error {
 	}
 	if l.more > 0 && p.format == "table" {
 		fmt.Fprintln(p.errOut, l.omitted()) //nolint:errcheck // there is no other place to report it
+	}
+	if l.jobsCut && (p.format == "simple" || p.format == "table") {
+		_, _ = fmt.Fprintln(p.errOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.") // only information
 	}
 	for _, lock := range l.locks {
 		if lock.Err != nil {

@@ -102,6 +102,7 @@ func (l *lockListing) simple(w *lines) {
 	default:
 		w.line("nobody holds a lock that begins with %s", w.key([]byte(l.prefix)))
 	}
+	l.jobs.simple(w)
 }
 
 func (l *lockListing) fields(w *lines) {
@@ -128,6 +129,10 @@ func (l *lockListing) fields(w *lines) {
 		}
 	}
 	w.field("More", l.more)
+	l.jobs.fields(w)
+	if l.jobsCut {
+		w.field("JobsCut", true)
+	}
 }
 
 func (l *lockListing) table() [][]string {
@@ -148,7 +153,7 @@ func (l *lockListing) table() [][]string {
 			rows = append(rows, []string{name, kind, "", text, "", "", "", "", ""})
 		}
 	}
-	return rows
+	return append(rows, l.jobs.rows()...)
 }
 
 // json returns the JSON form. Its holders and waiters are those of lock list, and bytes are in base64.
@@ -164,9 +169,11 @@ func (l *lockListing) json() any {
 		Error   string                `json:"error,omitempty"`
 	}
 	form := struct {
-		Locks []lock `json:"locks"`
-		More  int64  `json:"more"`
-	}{[]lock{}, l.more}
+		Locks   []lock  `json:"locks"`
+		More    int64   `json:"more"`
+		Jobs    jobList `json:"jobs,omitempty"`
+		JobsCut bool    `json:"jobs_cut,omitempty"`
+	}{[]lock{}, l.more, l.jobs, l.jobsCut}
 	for _, x := range l.locks {
 		none := []*coorddpb.LockEntry{} // instead of null
 		item := lock{x.Name, x.Kind, x.Limit, x.Holding, x.Waiting, append(none, x.Holders...), append(none, x.Waiters...), ""}

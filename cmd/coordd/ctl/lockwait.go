@@ -6,7 +6,11 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 )
 
@@ -32,7 +36,7 @@ type waitFlags struct {
 
 func (f *waitFlags) register(s *pflag.FlagSet) {
 	s.BoolVar(&f.try, "try", false, "do not wait if others hold the lock")
-	s.DurationVar(&f.timeout, "timeout", 0, "maximum time to wait while others hold the lock; 0 is the same as --try")
+	s.DurationVar(&f.timeout, "timeout", 0, "maximum time to wait for the lock, also during an outage; 0 is the same as --try")
 	s.IntVar(&f.codes, "exit-codes", firstLockCode, "first of three exit codes: held by others, lost, other error")
 }
 
@@ -51,13 +55,48 @@ func (f *waitFlags) check(s *pflag.FlagSet) error {
 	return nil
 }
 
+// outagePause is the time between two attempts to acquire a lock during an outage.
+const outagePause = 250 * time.Millisecond
+
+// awaitLock acquires a lock. Until --timeout has passed, it tries again after an outage, with a new session if
+// necessary. The caller must close the session unless it is nil, also after an error.
+func (s *settings) awaitLock(ctx context.Context, c *client.Client, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
+	deadline := time.Now().Add(f.wait.timeout)
+	var expired *concurrency.Session
+	for {
+		if session == nil {
+			if session, err = s.session(ctx, c, f.ttl, f.holder); err == nil && expired != nil {
+				_ = expired.Close() // or its key stays in the queue for another TTL
+			}
+		}
+		if session != nil {
+			m = f.locker(session, name)
+			err = f.wait.acquire(ctx, m, deadline, s.commandTimeout)
+		}
+		if !isOutage(err) || ctx.Err() != nil || !time.Now().Before(deadline) {
+			return session, m, err
+		}
+		time.Sleep(outagePause)
+		if session != nil && session.Err() != nil {
+			expired, session = session, nil
+		}
+	}
+}
+
+// isOutage reports whether err means that no member could serve a call.
+func isOutage(err error) bool {
+	var call *client.CallError
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, client.ErrLeaseUnconfirmed) || errors.Is(err, client.ErrUnknownOutcome) ||
+		errs.KindOf(err) == errs.Unavailable || errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable
+}
+
 // acquire waits for a lock, and returns concurrency.ErrLocked if it gives up. It does so only after a member has
 // answered that others hold the lock. So a short limit gets a free lock, and an outage is another error.
-func (f *waitFlags) acquire(ctx context.Context, m locker, answerTime time.Duration) error {
+func (f *waitFlags) acquire(ctx context.Context, m locker, deadline time.Time, answerTime time.Duration) error {
 	if !f.limited {
 		return m.Lock(ctx)
 	}
-	waiting, stop := context.WithTimeout(ctx, f.timeout)
+	waiting, stop := context.WithDeadline(ctx, deadline)
 	defer stop()
 	trying, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()

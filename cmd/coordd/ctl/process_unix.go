@@ -115,6 +115,28 @@ func (j *job) group() int {
 	return j.command.Process.Pid
 }
 
+// awaitRest waits for the processes that the command has left behind, and reports whether they have
+// ended before ctx.
+func (j *job) awaitRest(ctx context.Context) bool {
+	for pause := time.Millisecond; len(j.rest()) > 0; pause = min(2*pause, maxPause) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// rest is like processes, but looks twice before it returns none. A single look can miss a process
+// whose parent ends during that look.
+func (j *job) rest() []process {
+	if found := j.processes(); len(found) > 0 {
+		return found
+	}
+	return j.processes()
+}
+
 // endRest returns when no process of the job is left, after the command itself has ended. A shell
 // that dies of a signal can leave a child behind that has missed the signal, and a script can leave
 // processes in the background. endRest asks them to end, and kills them after stopTime. When held
@@ -122,15 +144,7 @@ func (j *job) group() int {
 func (j *job) endRest(held context.Context) {
 	patience := time.Now().Add(stopTime)
 	pause := time.Millisecond
-	// A single look can miss a process whose parent ends during that look, so two in a row must
-	// find nothing.
-	for clear := 0; clear < 2; {
-		rest := j.processes()
-		if len(rest) == 0 {
-			clear++
-			continue
-		}
-		clear = 0
+	for rest := j.rest(); len(rest) > 0; rest = j.rest() {
 		if time.Now().After(patience) {
 			j.signal(syscall.SIGKILL)
 		} else {

@@ -18,8 +18,11 @@ import (
 	"github.com/coordd/coordd/pkg/usertext"
 )
 
+// exitCondition is the exit code of txn --fail if a condition is false.
+const exitCondition = 7
+
 func newTxn(s *settings) *cobra.Command {
-	var interactive bool
+	var interactive, mustHold bool
 	c := &cobra.Command{
 		Use:   "txn",
 		Short: "Run a transaction",
@@ -49,11 +52,15 @@ these commands. Write words with spaces or line breaks in quotes.`,
 				if err != nil {
 					return err
 				}
-				return p.show(txnView(resp))
+				if err := p.show(txnView(resp)); err != nil || resp.Succeeded || !mustHold {
+					return err
+				}
+				return fail(exitCondition, "a condition of the transaction is false")
 			})
 		},
 	}
 	c.Flags().BoolVarP(&interactive, "interactive", "i", false, "print a prompt before each part")
+	c.Flags().BoolVar(&mustHold, "fail", false, "exit with 7 instead of 0 if a condition is false")
 	return c
 }
 

@@ -1,0 +1,84 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/locklist"
+	"github.com/coordd/coordd/internal/period"
+)
+
+// findJobs returns at most limit periodic jobs below a prefix, and reports whether there may be more.
+func (s *settings) findJobs(ctx context.Context, c *client.Client, prefix string, limit int64) (jobList, bool, error) {
+	search := locklist.JobSearch{Limit: int(limit), Range: func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
+		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+		defer cancel()
+		opts := []client.GetOption{
+			client.WithLimit(r.Limit), client.WithRev(r.Revision), client.WithCreateRevBetween(r.MinCreateRevision, r.MaxCreateRevision),
+		}
+		if r.RangeEnd != nil {
+			opts = append(opts, client.WithRange(string(r.RangeEnd)))
+		}
+		if r.KeysOnly {
+			opts = append(opts, client.WithKeysOnly())
+		}
+		return c.Get(ctx, string(r.Key), opts...)
+	}}
+	err := search.Search(ctx, []byte(cmp.Or(prefix, "\x00")), client.PrefixEnd([]byte(prefix)))
+	return search.Jobs, search.Cut, err
+}
+
+// jobList is the part of the output of locks that describes periodic jobs.
+type jobList []locklist.Job
+
+// jobTime returns a time of a job as text, or "" for the zero time.
+func jobTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return timeText(client.ChangeTime{Time: t.Local()})
+}
+
+func (l jobList) simple(w *lines) {
+	for _, j := range l {
+		w.line("job %s once per %v", w.key(j.Name), j.Period())
+		w.line("  %s token %d%s started %s", keytext.Printable(string(j.State)), j.Token, named(j.Holder), jobTime(j.Start))
+		switch j.State {
+		case period.Succeeded:
+			w.line("  took %v, next due %s", j.Took(), jobTime(j.NextDue))
+		case period.Failed:
+			w.line("  took %v: %s", j.Took(), keytext.Printable(j.Error))
+		}
+	}
+}
+
+func (l jobList) fields(w *lines) {
+	for _, j := range l {
+		w.field("Job", w.quoted(j.Name))
+		w.field("PeriodMillis", j.PeriodMs)
+		w.field("State", strconv.Quote(string(j.State)))
+		w.field("Holder", strconv.Quote(j.Holder))
+		w.field("Token", j.Token)
+		w.field("Start", strconv.Quote(jobTime(j.Start)))
+		w.field("TookMillis", j.TookMs)
+		w.field("Failure", strconv.Quote(j.Error))
+		w.field("NextDue", strconv.Quote(jobTime(j.NextDue)))
+	}
+}
+
+// rows returns rows with the columns of the table of locks.
+func (l jobList) rows() (rows [][]string) {
+	for _, j := range l {
+		rows = append(rows, []string{
+			keytext.Key(j.Name), fmt.Sprint("job once per ", j.Period()), keytext.Printable(string(j.State)), keytext.Printable(j.Holder),
+			"", fmt.Sprint(j.Token), "", keytext.Printable(j.Error), jobTime(j.Start),
+		})
+	}
+	return rows
+}
