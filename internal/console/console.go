@@ -77,6 +77,7 @@ var routes = map[string]func(*visit, context.Context, *query) (any, error){
 	"session": (*visit).session, "overview": (*visit).overview, "activity": (*visit).activity,
 	"list": (*visit).list, "search": (*visit).search, "history": (*visit).history,
 	"leases": (*visit).leases, "limits": (*visit).leaseLimits, "locks": (*visit).locks, "queues": (*visit).queues,
+	"jobs": (*visit).jobs,
 }
 
 // streams contains the routes that write lines of JSON. They return an error only before the first line.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/locklist"
 )
@@ -19,6 +20,8 @@ import (
 const (
 	locksPerPage  = 25
 	ownersPerLock = 10 // maximum number of holders, and of waiters
+	maxJobs       = 100
+	shownKeyBytes = 512 // of data in a queue; the page shows fewer
 )
 
 // lockName returns the name of the lock if key is an owner key of the lease: the name, a slash, and the id
@@ -75,6 +78,33 @@ func (v *visit) locksOfKeys(ctx context.Context, r readable, from []byte) (any, 
 	return p, err
 }
 
+// jobs returns the last runs of the periodic jobs whose keys begin with q.Key.
+func (v *visit) jobs(ctx context.Context, q *query) (any, error) {
+	r, err := v.readable(ctx, prefixSpan(q.Key))
+	if err != nil {
+		return nil, err
+	}
+	search := locklist.JobSearch{Limit: maxJobs, Range: func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
+		return v.kv.Range(ctx, r)
+	}}
+	for _, s := range r.from(nil) {
+		from, end := s.bounds()
+		if err := search.Search(ctx, from, end); err != nil {
+			return nil, err
+		}
+	}
+	p := page[locklist.Job]{Cut: search.Cut}
+	var size weight
+	for _, job := range search.Jobs {
+		if size.add(job.Name); size.full() {
+			p.Cut = true
+			break
+		}
+		p.Items = append(p.Items, job)
+	}
+	return p, nil
+}
+
 // queue describes a lock or an election.
 type queue struct {
 	Name     []byte  `json:"name"`
@@ -87,7 +117,7 @@ type queue struct {
 	Error    string  `json:"error,omitempty"`
 }
 
-// owner is a holder or a waiter. It lacks the key, which can be long.
+// owner is a holder, a waiter, or data that blocks the lock.
 type owner struct {
 	Name      string  `json:"name,omitempty"` // of the lease
 	Lease     int64   `json:"lease,string"`
@@ -98,6 +128,7 @@ type owner struct {
 	Guard     bool    `json:"guard,omitempty"` // whether it is the lock delay after a loss
 	Value     []byte  `json:"value,omitempty"` // of a candidate
 	Since     *moment `json:"since,omitempty"` // when a holder got the lock
+	Data      []byte  `json:"data,omitempty"`  // the beginning of the key, if it is data
 }
 
 // queues returns the queues with the names q.Names, in that order.
@@ -127,9 +158,13 @@ func owners(entries []*coorddpb.LockEntry) (all []owner) {
 		if t := e.HeldSince; t.GetUnixMs() != 0 {
 			since = &moment{t.UnixMs, t.Before}
 		}
+		var data []byte
+		if locklist.RoleOf(e, locklist.Holder) == locklist.Data {
+			data = e.Key[:min(len(e.Key), shownKeyBytes)]
+		}
 		all = append(all, owner{
 			Name: e.Name, Lease: e.Lease, Token: e.FencingToken, LeftMs: e.RemainingTtlMs, GrantedMs: e.GrantedTtlMs,
-			Shared: e.Shared, Guard: e.Guard, Value: e.Value, Since: since,
+			Shared: e.Shared, Guard: e.Guard, Value: e.Value, Since: since, Data: data,
 		})
 	}
 	return all

@@ -2,14 +2,16 @@
 
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { label, moment, nameLabel, number, unescaped } from "./text.js";
+import { duration, label, moment, nameLabel, number, unescaped } from "./text.js";
 import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
  * @typedef {{name?: string, lease: string, token: string, leftMs: number, grantedMs: number, shared?: boolean, guard?: boolean,
- *   value?: string, since?: import("./text.js").Moment}} Owner
+ *   value?: string, data?: string, since?: import("./text.js").Moment}} Owner
  * @typedef {{name: string, election: boolean, limit?: number, holders?: Owner[], waiters?: Owner[], holding: number,
  *   waiting: number, error?: string}} Queue
+ * @typedef {{name: string, state: string, error?: string, holder: string, period_ms: number, start: string, took_ms: number,
+ *   next_due?: string}} Job
  */
 
 /** The number of queues in one request. */
@@ -35,7 +37,49 @@ export function Locks() {
         To try one, run <code>coordd lock jobs/nightly sleep 60</code> in two terminals.
       <//></div>`}
     ${queues.data?.map((queue) => html`<${QueueView} key=${queue.name} queue=${queue} />`)}
-    <${More} list=${list} />`;
+    <${More} list=${list} />
+    <${Jobs} prefix=${prefix} />`;
+}
+
+/** The colors of the states of a job. @type {Record<string, string>} */
+const tones = { succeeded: "good", failed: "bad", abandoned: "bad" };
+
+/** @param {{prefix: string}} props */
+function Jobs({ prefix }) {
+  const jobs = useLoad(prefix, (signal) => /** @type {Promise<{items?: Job[], cut?: boolean}>} */ (call("jobs", { key: btoa(prefix) }, signal)),
+    { every: 5000, gentle: true });
+  const time = (/** @type {string} */ text) => moment({ unixMs: Date.parse(text) });
+  /** @param {Job} job */
+  const row = (job) => html`
+    <tr key=${job.name}>
+      <td class="name"><a href=${href("keys", { key: atob(job.name) + ".last-run" })}>${label(atob(job.name))}</a></td>
+      <td data-label="Once per">${duration(job.period_ms / 1000)}</td>
+      <td><span class="badge ${tones[job.state] ?? ""}">${nameLabel(job.state)}</span> ${nameLabel(job.error ?? "")}</td>
+      <td class="name">${nameLabel(job.holder)}</td>
+      <td data-label="Started">${time(job.start)}</td>
+      <td data-label="Took">${["succeeded", "failed"].includes(job.state) ? duration(job.took_ms / 1000) : "–"}</td>
+      <td data-label="Next due">${job.next_due ? time(job.next_due) : tones[job.state] ? "now" : "–"}</td>
+    </tr>`;
+  return html`
+    ${jobs.data?.items && html`
+      <section class="card jobs">
+        <header><h2><${Icon} name="lease" />Periodic jobs</h2></header>
+        <table>
+          <thead><tr><th>Job</th><th>Once per</th><th>Last run</th><th>By</th><th>Started</th><th>Took</th><th>Next due</th></tr></thead>
+          <tbody>${jobs.data.items.map(row)}</tbody>
+        </table>
+      </section>`}
+    ${jobs.error && html`<p class="hint">The periodic jobs cannot be read: ${jobs.error.message}</p>`}
+    ${jobs.data?.cut && html`<p class="hint">Not all keys were searched for periodic jobs. Type the beginning of a name.</p>`}`;
+}
+
+/** A key below the name of a lock that is neither a holder nor a waiter. @param {{name: string}} props */
+function DataRow({ name }) {
+  return html`
+    <tr>
+      <td><span class="badge bad">Data</span></td>
+      <td colspan="5"><a class="name" href=${href("keys", { key: name })}>${label(name)}</a> blocks the lock. Move this key, or use another name for the lock.</td>
+    </tr>`;
 }
 
 /** @param {{queue: Queue}} props */
@@ -46,7 +90,7 @@ function QueueView({ queue }) {
   /** @param {Owner} owner */
   const mode = (owner) => (owner.shared ? "shared" : limit ? `one of ${number(limit)}` : "exclusive");
   /** @param {Owner} owner @param {unknown} place */
-  const row = (owner, place) => html`
+  const row = (owner, place) => owner.data ? html`<${DataRow} key=${owner.data} name=${atob(owner.data)} />` : html`
     <tr key=${`${owner.lease} ${owner.token}`}>
       <td>${place}</td>
       <td class="name">${nameLabel(owner.name ?? "")}</td>
