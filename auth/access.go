@@ -66,7 +66,7 @@ func (s *State) caller(c Caller) (*access, error) {
 	}
 	u := s.User(c.User)
 	switch {
-	case u == nil:
+	case u == nil, c.Generation != "" && c.Generation != u.Generation:
 		return nil, errs.ErrPermissionDenied
 	case c.Revision < u.Since:
 		return nil, errs.ErrAuthOldRevision

@@ -10,6 +10,8 @@ type Caller struct {
 	Revision uint64
 	// Member is set for requests that a member of the cluster makes itself. They may do everything.
 	Member bool
+	// Generation, if not empty, must be that of the user. It does not travel in log entries.
+	Generation string
 }
 
 type callerKey struct{}

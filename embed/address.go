@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -86,11 +85,8 @@ func listensAtAll(raw string) bool {
 
 // isRemote reports whether an element of Config.Join may be on another machine.
 func isRemote(address string) bool {
-	if !strings.Contains(address, "://") {
-		address = "//" + address
-	}
-	u, err := url.Parse(address)
-	return err == nil && !strings.HasPrefix(u.Scheme, "unix") && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback()
+	host, _ := hostPort(address)
+	return host != "" && host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
 // awaitAddress waits until the machine has an address, if a new member would otherwise ask other machines to

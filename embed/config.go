@@ -90,6 +90,12 @@ type Config struct {
 	DiscoverySRVName  string           // suffix of the service name in the SRV records
 	DiscoveryFallback string           // "exit"
 
+	// SecretFile is the file that "coordd secret new" has made for the cluster. With it, all listeners use
+	// mutual TLS, and a new cluster has authentication. With Join, Name and ListenPeerURLs then have
+	// defaults for separate machines. The node follows changes of the file. See also Secret.
+	SecretFile string
+	TLSSANs    []string // more names and addresses for the certificate that follows from the secret
+
 	ClientTLS       TLSOptions // TLS of connections with clients
 	PeerTLS         TLSOptions // TLS of connections between members
 	SelfSignedYears uint       // validity of generated certificates, in years
@@ -139,6 +145,8 @@ type Config struct {
 	// Logger is the logger of the node. If it is nil, the node writes warnings and errors to the
 	// standard error. Use zap.NewNop() to disable the log, and [FromSlog] for a logger of log/slog.
 	Logger *zap.Logger
+	// Secret is the content of a secret file, instead of SecretFile. Only nil stands for no secret.
+	Secret []byte
 	// Registerer registers the metrics of the node. If it is nil, the node uses a registry of its
 	// own. Each node in a program needs a Registerer of its own.
 	Registerer prometheus.Registerer
@@ -152,7 +160,7 @@ type Config struct {
 	// calls begin during Start, and continue during AwaitSpace. OnState must return at once.
 	OnState func(State)
 	// PeerListeners are listeners for other members, in addition to ListenPeerURLs. The node closes
-	// them when it ends, so each Start needs new ones.
+	// them when it ends, so each Start needs new ones. With a secret, the node adds TLS to them.
 	PeerListeners []net.Listener
 	// PeerDialer connects to other members. If it is nil, the node uses the network. address is the
 	// host:port of a peer URL, or the path of its socket. Any goroutine may call PeerDialer. See

@@ -20,13 +20,13 @@ type certificate struct {
 	present func() *x509.Certificate
 }
 
-// certificates returns the certificates of the node.
+// certificates returns the certificates of the node that are in files.
 func (s security) certificates() []certificate {
 	var all []certificate
-	if s.clients != nil {
+	if s.clients != nil && s.clients.Certificate() != nil {
 		all = append(all, certificate{"clients", s.clients.Certificate})
 	}
-	if s.peers != nil {
+	if s.peers != nil && s.peers.Certificate() != nil {
 		all = append(all, certificate{"members", s.peers.Certificate})
 	}
 	if s.dialPeers != nil {

@@ -99,6 +99,9 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 			return nil, fmt.Errorf("embed: listener %s in Config.PeerListeners is closed; set new listeners before each Start, "+
 				"because a node closes them when it ends", ln.Addr())
 		}
+		if c.hasSecret() {
+			ln = transport.Secure(ln, tls.peers, forPeers...)
+		}
 		ls.peer = append(ls.peer, listener{Listener: ln})
 	}
 	return ls, nil
@@ -131,7 +134,7 @@ func (ls *listeners) close() {
 // advertise replaces the port 0 in advertised client URLs by the actual ports of the listeners.
 func (ls *listeners) advertise(c *Config) {
 	for _, l := range ls.clients {
-		as := reachable([]string{l.configured})
+		as := c.reachable([]string{l.configured})
 		if j := slices.Index(c.AdvertiseClientURLs, as[0]); j >= 0 {
 			c.AdvertiseClientURLs[j] = withPort(as[0], l.Addr())
 		}

@@ -10,6 +10,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/coordd/coordd/internal/secret"
 )
 
 // envPrefixes are the prefixes of environment variables that set flags.
@@ -23,7 +25,7 @@ var envKnown = []string{
 	"COORDD_ENDPOINTS", "COORDD_CACERT", "COORDD_CERT", "COORDD_KEY", "COORDD_USER", "COORDD_PASSWORD",
 	"COORDD_AUTH_JWT_TOKEN", "COORDD_WRITE_OUT", "COORDD_HEX", "COORDD_INSECURE_DISCOVERY", "COORDD_DIAL_TIMEOUT", "COORDD_COMMAND_TIMEOUT",
 	"COORDD_KEEPALIVE_TIME", "COORDD_KEEPALIVE_TIMEOUT", "COORDD_INSECURE_TRANSPORT", "COORDD_INSECURE_SKIP_TLS_VERIFY",
-	"COORDD_DEBUG", "COORDD_MAX_RECV_BYTES",
+	"COORDD_DEBUG", "COORDD_CREDENTIALS", "COORDD_MAX_RECV_BYTES",
 }
 
 const configFile = "config-file"
@@ -85,7 +87,7 @@ func Load(args, environ []string) (*Loaded, error) {
 	if err := l.environment(env); err != nil {
 		return nil, err
 	}
-	for _, step := range []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.finish} {
+	for _, step := range []func() error{l.translateFormer, l.adjust, l.expandHome, l.checkStray, l.secureDefaults, l.finish} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -244,7 +246,7 @@ func (l *loader) variable(v variable, from map[string]variable) error {
 	}
 	from[s.flag] = v
 	text := v.text
-	if strings.Contains(s.flag, "password") {
+	if strings.Contains(s.flag, "password") || secret.CheckPath(text) != nil {
 		text = "(hidden)"
 	}
 	l.note(zap.InfoLevel, "recognized and used environment variable", zap.String("variable-name", v.name), zap.String("variable-value", text))
@@ -268,7 +270,7 @@ func (l *loader) finish() error {
 	c := l.Config
 	if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] && (len(c.Join) > 0 || c.Expect != 0 || l.file != "") {
 		// With --join, all members can have the same flags. In a file, etcd does not require the key.
-		c.AdvertiseClientURLs, c.derivedClientURLs = derive(nil, nil, c.ListenClientURLs)
+		c.AdvertiseClientURLs, c.derivedClientURLs = c.derive(nil, nil, c.ListenClientURLs)
 	} else if l.given["listen-client-urls"] && !l.given["advertise-client-urls"] {
 		return errors.New("--advertise-client-urls is required when --listen-client-urls is set explicitly: set it to the URLs at which clients reach this member")
 	}
@@ -289,7 +291,7 @@ func (l *loader) finish() error {
 	}
 	follows := c.InitialCluster == "" || slices.ContainsFunc(c.ListenPeerURLs, listensAtAll) && !strings.Contains(c.InitialCluster, DefaultPeerURL) && !c.resolved().hasWAL()
 	if !l.given["initial-advertise-peer-urls"] && follows && l.given["listen-peer-urls"] {
-		c.AdvertisePeerURLs, c.derivedPeerURLs = derive(nil, nil, c.ListenPeerURLs)
+		c.AdvertisePeerURLs, c.derivedPeerURLs = c.derive(nil, nil, c.ListenPeerURLs)
 	}
 	if c.Dir == "" {
 		l.note(zap.InfoLevel, "'data-dir' was empty; using default", zap.String("data-dir", c.resolved().Dir))

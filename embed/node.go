@@ -125,7 +125,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 			_ = n.closeLog() // the caller gets err
 		}
 	}()
-	if err := n.cfg.awaitAddress(ctx, machineAddress, n.lg); err != nil {
+	if err := n.cfg.awaitAddress(ctx, n.cfg.ownAddress, n.lg); err != nil {
 		return nil, err
 	}
 	n.cfg = cfg.resolved()
@@ -188,7 +188,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		zap.String("initial-cluster-token", c.ClusterToken), zap.Strings("join", c.Join), zap.Int("expect", c.Expect), zap.Int64("quota-backend-bytes", c.QuotaBytes),
 		zap.Uint("max-request-bytes", c.MaxRequestBytes), zap.Uint64("snapshot-count", c.SnapshotCount))
 	member := n.serverConfig()
-	member.PeerClientTLS = tls.dialPeers
+	member.PeerClientTLS, member.OnUsers = tls.dialPeers, tls.secret.usersChanged
 	if member.Archive, err = c.Archive.open(); err != nil {
 		return err
 	}
@@ -208,6 +208,8 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
+	tls.secret.guard(n.member, tls.clients)
+	c.updateMarker(n.lg)
 	n.certificates.last.Store(n.readTLS())
 	n.member.AddToReports(n.addToReport)
 	return nil
@@ -255,7 +257,7 @@ func (n *Node) serverConfig() server.Config {
 		NoCompactCheck: !c.enabled(compactHashCheck), InitialCheck: c.enabled(initialCorruptCheck),
 		NoLeaseCheckpoints: !c.enabled(leaseCheckpoint), PriorityRevoke: c.enabled(priorityRequest), NoWriteRetry: !c.enabled(writeRetry),
 		AuthToken: c.AuthToken, AuthTokenTTL: time.Duration(c.AuthTokenTTL) * time.Second, BcryptCost: int(c.BcryptCost),
-		CertUsers: c.ClientTLS.ClientCertAuth, MemoryBytes: c.MemoryBytes,
+		CertUsers: c.ClientTLS.ClientCertAuth, FoundWithAuth: c.hasSecret(), PeerOnlyTLS: c.onlyTLS(), MemoryBytes: c.MemoryBytes,
 		Backup:   backup.Policy{Dir: c.Backup.Dir, Interval: c.Backup.Interval, Keep: int(c.Backup.Keep)},
 		OnWait:   func(reason string) { n.front.waitFor(func() string { return reason }) },
 		OnLeader: n.leaders.set, Logger: n.lg, Registerer: c.Registerer,
@@ -314,7 +316,8 @@ func (n *Node) run() {
 	defer func() { _ = n.closeLog() }() // fails only if nobody reads the standard error
 	var following sync.WaitGroup
 	defer following.Wait()
-	following.Go(func() { n.cfg.followAddress(n.member.Ending(), machineAddress, n.member.Advertise) })
+	following.Go(func() { n.cfg.followAddress(n.member.Ending(), n.cfg.ownAddress, n.member.Advertise) })
+	following.Go(func() { n.tls.secret.closeRevoked(n.member.Ending(), n.tls.clients) })
 	n.awaitReady()
 	err := n.wait()
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 func (n *Node) addToReport(r *coorddpb.MemberReport) {
 	c, s := n.cfg, r.Setup
 	for _, l := range n.listeners.peer {
-		if l.public() && (l.plain(c.ListenPeerURLs) || !c.PeerTLS.ClientCertAuth && c.PeerTLS.TrustedCAFile == "") {
+		if l.public() && (l.plain(c.ListenPeerURLs) || !c.hasSecret() && !c.PeerTLS.ClientCertAuth && c.PeerTLS.TrustedCAFile == "") {
 			s.OpenPeerUrls = append(s.OpenPeerUrls, l.url)
 		}
 	}
@@ -65,6 +65,7 @@ func (n *Node) readTLS() *coorddpb.Setup {
 	if err := n.tls.readAgain(); err != nil {
 		s.TlsError = err.Error()
 	}
+	n.tls.secret.describe(s)
 	return s
 }
 

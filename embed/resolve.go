@@ -21,6 +21,7 @@ func (c *Config) resolved() *Config {
 	if r.Dir == "" {
 		r.Dir = r.Name + ".etcd"
 	}
+	r.fillJoined()
 	r.KeepAliveTimeout = max(r.KeepAliveTimeout, 0) // with negative times, gRPC closes every connection at once
 	if r.KeepAliveInterval < 0 || r.KeepAliveTimeout == 0 {
 		r.KeepAliveInterval = 0
@@ -30,11 +31,11 @@ func (c *Config) resolved() *Config {
 			*dir = filepath.Clean(*dir)
 		}
 	}
-	r.AdvertisePeerURLs, r.derivedPeerURLs = derive(r.AdvertisePeerURLs, r.derivedPeerURLs, r.ListenPeerURLs)
+	r.AdvertisePeerURLs, r.derivedPeerURLs = r.derive(r.AdvertisePeerURLs, r.derivedPeerURLs, r.ListenPeerURLs)
 	if len(r.AdvertisePeerURLs) == 0 {
 		r.AdvertisePeerURLs = []string{inProcessURL}
 	}
-	r.AdvertiseClientURLs, r.derivedClientURLs = derive(r.AdvertiseClientURLs, r.derivedClientURLs, r.ListenClientURLs)
+	r.AdvertiseClientURLs, r.derivedClientURLs = r.derive(r.AdvertiseClientURLs, r.derivedClientURLs, r.ListenClientURLs)
 	if r.InitialCluster == "" && !r.discovers() {
 		var pairs []string
 		for _, u := range r.AdvertisePeerURLs {
@@ -58,7 +59,7 @@ func lowerSchemes(urls []string) []string {
 
 // reachable returns the URLs at which others reach the given listen URLs. It replaces a host that
 // stands for all addresses, such as 0.0.0.0, by the address of this machine.
-func reachable(listen []string) []string {
+func (c *Config) reachable(listen []string) []string {
 	var all []string
 	for _, raw := range listen {
 		u, err := url.Parse(raw)
@@ -66,7 +67,8 @@ func reachable(listen []string) []string {
 			continue // Validate reports it
 		}
 		if ip := net.ParseIP(u.Hostname()); ip != nil && ip.IsUnspecified() {
-			u.Host = net.JoinHostPort(localAddress(), u.Port())
+			host, _ := c.ownAddress()
+			u.Host = net.JoinHostPort(host, u.Port())
 		}
 		all = append(all, u.String())
 	}
@@ -75,11 +77,11 @@ func reachable(listen []string) []string {
 
 // derive returns the URLs to advertise. They follow from the listen URLs if there are none, or if they are the result
 // of an earlier call, whose address may be outdated. Then derived is a copy of them, and otherwise nil.
-func derive(advertised, earlier, listen []string) (urls, derived []string) {
+func (c *Config) derive(advertised, earlier, listen []string) (urls, derived []string) {
 	if len(advertised) > 0 && (!slices.Equal(advertised, earlier) || !slices.ContainsFunc(listen, listensAtAll)) {
 		return advertised, nil
 	}
-	urls = reachable(listen)
+	urls = c.reachable(listen)
 	return urls, slices.Clone(urls)
 }
 

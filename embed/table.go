@@ -97,6 +97,8 @@ func securitySettings(t *table, c *Config) {
 	ct, pt := &c.ClientTLS, &c.PeerTLS
 	const client, peer = "client-transport-security.", "peer-transport-security."
 	const ownClient = "the member calls itself without a connection"
+	t.add("secret-file", text(&c.SecretFile), "file made by coordd secret new, the same on all members; turns on mutual TLS and, in a new cluster, authentication; with join, the member listens on all addresses and has the name of its machine")
+	t.add("tls-san", list(&c.TLSSANs), "more names and addresses at which clients reach a member with a secret, such as those of a load balancer")
 	t.nested("cert-file", client+"cert-file", text(&ct.CertFile), "certificate file of the client listeners")
 	t.nested("key-file", client+"key-file", text(&ct.KeyFile), "key file of the client listeners")
 	t.nested("client-cert-file", client+"client-cert-file", text(&ct.ClientCertFile), "certificate file that the member uses as a client of itself").noEffect(ownClient)

@@ -60,6 +60,7 @@ type security struct {
 
 	servers, dialers []transport.TLSOptions // of the fields above, unless their certificate is generated
 
+	secret      sharedSecret
 	files       *usertext.Files
 	authorities []string      // CA files
 	reloaded    chan struct{} // contains a value when a changed file is in use
@@ -82,6 +83,9 @@ func (s security) notify(report func([]string, error)) func([]string, error) {
 // newSecurity reads all TLS files.
 func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	s.reloaded, s.files = make(chan struct{}, 1), new(usertext.Files)
+	if s.secret, err = openSecret(c, lg); err != nil {
+		return s, err
+	}
 	for _, file := range []string{c.ClientTLS.TrustedCAFile, c.PeerTLS.TrustedCAFile} {
 		if file != "" && !slices.Contains(s.authorities, file) {
 			s.authorities = append(s.authorities, file)
@@ -90,7 +94,7 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
 	if slices.ContainsFunc(clients, isSecure) {
 		t, err := c.tlsFiles("client", c.ClientTLS, append(clients, c.AdvertiseClientURLs...), lg)
-		t.OnReload, t.Files = s.notify(t.OnReload), s.files
+		t.OnReload, t.Files, t.Issuer = s.notify(t.OnReload), s.files, s.secret.clients
 		if err == nil {
 			s.clients, err = t.Server()
 		}
@@ -101,15 +105,16 @@ func newSecurity(c *Config, lg *zap.Logger) (s security, err error) {
 			return s, fmt.Errorf("embed: TLS for clients: %w", err)
 		}
 	}
-	if !c.PeerTLS.used() {
+	if !c.PeerTLS.used() && !c.hasSecret() {
 		return s, nil
 	}
 	t, err := c.tlsFiles("peer", c.PeerTLS, slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs), lg)
-	t.OnReload, t.Files = s.notify(t.OnReload), s.files
+	t.OnReload, t.Files, t.Issuer = s.notify(t.OnReload), s.files, s.secret.dialPeers
 	if err == nil {
 		s.dialPeers, err = t.Client()
 	}
-	if err == nil && slices.ContainsFunc(c.ListenPeerURLs, isSecure) {
+	if err == nil && (c.hasSecret() || slices.ContainsFunc(c.ListenPeerURLs, isSecure)) {
+		t.Issuer = s.secret.peers
 		s.peers, err = t.Server()
 	}
 	if err != nil {
@@ -197,19 +202,19 @@ func (c *Config) checkTLS() error {
 	if (c.ClientTLS.Auto || c.PeerTLS.Auto) && (c.SelfSignedYears == 0 || c.SelfSignedYears > 100) {
 		return fmt.Errorf("--self-signed-cert-validity is %d: set it to a number of years from 1 to 100", c.SelfSignedYears)
 	}
-	if c.HTTPCertAuth && !c.ClientTLS.ClientCertAuth {
+	if c.HTTPCertAuth && !c.ClientTLS.ClientCertAuth && !c.hasSecret() {
 		return errors.New("--http-cert-auth has no effect, because certificates name no users: add --client-cert-auth, or remove it")
 	}
 	clients := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
-	if err := c.ClientTLS.check("client", "--", clients); err != nil {
+	if err := c.ClientTLS.check("client", "--", clients, c.hasSecret()); err != nil {
 		return err
 	}
-	return c.PeerTLS.check("peer", "--peer-", slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs))
+	return c.PeerTLS.check("peer", "--peer-", slices.Concat(c.ListenPeerURLs, c.AdvertisePeerURLs), c.hasSecret())
 }
 
 // check checks the options for the listeners of one kind. The names of their flags begin with
 // prefix.
-func (o TLSOptions) check(kind, prefix string, urls []string) error {
+func (o TLSOptions) check(kind, prefix string, urls []string, hasSecret bool) error {
 	clientPrefix := prefix + "client-" // of --client-cert-auth and --peer-client-cert-auth
 	switch {
 	case (o.CertFile == "") != (o.KeyFile == ""):
@@ -223,11 +228,14 @@ func (o TLSOptions) check(kind, prefix string, urls []string) error {
 		return errors.New("--peer-auto-tls encrypts, but members cannot check each other's generated certificates: remove the other --peer flags for certificates, or set --peer-cert-file and --peer-key-file instead")
 	}
 	secure := slices.IndexFunc(urls, isSecure)
-	if secure >= 0 && o.CertFile == "" && !o.Auto {
-		return fmt.Errorf("TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set %[1]sauto-tls, or use http", prefix, kind, urls[secure])
+	if secure >= 0 && o.CertFile == "" && !o.Auto && !hasSecret {
+		return fmt.Errorf("TLS key/cert (%[1]scert-file, %[1]skey-file) must be provided for %[2]s url %[3]s with HTTPS scheme: set them, set --secret-file or %[1]sauto-tls, or use http", prefix, kind, urls[secure])
 	}
 	if secure < 0 && o.restricts() && len(urls) > 0 {
 		return fmt.Errorf("%scert-auth and the other rules for %s certificates protect nothing, because no URL has TLS: use https instead of http in %s", clientPrefix, kind, urls[0])
+	}
+	if hasSecret {
+		o.ClientCertAuth = false // the secret is its authority; the other rules do not apply to its certificates
 	}
 	if o.restricts() && o.TrustedCAFile == "" && len(urls) > 0 {
 		return fmt.Errorf("%scert-auth and the other rules for %s certificates need an authority, because every public authority issues certificates to strangers: set %strusted-ca-file", clientPrefix, kind, prefix)
@@ -266,6 +274,8 @@ func (c *Config) tlsWarnings() []string {
 		for _, u := range l.urls {
 			if !isSecure(u) && l.o.used() {
 				all = append(all, fmt.Sprintf("%s has no TLS, although %scert-file or a similar flag is set: use https to encrypt its connections and to check certificates", u, l.prefix))
+			} else if !isSecure(u) && c.hasSecret() {
+				all = append(all, u+" has no TLS, so the secret does not protect it: remove this URL when nobody needs it")
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (c *Config) Validate() error {
 func (c *Config) validate() error {
 	r := c.resolved()
 	for _, check := range []func() error{
-		r.checkTimes, r.checkLimits, r.checkURLs, r.checkMaintenance, r.checkAuth, r.checkTLS, r.Log.check, r.checkCluster,
+		r.checkTimes, r.checkLimits, r.checkURLs, r.checkMaintenance, r.checkAuth, r.checkSecret, r.checkTLS, r.Log.check, r.checkCluster,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -107,6 +107,8 @@ type Hooks struct {
 type Dialing struct {
 	// ClientTLS is the TLS for https and unixs URLs. If it is nil, they fail.
 	ClientTLS *transport.ClientTLS
+	// OnlyTLS makes http and unix URLs use ClientTLS, too.
+	OnlyTLS bool
 	// Dialer replaces the network. Nil means TCP and Unix sockets. addr is host:port, or "unix:"
 	// and a path.
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
@@ -199,6 +201,15 @@ func parseURL(raw string) (target, error) {
 		return target{addr: "unix:" + u.Host + u.Path, host: "localhost", secure: u.Scheme == "unixs"}, nil
 	}
 	return target{}, fmt.Errorf("peer: peer URL %q must begin with http, https, unix or unixs", raw)
+}
+
+// target returns where and how to connect for a peer URL.
+func (d Dialing) target(url string) (target, error) {
+	to, err := parseURL(url)
+	if to.secure = to.secure || d.OnlyTLS; to.secure && d.ClientTLS == nil {
+		err = fmt.Errorf("peer: %s needs TLS, but TLS for connections to other members is not configured: set --secret-file or --peer-cert-file", url)
+	}
+	return to, err
 }
 
 // dial opens the network connection for gRPC or a stream.

@@ -19,15 +19,12 @@ import (
 // connect returns a gRPC connection to url, which is opened when it is first used. The backoff is
 // short because the callers limit their retries themselves.
 func (d Dialing) connect(url string) (*grpc.ClientConn, error) {
-	t, err := parseURL(url)
+	t, err := d.target(url)
 	if err != nil {
 		return nil, err
 	}
 	creds := insecure.NewCredentials()
 	if t.secure {
-		if d.ClientTLS == nil {
-			return nil, errNoTLS(url)
-		}
 		creds = d.ClientTLS.Credentials()
 	}
 	conn, err := grpc.NewClient("passthrough:///"+strings.ReplaceAll(t.addr, "%", "%25"),
@@ -79,8 +76,4 @@ func callOnce[Req, Resp any](ctx context.Context, url string, d Dialing, req Req
 	defer conn.Close()
 	resp, err := method(services.NewPeerClient(conn), ctx, req)
 	return resp, d.explain(ctx, url, err)
-}
-
-func errNoTLS(url string) error {
-	return fmt.Errorf("peer: %s needs TLS, but TLS for connections to other members is not configured", url)
 }

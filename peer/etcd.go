@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -34,27 +35,45 @@ func (d Dialing) explain(ctx context.Context, url string, err error) error {
 	}
 	broken := s.Code() == codes.Unavailable && !strings.Contains(s.Message(), "while dialing") &&
 		!strings.HasPrefix(s.Message(), "peer: ") && !strings.Contains(s.Message(), "certificate")
-	if (broken || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember)) && d.isEtcd(ctx, url) {
-		return ErrEtcd
+	if broken || s.Code() == codes.Unimplemented || errors.Is(err, errNotMember) {
+		return cmp.Or(d.identify(ctx, url), err)
 	}
 	return err
 }
 
-// isEtcd reports whether the server at url lists its members as the peer port of etcd does.
-func (d Dialing) isEtcd(ctx context.Context, url string) bool {
+var errNeedsTLS = errors.New("peer: the other member requires TLS: start this one with the --secret-file of the cluster, or with certificates and https")
+
+// identify returns ErrEtcd if the server at url lists its members as the peer port of etcd does,
+// errNeedsTLS if it refuses plain connections, and otherwise nil.
+func (d Dialing) identify(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := d.dialStream(ctx, url)
 	if err != nil {
-		return false
+		return nil
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if _, err := io.WriteString(conn, "GET /members HTTP/1.0\r\n\r\n"); err != nil {
+		return nil
+	}
+	switch resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, 8<<10)), nil); {
+	case err != nil:
+	case resp.Header.Get("X-Etcd-Cluster-ID") != "":
+		return ErrEtcd
+	case requiresTLS(resp):
+		return errNeedsTLS
+	}
+	return nil
+}
+
+// requiresTLS reports whether resp is the answer of package transport to a plain request at a TLS port.
+func requiresTLS(resp *http.Response) bool {
+	if resp.StatusCode != http.StatusBadRequest {
 		return false
 	}
-	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, 8<<10)), nil)
-	return err == nil && resp.Header.Get("X-Etcd-Cluster-ID") != ""
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a part is enough
+	return strings.Contains(string(text), "requires TLS")
 }
 
 // refuseEtcd answers Raft's messages from a member of etcd. That member would take the codes 403 and 410 for its removal.

@@ -21,7 +21,7 @@ func (t *Transport) TryTLS(ctx context.Context, id uint64) (known bool, err erro
 	r.mu.Lock()
 	way := r.route
 	r.mu.Unlock()
-	if to, err := parseURL(way.url); err != nil || !to.secure {
+	if to, err := t.cfg.target(way.url); err != nil || !to.secure {
 		return err == nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -67,12 +67,9 @@ func (t *Transport) muted() error {
 
 // dialStream opens a connection for HTTP/1.1.
 func (d Dialing) dialStream(ctx context.Context, url string) (net.Conn, error) {
-	to, err := parseURL(url)
+	to, err := d.target(url)
 	if err != nil {
 		return nil, err
-	}
-	if to.secure && d.ClientTLS == nil {
-		return nil, errNoTLS(url)
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -118,6 +115,9 @@ func (t *Transport) upgrade(conn net.Conn, r *bufio.Reader, to uint64, path, pro
 	case http.StatusForbidden, http.StatusUpgradeRequired, http.StatusServiceUnavailable: // the text is the whole error
 		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 		return 0, errors.Join(err, errors.New(strings.TrimSpace(string(text))))
+	}
+	if requiresTLS(resp) {
+		return 0, errNeedsTLS
 	}
 	return 0, fmt.Errorf("unexpected response %q: %w", resp.Status, errNotMember)
 }

@@ -111,6 +111,10 @@ type Config struct {
 	AuthTokenTTL time.Duration // idle time after which a simple token expires; 0 = 300 s
 	BcryptCost   int           // cost of hashing a password; 0 = 10
 	CertUsers    bool          // the common name of a client's certificate is its user name
+	// FoundWithAuth makes a new cluster enable authentication before it serves. Restored data keep their setting.
+	FoundWithAuth bool
+	// OnUsers, if not nil, is called after each change of users or roles. It must not block.
+	OnUsers func()
 
 	WatchProgressInterval time.Duration // 0 = 10 min
 	WarnApply             time.Duration // duration of applying entries that is logged as slow; 0 = 100 ms
@@ -120,6 +124,7 @@ type Config struct {
 	// members.
 	PeerListeners []net.Listener
 	PeerClientTLS *transport.ClientTLS
+	PeerOnlyTLS   bool // whether PeerClientTLS is for http URLs, too
 	// PeerDialer replaces the network for outgoing peer connections, nil = TCP.
 	PeerDialer func(ctx context.Context, addr string) (net.Conn, error)
 	// PlainSockets keeps connections to other members from using transport.Direct.

@@ -218,6 +218,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
 		State: n.data.Members, Revision: n.data.Revision, Begun: n.data.Applied().Wait(raftnode.FoundingIndex + 1),
 		Log: replicatedLog{n}, Peers: n.transport, Timeout: n.cfg.requestTimeout(), Pause: n.cfg.Tick, Logger: n.lg,
+		Prepare: accessMember{n}.prepareCluster,
 	})
 	n.Members = newMembers(n)
 	n.place.Connect(admission.Parts{Raft: n.raft, Peers: n.transport, Members: n.members, Update: n.MemberUpdate})

@@ -67,7 +67,7 @@ func (n *Node) peerConfig() peer.Config {
 func (n *Node) dialing() peer.Dialing { return n.cfg.dialing() }
 
 func (c Config) dialing() peer.Dialing {
-	return peer.Dialing{ClientTLS: c.PeerClientTLS, Dialer: c.PeerDialer, PlainSockets: c.PlainSockets}
+	return peer.Dialing{ClientTLS: c.PeerClientTLS, OnlyTLS: c.PeerOnlyTLS, Dialer: c.PeerDialer, PlainSockets: c.PlainSockets}
 }
 
 // raftEnd passes messages from the peer layer to Raft. n.raft is set later.

@@ -38,3 +38,11 @@ func (m accessMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequ
 func (m accessMember) LinearizableWait(ctx context.Context) error { return m.n.reads.wait(ctx) }
 
 func (m accessMember) Applied() uint64 { return m.n.data.AppliedIndex() }
+
+// prepareCluster implements Config.FoundWithAuth.
+func (m accessMember) prepareCluster(ctx context.Context) error {
+	if !m.n.cfg.FoundWithAuth || m.n.data.Revision() > 1 {
+		return nil
+	}
+	return m.n.access.EnableFirst(ctx)
+}

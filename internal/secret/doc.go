@@ -10,6 +10,8 @@
 //     of members signs both ends on the peer port. That of servers signs the client port and proxies,
 //     and is in ca.pem. That of clients signs credentials. So none can pass as another.
 //   - [Claim]: what a client's certificate states about its holder.
+//   - Generation: a random number in a user and in its credentials. A [Gate] compares them, so credentials
+//     are revoked without a list, and a new user of the same name does not revive them.
 //   - [Server], [Dialer]: the two ends of connections, for transport.TLSOptions.
 //
 // # Format
@@ -42,5 +44,6 @@
 // # Goroutines and locks
 //
 // The package starts no goroutine. Source.reading is held while the file is read, and only
-// [Source.Reload] waits for it. authority.mu is held while a certificate is issued.
+// [Source.Reload] waits for it. authority.mu is held while a certificate is issued. Gate.mu may be
+// held during Users.Generation.
 package secret

@@ -33,9 +33,8 @@ type Server struct {
 	Port   Port
 	// Hosts are the names and addresses of the certificate, besides the local address of a connection.
 	Hosts []string
-	// Admit returns an error if a client may not connect, or may not stay. It may wait only in a
-	// handshake. ClientPort needs it.
-	Admit func(c Claim, handshake bool) error
+	// Gate decides about credentials. Only ClientPort needs it.
+	Gate *Gate
 }
 
 // Configure implements transport.Issuer.
@@ -83,7 +82,7 @@ func (s *Server) admit(chains [][]*x509.Certificate, handshake bool) error {
 		return fmt.Errorf("the certificate is for %s, but this port is for %s", p, s.Port.clients)
 	}
 	if claim, isClient := Verified(chains); isClient {
-		return s.Admit(claim, handshake)
+		return s.Gate.admit(claim, handshake)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package access
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -96,11 +95,7 @@ func (a *Access) Caller(ctx context.Context) (*auth.Caller, error) {
 	if token := tokenOf(ctx); token != "" {
 		return a.tokens.caller(ctx, token)
 	}
-	if !a.o.CertUsers {
-		return &auth.Caller{}, nil
-	}
-	// A certificate belongs to a name. It stays valid when the password of the user changes.
-	return &auth.Caller{User: certUser(ctx), Revision: math.MaxUint64}, nil
+	return certCaller(ctx, a.o.CertUsers), nil
 }
 
 // Login verifies a password and returns a new token.

@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/asn1"
+	"math"
 	"strings"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -28,21 +31,23 @@ func tokenOf(ctx context.Context) string {
 	return ""
 }
 
-// certUser returns the user name in the verified certificate of the client, or "". A call of the JSON
-// gateway has none, because its certificate would be that of the gateway.
-func certUser(ctx context.Context) string {
-	if len(metadata.ValueFromIncomingContext(ctx, "grpcgateway-accept")) > 0 {
-		return ""
+// certCaller returns the user in the verified certificate of the client. Credentials of the secret name
+// one, except for those of a proxy. Other certificates do if named is true, but not in a call of the
+// JSON gateway, where the certificate could be that of an HTTP proxy.
+func certCaller(ctx context.Context, named bool) *auth.Caller {
+	var info credentials.TLSInfo
+	if p, ok := peer.FromContext(ctx); ok {
+		info, _ = p.AuthInfo.(credentials.TLSInfo)
 	}
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return ""
+	chains := info.State.VerifiedChains
+	const always = math.MaxUint64 // a certificate stays valid when the password of its user changes
+	switch claim, issued := secret.Verified(chains); {
+	case claim.Kind == secret.KindUser, claim.Kind == secret.KindHolder:
+		return &auth.Caller{User: claim.User, Generation: claim.Generation, Revision: always}
+	case issued, !named, len(chains) == 0, len(chains[0]) == 0, len(metadata.ValueFromIncomingContext(ctx, "grpcgateway-accept")) > 0:
+		return &auth.Caller{}
 	}
-	info, ok := p.AuthInfo.(credentials.TLSInfo)
-	if !ok || len(info.State.VerifiedChains) == 0 || len(info.State.VerifiedChains[0]) == 0 {
-		return ""
-	}
-	return commonName(info.State.VerifiedChains[0][0])
+	return &auth.Caller{User: commonName(chains[0][0]), Revision: always}
 }
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}

@@ -47,7 +47,7 @@ type Peers interface {
 	ActiveSince(id uint64) time.Time
 }
 
-// Options of a Membership. All fields but Revision are required.
+// Options of a Membership. All fields but Revision and Prepare are required.
 type Options struct {
 	ID         uint64   // of this member
 	Name       string   // of this member
@@ -60,6 +60,8 @@ type Options struct {
 	Peers Peers
 
 	Revision func() int64 // returns the current revision; without it, a successor begins at UnusedRevision
+	// Prepare runs while the cluster has no version, so before any member has served. It is repeated after an error.
+	Prepare func(ctx context.Context) error
 
 	Timeout time.Duration // of one request
 	Pause   time.Duration // after a failed request, before the next
@@ -220,6 +222,11 @@ func (m *Membership) Publish(ctx context.Context) error {
 	m.retry(ctx, func(ctx context.Context) error {
 		if m.State().Version() != "" {
 			return m.Log.LinearizableWait(ctx) // after that, the version and the origin are also in the data file
+		}
+		if m.Prepare != nil {
+			if err := m.Prepare(ctx); err != nil {
+				return err
+			}
 		}
 		_, err := m.Log.Propose(ctx, &requestpb.InternalRaftRequest{ClusterVersionSet: &memberpb.ClusterVersionSetRequest{
 			Ver: m.Version, Revision: m.firstRevision(), Origin: NewOrigin(),

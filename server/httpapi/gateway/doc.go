@@ -38,6 +38,7 @@
 // The name in a client certificate is the user for /v1/kv/. Under /v3/, that needs
 // Config.CertificateLogin: etcd ignores the name there, so an HTTP proxy may have the certificate of
 // a user. Otherwise a request that has nothing else to prove who calls gets an error, unless it logs in.
+// Credentials of the secret name their user on all routes, since proxies get a kind without one.
 //
 // # Memory
 //

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/budget"
 )
 
@@ -150,9 +151,12 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // onlyCertificate reports whether the name in a certificate is all that a request has to prove who
-// calls.
+// calls, and needs Config.CertificateLogin.
 func (g *Gateway) onlyCertificate(r *http.Request) bool {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || r.TLS.VerifiedChains[0][0].Subject.CommonName == "" {
+		return false
+	}
+	if _, issued := secret.Verified(r.TLS.VerifiedChains); issued {
 		return false
 	}
 	for _, h := range []string{"Authorization", "Grpc-Metadata-Token", "Grpc-Metadata-Authorization"} {

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
@@ -131,7 +132,8 @@ func (p *Place) Answer(ctx context.Context, r *peerpb.InfoRequest) *peerpb.InfoR
 func byClient(e *raftpb.Entry) bool {
 	r := new(requestpb.InternalRaftRequest)
 	return e.GetType() != raftpb.EntryNormal || r.UnmarshalVT(e.GetData()) != nil ||
-		r.Put != nil || r.Txn != nil || r.LeaseGrant != nil || r.AuthUserAdd != nil || r.AuthRoleAdd != nil
+		r.Put != nil || r.Txn != nil || r.LeaseGrant != nil || r.AuthRoleAdd != nil ||
+		r.AuthUserAdd != nil && (r.AuthUserAdd.Name != auth.Root || !r.AuthUserAdd.Options.GetNoPassword()) // see State.Untouched
 }
 
 // newKeeper returns the part that decides whether this member may take part.
@@ -203,7 +205,7 @@ func (p *Place) card() *peerpb.InfoResponse {
 	}
 	c.Idle = ready == 0 || ready == c.Revision
 	c.Unused = !p.written && c.AppliedIndex >= raftnode.FoundingIndex && c.Changes == 0 && c.Revision <= 1 &&
-		p.o.Data.Leases().Len() == 0 && p.o.Data.Users().Revision <= 1
+		p.o.Data.Leases().Len() == 0 && p.o.Data.Users().Untouched()
 	return c
 }
 

@@ -24,9 +24,9 @@ const (
 	callerWait = time.Second
 )
 
-// refusedByTLS matches the error of a call in which one side does not accept the certificate of the other. gRPC keeps
+// refusedByTLS matches the error of a call in which one side does not accept the TLS of the other, or its lack. gRPC keeps
 // only the text.
-var refusedByTLS = regexp.MustCompile(`x509: |remote error: tls: `)
+var refusedByTLS = regexp.MustCompile(`x509: |remote error: tls: |requires TLS|look like a TLS handshake`)
 
 // awaitGone returns nil when no member of the replayed state has data any more, and no other member calls. It returns an
 // error as soon as it finds one. Then the founders are a copy of a cluster that runs, or the archive may be behind.

@@ -1,0 +1,164 @@
+package embed
+
+// This file has the defaults and checks of a configuration with a secret.
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/secret"
+)
+
+// The listeners of the command with a secret and --join. 0.0.0.0 includes IPv6.
+const (
+	joinedClientURL  = "https://0.0.0.0:2379"
+	joinedMetricsURL = "http://0.0.0.0:2381"
+)
+
+func (c *Config) hasSecret() bool { return c.SecretFile != "" || c.Secret != nil }
+
+// onlyTLS reports whether the secret protects all connections between members, whatever the scheme of
+// their URLs. That is not yet so while a plain cluster moves to a secret.
+func (c *Config) onlyTLS() bool {
+	return c.hasSecret() && !slices.ContainsFunc(c.ListenPeerURLs, isPlain)
+}
+
+func isPlain(u string) bool { return !isSecure(u) }
+
+// hostPort returns the parts of a URL or of an element of Config.Join. They are empty for a socket.
+func hostPort(address string) (host, port string) {
+	if !strings.Contains(address, "://") {
+		address = "//" + address
+	}
+	u, err := url.Parse(address)
+	if err != nil || strings.HasPrefix(u.Scheme, "unix") {
+		return "", ""
+	}
+	return u.Hostname(), u.Port()
+}
+
+// towardsJoin returns the address of this machine in the network of Config.Join, or "", and the port for
+// members there. It prefers the element that is this machine, and resolves no names.
+func (c *Config) towardsJoin() (host, port string) {
+	for _, address := range c.Join {
+		h, p := hostPort(address)
+		port = cmp.Or(port, p)
+		if ip := net.ParseIP(h); ip != nil {
+			local := routed(net.JoinHostPort(h, p))
+			if local == ip.String() {
+				return local, p
+			}
+			host = cmp.Or(host, local)
+		}
+	}
+	return host, cmp.Or(port, "2380")
+}
+
+// ownAddress is the findAddress of a configuration. Without a secret, it keeps the choice of etcd.
+func (c *Config) ownAddress() (host string, final bool) {
+	if c.hasSecret() {
+		if host, _ := c.towardsJoin(); host != "" {
+			return host, true
+		}
+	}
+	return machineAddress()
+}
+
+func (c *Config) joinedPeerURL() string {
+	_, port := c.towardsJoin()
+	return "https://0.0.0.0:" + port
+}
+
+// fillJoined sets the name and the peer listener of a member with a secret and Config.Join. The data
+// directory must be set before, so that a machine with a new name finds its data.
+func (c *Config) fillJoined() {
+	if !c.hasSecret() || len(c.Join) == 0 {
+		return
+	}
+	if host, _ := os.Hostname(); c.Name == DefaultName && host != "" {
+		c.Name = host
+	}
+	if len(c.ListenPeerURLs)+len(c.PeerListeners) == 0 {
+		c.ListenPeerURLs = []string{c.joinedPeerURL()}
+	}
+}
+
+// secureDefaults replaces the default URLs of the command if it has a secret.
+func (l *loader) secureDefaults() error {
+	c := l.Config
+	if !c.hasSecret() {
+		if l.given["secret-file"] && l.file == "" {
+			return errors.New("--secret-file is empty, so this member would be open to everybody: name the file, or remove the flag")
+		}
+		return nil
+	}
+	fill := func(flag string, urls *[]string, u string) (filled bool) {
+		if filled = !l.given[flag]; filled {
+			*urls = []string{u}
+		}
+		return filled
+	}
+	peer, client := strings.Replace(DefaultPeerURL, "http", "https", 1), strings.Replace(DefaultClientURL, "http", "https", 1)
+	fill("initial-advertise-peer-urls", &c.AdvertisePeerURLs, peer)
+	fill("advertise-client-urls", &c.AdvertiseClientURLs, client)
+	if len(c.Join) == 0 {
+		fill("listen-peer-urls", &c.ListenPeerURLs, peer)
+		fill("listen-client-urls", &c.ListenClientURLs, client)
+		return nil
+	}
+	fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL())
+	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
+		fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
+	}
+	l.given["listen-peer-urls"], l.given["listen-client-urls"] = true, true // the advertised URLs follow them
+	return nil
+}
+
+// checkSecret refuses settings that would undo the protection of a secret.
+func (c *Config) checkSecret() error {
+	switch {
+	case !c.hasSecret() && len(c.TLSSANs) > 0:
+		return errors.New("--tls-san has no effect without --secret-file: add that flag, or remove this one")
+	case !c.hasSecret():
+		return nil
+	case c.SecretFile != "" && c.Secret != nil:
+		return errors.New("embed: both Config.Secret and Config.SecretFile are set: set one of them")
+	case c.ClientTLS.Auto || c.PeerTLS.Auto:
+		return errors.New("--secret-file replaces --auto-tls and --peer-auto-tls, which verify nobody: remove these, and restart all members together")
+	case c.PeerTLS.CertFile != "" && c.PeerTLS.TrustedCAFile == "":
+		return errors.New("beside --secret-file, --peer-cert-file needs --peer-trusted-ca-file: set that, or remove all --peer flags for certificates")
+	}
+	for _, host := range c.TLSSANs {
+		if err := secret.CheckHost(host); err != nil {
+			return fmt.Errorf("--tls-san: %w", err)
+		}
+	}
+	for _, l := range []struct {
+		flag string
+		urls []string
+	}{{"--listen-peer-urls", c.ListenPeerURLs}, {"--listen-client-urls", c.ListenClientURLs}, {"--listen-client-http-urls", c.ListenClientHTTPURLs}} {
+		if len(l.urls) > 0 && !slices.ContainsFunc(l.urls, isSecure) {
+			return fmt.Errorf("%s has %s, but a member with a secret needs TLS: write https; "+
+				"if the cluster runs without TLS so far, follow docs/secret.md#move-a-cluster-to-a-secret", l.flag, l.urls[0])
+		}
+	}
+	return nil
+}
+
+// certifiedHosts returns the hosts in the certificate of a member with a secret.
+func (c *Config) certifiedHosts() []string {
+	machine, _ := os.Hostname() // "" is removed below
+	all := append([]string{"localhost", "127.0.0.1", "::1", machine}, c.TLSSANs...)
+	for _, address := range slices.Concat(c.AdvertiseClientURLs, c.AdvertisePeerURLs, c.Join) {
+		host, _ := hostPort(address)
+		all = append(all, host)
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(host string) bool { return secret.CheckHost(host) != nil })
+}
