@@ -116,6 +116,7 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 	for _, u := range uses[:min(len(uses), maxReportedUses)] {
 		to.Credentials = append(to.Credentials, &coorddpb.UsedCredentials{
 			User: u.User, Secret: u.Secret, ExpiryUnixMs: u.Expiry.UnixMilli(), IdleMs: u.Idle.Milliseconds(),
+			LifetimeMs: u.Expiry.Sub(u.Issued).Milliseconds(),
 		})
 	}
 }

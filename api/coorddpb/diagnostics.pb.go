@@ -2346,7 +2346,9 @@ type UsedCredentials struct {
 	// expiry_unix_ms is the time at which it expires.
 	ExpiryUnixMs int64 `protobuf:"varint,3,opt,name=expiry_unix_ms,json=expiryUnixMs,proto3" json:"expiry_unix_ms,omitempty"`
 	// idle_ms is the time since a connection with it was last open, to within 2 seconds.
-	IdleMs        int64 `protobuf:"varint,4,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
+	IdleMs int64 `protobuf:"varint,4,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
+	// lifetime_ms is the time from its issue to its expiry.
+	LifetimeMs    int64 `protobuf:"varint,5,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2405,6 +2407,13 @@ func (x *UsedCredentials) GetExpiryUnixMs() int64 {
 func (x *UsedCredentials) GetIdleMs() int64 {
 	if x != nil {
 		return x.IdleMs
+	}
+	return 0
+}
+
+func (x *UsedCredentials) GetLifetimeMs() int64 {
+	if x != nil {
+		return x.LifetimeMs
 	}
 	return 0
 }
@@ -3028,12 +3037,14 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
 	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
-	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\"|\n" +
+	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\"\x9d\x01\n" +
 	"\x0fUsedCredentials\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
 	"\x0eexpiry_unix_ms\x18\x03 \x01(\x03R\fexpiryUnixMs\x12\x17\n" +
-	"\aidle_ms\x18\x04 \x01(\x03R\x06idleMs\"\x9d\x01\n" +
+	"\aidle_ms\x18\x04 \x01(\x03R\x06idleMs\x12\x1f\n" +
+	"\vlifetime_ms\x18\x05 \x01(\x03R\n" +
+	"lifetimeMs\"\x9d\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +

@@ -1924,6 +1924,11 @@ func (m *UsedCredentials) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LifetimeMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LifetimeMs))
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.IdleMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.IdleMs))
 		i--
@@ -3101,6 +3106,9 @@ func (m *UsedCredentials) SizeVT() (n int) {
 	}
 	if m.IdleMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.IdleMs))
+	}
+	if m.LifetimeMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.LifetimeMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -8450,6 +8458,25 @@ func (m *UsedCredentials) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.IdleMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LifetimeMs", wireType)
+			}
+			m.LifetimeMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LifetimeMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -14710,6 +14737,25 @@ func (m *UsedCredentials) UnmarshalVTUnsafe(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.IdleMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LifetimeMs", wireType)
+			}
+			m.LifetimeMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LifetimeMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -68,7 +68,7 @@ var checks = []func(*exam){
 	(*exam).disks, (*exam).space, (*exam).quotas, (*exam).history, (*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
 	(*exam).certificates, (*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
-	(*exam).clients, (*exam).clientsAhead, (*exam).pastMoves,
+	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).pastMoves,
 }
 
 // Examine returns the findings for the answers of some endpoints, the most severe first. Commands in

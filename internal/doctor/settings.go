@@ -170,7 +170,7 @@ func (e *exam) listeners() {
 	if open := e.those(func(m *member) bool { return len(m.Report.GetSetup().GetOpenPeerUrls()) > 0 }); len(open) > 0 {
 		e.add("peer-port-open", Advice, fmt.Sprintf("The peer port of %s accepts callers without a certificate, for example at %s.", names(open), open[0].Report.Setup.OpenPeerUrls[0]),
 			"Whoever reaches it can read and change all data, whatever the users and roles say.",
-			Step{Text: "Let only members reach the port, with a firewall. Or use https in the peer URLs, with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file (docs/tls.md)."})
+			Step{Text: "Let only members reach the port, with a firewall. Or use only https in the peer URLs, with a secret (docs/secret.md) or your own certificates (docs/tls.md)."})
 	}
 	if plain := e.those(func(m *member) bool { return len(m.Report.GetSetup().GetPlainClientUrls()) > 0 }); len(plain) > 0 && e.AuthEnabled {
 		e.add("passwords-without-tls", Advice, fmt.Sprintf("Authentication is on, but clients reach %s without TLS, for example at %s.", names(plain), plain[0].Report.Setup.PlainClientUrls[0]),

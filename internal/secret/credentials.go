@@ -3,6 +3,7 @@ package secret
 import (
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -37,11 +38,19 @@ type Claim struct {
 	User       string // the common name
 	Generation string // of the user's credentials, in 32 hexadecimal digits; the serial number in the subject
 	Expiry     time.Time
-	Secret     string // id of the issuing secret; [Set.Client] ignores it
+
+	// [Set.Client] sets the fields below itself.
+	Secret string    // id of the issuing secret
+	Issued time.Time // the description in the subject, since the validity begins in 1970
 }
 
+var oidDescription = asn1.ObjectIdentifier{2, 5, 4, 13}
+
 func (c Claim) subject() pkix.Name {
-	return pkix.Name{CommonName: c.User, OrganizationalUnit: []string{string(c.Kind)}, SerialNumber: c.Generation}
+	return pkix.Name{
+		CommonName: c.User, OrganizationalUnit: []string{string(c.Kind)}, SerialNumber: c.Generation,
+		ExtraNames: []pkix.AttributeTypeAndValue{{Type: oidDescription, Value: time.Now().UTC().Format(time.RFC3339)}},
+	}
 }
 
 // Stated returns the claim in a certificate, if it looks like credentials. It verifies nothing.
@@ -50,8 +59,17 @@ func Stated(cert *x509.Certificate) (Claim, bool) {
 	if p != forClients {
 		return Claim{}, false
 	}
-	name := cert.Subject
-	return Claim{Kind(strings.Join(name.OrganizationalUnit, " ")), name.CommonName, name.SerialNumber, cert.NotAfter, id}, true
+	name := &cert.Subject
+	c := Claim{
+		Kind: Kind(strings.Join(name.OrganizationalUnit, " ")), User: name.CommonName, Generation: name.SerialNumber,
+		Expiry: cert.NotAfter, Secret: id,
+	}
+	for _, attribute := range name.Names {
+		if text, ok := attribute.Value.(string); ok && attribute.Type.Equal(oidDescription) {
+			c.Issued, _ = time.Parse(time.RFC3339, text) // only warnings depend on it
+		}
+	}
+	return c, true
 }
 
 // Verified returns the claim of a client whose certificate a secret has issued. chains are the verified

@@ -15,6 +15,8 @@ const (
 	catchUpLimit = 2 * time.Second
 	// maxUses bounds the certificates that a gate remembers.
 	maxUses = 10_000
+	// replacedAfter is the time for which a user must have used only other certificates.
+	replacedAfter = time.Minute
 )
 
 // Users is what a gate needs of a member.
@@ -85,12 +87,19 @@ type Use struct {
 	Idle time.Duration // since a connection with it was last checked
 }
 
-// Uses returns the used certificates of a set that are not revoked, in the order of their expiry.
+// Uses returns the used certificates of a set in the order of their expiry, without those that are
+// revoked or replaced.
 func (g *Gate) Uses(of *Set) (all []Use) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	last := map[string]time.Time{}
 	for c, at := range g.seen {
-		if g.users.accept(c) && of.find(c.Secret) != nil {
+		if at.After(last[c.User]) {
+			last[c.User] = at
+		}
+	}
+	for c, at := range g.seen {
+		if g.users.accept(c) && of.find(c.Secret) != nil && last[c.User].Sub(at) < replacedAfter {
 			all = append(all, Use{c, time.Since(at)})
 		}
 	}

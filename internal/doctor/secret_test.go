@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+)
+
+func TestSecretFindings(t *testing.T) {
+	type use struct {
+		secret           string
+		left, life, idle time.Duration
+	}
+	const year = 365 * day
+	for name, c := range map[string]struct {
+		secrets     string // of each member
+		open        bool
+		uses        []use // one on each member
+		check, text string
+		severity    Severity
+	}{
+		"fine":        {secrets: "a,a,a", uses: []use{{"a", 40 * day, year, 0}}},
+		"short-lived": {secrets: "a,a,a", uses: []use{{"a", 6 * time.Hour, 12 * time.Hour, 0}}},
+		"renewed":     {secrets: "a,a,a", uses: []use{{"a", day, year, time.Hour}, {"a", year, year, time.Minute}}},
+		"long gone":   {secrets: "a,a,a", uses: []use{{"a", -20 * day, year, 30 * day}}},
+		"daily job":   {"a,a,a", false, []use{{"a", 20 * day, year, day}}, "credentials-expire", "in 20 days", Advice},
+		"one of two":  {"a,a,a", false, []use{{"a", 3 * day, year, time.Second}, {"a", year, year, 0}}, "credentials-expire", "in 3 days", Urgent},
+		"expired":     {"a,a,a", false, []use{{"a", -20 * day, year, 0}}, "credentials-expire", "20 days ago", Urgent},
+		"open":        {"a,a,a", true, nil, "secret-without-authentication", "is off", Advice},
+		"not copied":  {"a b,a,a b", false, nil, "secrets-differ", "m2 has a,", Urgent},
+		"missing":     {"a,a,", false, nil, "secrets-differ", "m3 has none", Urgent},
+		"old in use":  {"a b,a b,a b", false, []use{{"a", year, year, 0}}, "old-secret", `used by "shop"`, Advice},
+		"old unused":  {"a b,a b,a b", false, []use{{"b", year, year, 0}}, "old-secret", "No use", Advice},
+	} {
+		d := healthy(3)
+		d.AuthEnabled = !c.open
+		for i, ids := range strings.Split(c.secrets, ",") {
+			d.Members[i].Report.Setup.Secrets = strings.Fields(ids)
+		}
+		for i, u := range c.uses {
+			r := d.Members[i].Report
+			r.Setup.Credentials = []*coorddpb.UsedCredentials{{
+				User: "shop", Secret: u.secret, ExpiryUnixMs: r.UnixMs + u.left.Milliseconds(),
+				LifetimeMs: u.life.Milliseconds(), IdleMs: u.idle.Milliseconds(),
+			}}
+		}
+		got := Examine([]Answer{{Description: d}}, nil)
+		if c.check == "" && len(got) == 0 {
+			continue
+		}
+		if len(got) != 1 || got[0].Check != c.check || got[0].Severity != c.severity || !strings.Contains(got[0].Seen, c.text) {
+			t.Errorf("%s: got %+v, want %q with %q", name, got, c.check, c.text)
+		}
+	}
+}
