@@ -12,7 +12,7 @@
 //		use(cfg)
 //	}
 //
-// Both types only name keys. They have no state and need no Close, and any number of goroutines may
+// Both types only name keys. They hold no values and need no Close, and any number of goroutines may
 // use them. Each call returns values of its own, which the caller may change. Reads ask the cluster,
 // and see every write that finished before them.
 //
@@ -43,7 +43,18 @@
 // taken for a missing one, and never replaced by accident. Get, All and Update return a [*DecodeError].
 // Watch yields that error and continues, so a program can keep its last good value. Put replaces the value.
 //
-// Package encoding/json defines what decodes. It ignores unknown fields, so an Update by an older
-// version of a program drops the fields of a newer one. Missing fields are zero. A type can implement
-// json.Unmarshaler to set defaults, or to refuse values that make no sense.
+// # Options for configurations
+//
+// Without options, package encoding/json defines what decodes. Missing fields are zero. Unknown
+// fields are ignored, so an Update by an older version of a program drops the fields of a newer one.
+// A Value that people edit, or that several versions share, should have options:
+//
+//	config := typed.NewValue(c, "config", Config{Workers: 4}).
+//		WithDefaults().WithValidation(Config.Check).WithUnknownKept(func(err error) { log.Print(err) })
+//
+// With any option, a field that occurs twice does not decode. Neither does null in place of the whole
+// value, except for a type such as a map or a slice. Names match in any case. A field whose type
+// encodes or decodes itself, such as time.Time, counts as one value without fields.
+//
+// A Map has no options. To update one of its keys with options, create a Value for that key.
 package typed

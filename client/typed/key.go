@@ -15,11 +15,12 @@ import (
 // ErrConditionFailed is returned by Update if one of its conditions is false.
 var ErrConditionFailed = errors.New("typed: a condition of the update is false")
 
-// DecodeError is the error for a stored value that is no JSON of the expected type.
+// DecodeError is the error for a stored value that is no JSON of the expected type, or that an
+// option of its [Value] refuses.
 type DecodeError struct {
 	// Key is the whole key, with the prefix of a Map.
 	Key string
-	// Err is the error of encoding/json.
+	// Err is the error of encoding/json, or of the option.
 	Err error
 }
 
@@ -34,7 +35,17 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 // conflicts bounds the waits between the attempts of an update.
 var conflicts = backoff.Policy{Min: 2 * time.Millisecond, Max: 500 * time.Millisecond}
 
-func encode[T any](key string, v T) ([]byte, error) {
+// codec converts between values and their stored form.
+type codec[T any] interface {
+	// encode returns the stored form of v. old is the stored form that an update has read, or nil.
+	encode(key string, v T, old []byte) ([]byte, error)
+	decode(kv *kvpb.KeyValue) (T, error)
+}
+
+// plain is the codec without options.
+type plain[T any] struct{}
+
+func (plain[T]) encode(key string, v T, _ []byte) ([]byte, error) {
 	data, err := json.Marshal(&v) // the pointer has all methods of T
 	if err != nil {
 		return nil, fmt.Errorf("typed: cannot encode a value for %q: %w", key, err)
@@ -43,7 +54,7 @@ func encode[T any](key string, v T) ([]byte, error) {
 }
 
 // decode returns the value of a pair, or the zero value if kv is nil or there is an error.
-func decode[T any](kv *kvpb.KeyValue) (T, error) {
+func (plain[T]) decode(kv *kvpb.KeyValue) (T, error) {
 	var v, zero T
 	if kv == nil {
 		return zero, nil
@@ -63,8 +74,8 @@ func get(ctx context.Context, c *client.Client, key string) (*kvpb.KeyValue, err
 	return r.Kvs[0], nil
 }
 
-func put[T any](ctx context.Context, c *client.Client, key string, v T, opts []client.PutOption) error {
-	data, err := encode(key, v)
+func put[T any](ctx context.Context, c *client.Client, key string, form codec[T], v T, opts []client.PutOption) error {
+	data, err := form.encode(key, v, nil)
 	if err == nil {
 		_, err = c.Put(ctx, key, string(data), opts...)
 	}
@@ -73,7 +84,7 @@ func put[T any](ctx context.Context, c *client.Client, key string, v T, opts []c
 
 // update changes the value of a key with f. valueOf returns the value of a pair, which may be nil.
 func update[T any](
-	ctx context.Context, c *client.Client, key string, valueOf func(*kvpb.KeyValue) (T, error),
+	ctx context.Context, c *client.Client, key string, form codec[T], valueOf func(*kvpb.KeyValue) (T, error),
 	f func(*T) error, conditions []client.Cmp,
 ) (zero T, _ error) {
 	for attempt := 0; ; attempt++ {
@@ -88,7 +99,7 @@ func update[T any](
 		if err != nil {
 			return zero, err
 		}
-		data, err := encode(key, v)
+		data, err := form.encode(key, v, old.GetValue())
 		if err != nil {
 			return zero, err
 		}

@@ -15,6 +15,7 @@ import (
 // the prefix. Create it with [NewMap].
 type Map[T any] struct {
 	c      *client.Client
+	codec  plain[T]
 	prefix string
 }
 
@@ -25,7 +26,7 @@ func NewMap[T any](c *client.Client, prefix string) *Map[T] { return &Map[T]{c: 
 func (m *Map[T]) Get(ctx context.Context, key string) (value T, exists bool, err error) {
 	kv, err := get(ctx, m.c, m.prefix+key)
 	if err == nil {
-		value, err = decode[T](kv)
+		value, err = m.codec.decode(kv)
 	}
 	return value, kv != nil, err
 }
@@ -50,7 +51,7 @@ func (m *Map[T]) All(ctx context.Context) (map[string]T, error) {
 
 // Put replaces the value of a key, whatever it is. The options are those of [client.Client.Put].
 func (m *Map[T]) Put(ctx context.Context, key string, value T, opts ...client.PutOption) error {
-	return put(ctx, m.c, m.prefix+key, value, opts)
+	return put(ctx, m.c, m.prefix+key, m.codec, value, opts)
 }
 
 // Delete deletes a key. It is no error if the key does not exist.
@@ -61,7 +62,7 @@ func (m *Map[T]) Delete(ctx context.Context, key string) error {
 
 // Update is like [Value.Update] for one key. If the key does not exist, f gets the zero value.
 func (m *Map[T]) Update(ctx context.Context, key string, f func(*T) error, conditions ...client.Cmp) (T, error) {
-	return update(ctx, m.c, m.prefix+key, decode[T], f, conditions)
+	return update(ctx, m.c, m.prefix+key, m.codec, m.codec.decode, f, conditions)
 }
 
 // Changes lead from one state of a [Map] to a later one. No key is in both fields.
@@ -104,7 +105,7 @@ func (m *Map[T]) changes(changed pairs) (c Changes[T], invalid []error) {
 	c.Put = map[string]T{}
 	for _, key := range slices.Sorted(maps.Keys(changed)) {
 		kv, name := changed[key], key[len(m.prefix):]
-		switch v, err := decode[T](kv); {
+		switch v, err := m.codec.decode(kv); {
 		case err != nil:
 			invalid = append(invalid, err)
 		case kv == nil:

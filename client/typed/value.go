@@ -2,6 +2,7 @@ package typed
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"github.com/coordd/coordd/api/kvpb"
@@ -13,15 +14,16 @@ import (
 type Value[T any] struct {
 	c       *client.Client
 	key     string
+	codec   codec[T]
 	initial []byte // encoded, so that no two callers share a map or a slice
-	err     error  // of that encoding
+	err     error  // of that encoding, or of options that do not fit T
 }
 
 // NewValue returns the value under a key. While the key does not exist, the value is initial.
 // NewValue does not call the cluster.
 func NewValue[T any](c *client.Client, key string, initial T) *Value[T] {
-	v := &Value[T]{c: c, key: key}
-	v.initial, v.err = encode(key, initial)
+	v := &Value[T]{c: c, key: key, codec: plain[T]{}}
+	v.initial, v.err = v.codec.encode(key, initial, nil)
 	return v
 }
 
@@ -33,7 +35,7 @@ func (v *Value[T]) valueOf(kv *kvpb.KeyValue) (zero T, _ error) {
 		}
 		kv = &kvpb.KeyValue{Key: []byte(v.key), Value: v.initial}
 	}
-	return decode[T](kv)
+	return v.codec.decode(kv)
 }
 
 // Get returns the present value.
@@ -47,13 +49,13 @@ func (v *Value[T]) Get(ctx context.Context) (zero T, _ error) {
 
 // Put replaces the value, whatever it is. The options are those of [client.Client.Put].
 func (v *Value[T]) Put(ctx context.Context, value T, opts ...client.PutOption) error {
-	return put(ctx, v.c, v.key, value, opts)
+	return put(ctx, v.c, v.key, v.codec, value, opts)
 }
 
 // Update lets f change the value, and returns what it has written. It calls f again after a
 // conflict. It returns the error of f, or ErrConditionFailed if one of the conditions is false.
 func (v *Value[T]) Update(ctx context.Context, f func(*T) error, conditions ...client.Cmp) (T, error) {
-	return update(ctx, v.c, v.key, v.valueOf, f, conditions)
+	return update(ctx, v.c, v.key, v.codec, v.valueOf, f, conditions)
 }
 
 // valueHistory is the number of versions that Watch keeps for a slow loop. Each has a copy of the value.
@@ -67,8 +69,8 @@ func (v *Value[T]) Watch(ctx context.Context) iter.Seq2[T, error] {
 		k := cache.New(v.c, v.key, cache.SingleKey(), cache.History(valueHistory))
 		defer k.Close()
 		err := follow(ctx, k, v.key, nil, func(changed pairs) bool {
-			kv := changed[v.key]
-			return yield(v.valueOf(kv)) && (kv != nil || v.err == nil)
+			value, err := v.valueOf(changed[v.key])
+			return yield(value, err) && (err == nil || !errors.Is(err, v.err))
 		})
 		if err != nil {
 			var zero T

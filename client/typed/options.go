@@ -1,0 +1,142 @@
+package typed
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client/typed/internal/fields"
+)
+
+// WithDefaults returns a copy of v that takes the fields that a stored value lacks from the initial
+// value, also in nested structs. A stored map or slice replaces the initial one, and its elements
+// have no defaults. A field that is null has its default, unless it can be nil. A zero that a
+// program writes remains zero, even with the tag omitempty or omitzero.
+func (v *Value[T]) WithDefaults() *Value[T] {
+	return v.with(func(o *options[T]) { o.defaults = v.initial })
+}
+
+// WithValidation returns a copy of v that refuses the values for which check returns an error. Put
+// and Update do not write such a value, and reads return a [*DecodeError]. Both errors wrap that of
+// check. The initial value is checked while the key is missing. Earlier checks of v still apply.
+func (v *Value[T]) WithValidation(check func(T) error) *Value[T] {
+	return v.with(func(o *options[T]) { o.checks = append(slices.Clip(o.checks), check) })
+}
+
+// WithUnknownKept returns a copy of v whose Update keeps the stored fields that T lacks, at any
+// depth. Put removes them. Such a field belongs to another version of the program, or is misspelled.
+// So the first read of each new value with unknown fields calls report, which should log its
+// argument. Any goroutine that reads may call report. If report is nil, nothing is reported.
+//
+// Update can add, move and remove the elements of a slice. It returns an error if it would replace
+// or change an element with unknown fields, because they may not belong to the new element. Maps
+// have no such limit.
+func (v *Value[T]) WithUnknownKept(report func(error)) *Value[T] {
+	return v.with(func(o *options[T]) { o.unknown, o.report = keepUnknown, report })
+}
+
+// WithUnknownRefused returns a copy of v whose reads return a [*DecodeError] for a value with
+// fields that T lacks. A new field can then only be stored when all programs have it. This option
+// and [Value.WithUnknownKept] replace each other.
+func (v *Value[T]) WithUnknownRefused() *Value[T] {
+	return v.with(func(o *options[T]) { o.unknown, o.report = refuseUnknown, nil })
+}
+
+// with returns a copy of v with changed options.
+func (v *Value[T]) with(change func(*options[T])) *Value[T] {
+	o, _ := v.codec.(options[T])
+	o.reported = new(atomic.Int64)
+	change(&o)
+	w := *v
+	if t := reflect.TypeFor[T](); fields.Opaque(t) && (o.defaults != nil || o.unknown != dropUnknown) {
+		w.err = fmt.Errorf("typed: the fields of %q are not known, because %v encodes or decodes itself: "+
+			"remove those methods, or use only WithValidation", v.key, t)
+	}
+	o.err = w.err
+	w.codec = o
+	return &w
+}
+
+// unknownRule is the treatment of stored fields that a type lacks.
+type unknownRule int
+
+const (
+	dropUnknown unknownRule = iota
+	keepUnknown
+	refuseUnknown
+)
+
+// options is the codec of a Value with at least one option.
+type options[T any] struct {
+	defaults []byte // nil without WithDefaults
+	checks   []func(T) error
+	unknown  unknownRule
+	report   func(error)
+	reported *atomic.Int64 // mod revision of the last reported value
+	err      error         // why the options cannot work
+}
+
+func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
+	if o.err != nil {
+		return zero, o.err
+	}
+	v, unknown, err := o.parse(kv.Value)
+	if len(unknown) > 0 && o.report != nil && o.reported.Swap(kv.ModRevision) != kv.ModRevision {
+		o.report(fmt.Errorf("typed: the value of %q has %s: check the spelling, "+
+			"unless another version of the program uses them", kv.Key, describe(unknown)))
+	}
+	if err != nil && kv.ModRevision == 0 {
+		err = fmt.Errorf("the key is missing, and the initial value is refused: %w", err)
+	}
+	if err != nil {
+		return zero, &DecodeError{Key: string(kv.Key), Err: err}
+	}
+	return v, nil
+}
+
+// parse decodes and checks a value. It also returns the paths of the unknown fields.
+func (o options[T]) parse(data []byte) (v T, unknown []string, err error) {
+	if data, unknown, err = fields.Read(reflect.TypeFor[T](), data, o.defaults); err != nil {
+		return v, nil, err
+	}
+	if len(unknown) > 0 && o.unknown == refuseUnknown {
+		return v, unknown, errors.New(describe(unknown))
+	}
+	err = json.Unmarshal(data, &v)
+	for _, check := range o.checks {
+		if err == nil {
+			err = check(v)
+		}
+	}
+	return v, unknown, err
+}
+
+func (o options[T]) encode(key string, v T, old []byte) ([]byte, error) {
+	if o.err != nil {
+		return nil, o.err
+	}
+	if o.unknown != keepUnknown {
+		old = nil
+	}
+	data, err := fields.Write(&v, o.defaults, old)
+	if err == nil {
+		_, _, err = o.parse(data) // checks what readers will get
+	}
+	if err != nil {
+		return nil, fmt.Errorf("typed: cannot write the value for %q: %w", key, err)
+	}
+	return data, nil
+}
+
+// describe returns a text with the first unknown fields.
+func describe(unknown []string) string {
+	const most = 10
+	if len(unknown) > most {
+		return fmt.Sprintf("unknown fields %q and %d more", unknown[:most], len(unknown)-most)
+	}
+	return fmt.Sprintf("unknown fields %q", unknown)
+}

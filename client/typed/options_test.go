@@ -1,0 +1,215 @@
+package typed_test
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/client/typed"
+)
+
+type backend struct {
+	Host string
+	Port int `json:",omitempty"`
+}
+
+type common struct {
+	Zone string `json:"zone,omitempty"`
+	Step string // hidden by settings.Step
+}
+
+type settings struct {
+	common
+	Step   int                `json:",omitempty"`
+	ID     uint64             `json:",omitempty,string"`
+	Main   backend            `json:",omitzero"`
+	Spare  *backend           `json:",omitempty"`
+	List   []backend          `json:",omitempty"`
+	ByName map[string]backend `json:",omitempty"`
+	Since  time.Time          `json:",omitzero"`
+	Extra  any                `json:",omitempty"`
+	Local  int                `json:"-"`
+}
+
+func defaults() settings {
+	return settings{
+		common: common{Zone: "z"}, Step: 1, ID: 1<<64 - 1, Main: backend{"main", 1}, Spare: &backend{"spare", 2},
+		List: []backend{{"first", 3}}, ByName: map[string]backend{"a": {"a", 4}}, Since: time.Unix(5, 0).UTC(),
+	}
+}
+
+var errStep = errors.New("the step must be positive")
+
+func (s settings) check() error {
+	if s.Step < 1 {
+		return errStep
+	}
+	return nil
+}
+
+func wantText(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want an error with %s", err, text)
+	}
+}
+
+func TestDefaults(t *testing.T) {
+	ctx, c := start(t)
+	v := typed.NewValue(c, "k", defaults()).WithDefaults().WithUnknownKept(func(err error) { t.Error(err) })
+	for stored, change := range map[string]func(*settings){
+		" {}\r\n":                                func(*settings) {},
+		`{"Step":null,"Main":null,"Since":null}`: func(*settings) {},
+		`{"sTEP":0,"ZONE":"y"}`:                  func(s *settings) { s.Step, s.Zone = 0, "y" },
+		`{"Main":{"Port":9},"Spare":{"Port":0}}`: func(s *settings) { s.Main.Port, s.Spare.Port = 9, 0 },
+		`{"Spare":null,"List":null}`:             func(s *settings) { s.Spare, s.List = nil, nil },
+		`{"List":[{"Host":"x"}]}`:                func(s *settings) { s.List = []backend{{Host: "x"}} },
+		`{"ByName":{"b":{}}}`:                    func(s *settings) { s.ByName = map[string]backend{"b": {}} },
+	} {
+		_, err := c.Put(ctx, "k", stored)
+		must(t, err)
+		want := defaults()
+		change(&want)
+		for range 2 {
+			got, err := v.Get(ctx)
+			if err != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: got %+v, %v, want %+v", stored, got, err, want)
+			}
+			clear(got.ByName) // must not change the defaults
+			clear(got.List)
+		}
+		_, err = v.Update(ctx, func(s *settings) error { *s = settings{}; return nil })
+		must(t, err)
+		if got, err := v.Get(ctx); err != nil || !reflect.DeepEqual(got, settings{}) {
+			t.Errorf("%s: zeros were written, and %+v, %v was read", stored, got, err)
+		}
+	}
+}
+
+func TestUpdateKeepsUnknownFields(t *testing.T) {
+	ctx, c := start(t)
+	v := typed.NewValue(c, "k", settings{}).WithDefaults().WithUnknownKept(nil)
+	const list = `{"List":[{"Host":"a","N":1},{"Host":"b","N":2}]}`
+	for _, x := range []struct {
+		stored, want string
+		change       func(*settings)
+	}{
+		{`{"step":1,"N":12345678901234567890123}`, `{"Step":2,"N":12345678901234567890123}`, func(s *settings) { s.Step++ }},
+		{`{"Step":1,"Local":1e999}`, `{"Step":0,"Local":1e999}`, func(s *settings) { s.Step = 0 }},
+		{`{"Main":{"Host":"a","N":[1]}}`, `{"Main":{"Host":"","N":[1]}}`, func(s *settings) { s.Main.Host = "" }},
+		{`{"Spare":{"N":1}}`, `{"Spare":null}`, func(s *settings) { s.Spare = nil }},
+		{`{"ByName":{"a":{"N":1},"A":{"N":2}}}`, `{"ByName":{"A":{"Host":"x","N":2}}}`,
+			func(s *settings) { s.ByName = map[string]backend{"A": {Host: "x"}} }},
+		{`{"Extra":{"a":9007199254740993}}`, `{"Extra":{"a":9007199254740993,"b":1}}`,
+			func(s *settings) { s.Extra.(map[string]any)["b"] = 1 }},
+		{list, `{"List":[{"Host":"b","N":2}]}`, func(s *settings) { s.List = s.List[1:] }},
+		{list, `{"List":[{"Host":"c"},{"Host":"b","N":2},{"Host":"a","N":1}]}`,
+			func(s *settings) { s.List = []backend{{Host: "c"}, s.List[1], s.List[0]} }},
+		{list, list, func(s *settings) { s.List[0].Host = "c" }},
+	} {
+		_, err := c.Put(ctx, "k", x.stored)
+		must(t, err)
+		if _, err = v.Update(ctx, func(s *settings) error { x.change(s); return nil }); x.want == x.stored {
+			wantText(t, err, `"List[].N"`)
+		} else {
+			must(t, err)
+		}
+		r, err := c.Get(ctx, "k")
+		must(t, err)
+		if got := string(r.Kvs[0].Value); got != x.want {
+			t.Errorf("%s became %s, want %s", x.stored, got, x.want)
+		}
+	}
+}
+
+func TestUnknownFieldsAreReportedOnce(t *testing.T) {
+	ctx, c := start(t)
+	var reports []error
+	plain := typed.NewValue(c, "k", defaults())
+	v := plain.WithDefaults().WithUnknownKept(func(err error) { reports = append(reports, err) })
+	_, err := c.Put(ctx, "k", `{"Stpe":2,"List":[{},{"Prot":1}],"ByName":{"a":{"X":1}}}`)
+	must(t, err)
+	for range 2 {
+		if s, err := v.Get(ctx); err != nil || s.Step != 1 || len(reports) != 1 {
+			t.Fatalf("got %+v, %v, and the reports %v", s, err, reports)
+		}
+	}
+	wantText(t, reports[0], `["Stpe" "List[1].Prot" "ByName.a.X"]`)
+	if s, err := plain.Get(ctx); err != nil || s.Step != 0 {
+		t.Errorf("without options: got %+v, %v", s, err)
+	}
+	must(t, v.Put(ctx, defaults()))
+	_, err = v.WithUnknownRefused().Get(ctx)
+	must(t, err)
+}
+
+func TestWatchContinuesAfterRefusedValues(t *testing.T) {
+	ctx, c := start(t)
+	v := typed.NewValue(c, "k", settings{}).WithValidation(settings.check).WithUnknownRefused()
+	next := pull(t, v.Watch(ctx))
+	_, err := next()
+	wantText(t, err, "the key is missing")
+	for stored, want := range map[string]string{
+		`{"Stpe":2}`: `"Stpe"`, " null\n": "is null", `{"Step":1,"step":2}`: "twice", `{"Step":-1}`: "positive",
+		``: "end of JSON", `{"Step":1}}`: "invalid character", `[]`: "array", `{"Step":1e30}`: "1e30",
+		`{"List":[` + strings.Repeat(`{"X":1},`, 12) + `{}]}`: "and 2 more",
+	} {
+		_, err := c.Put(ctx, "k", stored)
+		must(t, err)
+		_, err = next()
+		if wantText(t, err, want); !errors.As(err, new(*typed.DecodeError)) {
+			t.Errorf("%s: %v is no DecodeError", stored, err)
+		}
+	}
+	wantIs(t, v.Put(ctx, settings{}), errStep)
+	must(t, v.Put(ctx, settings{Step: 1}))
+	_, err = v.Update(ctx, func(s *settings) error { s.Step--; return nil })
+	wantIs(t, err, errStep)
+	must(t, v.Put(ctx, settings{Step: 2}))
+	for _, want := range []int{1, 2} {
+		if s, err := next(); err != nil || s.Step != want {
+			t.Errorf("got %+v, %v, want the step %d", s, err, want)
+		}
+	}
+}
+
+func TestOptionsNeedKnownFields(t *testing.T) {
+	ctx, c := start(t)
+	v := typed.NewValue(c, "k", time.Time{})
+	must(t, v.WithValidation(func(time.Time) error { return nil }).Put(ctx, time.Now()))
+	for _, err := range v.WithDefaults().Watch(ctx) {
+		wantText(t, err, "decodes itself")
+	}
+}
+
+// A field is unknown exactly if encoding/json does not use it.
+func TestNamesMatchAsInPackageJSON(t *testing.T) {
+	type Left struct{ Both, Tagged, Deep int }
+	type Right struct {
+		*Right
+		Both  int
+		Other int `json:"Tagged"`
+	}
+	type all struct {
+		Left
+		*Right
+		Dash int `json:"-,"`
+		Odd  int `json:"o'dd"`
+		Kind int
+	}
+	ctx, c := start(t)
+	for _, name := range strings.Fields("Both Tagged Other deep Left Right - Dash Odd o'dd \u212aind") {
+		stored := `{"` + name + `":1}`
+		_, err := c.Put(ctx, "k", stored)
+		must(t, err)
+		d := json.NewDecoder(strings.NewReader(stored))
+		d.DisallowUnknownFields()
+		_, err = typed.NewValue(c, "k", all{}).WithUnknownRefused().Get(ctx)
+		if want := d.Decode(new(all)); (err == nil) != (want == nil) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}
