@@ -6,6 +6,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/client/concurrency/internal/fence"
 	"github.com/coordd/coordd/client/internal/ended"
 )
 
@@ -46,27 +47,19 @@ func WithLock(ctx context.Context, c *client.Client, name string, f func(ctx con
 	})
 }
 
-// heldKey is the key of the owner key in the context of a function that Lead or WithLock calls.
-type heldKey struct{}
+// fenced returns a context for which Token and Holds describe the owner key.
+func (k *ownerKey) fenced(ctx context.Context) context.Context {
+	return fence.With(ctx, fence.Fence{Token: k.rev, Holds: k.exists()})
+}
 
-// Token returns the fencing token of the leadership or lock under which f runs. ctx is the context
-// that f was called with, or one derived from it; otherwise Token returns 0. See
+// Token returns the fencing token of the leadership, lock or shard under which f runs. ctx is the
+// context that f was called with, or one derived from it; otherwise Token returns 0. See
 // [Mutex.FencingToken].
-func Token(ctx context.Context) int64 {
-	if k, ok := ctx.Value(heldKey{}).(*ownerKey); ok {
-		return k.rev
-	}
-	return 0
-}
+func Token(ctx context.Context) int64 { return fence.Of(ctx).Token }
 
-// Holds returns the condition that the leadership or lock under which f runs is not lost, for
+// Holds returns the condition that the leadership, lock or shard under which f runs is not lost, for
 // transactions. ctx is as for [Token]; otherwise the condition is always false.
-func Holds(ctx context.Context) client.Cmp {
-	if k, ok := ctx.Value(heldKey{}).(*ownerKey); ok {
-		return k.exists()
-	}
-	return client.CreateRevision("\x00").Less(0)
-}
+func Holds(ctx context.Context) client.Cmp { return fence.Of(ctx).Holds }
 
 // acquirer waits until a session holds a lock or leads an election.
 type acquirer func(context.Context, *Session) (*holder, error)
@@ -110,7 +103,7 @@ func holdOnce(ctx context.Context, c *client.Client, f func(context.Context) err
 	}
 	held, done := h.whileHeld(ctx, ErrLost)
 	defer done()
-	err = f(context.WithValue(held, heldKey{}, h.current()))
+	err = f(h.current().fenced(held))
 	return true, held.Err() != nil && ctx.Err() == nil, attempt.Interrupted(ctx, err)
 }
 

@@ -81,7 +81,7 @@ func (m *Mutex) OncePer(ctx context.Context, period time.Duration, f func(ctx co
 	}
 	held, done := m.WhileHeld(ctx)
 	defer done()
-	t, err := j.offer(context.WithValue(held, heldKey{}, k), k)
+	t, err := j.offer(k.fenced(held), k)
 	if err != nil {
 		return t.ran, err
 	}

@@ -1,0 +1,52 @@
+// Package group lists the live instances of a service, and spreads shards over them.
+//
+//	g := group.New[string](c, "workers", func(err error) { log.Print(err) })
+//	err := g.Serve(ctx, "10.0.0.1:8080", 16, func(ctx context.Context, shard int) error {
+//		return consume(ctx, shard) // returns when ctx ends, because the shard moves
+//	})
+//
+// An instance is one call of [Group.Join] or [Group.Serve]. It publishes a record, which others read
+// with [Group.Instances] and [Group.Watch]. Its identity is its session, so records need not differ.
+// After a crash and a quick restart, a process is listed twice until the old session expires.
+//
+// # Guarantees
+//
+//   - At each revision, concurrency.Holds is true for at most one function of a shard.
+//     concurrency.Token grows with each owner of the shard. A paused process notices a loss too
+//     late, so its writes need that fence, as under a lock.
+//   - An instance releases a shard only after its function has returned.
+//   - In a settled group, all shards run, the numbers of shards of two instances differ by at most
+//     one, and no key is written.
+//   - If an instance joins or leaves a settled group, only the shards that it gets or had move.
+//
+// # Changing the number of shards
+//
+// Shard 3 of 16 has other data than shard 3 of 32, so shards of different counts never run together.
+// The count of the most instances applies, or in a tie that of the oldest among them. The other
+// instances report that, and wait. So about halfway through a rollout, all old shards stop, and then
+// the new ones start.
+//
+// # Keys
+//
+// A group named n needs the permission to read and write below n.group/. Both kinds of keys have the
+// lease of their instance, and keys without a lease are ignored.
+//
+//	n.group/instances/lease-1f   the entry of an instance: {"shards":16,"record":...}
+//	n.group/claims/16/3          the claim of shard 3 of 16; its mod revision is the token
+//
+// An instance writes its entry again if somebody changes or deletes it. A claim that is changed or
+// deleted is lost.
+//
+// # Design
+//
+// There is no coordinator. Each instance follows all keys of the group, and computes its own share
+// from them. It stops and releases the shards above its share, and claims free ones up to it. An
+// outdated view can only cause a needless move, because each write of a claim has conditions. A
+// function starts when the view shows its claim. So lost replies and late requests are no special case.
+//
+// # Goroutines and locks
+//
+// An instance has one lease, one watch and at most one write in flight, for any number of shards.
+// Beside those of its session and cache, one goroutine waits for changes, one takes the steps, and
+// one runs each shard. runs.mu is the only lock, and is not held while other code runs.
+package group

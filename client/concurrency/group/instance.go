@@ -1,0 +1,104 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/client/concurrency/internal/attempt"
+	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// retries bounds the waits after failed writes and sessions.
+var retries = backoff.Policy{Min: 20 * time.Millisecond, Max: 5 * time.Second}
+
+// instance is one call of Join or Serve. Its fields do not change.
+type instance struct {
+	c      *client.Client
+	keys   keys
+	entry  string
+	count  int // of all shards
+	f      shardFunc
+	report func(error)
+}
+
+// run takes part in the group, with one session after another.
+func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) error {
+	ctx, done := attempt.Track(ctx, in.c, concurrency.ErrSessionClosed)
+	defer done()
+	for failures := 0; ; failures++ {
+		begin := time.Now()
+		s, err := concurrency.NewSession(ctx, in.c, opts...)
+		if err == nil {
+			err = in.runSession(ctx, s)
+		}
+		if ctx.Err() != nil {
+			return ended.Cause(ctx, err)
+		}
+		if !errors.Is(err, concurrency.ErrSessionExpired) && !mayPass(err) {
+			return fmt.Errorf("group: cannot take part with the keys below %q: %w", in.keys, err)
+		}
+		in.report(fmt.Errorf("joining again: %w", err))
+		if time.Since(begin) > retries.Max {
+			failures = 0
+		}
+		if retries.Wait(ctx, failures) != nil {
+			return ended.Cause(ctx, err)
+		}
+	}
+}
+
+// runSession takes part until ctx or the session ends, or a step fails for good. It ends the session
+// after all functions have returned. The steps outlast ctx, so that a slow function delays only its
+// own shard.
+func (in *instance) runSession(ctx context.Context, s *concurrency.Session) error {
+	defer attempt.End(ctx, s)
+	k := cache.New(in.c, string(in.keys), cache.History(1))
+	defer k.Close()
+	working, fail := s.Bind(ctx)
+	stepping, stop := s.Bind(context.WithoutCancel(ctx))
+	changed := make(signal, 1)
+	r := &runs{instance: in, ctx: working, patience: s.TTL(), changed: changed, byShard: map[int]*run{}}
+	st := &steps{instance: in, lease: s.Lease(), cache: k, runs: r, batch: maxBatch}
+	var wg sync.WaitGroup
+	wg.Go(func() { fail(st.loop(stepping, changed)) })
+	wg.Go(func() {
+		fail(in.keys.follow(stepping, k, func([]*kvpb.KeyValue) bool { changed.raise(); return true }))
+	})
+	<-working.Done()
+	changed.raise()
+	r.wait()
+	stop(nil)
+	wg.Wait()
+	return context.Cause(working)
+}
+
+// mayPass reports whether a call may succeed later. That includes a full store and other limits.
+func mayPass(err error) bool {
+	var known *errs.Error
+	var call *client.CallError
+	return attempt.MayPass(err) || errors.Is(err, errs.ErrTooManyLeases) ||
+		errors.As(err, &known) && known.Kind() == errs.ResourceExhausted ||
+		errors.As(err, &call) && status.Code(call.Err) == codes.ResourceExhausted
+}
+
+// signal wakes one goroutine. Its capacity is 1, so signals that were not received count as one.
+type signal chan struct{}
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
