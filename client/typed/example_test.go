@@ -23,7 +23,8 @@ func ExampleValue() {
 	ctx := context.Background()
 
 	type Config struct{ Workers int }
-	config := typed.NewValue(c, "config", Config{Workers: 4})
+	config := typed.NewValue(c, "config", Config{Workers: 4}).
+		WithDefaults().WithUnknownKept(func(err error) { log.Print(err) })
 	for cfg, err := range config.Watch(ctx) {
 		if err != nil {
 			log.Print(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/client/typed"
@@ -75,10 +76,39 @@ func Example_transaction() {
 	// created: false
 }
 
+func Example_shards() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		consume := func(_ context.Context, shard int) error {
+			if shard == 15 {
+				fmt.Println("shard", shard)
+				stop()
+			}
+			return nil
+		}
+		workers := group.New[string](c, "workers", func(err error) { log.Print(err) })
+		err := workers.Serve(ctx, "10.0.1.1:8080", 16, func(ctx context.Context, shard int) error {
+			return consume(ctx, shard) // must return when ctx ends; Holds and Token work as under a lock
+		})
+		return err
+	})
+	// Output:
+	// shard 15
+	// context canceled
+}
+
 func Example_typedValue() {
 	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
 		type Config struct{ Workers int }
 		config := typed.NewValue(c, "config", Config{Workers: 4}) // the value while the key is missing
+		check := func(cfg Config) error {
+			if cfg.Workers < 1 {
+				return errors.New("no workers")
+			}
+			return nil
+		}
+		config = config.WithDefaults().WithValidation(check).WithUnknownKept(func(err error) { log.Print(err) })
 		_, err := config.Update(ctx, func(cfg *Config) error {
 			cfg.Workers++
 			return nil
