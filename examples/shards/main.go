@@ -1,8 +1,8 @@
 // Command shards is a service for three machines, with a secure cluster inside. It has a validated
 // configuration, 16 fenced shards, and a job each minute.
 //
-//	coordd secret new secret                  # once; copy the file to each machine
-//	shards secret 10.0.0.1 10.0.0.2 10.0.0.3  # on each machine
+//	coordd secret new secret  # once; copy the file to each machine
+//	shards secret 10.0.0.1:2380 10.0.0.2:2380 10.0.0.3:2380  # on each machine
 //	coordd put config '{"Step": 10}' --secret-file secret
 package main
 
@@ -37,7 +37,7 @@ func warn(err error) { log.Print(err) }
 
 func main() {
 	if len(os.Args) != 5 {
-		log.Fatal("usage: shards secret-file host1 host2 host3")
+		log.Fatal("usage: shards secret-file host1:port host2:port host3:port")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
