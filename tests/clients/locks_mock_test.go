@@ -68,6 +68,7 @@ func TestPortableLockExamples(t *testing.T) {
 		"OutlastOverload":   examplesOutlastOverload,
 		"CampaignElsewhere": examplesCampaignElsewhere,
 		"LogIn":             examplesLogIn,
+		"UseCredentials":    examplesUseCredentials,
 		"LogInForRenewals":  examplesLogInForRenewals,
 		"FollowTheirFiles":  examplesFollowTheirFiles,
 		"RefuseSettings":    examplesRefuseSettings,
