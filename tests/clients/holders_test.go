@@ -32,7 +32,7 @@ type lockExample struct {
 }
 
 // fencedWrite is the transaction of docs/locks.md.
-const fencedWrite = `coordd txn <<END
+const fencedWrite = `coordd txn --fail <<END
 create("$COORDD_LOCK_KEY") = "$COORDD_LOCK_TOKEN"
 
 put results/jobs/report "token $COORDD_LOCK_TOKEN"
