@@ -52,7 +52,8 @@ type Cluster struct {
 // their data is deleted, in the cleanup of the test.
 //
 // The functions in configure are called once for each member. They may change settings such as the
-// quota or the logger, but not its name or how it finds the other members.
+// quota or the logger, but not its name or how it finds the other members. A secret enables
+// authentication, so that clients other than those of the nodes need a password.
 func Start(t testing.TB, size int, configure ...func(*embed.Config)) *Cluster {
 	t.Helper()
 	if size < 1 {

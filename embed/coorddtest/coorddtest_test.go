@@ -2,6 +2,7 @@ package coorddtest_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"strings"
@@ -9,10 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/testbed"
 )
 
@@ -27,9 +30,9 @@ func put(t *testing.T, c *client.Client, key string, opts ...client.PutOption) {
 	testbed.Must(t, err)
 }
 
-func exists(t *testing.T, c *client.Client, key string, opts ...client.GetOption) bool {
+func exists(t *testing.T, c *client.Client, key string) bool {
 	t.Helper()
-	r, err := c.Get(testbed.Context(t), key, opts...)
+	r, err := c.Get(testbed.Context(t), key)
 	testbed.Must(t, err)
 	return r.Count > 0
 }
@@ -123,6 +126,22 @@ func TestNewestFeaturesWorkAtOnce(t *testing.T) {
 		cluster := coorddtest.Start(t, 3)
 		cluster.Isolate(cluster.Leader())
 		put(t, cluster.Node(cluster.Leader()).Client(), "k", client.WithTTL(time.Hour))
+	})
+}
+
+func TestSecret(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		shared := secret.New()
+		cluster := coorddtest.Start(t, 3, func(cfg *embed.Config) { cfg.Secret = shared })
+		cluster.Restart(0)
+		held := testbed.Await(t, hold(t, cluster.Node(0).Client()))
+		cluster.Expire("job")
+		testbed.Await(t, held.Done())
+		cluster.Isolate(cluster.Leader())
+		put(t, cluster.Node(cluster.Leader()).Client(), "k")
+		if _, err := cluster.Client().Get(testbed.Context(t), "k"); !errors.Is(err, errs.ErrUserEmpty) {
+			t.Errorf("a read without a login: %v", err)
+		}
 	})
 }
 
