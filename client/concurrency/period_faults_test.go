@@ -98,7 +98,7 @@ func (h *jobHosts) strike(r jobRun, fault string) (counts bool) {
 		fallthrough
 	case "short pause": // it ends before the session notices
 		h.cluster.Expire("j")
-		resp, err := h.admin.Txn(h.t.Context()).If(concurrency.Holds(r.ctx)).Commit()
+		resp, err := h.admin.Txn(h.t.Context()).If(concurrency.Holds(r.ctx)).Then(client.OpPut("result", "")).Commit()
 		if must(h.t, err); resp.Succeeded {
 			h.t.Error("the fence admits a run that has lost its lock")
 		}
