@@ -112,7 +112,7 @@ func (k *Keeper) confirm(resp *rpcpb.LeaseKeepAliveResponse, expires time.Time) 
 	}
 	select {
 	case k.renewed <- resp:
-	default: // cannot happen, since only the receiving goroutine sends
+	default: // cannot happen, since all senders hold leaseMux.mu
 	}
 }
 

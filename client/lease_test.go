@@ -379,3 +379,40 @@ func TestKeepAliveMany(t *testing.T) {
 		}
 	})
 }
+
+// lateRenewals is a stream whose responses take 2 s.
+type lateRenewals struct {
+	grpc.BidiStreamingServer[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]
+}
+
+func (g lateRenewals) Send(r *rpcpb.LeaseKeepAliveResponse) error {
+	select {
+	case <-time.After(2 * time.Second):
+	case <-g.Context().Done():
+	}
+	return g.BidiStreamingServer.Send(r)
+}
+
+// Each response takes more than a third of the TTL, so the client leaves each stream before it.
+func TestKeepAliveIfAllMembersAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"a", "b", "c"}
+		n, l := leased(t, names...)
+		var streams atomic.Int32
+		for _, name := range names {
+			n.at(name).onKeepAlive = func(g grpc.BidiStreamingServer[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]) error {
+				defer streams.Add(-1)
+				if streams.Add(1) > 3 {
+					t.Error("stalled streams pile up")
+				}
+				return l.keepAlive(lateRenewals{g})
+			}
+		}
+		l.grant(1, 5)
+		k := n.client(names).KeepAlive(t.Context(), 1, client.EndWhenUnconfirmed(5*time.Second))
+		time.Sleep(time.Minute)
+		if k.Err() != nil || !l.alive(1) || time.Until(k.Expires()) > 3*time.Second {
+			t.Errorf("the keeper has the error %v, and expires in %v", k.Err(), time.Until(k.Expires()))
+		}
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Times of the keepalive stream. A stall is the time without a response after which the stream
@@ -51,7 +52,8 @@ func (r *renewal) stall() time.Duration {
 }
 
 // leaseMux keeps all leases of a client alive over one stream. While there are leases, the
-// goroutine of run opens the stream and sends, and another one receives.
+// goroutine of run opens the stream and sends, and another one receives. A stalled stream keeps
+// its receiver for longestStall.
 type leaseMux struct {
 	c    *Client
 	wake chan struct{} // wakes the sender
@@ -207,14 +209,14 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 	if s == nil {
 		return nil, false, err
 	}
-	defer s.close()
 	if err != nil {
 		m.failed(s.e, attempt{err: err, token: s.token})
+		s.close()
 		return s.e, false, err
 	}
 	g := &grpc.GenericClientStream[rpcpb.LeaseKeepAliveRequest, rpcpb.LeaseKeepAliveResponse]{ClientStream: s.ClientStream}
 	m.resetSent()
-	ended := make(chan error, 1)
+	ended, from := make(chan error, 1), new(renewalStream)
 	var receiver sync.WaitGroup
 	receiver.Go(func() {
 		for {
@@ -223,23 +225,53 @@ func (m *leaseMux) serve(avoid *endpoint) (e *endpoint, answered bool, err error
 				ended <- err
 				return
 			}
-			answered = true
 			m.c.outage.answered()
-			m.receive(resp)
+			m.receive(from, resp)
 		}
 	})
 	err = m.send(g, ended, s.cancel)
-	s.cancel(err)
-	receiver.Wait() // answered is final
+	answered = m.leave(from)
+	// If all members are slow, the next stream answers no sooner. So a late response still counts.
+	lingers := errors.Is(err, errSilent)
+	end := func() {
+		if lingers {
+			_ = backoff.Sleep(s.ctx, longestStall) // ends early with the client
+		}
+		s.cancel(nil)
+		receiver.Wait()
+		s.close()
+	}
+	if !lingers || !m.c.start(end) {
+		defer end()
+	}
 	switch {
 	case err == nil:
-	case errors.Is(err, errSilent):
+	case lingers:
 		m.c.pool.setAside(s.e, err)
 	case moved(s.ctx):
 	default:
 		m.failed(s.e, attempt{err: err, token: s.token})
 	}
 	return s.e, answered, err
+}
+
+// renewalStream is the state of one stream. leaseMux.mu guards it.
+type renewalStream struct {
+	answered bool
+	owed     map[int64]renewal // those without a response; nil until the sender has left the stream
+}
+
+// leave ends the sending on a stream, and reports whether it has answered.
+func (m *leaseMux) leave(s *renewalStream) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s.owed = map[int64]renewal{}
+	for id, r := range m.leases {
+		if !r.sent.IsZero() {
+			s.owed[id] = renewal{keepers: slices.Clone(r.keepers), sent: r.sent}
+		}
+	}
+	return s.answered
 }
 
 // resetSent makes all leases due whose request was sent over a stream that has ended. It removes
@@ -331,9 +363,19 @@ func (m *leaseMux) collect(now time.Time) (ids []int64, next time.Duration, err 
 }
 
 // receive handles a response.
-func (m *leaseMux) receive(resp *rpcpb.LeaseKeepAliveResponse) {
+func (m *leaseMux) receive(from *renewalStream, resp *rpcpb.LeaseKeepAliveResponse) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	from.answered = true
+	ttl := time.Duration(min(resp.TTL, maxTTLSeconds)) * time.Second
+	if from.owed != nil {
+		if r := from.owed[resp.ID]; ttl > 0 {
+			for _, k := range r.keepers {
+				k.confirm(resp, r.sent.Add(ttl))
+			}
+		}
+		return
+	}
 	r := m.leases[resp.ID]
 	if r == nil || r.sent.IsZero() {
 		return // no request was sent
@@ -348,7 +390,7 @@ func (m *leaseMux) receive(resp *rpcpb.LeaseKeepAliveResponse) {
 		m.signal()
 		return
 	}
-	r.ttl = time.Duration(min(resp.TTL, maxTTLSeconds)) * time.Second
+	r.ttl = ttl
 	// The server renewed the lease after the request was sent, so this is a lower bound.
 	expires := r.sent.Add(r.ttl)
 	r.due = r.sent.Add(r.ttl / renewalsPerTTL)

@@ -79,8 +79,12 @@ func (b *budget) earn() {
 // spent reports whether no second attempt is left.
 func (b *budget) spent() bool { return b.calls.Load() < (1-firstAttempts)*callsPerAttempt }
 
-// charge counts a second attempt. Later calls pay off any debt.
-func (b *budget) charge() { b.calls.Add(-callsPerAttempt) }
+// charge counts a second attempt. Later calls pay off a debt, which is bounded like the savings.
+func (b *budget) charge() {
+	if b.calls.Load() > -savedAttempts*callsPerAttempt {
+		b.calls.Add(-callsPerAttempt)
+	}
+}
 
 // take counts a second attempt if one is left, and reports whether it did.
 func (b *budget) take() bool {
