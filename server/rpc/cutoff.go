@@ -13,7 +13,6 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/health"
 )
 
@@ -72,9 +71,9 @@ func (c *cutoff) screen(ctx context.Context, contact health.Contact, m *method, 
 	}
 	defer c.limits.leave(client, m)
 	if contact < from {
-		c.awaitVerdict(ctx)
+		c.await(ctx, health.CutOffTimeouts*c.electionTimeout, func(now health.Contact) bool { return now != health.Adrift })
 	} else if fromEtcdClient(ctx) {
-		_ = backoff.Sleep(ctx, c.delay()) // ctx is checked below
+		c.await(ctx, c.delay(ctx, req), func(now health.Contact) bool { return now < from })
 	}
 	s, _ := c.follow()
 	if ctx.Err() != nil || s.Contact < from {
@@ -88,16 +87,28 @@ type sentAway struct{ error }
 
 func (e sentAway) Unwrap() error { return e.error }
 
-// delay returns the time for which a refusal waits: 60 ms by default. With their own pauses, the
-// 100 attempts of etcd's client then last as long as a request may wait at a member.
-func (c *cutoff) delay() time.Duration { return 40*time.Millisecond + c.electionTimeout/50 }
+// delay returns the time for which a refusal waits, so that the 100 attempts of etcd's client last as
+// long as they would without refusals. For most calls, that is one request timeout: 60 ms each by
+// default, and the client's own pauses. Calls that it repeats even after a timeout must last until
+// their deadline, so each attempt also takes a share of an unusually long one.
+func (c *cutoff) delay(ctx context.Context, req any) time.Duration {
+	const usual = 5 * time.Second
+	least, timeout := 40*time.Millisecond+c.electionTimeout/50, usual+2*c.electionTimeout
+	switch req.(type) {
+	case *rpcpb.RangeRequest, *rpcpb.MemberListRequest, *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest, *rpcpb.LeaseTimeToLiveRequest:
+		if deadline, ok := ctx.Deadline(); ok {
+			return min(least+max(time.Until(deadline)-usual, 0)/20, timeout)
+		}
+		return timeout
+	}
+	return least
+}
 
-// awaitVerdict waits while the member is adrift. The time is limited, because the state of a member
-// that has stopped never changes.
-func (c *cutoff) awaitVerdict(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, health.CutOffTimeouts*c.electionTimeout)
+// await waits until done accepts the contact, but no longer than limit.
+func (c *cutoff) await(ctx context.Context, limit time.Duration, done func(health.Contact) bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for s, changed := c.follow(); s.Contact == health.Adrift; s, changed = c.follow() {
+	for s, changed := c.follow(); !done(s.Contact); s, changed = c.follow() {
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -165,3 +165,25 @@ func TestCutOffEndsStreams(t *testing.T) {
 		})
 	}
 }
+
+// A read of etcd's client outlasts a lost quorum if its deadline does.
+func TestRefusedReadsLastUntilTheirDeadline(t *testing.T) {
+	for _, limit := range []time.Duration{5 * time.Second, 20 * time.Second, 3 * time.Minute} {
+		withCutNode(t, func(t *testing.T, n *cutNode, conn *grpc.ClientConn) {
+			n.set(health.CutOff)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(with(t, metaVersion, "3.7")), limit)
+			defer cancel()
+			begin := time.Now()
+			for attempt := range 100 {
+				_, _ = services.NewKVClient(conn).Range(ctx, &rpcpb.RangeRequest{Key: []byte("k")}, plainType)
+				if attempt == 0 && time.Since(begin) > limit/20 {
+					t.Errorf("the first refusal took %v of %v", time.Since(begin), limit)
+				}
+				time.Sleep(25 * time.Millisecond)
+			}
+			if took := time.Since(begin); took < limit*95/100 {
+				t.Errorf("the attempts took %v of %v", took, limit)
+			}
+		})
+	}
+}
