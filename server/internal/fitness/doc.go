@@ -8,7 +8,9 @@
 //   - A pulse carries the figures of one voter to another: how long its flushes take, how late its
 //     timers are, the state of its links, and its priority.
 //   - A figure is the delay that was reached in a third of the last 3 s. So it is weighted by time:
-//     many quick flushes do not hide stalls, and one stall alone does not count.
+//     many quick flushes do not hide stalls, and one stall alone does not count. For a link, a sixth
+//     of the last 30 s is enough too, unless 3 s pass without a delay. Packet loss delays only some
+//     pulses of a quiet link.
 //   - The delay of a link is its round trip less the shortest one of the last 15 to 30 minutes. So
 //     a distant site is not slow.
 //   - Slow means at least 50 ms, and four times the figure of the others.

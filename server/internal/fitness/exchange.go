@@ -135,6 +135,9 @@ func (e *exchange) receive(from uint64, p *peerpb.Pulse, now time.Time) {
 	}
 	// The clocks may differ in their rates, so a short round trip can be below zero.
 	if took := micros(e.clock(now) - p.EchoUs); p.EchoUs >= e.clock(e.started) && took > -e.interval {
+		if micros(max(p.LateUs, e.own.GetLateUs())) >= e.interval/2 {
+			c.trips.longer = nil // or the link would be blamed when a starved voter has recovered
+		}
 		c.trips.add(max(took, 0), now, e.interval)
 	}
 }

@@ -9,6 +9,7 @@ import (
 // Times, in intervals between looks.
 const (
 	figureLooks   = 30   // the time that a figure covers
+	lossLooks     = 300  // the time that the second figure of a link covers
 	sampleLooks   = 5    // the largest weight of one sample
 	followerLooks = 5    // between the pulses of two followers
 	lostLooks     = 15   // without a pulse or an echo, until a voter or a link counts as lost
@@ -19,22 +20,31 @@ const (
 	baseLooks     = 9000 // for which the shortest round trip counts, at least
 )
 
-// figure has the last samples of a delay, one for each look.
-type figure struct {
-	samples [figureLooks]time.Duration
-	next    int
-	value   time.Duration // a third of the samples reach it
+// samples are the last values of a delay, one for each look.
+type samples []time.Duration
+
+// add records a delay that stands for a span of time, and keeps size samples. It returns the delay
+// that one in n of them reaches.
+func (s *samples) add(delay, span, interval time.Duration, size, n int) time.Duration {
+	if *s == nil {
+		*s = make(samples, size)
+	}
+	for range min(max(1, (span+interval/2)/interval), sampleLooks) {
+		*s = append(slices.Delete(*s, 0, 1), max(delay, 0))
+	}
+	sorted := append(make(samples, 0, lossLooks), *s...)
+	slices.Sort(sorted)
+	return sorted[size-size/n]
 }
 
-// add records a delay that stands for a span of time.
+// figure is the delay that a third of the last samples reach.
+type figure struct {
+	samples samples
+	value   time.Duration
+}
+
 func (f *figure) add(delay, span, interval time.Duration) {
-	for range min(max(1, (span+interval/2)/interval), sampleLooks) {
-		f.samples[f.next] = max(delay, 0)
-		f.next = (f.next + 1) % figureLooks
-	}
-	sorted := f.samples
-	slices.Sort(sorted[:])
-	f.value = sorted[figureLooks-figureLooks/3]
+	f.value = f.samples.add(delay, span, interval, figureLooks, 3)
 }
 
 // Flushes measures the disk with the WAL. The zero value is ready.
@@ -66,6 +76,7 @@ func (f *Flushes) look(interval time.Duration) time.Duration {
 // roundTrips measures the delay of a link.
 type roundTrips struct {
 	figure
+	longer   samples          // lost packets delay too few round trips of a quiet link for the figure
 	last     time.Time        // of the last sample
 	shortest [2]time.Duration // in this period and the one before
 	period   time.Time        // when this period began
@@ -79,7 +90,13 @@ func (r *roundTrips) add(took time.Duration, now time.Time, interval time.Durati
 		r.shortest, r.period = [2]time.Duration{took, r.shortest[0]}, now
 	}
 	r.shortest[0] = min(r.shortest[0], took)
-	r.figure.add(took-min(r.shortest[0], r.shortest[1]), now.Sub(r.last), interval)
+	delay, span := took-min(r.shortest[0], r.shortest[1]), now.Sub(r.last)
+	r.figure.add(delay, span, interval)
+	if slices.Max(r.samples) < interval/2 {
+		r.longer = nil
+	} else {
+		r.value = max(r.value, r.longer.add(delay, span, interval, lossLooks, 6))
+	}
 	r.last = now
 }
 

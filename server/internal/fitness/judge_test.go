@@ -324,3 +324,21 @@ func FuzzPulse(f *testing.F) {
 		l.look(s, time.Now())
 	})
 }
+
+func TestLossOnQuietLinksIsFound(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		r.with(func() {
+			r.delay = func(from, to uint64) time.Duration {
+				if left := 200*ms - time.Since(r.start)%(1130*ms); (from == 1 || to == 1) && left > 0 {
+					return left // TCP holds all later data until it has sent a lost packet again
+				}
+				return 0
+			}
+		})
+		r.after(5*time.Second, 0, 1)
+		r.after(30*time.Second, 1, 0)
+		if got := text(r.judges[2].Report().Symptoms...); !strings.Contains(got, "SLOW_") {
+			t.Errorf("symptoms: %q", got)
+		}
+	})
+}
