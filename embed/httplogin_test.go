@@ -100,9 +100,9 @@ func watchBySocket(t *testing.T, url string, web *http.Client) {
 	})
 }
 
-// That test derives ids, and uses TLS, passwords, tokens and a WebSocket.
+// Those tests derive ids, and use TLS, a secret, passwords, tokens and a WebSocket.
 func TestStrictFIPSMode(t *testing.T) {
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLoginsOverHTTP$", "-test.v")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^(TestLoginsOverHTTP|TestSecretInMemory)$", "-test.v")
 	cmd.Env = append(os.Environ(), "GODEBUG=fips140=only")
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
 		t.Errorf("%v\n%s", err, out)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -19,13 +20,17 @@ import (
 func (n *Node) addToReport(r *coorddpb.MemberReport) {
 	c, s := n.cfg, r.Setup
 	for _, l := range n.listeners.peer {
-		if l.public() && (l.plain(c.ListenPeerURLs) || !c.hasSecret() && !c.PeerTLS.ClientCertAuth && c.PeerTLS.TrustedCAFile == "") {
+		switch {
+		case !l.public():
+		case l.plain(c.ListenPeerURLs):
+			s.OpenPeerUrls = append(s.OpenPeerUrls, l.plainURL())
+		case !c.hasSecret() && !c.PeerTLS.ClientCertAuth && c.PeerTLS.TrustedCAFile == "":
 			s.OpenPeerUrls = append(s.OpenPeerUrls, l.url)
 		}
 	}
 	for _, l := range n.listeners.clients {
 		if l.public() && l.plain(slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs)) {
-			s.PlainClientUrls = append(s.PlainClientUrls, l.url)
+			s.PlainClientUrls = append(s.PlainClientUrls, l.plainURL())
 		}
 	}
 	proto.Merge(s, n.certificates.list(n.readTLS))
@@ -120,3 +125,6 @@ func (l listener) plain(urls []string) bool {
 	_, both := twins(urls, l.configured)
 	return both || !isSecure(l.url)
 }
+
+// plainURL returns the URL without TLS of a listener, which may accept both schemes.
+func (l listener) plainURL() string { return strings.Replace(l.url, "https:", "http:", 1) }

@@ -49,7 +49,7 @@ func (c *Config) towardsJoin() (host, port string) {
 	for _, address := range c.Join {
 		h, p := hostPort(address)
 		port = cmp.Or(port, p)
-		if ip := net.ParseIP(h); ip != nil {
+		if ip := net.ParseIP(h); ip != nil && p != "" { // validation names a missing port
 			local := routed(net.JoinHostPort(h, p))
 			if local == ip.String() {
 				return local, p
@@ -112,7 +112,9 @@ func (l *loader) secureDefaults() error {
 		fill("listen-client-urls", &c.ListenClientURLs, client)
 		return nil
 	}
-	fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL())
+	if fill("listen-peer-urls", &c.ListenPeerURLs, c.joinedPeerURL()) && c.ListenPeerURLs[0] == joinedClientURL && !l.given["listen-client-urls"] {
+		return errors.New("--join has the port for clients, 2379: write that for members, 2380")
+	}
 	if fill("listen-client-urls", &c.ListenClientURLs, joinedClientURL) { // otherwise, members may share the machine
 		fill("listen-metrics-urls", &c.ListenMetricsURLs, joinedMetricsURL)
 	}

@@ -207,6 +207,10 @@ func (e *exam) command(args ...string) string { return e.at(e.endpoints, args...
 
 // at returns a command of coordd for some endpoints.
 func (e *exam) at(endpoints []string, args ...string) string {
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	if slices.ContainsFunc(endpoints, secure) && slices.ContainsFunc(e.endpoints, secure) { // a member may advertise both schemes
+		endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(u string) bool { return strings.HasPrefix(u, "http://") })
+	}
 	if list := strings.Join(endpoints, ","); list != "" {
 		args = append(slices.Clone(args), "--endpoints", list)
 	}

@@ -138,6 +138,8 @@ func linkAdvice(why string, from, to *member) string {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(why, w) })
 	}
 	switch {
+	case has("the secrets differ", "has no secret"):
+		return fmt.Sprintf("Give %s the same --secret-file as %s, and restart it (docs/secret.md).", to.name, from.name)
 	case aboutTLS(why):
 		return fmt.Sprintf("Correct the peer certificates and authorities of %s and %s (docs/tls.md). Members read changed files without a restart. "+
 			"Also check --peer-cert-allowed-cn, which needs one.", from.name, to.name)

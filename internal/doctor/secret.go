@@ -29,20 +29,26 @@ func (e *exam) secrets() {
 			Step{"When all programs have credentials, add root if it is missing:", e.command("user", "add", "root", "--no-password")},
 			Step{"Turn authentication on:", e.command("auth", "enable")})
 	}
-	ids, differ := holders[0].secrets(), false
-	var each []string
-	for _, m := range e.those(func(m *member) bool { return m.Report.GetSetup() != nil }) {
-		differ = differ || !slices.Equal(m.secrets(), ids)
-		each = append(each, m.name+" has "+cmp.Or(strings.Join(m.secrets(), " and "), "none"))
-	}
-	switch {
-	case differ:
-		e.add("secrets-differ", Urgent, "The members have different secrets: "+strings.Join(each, ", ")+".",
-			"A program may be able to connect to some members only.",
+	if faults, ids := e.secretFaults(), holders[0].secrets(); len(faults) > 0 {
+		e.add(faults[0].Check, Urgent, faults[0].Evidence, faults[0].Response,
 			Step{Text: "Give all members the same file in --secret-file. They read a changed file without a restart (docs/secret.md)."}, e.again())
-	case len(ids) > 1:
+	} else if len(ids) > 1 {
 		e.oldSecrets(ids[:len(ids)-1])
 	}
+}
+
+// secretFaults returns a fault if the members that answer have different secrets.
+func (c *cluster) secretFaults() []Fault {
+	known := c.those(func(m *member) bool { return m.Report.GetSetup() != nil })
+	if !slices.ContainsFunc(known, func(m *member) bool { return !slices.Equal(m.secrets(), known[0].secrets()) }) {
+		return nil
+	}
+	var each []string
+	for _, m := range known {
+		each = append(each, m.name+" has "+cmp.Or(strings.Join(m.secrets(), " and "), "none"))
+	}
+	return []Fault{newFault("secrets-differ", known, "The members have different secrets: "+strings.Join(each, ", ")+".",
+		"A program may be able to connect to some members only.")}
 }
 
 // oldSecrets reports the secrets that a change has not removed yet.
