@@ -22,8 +22,8 @@ const (
 	idBytes       = 4
 )
 
-// MaxSecrets is the number of secrets that a set may have. Each handshake lists their authorities.
-const MaxSecrets = 16
+// maxSecrets is the number of secrets that a set may have. Each handshake lists their authorities.
+const maxSecrets = 16
 
 // New returns a new secret, as a line for a file.
 func New() []byte {
@@ -113,8 +113,8 @@ func (s *Set) add(word string) error {
 	if err != nil || s.has(raw) {
 		return err
 	}
-	if len(s.secrets) == MaxSecrets {
-		return fmt.Errorf("exceeds the limit of %d secrets: remove those that nobody uses", MaxSecrets)
+	if len(s.secrets) == maxSecrets {
+		return fmt.Errorf("exceeds the limit of %d secrets: remove those that nobody uses", maxSecrets)
 	}
 	added, err := newSecret(raw)
 	if err != nil {

@@ -64,7 +64,7 @@ func TestSpellings(t *testing.T) {
 
 func TestRefusedFiles(t *testing.T) {
 	var many []byte
-	for range MaxSecrets + 1 {
+	for range maxSecrets + 1 {
 		many = append(many, New()...)
 	}
 	cases := map[string]string{
