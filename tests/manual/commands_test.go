@@ -3,8 +3,6 @@ package manual
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -47,32 +45,6 @@ func oneMachine(t *testing.T, s section) {
 		"coordd status", "coordd status || coordd status || test $? = 2", // a busy machine answers late, or needs attention
 	)
 	x.follow(s.blocks...)
-}
-
-// threeMachines runs the same command for three members, which must form a cluster.
-func threeMachines(t *testing.T, s section) {
-	var peers []string
-	for i := range 3 {
-		peers = append(peers, fmt.Sprintf("10.0.0.%d:2380", i+1), testport.Address(t))
-	}
-	var x *terminal
-	for i := range 3 {
-		clients := testport.Address(t)
-		x = newTerminal(t, clients, slices.Concat(peers, []string{
-			"0.0.0.0:2380", peers[2*i+1], "0.0.0.0:2379", clients, "$(hostname)", fmt.Sprint("m", i+1), "/var/lib/coordd", "data",
-		})...)
-		for _, b := range s.blocks {
-			for _, member := range steps(b) {
-				member.stays = true
-				if err := x.run(member); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	}
-	x.awaitHealth()
-	three := step{command: "coordd member list", output: regexp.MustCompile(`^(\w+, started, m\d, .*, false\n){3}$`)}
-	cluster.Eventually(t, cluster.StartLimit, func() error { return x.run(three) })
 }
 
 // Each section of the page configures the same member in another way.

@@ -10,6 +10,12 @@
 //
 // The addresses of a page are replaced by reserved ports of the loopback interface.
 //
+// # Machines
+//
+// Commands for several machines keep their addresses. Each machine is a network namespace with its
+// own host name and directory. Such a test is skipped where it cannot create namespaces, or fails
+// if COORDD_TEST_NETWORKS is "required". It also takes commands and flags from the running text.
+//
 // # Links
 //
 // Each link in a page, and each path of a page in any other file, must lead to an existing page and heading.

@@ -46,8 +46,7 @@ func sections(t *testing.T, page string, languages ...string) []section {
 // subsections is like sections for the parts of one section, which begin with a heading of the third level.
 func subsections(t *testing.T, page, heading string, languages ...string) []section {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, page), "\n## "+heading+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
+	text := readPassage(t, page, heading).text
 	return withBlocks(t, page+", "+heading, strings.Split(text, "\n### "), languages)
 }
 
@@ -69,6 +68,46 @@ func withBlocks(t *testing.T, page string, parts, languages []string) []section 
 	}
 	if len(all) == 0 {
 		t.Fatalf("%s has no blocks of the languages %q", page, languages)
+	}
+	return all
+}
+
+// passage is the text of a section.
+type passage struct {
+	t    *testing.T
+	text string
+}
+
+func readPassage(t *testing.T, page, heading string) passage {
+	t.Helper()
+	_, text, found := strings.Cut(read(t, page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no section %q", page, heading)
+	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return passage{t, text}
+}
+
+// code returns the first line or code span that begins with prefix.
+func (p passage) code(prefix string) string {
+	p.t.Helper()
+	pattern := regexp.MustCompile("(?m)(?:^ *|`)(" + regexp.QuoteMeta(prefix) + "[^`\n]*)")
+	m := pattern.FindStringSubmatch(strings.ReplaceAll(p.text, "\\\n", ""))
+	if m == nil {
+		p.t.Fatalf("no code begins with %q in:\n%s", prefix, p.text)
+	}
+	return words(m[1])
+}
+
+// scripts returns the texts of the fenced blocks, of which there must be n.
+func (p passage) scripts(n int) []string {
+	p.t.Helper()
+	var all []string
+	for _, m := range fenced.FindAllStringSubmatch(p.text, -1) {
+		all = append(all, strings.TrimSpace(m[2]))
+	}
+	if len(all) != n {
+		p.t.Fatalf("%d blocks, want %d, in:\n%s", len(all), n, p.text)
 	}
 	return all
 }

@@ -58,6 +58,7 @@ type terminal struct {
 	dir     string
 	env     []string
 	replace *strings.Replacer
+	enter   []string // precedes each command, to run it in the namespaces of a machine
 }
 
 // newTerminal returns a terminal whose commands connect to endpoint. It replaces the old texts of
@@ -74,7 +75,7 @@ func newTerminal(t *testing.T, endpoint string, oldnew ...string) *terminal {
 	})
 	env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "no_proxy=*",
 		"COORDD_ENDPOINTS="+endpoint, "COORDD_DIAL_TIMEOUT=1m", "COORDD_COMMAND_TIMEOUT=1m")
-	return &terminal{t, dir, env, strings.NewReplacer(oldnew...)}
+	return &terminal{t: t, dir: dir, env: env, replace: strings.NewReplacer(oldnew...)}
 }
 
 // defaultPort matches the ports that a cluster outside of the test may use.
@@ -84,7 +85,7 @@ var defaultPort = regexp.MustCompile(`:(2379|2380)\b`)
 func (x *terminal) adapt(text string) string {
 	x.t.Helper()
 	text = x.replace.Replace(text)
-	if defaultPort.MatchString(text) {
+	if x.enter == nil && defaultPort.MatchString(text) {
 		x.t.Fatalf("the test has no replacement for an address in: %s", text)
 	}
 	return text
@@ -161,6 +162,7 @@ func (x *terminal) need(program string) {
 type process struct {
 	command string
 	dir     string // has the files stdout and stderr
+	handle  *os.Process
 	done    chan struct{}
 	err     error // valid when done is closed
 }
@@ -171,7 +173,8 @@ func (x *terminal) start(command string) *process {
 	p := &process{command: command, dir: x.t.TempDir(), done: make(chan struct{})}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	// The last command of the script replaces the shell, so Pdeathsig applies to it.
-	cmd := exec.CommandContext(ctx, "bash", "-c", command)
+	args := slices.Concat(x.enter, []string{"bash", "-c", command})
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = x.dir, x.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -182,6 +185,7 @@ func (x *terminal) start(command string) *process {
 		cancel()
 		x.t.Fatal(err)
 	}
+	p.handle = cmd.Process
 	go func() {
 		p.err = cmd.Wait()
 		close(p.done)
