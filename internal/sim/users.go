@@ -82,6 +82,7 @@ func newUserAdmin(c *cluster) *userAdmin {
 func (a *userAdmin) start() {
 	a.c.wg.Go(a.run)
 	a.c.wg.Go(newLeaseOwner(a).run)
+	a.c.wg.Go(newIssuer(a).run)
 	for _, u := range a.users {
 		a.c.wg.Go(u.run)
 	}

@@ -48,16 +48,16 @@ func (o *leaseOwner) run() {
 	o.setUp()
 	for o.c.stop.Err() == nil {
 		pause(o.c.stop, time.Duration(o.rng.Int64N(int64(time.Second))))
-		o.as(ownerName, o.grant)
+		o.c.asUser(o.rng, ownerName, o.grant)
 		if len(o.live) > 0 { // at once, so that a member may not have the lease yet
 			if o.rng.IntN(3) == 0 {
-				o.as(ownerName, o.find)
+				o.c.asUser(o.rng, ownerName, o.find)
 			} else {
-				o.as(strangerName, o.intrude)
+				o.c.asUser(o.rng, strangerName, o.intrude)
 			}
 		}
 		if o.rng.IntN(3) > 0 {
-			o.as(ownerName, o.revoke)
+			o.c.asUser(o.rng, ownerName, o.revoke)
 		}
 	}
 }
@@ -75,22 +75,22 @@ func (o *leaseOwner) setUp() {
 		o.admin.insist(r)
 	}
 	for done := false; !done && o.c.stop.Err() == nil; backOff(o.c.stop) {
-		o.as(auth.Root, func(ctx context.Context, n *server.Node) {
+		o.c.asUser(o.rng, auth.Root, func(ctx context.Context, n *server.Node) {
 			_, err := n.Leases().SetOwner(ctx, &coorddpb.SetOwnerRequest{User: ownerName, MaxLeases: ownerLimit})
 			done = err == nil
 		})
 	}
 }
 
-// as calls f as a user at some member.
-func (o *leaseOwner) as(user string, f func(context.Context, *server.Node)) {
-	i, n, life := o.c.pick(o.rng)
+// asUser calls f as a user at some member.
+func (c *cluster) asUser(rng *rand.Rand, user string, f func(context.Context, *server.Node)) {
+	i, n, life := c.pick(rng)
 	if n == nil {
 		return
 	}
-	ctx, cancel := within(o.c.stop, life, time.Second)
+	ctx, cancel := within(c.stop, life, time.Second)
 	defer cancel()
-	if o.c.waitResumed(ctx, i); ctx.Err() == nil {
+	if c.waitResumed(ctx, i); ctx.Err() == nil {
 		f(auth.NewContext(ctx, &auth.Caller{User: user, Revision: math.MaxUint64}), n)
 	}
 }

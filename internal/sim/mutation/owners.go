@@ -1,6 +1,6 @@
 package mutation
 
-// ownerMutations returns bugs of the owners of leases, and of their isolation.
+// ownerMutations returns bugs of the owners of leases, their isolation, and generations of users.
 func ownerMutations() []Mutation {
 	return []Mutation{
 		{"owner-forget-it-at-a-restart", "lease/table.go",
@@ -8,6 +8,12 @@ func ownerMutations() []Mutation {
 			"}"},
 		{"owner-forget-the-isolation-at-a-restart", "auth/store.go",
 			"MaxLeases: pb.MaxLeases,",
+			""},
+		{"generation-forget-it-at-a-restart", "auth/store.go",
+			" Generation: pb.Generation,",
+			""},
+		{"generation-revoke-a-newer-one", "auth/generation.go",
+			` && (generation == "" || generation == u.Generation)`,
 			""},
 		{"owner-permit-a-lease-that-the-member-lacks", "server/owners.go",
 			"!v.Has(id) &&",

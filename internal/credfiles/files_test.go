@@ -1,0 +1,117 @@
+//go:build unix
+
+package credfiles
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/internal/secret"
+)
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func TestEditKeepsTheRestOfTheFile(t *testing.T) {
+	file, link := filepath.Join(t.TempDir(), "file"), filepath.Join(t.TempDir(), "link")
+	old := strings.ToUpper(strings.TrimSpace(string(secret.New())))
+	check(os.WriteFile(file, []byte("\ufeff# shop\r\n "+old+"\r\n"+old+" # again"), 0o600))
+	check(os.Chmod(file, 0o440))
+	check(os.Symlink(file, link))
+	owner := os.Getuid()
+	if os.Chown(file, 4711, 4711) == nil {
+		owner = 4711
+	}
+	ids := must(AddSecret(link)).IDs()
+	left := must(RemoveSecret(link, ids[0]))
+	want := "# shop\r\n # again\r\n" + strings.TrimSpace(string(left.Line(ids[1]))) + "\r\n"
+	if got := string(must(os.ReadFile(file))); got != want {
+		t.Errorf("the file has %q, want %q", got, want)
+	}
+	if info := must(os.Stat(file)); info.Mode() != 0o440 || int(info.Sys().(*syscall.Stat_t).Uid) != owner {
+		t.Errorf("mode %v, %+v", info.Mode(), info.Sys())
+	}
+}
+
+func TestFullFileStaysValid(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	_, err := NewSecret(file)
+	for err == nil {
+		_, err = AddSecret(file)
+	}
+	must(secret.Open(file, nil))
+	if mode := must(os.Stat(file)).Mode(); mode != 0o600 || !strings.Contains(err.Error(), "exceeds the limit") {
+		t.Errorf("mode %v, error %v", mode, err)
+	}
+}
+
+func proxyOrder() Order {
+	return Order{
+		Claim: secret.Claim{Kind: secret.KindProxy, User: "edge", Generation: "1", Expiry: time.Now().Add(time.Hour)},
+		Set:   must(secret.Parse(secret.New())), Hosts: []string{"edge"},
+	}
+}
+
+// write writes the first n files of an order, and returns what the folder has then.
+func write(dir string, o Order, n int) Folder {
+	old := must(Read(dir))
+	check(old.Check(o))
+	next := must(old.Renew(o))
+	for _, name := range names[n:] {
+		delete(next.files, name)
+	}
+	check(next.Write())
+	return must(Read(dir))
+}
+
+func TestInterruptedWrites(t *testing.T) {
+	for n := range len(names) + 1 {
+		dir, o := filepath.Join(t.TempDir(), "new"), proxyOrder()
+		write(dir, o, n)
+		first := write(dir, o, len(names))
+		renewed := write(dir, o, n)
+		must(renewed.TLS())
+		o.Generation = "2"
+		write(dir, o, n)
+		last := write(dir, o, len(names))
+		must(last.TLS())
+		for _, key := range []string{secret.KeyFile, secret.ServerKeyFile} {
+			if !bytes.Equal(first.files[key], renewed.files[key]) || bytes.Equal(first.files[key], last.files[key]) {
+				t.Errorf("after %d files: %s must change with the generation, and only then", n, key)
+			}
+			if mode := must(os.Stat(filepath.Join(dir, key))).Mode(); mode != 0o600 {
+				t.Errorf("%s has the mode %v", key, mode)
+			}
+		}
+	}
+}
+
+func TestCheckProtectsOtherFiles(t *testing.T) {
+	o := proxyOrder()
+	for _, name := range names {
+		if (Folder{files: map[string][]byte{name: []byte("precious")}}).Check(o) == nil {
+			t.Errorf("a foreign %s is accepted", name)
+		}
+	}
+	f := must(Folder{}.Renew(o))
+	user, kind, cluster := o, o, proxyOrder()
+	check(f.Check(cluster)) // the same cluster, whose secret was lost
+	user.User, kind.Kind, cluster.Generation = "other", secret.KindUser, "2"
+	if i := slices.IndexFunc([]Order{user, kind, cluster}, func(o Order) bool { return f.Check(o) == nil }); i >= 0 {
+		t.Errorf("order %d is accepted", i)
+	}
+}
