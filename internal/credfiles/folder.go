@@ -111,7 +111,7 @@ func (f Folder) Renew(o Order) (Folder, error) {
 	_, interrupted := f.TLS() // then the key of a proxy's server may be from before a revocation
 	add := func(cert, key string, pair secret.Pair, err error) error {
 		if err == nil && interrupted == nil && old.Generation == o.Generation {
-			pair, err = o.Set.KeepKey(pair, f.pair(cert, key))
+			pair, err = o.Set.KeepKey(pair, secret.Pair{Cert: f.files[cert], Key: f.files[key]})
 		}
 		next.files[cert], next.files[key] = pair.Cert, pair.Key
 		return err
@@ -124,14 +124,9 @@ func (f Folder) Renew(o Order) (Folder, error) {
 	return next, add(secret.ServerCertFile, secret.ServerKeyFile, pair, err)
 }
 
-func (f Folder) pair(cert, key string) secret.Pair {
-	return secret.Pair{Cert: usertext.PEM(f.files[cert]), Key: usertext.PEM(f.files[key])}
-}
-
 // TLS returns the configuration of a client with these credentials.
 func (f Folder) TLS() (*tls.Config, error) {
-	p := f.pair(secret.CertFile, secret.KeyFile)
-	pair, err := tls.X509KeyPair(p.Cert, p.Key)
+	pair, err := tls.X509KeyPair(f.files[secret.CertFile], f.files[secret.KeyFile])
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(f.files[secret.CAFile])
 	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, err

@@ -34,6 +34,7 @@ type controlPlane struct {
 	t                      *testing.T
 	apiserver, controllers string // programs
 	ca                     string
+	storeCA                string // if it differs from ca
 	server, client         testcert.Pair
 	store                  *cluster.Cluster
 	probes                 []string // metrics URL of each member
@@ -177,7 +178,7 @@ func (p *controlPlane) startServer(flags ...string) (stop func()) {
 	p.must(os.WriteFile(tokens, []byte(p.token+",admin,1,system:masters\n"), 0o600))
 	stop = p.launch(p.apiserver, append(flags,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", fmt.Sprint("--secure-port=", p.port), "--endpoint-reconciler-type=none",
-		"--etcd-servers="+p.store.Endpoints()[0], "--etcd-cafile="+p.ca, "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
+		"--etcd-servers="+p.store.Endpoints()[0], "--etcd-cafile="+cmp.Or(p.storeCA, p.ca), "--etcd-certfile="+p.client.CertFile, "--etcd-keyfile="+p.client.KeyFile,
 		"--tls-cert-file="+p.server.CertFile, "--tls-private-key-file="+p.server.KeyFile, "--token-auth-file="+tokens, "--authorization-mode=Node,RBAC",
 		"--service-account-issuer="+p.url, "--service-account-key-file="+p.server.KeyFile, "--service-account-signing-key-file="+p.server.KeyFile,
 		"--service-cluster-ip-range=10.96.0.0/16", "--watch-cache-sizes=podtemplates#0")...)

@@ -59,7 +59,7 @@ var testedElsewhere = map[string]string{
 	"quota set":        "TestQuotaCommands in cmd/coordd/ctl",
 	"recover":          "tests/recovery",
 	"snapshot convert": "tests/recovery",
-	"credentials":      "TestCredentials... in cmd/coordd/ctl",
+	"credentials":      "TestCredentials... in tests/clients",
 	"secret add":       "TestSecretCommands in cmd/coordd/ctl",
 	"secret list":      "TestSecretCommands in cmd/coordd/ctl",
 	"secret new":       "TestSecretCommands in cmd/coordd/ctl",

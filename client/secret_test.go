@@ -1,0 +1,157 @@
+package client_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/embed/coorddtest"
+	"github.com/coordd/coordd/internal/credfiles"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+// secretFront is the TLS of a secret in front of a node. It refuses the generation "revoked".
+type secretFront struct {
+	t         *testing.T
+	file, dir string
+	set       *secret.Set
+	network   *embed.Network
+	open      sync.Map // the generation of each connection
+}
+
+func newSecretFront(t *testing.T) *secretFront {
+	f := &secretFront{t: t, file: t.TempDir() + "/secret", dir: t.TempDir(), network: embed.NewNetwork()}
+	var err error
+	f.set, err = credfiles.NewSecret(f.file)
+	testnode.Must(t, err)
+	node, config := coorddtest.Start(t, 1).Node(0), &tls.Config{NextProtos: []string{"h2"}}
+	server := secret.Server{Source: secret.Fixed(f.set), Port: secret.ClientPort, Hosts: []string{"front"}, Admit: func(c secret.Claim, _ bool) error {
+		if c.Generation == "revoked" {
+			return errors.New("revoked")
+		}
+		return nil
+	}}
+	server.Configure(config)
+	ln, err := f.network.Listen("front:2379")
+	testnode.Must(t, err)
+	t.Cleanup(func() { _ = ln.Close() })
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			go f.relay(tls.Server(conn, config), node)
+		}
+	}()
+	return f
+}
+
+func (f *secretFront) relay(conn *tls.Conn, node *embed.Node) {
+	defer conn.Close()
+	if conn.Handshake() != nil {
+		_, _ = io.Copy(io.Discard, conn.NetConn())
+		return
+	}
+	claim, _ := secret.Verified(conn.ConnectionState().VerifiedChains)
+	f.open.Store(conn, claim.Generation)
+	defer f.open.Delete(conn)
+	if back, err := node.Dialer()(f.t.Context(), ""); err == nil {
+		defer back.Close()
+		go func() { _, _ = io.Copy(conn, back) }()
+		_, _ = io.Copy(back, conn)
+	}
+}
+
+func (f *secretFront) issue(set *secret.Set, generation string, validFor time.Duration) {
+	old, err := credfiles.Read(f.dir)
+	testnode.Must(f.t, err)
+	claim := secret.Claim{Kind: secret.KindUser, User: "shop", Generation: generation, Expiry: time.Now().Add(validFor)}
+	next, err := old.Renew(credfiles.Order{Claim: claim, Set: set})
+	testnode.Must(f.t, errors.Join(err, next.Write()))
+}
+
+func (f *secretFront) connect(login client.Option, endpoints ...string) *client.Client {
+	c, err := client.New(endpoints, login, client.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return f.network.Dial(ctx, "front:2379")
+	}))
+	testnode.Must(f.t, err)
+	f.t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func TestRefusedCredentialsNameTheCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSecretFront(t)
+		refused := func(endpoint, want string) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			c := f.connect(client.WithCredentialsDir(f.dir), endpoint)
+			defer c.Close()
+			if _, err := c.Get(ctx, "k"); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("want %q, got %v", want, err)
+			}
+		}
+		f.issue(f.set, "revoked", time.Hour)
+		refused("front", "probably revoked")
+		refused("alias", "--tls-san")
+		f.issue(f.set, "1", -time.Hour)
+		refused("front", "expired at 1999")
+		both, err := credfiles.AddSecret(f.file)
+		testnode.Must(t, err)
+		f.issue(both, "1", time.Hour)
+		refused("front", both.IDs()[1]+", which the member lacks")
+		other, err := secret.Parse(secret.New())
+		testnode.Must(t, err)
+		f.issue(other, "1", time.Hour)
+		refused("front", "but the server has "+f.set.String())
+
+		_, err = f.connect(client.WithSecretFile(f.file), "alias").Get(t.Context(), "k")
+		testnode.Must(t, err)
+		for _, login := range []client.Option{client.WithSecretFile(f.file), client.WithCredentialsDir(f.dir)} {
+			if f.connect(login, "front").SetEndpoints("http://front:2379") == nil {
+				t.Error("a plain endpoint is accepted")
+			}
+		}
+	})
+}
+
+func TestConnectionsMoveToRenewedCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newSecretFront(t)
+		f.issue(f.set, "1", time.Hour)
+		c := f.connect(client.WithCredentialsDir(f.dir), "front:1", "front:2")
+		w := c.Watch(t.Context(), "k", client.WithRev(1))
+		defer w.Close()
+		work := func(want string) {
+			t.Helper()
+			for range 30 {
+				_, err := c.Put(t.Context(), "k", "v")
+				testnode.Must(t, err)
+				_, err = w.Next(t.Context())
+				testnode.Must(t, err)
+				time.Sleep(time.Second)
+			}
+			synctest.Wait()
+			got := ""
+			for _, generation := range f.open.Range {
+				got += generation.(string)
+			}
+			if got != want {
+				t.Fatalf("the connections have the generations %q, want %q", got, want)
+			}
+		}
+		work("11")
+		f.issue(f.set, "revoked", time.Hour)
+		work("11")
+		f.issue(f.set, "2", time.Hour)
+		work("22")
+	})
+}

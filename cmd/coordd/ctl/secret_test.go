@@ -1,0 +1,78 @@
+package ctl
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/testnode"
+)
+
+func TestSecretCommands(t *testing.T) {
+	inLab(t, func(l *lab) {
+		file := l.path("cluster.secret")
+		l.want("secret new -w table "+file, exitFeature)
+		out := l.want("secret new "+file, 0, "Next:")
+		id := strings.TrimSpace(l.want("secret list "+file, 0))
+		content, err := os.ReadFile(file)
+		testnode.Must(l.t, err)
+		l.want("secret new "+file, 1, "exists")
+		l.want("secret remove "+file+" "+id, 1, "the only secret")
+		out += l.want("secret add "+file, 0, "remove "+id)
+		out += l.want("secret remove "+file+" "+string(content), 1, "no secret with this id")
+		out += l.want("get k --debug --secret-file "+string(content), exitArguments, "the secret itself")
+		out += l.want("secret remove "+file+" "+id, 0, "Next:")
+		if left := l.want("secret list "+file, 0); len(left) != 9 || strings.Contains(left, id) || strings.Contains(out, "coordd-secret-1") {
+			l.t.Errorf("left: %s, output:\n%s", left, out)
+		}
+		l.want("get k --endpoints http://m1:2379 --secret-file "+file, exitArguments, "has no TLS")
+		l.want("get k --credentials c --secret-file "+file, exitArguments, "takes the place")
+		l.want("credentials shop --out c", exitArguments, "set --secret-file")
+		l.env["COORDD_SECRET_FILE"] = file
+		for flags, want := range map[string]string{
+			"--prefix=": "is empty", "--valid-for 0s": "--valid-for", "--proxy a:1": "without a scheme",
+			"--proxy a --role root": "no rights", "--revoke": "only the name",
+		} {
+			l.want("credentials shop --out c "+flags, exitArguments, want)
+		}
+	})
+}
+
+func TestOtherLoginsWinOverTheSecretInTheEnvironment(t *testing.T) {
+	for _, c := range []struct{ variables, flags, want string }{ // want is secret,credentials,cert
+		{"", "", "env,,"},
+		{"", "--user u", ",,"},
+		{"", "--cert c", ",,c"},
+		{"ETCDCTL_USER", "", ",,"},
+		{"ETCDCTL_CERT", "--credentials d", ",d,"},
+		{"COORDD_CREDENTIALS ETCDCTL_CERT", "--user u", ",env,"},
+		{"COORDD_CREDENTIALS", "--secret-file f", "f,,"},
+	} {
+		s := &settings{lookup: func(name string) (string, bool) {
+			return "env", name == "COORDD_SECRET_FILE" || strings.Contains(c.variables, name)
+		}}
+		f := pflag.NewFlagSet("", pflag.ContinueOnError)
+		s.register(f)
+		testnode.Must(t, f.Parse(strings.Fields(c.flags)))
+		testnode.Must(t, s.fromEnvironment(f))
+		if got := s.secretFile + "," + s.credentials + "," + s.cert; got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestGenerationsBelowTheirLevel(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.flags = func(c *embed.Config) { c.MaxFormatLevel = 4 }
+		l.found("m1")
+		l.want("user add shop --no-password", 0)
+		l.want("user get shop --detail", 0)
+		_, err := l.nodes["m1"].Client().Users().EnsureGeneration(l.t.Context(), "shop")
+		if err == nil || !strings.Contains(err.Error(), "credentials wait for format level 5") {
+			l.t.Error(err)
+		}
+	})
+}
