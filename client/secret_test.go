@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/api/lockpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
@@ -154,4 +156,29 @@ func TestConnectionsMoveToRenewedCredentials(t *testing.T) {
 		f.issue(f.set, "2", time.Hour)
 		work("22")
 	})
+}
+
+func TestRenewalLetsALockWait(t *testing.T) {
+	for _, endpoints := range [][]string{{"front:1"}, {"front:1", "front:2"}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newSecretFront(t)
+			f.issue(f.set, "1", time.Hour)
+			c, ended := f.connect(client.WithCredentialsDir(f.dir), endpoints...), make(chan error, 2)
+			for range 2 {
+				go func() {
+					_, err := services.NewLockClient(c.Conn()).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l")})
+					ended <- err
+				}()
+			}
+			testnode.Must(t, <-ended)
+			f.issue(f.set, "2", time.Hour)
+			if time.Sleep(30 * time.Second); len(ended) > 0 {
+				t.Fatal(<-ended)
+			}
+			testnode.Must(t, c.Close())
+			if <-ended == nil {
+				t.Error("Close has not ended the call")
+			}
+		})
+	}
 }

@@ -53,7 +53,9 @@ func TestFullFileStaysValid(t *testing.T) {
 	for err == nil {
 		_, err = AddSecret(file)
 	}
-	must(secret.Open(file, nil))
+	if n := len(must(secret.Open(file, nil)).Set().IDs()); n != 16 {
+		t.Errorf("%d secrets", n)
+	}
 	if mode := must(os.Stat(file)).Mode(); mode != 0o600 || !strings.Contains(err.Error(), "exceeds the limit") {
 		t.Errorf("mode %v, error %v", mode, err)
 	}

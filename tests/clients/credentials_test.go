@@ -64,12 +64,12 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("! coordd put /blog/k v --credentials shop", `those of user "shop"`)
 	o.want("coordd user get shop --detail", "Credentials: issued")
 	o.want("coordd user get shop --detail --credentials shop", "/shop/")
-	o.want("coordd status --credentials shop && coordd top --interval 10ms && coordd bench put --operations 2", "healthy")
+	o.want("coordd status --credentials shop && coordd top --interval 100ms && coordd bench put --operations 2", "healthy")
 	o.want("coordd endpoint status --cluster --secret-file <(cat secret)", "https://")
 	o.want("! coordd get k --secret-file=", "--credentials.*--secret-file")
 	o.want("! coordd get k --secret-file= --endpoints https://$AT", "--credentials.*--secret-file")
 	o.want("! coordd make-mirror $AT", "--dest-credentials.*--dest-secret-file")
-	o.want("! coordd make-mirror $AT --prefix /shop/ --dest-prefix /shop/copy/ --dest-credentials shop", "source")
+	o.want("! coordd make-mirror $AT --prefix /shop/ --dest-prefix /shop/copy/ --dest-credentials shop", "overlap in one cluster")
 	o.want("cp -r shop old && COORDD_CREDENTIALS=shop coordd credentials shop --out shop && ! cmp {old,shop}/cert.pem", "below /shop/")
 	o.want("coordd get /shop/k --credentials old && coordd snapshot save s.db", "\nv\n")
 	o.want("! coordd credentials shop --revoke --credentials shop", "role root")
@@ -79,8 +79,14 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("coordd snapshot restore s.db --data-dir a", "valid again.*shop")
 	o.want("coordd snapshot restore s.db --data-dir b --revision-clock long", "revoked the credentials of shop")
 	o.want("coordd auth disable && coordd credentials shop --out shop", "authentication is off")
-	o.store.Members[0].Stop()
-	o.want("coordd recover --data-dir "+o.store.Members[0].Dir+" --force", "valid again.*shop")
+	m := o.store.Members[0]
+	m.Stop()
+	m.Use(cluster.Program(t), "--force-new-cluster")
+	m.Restart(t)
+	if m.Stop(); !strings.Contains(m.Log(), "are valid again") {
+		t.Error("--force-new-cluster does not warn")
+	}
+	o.want("coordd recover --data-dir "+m.Dir+" --force", "valid again.*shop")
 }
 
 func TestCredentialsGrantNothingByAccident(t *testing.T) {

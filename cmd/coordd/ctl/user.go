@@ -233,9 +233,13 @@ func newUserGet(s *settings) *cobra.Command {
 				if !detail {
 					return p.show(v)
 				}
+				native := cmd.Root().Name() != "etcdctl"
 				roles := make([]*rpcpb.AuthRoleGetResponse, len(r.Roles))
 				for i, name := range r.Roles {
-					if roles[i], err = c.Users().Role(ctx, name); err != nil {
+					roles[i], err = c.Users().Role(ctx, name)
+					if native && name == root && errors.Is(err, errs.ErrRoleNotFound) { // it works without being added
+						roles[i] = new(rpcpb.AuthRoleGetResponse)
+					} else if err != nil {
 						return err
 					}
 				}
@@ -245,7 +249,7 @@ func newUserGet(s *settings) *cobra.Command {
 				}
 				v.simple = func(w *lines) {
 					w.line("User: %s", args[0])
-					if issued && cmd.Root().Name() != "etcdctl" {
+					if issued && native {
 						w.line("Credentials: issued")
 					}
 					for i, name := range r.Roles {
