@@ -78,6 +78,9 @@ func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {
 		ctx, cancel = context.WithCancel(ctx)
 		defer cancel() // ends the requests of earlier attempts
 	}
+	if needsConnection(req) {
+		c.pool.pinned.Store(true)
+	}
 	c.pool.budget.earn()
 	k.batchable = c.batchable(ctx, k, req)
 	for failures, renewals := 0, 0; ; {

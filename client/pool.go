@@ -46,6 +46,8 @@ type pool struct {
 	ctx    context.Context
 	wg     *sync.WaitGroup // of the client; includes the checks
 	budget budget
+	// pinned means that a lock may live as long as a connection. It is set before the call picks one.
+	pinned atomic.Bool
 
 	mu       sync.Mutex
 	closed   bool

@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/coordd/coordd/api/electionpb"
+	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -32,7 +34,7 @@ func (p *pool) followRenewals(f folder, known *x509.Certificate) {
 // left the pool. It stays unless the server accepts the new connection.
 func (p *pool) reconnect(old *endpoint) bool {
 	p.mu.Lock()
-	removed, movable := old.removed, old.movableLocked()
+	removed, movable := old.removed, p.movableLocked(old)
 	p.mu.Unlock()
 	if !movable {
 		return removed
@@ -52,7 +54,7 @@ func (p *pool) reconnect(old *endpoint) bool {
 	e.dialled, e.setsPeer = conn, true
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if state != connectivity.Ready || !old.movableLocked() {
+	if state != connectivity.Ready || !p.movableLocked(old) {
 		p.dropLocked(e)
 		return old.removed
 	}
@@ -64,8 +66,19 @@ func (p *pool) reconnect(old *endpoint) bool {
 
 // movableLocked reports whether a replacement of the endpoint does no harm. It would end all streams,
 // leave long calls without checks of the member, and forget that the member is not healthy.
-func (e *endpoint) movableLocked() bool {
-	return !e.removed && !e.aside && !slices.ContainsFunc(e.waits, func(w *wait) bool {
+func (p *pool) movableLocked(e *endpoint) bool {
+	return !p.pinned.Load() && !e.removed && !e.aside && !slices.ContainsFunc(e.waits, func(w *wait) bool {
 		return w.moves != ifSlow && (w.stream || time.Since(w.since) > time.Second)
 	})
+}
+
+// needsConnection reports whether a request asks for a lock that ends with its connection.
+func needsConnection(req any) bool {
+	switch r := req.(type) {
+	case *lockpb.LockRequest:
+		return r.GetLease() == 0
+	case *electionpb.CampaignRequest:
+		return r.GetLease() == 0
+	}
+	return false
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/lockpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
@@ -22,7 +23,8 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// secretFront is the TLS of a secret in front of a node. It refuses the generation "revoked".
+// secretFront is the TLS of a secret in front of a node. Each user has its name as its generation,
+// except for the user "revoked".
 type secretFront struct {
 	t         *testing.T
 	file, dir string
@@ -37,12 +39,11 @@ func newSecretFront(t *testing.T) *secretFront {
 	f.set, err = credfiles.NewSecret(f.file)
 	testnode.Must(t, err)
 	node, config := coorddtest.Start(t, 1).Node(0), &tls.Config{NextProtos: []string{"h2"}}
-	server := secret.Server{Source: secret.Fixed(f.set), Port: secret.ClientPort, Hosts: []string{"front"}, Admit: func(c secret.Claim, _ bool) error {
-		if c.Generation == "revoked" {
-			return errors.New("revoked")
-		}
-		return nil
-	}}
+	server := secret.Server{Source: secret.Fixed(f.set), Port: secret.ClientPort, Hosts: []string{"front"}, Gate: new(secret.Gate)}
+	server.Gate.Start(secret.Users{
+		Generation: func(user string) string { return strings.TrimPrefix(user, "revoked") },
+		CatchUp:    func(context.Context) error { return nil },
+	})
 	server.Configure(config)
 	ln, err := f.network.Listen("front:2379")
 	testnode.Must(t, err)
@@ -74,7 +75,7 @@ func (f *secretFront) relay(conn *tls.Conn, node *embed.Node) {
 func (f *secretFront) issue(set *secret.Set, generation string, validFor time.Duration) {
 	old, err := credfiles.Read(f.dir)
 	testnode.Must(f.t, err)
-	claim := secret.Claim{Kind: secret.KindUser, User: "shop", Generation: generation, Expiry: time.Now().Add(validFor)}
+	claim := secret.Claim{Kind: secret.KindUser, User: generation, Generation: generation, Expiry: time.Now().Add(validFor)}
 	next, err := old.Renew(credfiles.Order{Claim: claim, Set: set})
 	testnode.Must(f.t, errors.Join(err, next.Write()))
 }
@@ -158,22 +159,29 @@ func TestConnectionsMoveToRenewedCredentials(t *testing.T) {
 	})
 }
 
-func TestRenewalLetsALockWait(t *testing.T) {
-	for _, endpoints := range [][]string{{"front:1"}, {"front:1", "front:2"}} {
+func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
+	for i := range 4 {
+		endpoints, withLease := []string{"front:1", "front:2"}[:1+i%2], i < 2
 		synctest.Test(t, func(t *testing.T) {
 			f := newSecretFront(t)
 			f.issue(f.set, "1", time.Hour)
 			c, ended := f.connect(client.WithCredentialsDir(f.dir), endpoints...), make(chan error, 2)
 			for range 2 {
+				r := &lockpb.LockRequest{Name: []byte("l")}
+				if withLease {
+					l, err := services.NewLeaseClient(c.Conn()).LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{TTL: 600})
+					testnode.Must(t, err)
+					r.Lease = l.ID
+				}
 				go func() {
-					_, err := services.NewLockClient(c.Conn()).Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l")})
+					_, err := c.Lock(t.Context(), r)
 					ended <- err
 				}()
 			}
 			testnode.Must(t, <-ended)
 			f.issue(f.set, "2", time.Hour)
 			if time.Sleep(30 * time.Second); len(ended) > 0 {
-				t.Fatal(<-ended)
+				t.Fatalf("case %d: the wait has ended with the error %v", i, <-ended)
 			}
 			testnode.Must(t, c.Close())
 			if <-ended == nil {
