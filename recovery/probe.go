@@ -10,7 +10,9 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/transport"
 )
 
 // answerTime is the time that a member has to answer.
@@ -26,14 +28,28 @@ const (
 	ahead                     // such a member with committed entries that the recovered data lack
 )
 
+// portWith returns a port that asks with the secret in a file, or without TLS if the name is empty.
+func portWith(secretFile string) (*ask.Port, error) {
+	port := new(ask.Port)
+	if secretFile == "" {
+		return port, nil
+	}
+	source, err := secret.Open(secretFile, nil)
+	if err != nil {
+		return nil, err
+	}
+	port.Dialing.ClientTLS, err = transport.TLSOptions{Issuer: &secret.Dialer{Source: source, Port: secret.PeerPort}}.Client()
+	return port, err
+}
+
 // probe asks members of the cluster of newest whether they run, and returns their names and addresses by presence.
-func probe(ctx context.Context, members []*member.Member, newest *source) map[presence]places {
+func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest *source) map[presence]places {
 	var urls []string
 	for _, m := range members {
 		urls = append(urls, m.PeerURLs...)
 	}
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
-		return presenceAt(ctx, peerURL, newest), nil
+		return presenceAt(ctx, port, peerURL, newest), nil
 	})
 	found := map[presence]places{unclear: {}, available: {}, ahead: {}}
 	for _, m := range members {
@@ -51,7 +67,7 @@ func probe(ctx context.Context, members []*member.Member, newest *source) map[pr
 }
 
 // presenceAt asks at one peer URL.
-func presenceAt(ctx context.Context, peerURL string, newest *source) presence {
+func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *source) presence {
 	u, err := url.Parse(peerURL)
 	if err != nil {
 		return gone
@@ -65,7 +81,7 @@ func presenceAt(ctx context.Context, peerURL string, newest *source) presence {
 		return gone
 	}
 	_ = conn.Close() // nothing was sent
-	info, err := new(ask.Port).Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
+	info, err := port.Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
 	switch {
 	case err != nil:
 		return unclear

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/internal/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -34,7 +35,7 @@ func (p places) majority(voters []*member.Member) bool {
 // Raft uses a change of the members only when it knows that the change is committed. Until then, it takes a majority
 // of the voters before the change to elect a leader, and a majority of those after it to continue. Only the last
 // change in a log can be in that state, because a leader proposes one at a time.
-func checkQuorum(ctx context.Context, sources []*source, d *data) error {
+func checkQuorum(ctx context.Context, port *ask.Port, sources []*source, d *data) error {
 	sources = slices.DeleteFunc(slices.Clone(sources), func(s *source) bool { return standing.HeldBack(vfs.OS(), s.files) })
 	electors, voters := d.electors(sources), d.Voters
 	there := places{}
@@ -48,7 +49,7 @@ func checkQuorum(ctx context.Context, sources []*source, d *data) error {
 			absent = append(absent, m)
 		}
 	}
-	running := probe(ctx, slices.Concat(absent, d.AbsentLearners), d.newest)
+	running := probe(ctx, port, slices.Concat(absent, d.AbsentLearners), d.newest)
 	maps.Copy(there, running[available])
 	maps.Copy(there, running[ahead])
 	possible := maps.Clone(there)
@@ -66,7 +67,7 @@ func checkQuorum(ctx context.Context, sources []*source, d *data) error {
 			start, there)
 	case possible.majority(voters) && possible.majority(electors):
 		return fmt.Errorf("cannot tell whether the cluster can have a quorum again: %s may have data, but this command gets no answer there, "+
-			"as with TLS or a process that hangs. If the logs there report data, start this member instead. Otherwise stop those members, and repeat the command",
+			"as with TLS (see --secret-file) or a process that hangs. If the logs there report data, start this member instead. Otherwise stop those members, and repeat the command",
 			running[unclear])
 	case possible.majority(voters) && slices.ContainsFunc(d.Absent, func(m *member.Member) bool { return possible[m.ID] != "" }):
 		return fmt.Errorf("the last change of the members may be unfinished, and only a running member can know: of %s, "+

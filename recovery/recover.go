@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery/etcdwal"
@@ -84,11 +85,17 @@ type Recovery struct {
 	Clock apply.Clock
 	// Lowering describes what Clock does to the format level.
 	Lowering datadir.Lowering
+	// SecretFile, if it is set, has the secret with which Run asks the members that still run.
+	SecretFile string
 }
 
 // Run creates the new cluster. self is its member, with the name that the old one had. If ctx ends before the new
 // member is complete, nothing has changed, except that the held WAL segments in To are deleted to make room.
 func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err error) {
+	port, err := portWith(c.SecretFile)
+	if err != nil {
+		return r, self, err
+	}
 	if err := c.To.Undo(); err != nil {
 		return r, self, err
 	}
@@ -130,7 +137,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				return n, err
 			}
 			if r = data.Report; !c.Force {
-				if err := check(ctx, members, data, mistake); err != nil {
+				if err := check(ctx, port, members, data, mistake); err != nil {
 					return n, fmt.Errorf("%w. To create a new cluster in spite of that, add --force", err)
 				}
 			}
@@ -173,7 +180,7 @@ func (c *Recovery) describe(members []*source, data *data) (self member.Member) 
 
 // check returns an error if the old cluster can have a quorum again, if the data is that of a removed
 // member, or if it is known to be wrong. mistake may be nil.
-func check(ctx context.Context, members []*source, data *data, mistake *restored) error {
+func check(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *restored) error {
 	if data.find(data.newest.id) == nil {
 		return fmt.Errorf("member %s in %s was removed from its cluster, so its data is old", data.newest.id, data.newest.dir)
 	}
@@ -183,5 +190,5 @@ func check(ctx context.Context, members []*source, data *data, mistake *restored
 	if mistake != nil {
 		return mistake.check(members[0], data)
 	}
-	return checkQuorum(ctx, members, data)
+	return checkQuorum(ctx, port, members, data)
 }

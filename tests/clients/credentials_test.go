@@ -66,7 +66,9 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("coordd user get shop --detail --credentials shop", "/shop/")
 	o.want("coordd status --credentials shop && coordd top --interval 100ms && coordd bench put --operations 2", "healthy")
 	o.want("coordd endpoint status --cluster --secret-file <(cat secret)", "https://")
-	o.want("! coordd get k --secret-file=", "--credentials.*--secret-file")
+	for _, c := range []string{"get k", "status", "doctor", "top", "endpoint status", "endpoint health", "snapshot save x", "lock l", "watch k", "bench put"} {
+		o.want("! coordd "+c+" --secret-file=", "--credentials.*--secret-file")
+	}
 	o.want("! coordd get k --secret-file= --endpoints https://$AT", "--credentials.*--secret-file")
 	o.want("! coordd make-mirror $AT", "--dest-credentials.*--dest-secret-file")
 	o.want("! coordd make-mirror $AT --prefix /shop/ --dest-prefix /shop/copy/ --dest-credentials shop", "overlap in one cluster")
@@ -75,6 +77,7 @@ func TestCredentialsAreRenewedAndRevoked(t *testing.T) {
 	o.want("! coordd credentials shop --revoke --credentials shop", "role root")
 	o.want("coordd credentials shop --revoke && coordd credentials shop --out shop && coordd get /shop/k --credentials shop", "Revoked")
 	o.want("! coordd get /shop/k --credentials old", "probably revoked")
+	o.want("! coordd status --credentials old", "probably revoked[^\n]*\n$")
 	o.want("coordd user delete shop && coordd credentials shop --prefix /shop/ --out new && ! coordd get k --credentials shop", "was deleted")
 	o.want("coordd snapshot restore s.db --data-dir a", "valid again.*shop")
 	o.want("coordd snapshot restore s.db --data-dir b --revision-clock long", "revoked the credentials of shop")
@@ -114,6 +117,7 @@ func TestCredentialsDuringAChangeOfTheSecret(t *testing.T) {
 	o.want("mv both secret && ! coordd credentials shop --out shop --secret-file first", "which --secret-file lacks")
 	o.store.Members[2].Stop()
 	o.await("coordd credentials shop --out shop", "m3 did not answer")
+	o.want("! coordd recover --data-dir "+o.store.Members[2].Dir, "^Error: the cluster")
 	o.want("coordd secret remove secret $(coordd secret list first) && coordd put /shop/k v --credentials shop", "OK")
 	o.want("! coordd get /shop/k --credentials old", "are of the secret")
 	o.want("! coordd get /shop/k --secret-file first", "secrets differ")

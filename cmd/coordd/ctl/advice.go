@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
@@ -36,9 +38,17 @@ func withoutLeader(endpoints []string) string {
 func (s *settings) advise(err error) error {
 	var done *advised
 	var call *client.CallError
-	switch {
-	case errors.As(err, &done):
+	if errors.As(err, &done) {
 		return err
+	}
+	// The client makes only one attempt of some calls, and then does not call permanent.
+	if errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable && errors.As(s.permanent(call.Endpoint, call.Err), &done) {
+		if err == call {
+			return done
+		}
+		return &advised{err, done.step}
+	}
+	switch {
 	case errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &call) || call.Endpoint == ""):
 		return &advised{err, fmt.Sprintf("check that a server runs at %s, as --endpoints says, or increase --command-timeout", strings.Join(s.endpoints, ","))}
 	case errors.Is(err, errs.ErrNoLeader) && s.user != "":

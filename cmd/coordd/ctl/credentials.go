@@ -185,7 +185,7 @@ func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {
 		warn(i.cmd, w)
 	}
 	if !d.AuthEnabled {
-		warn(i.cmd, "authentication is off, so these credentials may do everything. Turn it on with `coordd auth enable`.")
+		warn(i.cmd, "authentication is off, so these credentials may do everything. When all programs have credentials, run `coordd auth enable`.")
 	}
 	return err
 }

@@ -147,6 +147,9 @@ func advice(err error, call *client.CallError) string {
 		if strings.Contains(failed, errs.NotReady) {
 			return "" // the reason, which follows, is enough
 		}
+		if strings.Contains(failed, explained) {
+			return ""
+		}
 		for _, h := range connectionHints {
 			if strings.Contains(failed, h.text) {
 				return h.step
@@ -188,7 +191,7 @@ var connectionHints = []struct{ text, step string }{
 	{"remote error: tls: expired certificate", "the client certificate has expired: set --cert and --key to a new one"},
 	{"remote error: tls: unknown certificate authority", "the server does not know the authority of the client certificate: check --cert and --key"},
 	{"error reading server preface: remote error: tls", "the server refuses the client certificate, and its log has the reason: check --cert and --key"},
-	{"error reading server preface", "the server may require TLS, or still wait for other members, as its log would say. For TLS, set --endpoints to https:// addresses, and --cacert to the CA file"},
+	{"error reading server preface", "the server may require TLS, or still wait for other members, as its log would say. For TLS, set --endpoints to https:// addresses, and --cacert to the CA file. With a secret, set --credentials or --secret-file"},
 	{"certificate signed by unknown authority", "set --cacert to a file with the authority of the server's certificate"},
 	{"certificate has expired or is not yet valid", "replace the certificate of the server, or correct the clock of this machine"},
 	{"i/o timeout", "the address does not answer: check --endpoints, the network and the firewalls, or increase --dial-timeout"},
@@ -198,6 +201,9 @@ var connectionHints = []struct{ text, step string }{
 // reason returns the message of an error without the texts that gRPC adds around the cause.
 func reason(err error) string {
 	text := plain(err)
+	if strings.Contains(text, errs.NotReady) {
+		return text // it may quote the error of a connection between members
+	}
 	if _, quoted, found := strings.Cut(text, "connection error: desc = "); found {
 		if cause, err := strconv.Unquote(quoted); err == nil {
 			text = cause

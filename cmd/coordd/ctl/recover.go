@@ -115,6 +115,7 @@ func newRecover(s *settings) *cobra.Command {
 	f.StringSliceVar(&r.PeerURLs, "initial-advertise-peer-urls", nil, "URLs of the member for other members (default those that it had)")
 	f.StringVar(&r.InsteadOf.Root, "instead-of", "", "data directory of a stopped member of a cluster that was restored by mistake; may be that of --data-dir")
 	clock.registerWithLevel(f)
+	f.StringVar(&r.SecretFile, "secret-file", "", "file with the secret of the cluster, to ask the members that still run")
 	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if r.To.Root == "" {

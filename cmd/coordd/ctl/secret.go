@@ -93,7 +93,12 @@ func newSecretList(s *settings) *cobra.Command {
 			return nil, "", err
 		}
 		set := source.Set()
-		return set, strings.Join(set.IDs(), "\n"), nil
+		ids := set.IDs()
+		if len(ids) > 1 {
+			ids[0] += "  oldest"
+			ids[len(ids)-1] += "  newest, issues credentials"
+		}
+		return set, strings.Join(ids, "\n"), nil
 	})
 }
 

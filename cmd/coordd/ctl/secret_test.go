@@ -1,12 +1,14 @@
 package ctl
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -75,4 +77,11 @@ func TestGenerationsBelowTheirLevel(t *testing.T) {
 			l.t.Error(err)
 		}
 	})
+}
+
+func TestReasonOfAWaitingMemberStaysWhole(t *testing.T) {
+	err := errors.New(errs.NotReady + `m3 does not answer: connection error: desc = "x509: unknown authority"`)
+	if got := reason(err); got != err.Error() || new(settings).permanent("m1:2379", err) != nil {
+		t.Errorf("the error of m3 is taken for that of the endpoint: %s", got)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
@@ -55,7 +56,7 @@ func (e tlsError) Error() string { return string(e) }
 func (s *settings) permanent(endpoint string, err error) error {
 	text := reason(err)
 	switch {
-	case strings.Contains(text, "remote error: tls: internal error"): // the server may recover
+	case strings.Contains(text, "remote error: tls: internal error"), strings.Contains(text, errs.NotReady): // the server may recover
 		return nil
 	case strings.Contains(text, "x509: "), strings.Contains(text, "remote error: tls: "),
 		strings.Contains(text, "first record does not look like a TLS handshake"):
@@ -71,11 +72,13 @@ func (s *settings) permanent(endpoint string, err error) error {
 	return nil
 }
 
+// explained begins the cause and the next step that client.WithCredentialsDir adds to an error.
+const explained = "the credentials in "
+
 const secretStep = "the cluster has a secret: set --credentials to a folder from `coordd credentials`, or --secret-file to act as root"
 
 // adviseTLS returns the error for a failed handshake, with advice if a secret is involved.
 func (s *settings) adviseTLS(endpoint, text string) error {
-	const explained = "the credentials in " // by client.WithCredentialsDir
 	text, cause, found := strings.Cut(text, ": "+explained)
 	err := &client.CallError{Endpoint: endpoint, Err: tlsError(text)}
 	switch {
