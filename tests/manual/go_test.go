@@ -102,6 +102,10 @@ func Example_typedValue() {
 	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
 		type Config struct{ Workers int }
 		config := typed.NewValue(c, "config", Config{Workers: 4}) // the value while the key is missing
+		_, err := config.Update(ctx, func(cfg *Config) error {
+			cfg.Workers++
+			return nil
+		})
 		check := func(cfg Config) error {
 			if cfg.Workers < 1 {
 				return errors.New("no workers")
@@ -109,10 +113,6 @@ func Example_typedValue() {
 			return nil
 		}
 		config = config.WithDefaults().WithValidation(check).WithUnknownKept(func(err error) { log.Print(err) })
-		_, err := config.Update(ctx, func(cfg *Config) error {
-			cfg.Workers++
-			return nil
-		})
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		use := func(cfg Config) {
