@@ -58,7 +58,8 @@ func (k *ownerKey) fenced(ctx context.Context) context.Context {
 func Token(ctx context.Context) int64 { return fence.Of(ctx).Token }
 
 // Holds returns the condition that the leadership, lock or shard under which f runs is not lost, for
-// transactions. ctx is as for [Token]; otherwise the condition is always false.
+// transactions. ctx is as for [Token]; otherwise the condition is always false. A transaction
+// without operations is serializable, so its result may be out of date.
 func Holds(ctx context.Context) client.Cmp { return fence.Of(ctx).Holds }
 
 // acquirer waits until a session holds a lock or leads an election.

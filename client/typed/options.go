@@ -14,8 +14,8 @@ import (
 
 // WithDefaults returns a copy of v that takes the fields that a stored value lacks from the initial
 // value, also in nested structs. A stored map or slice replaces the initial one, and its elements
-// have no defaults. A field that is null has its default, unless it can be nil. A zero that a
-// program writes remains zero, even with the tag omitempty or omitzero.
+// have no defaults. A field that is null has its default, unless it can be nil or decodes itself.
+// A zero that a program writes remains zero, even with the tag omitempty or omitzero.
 func (v *Value[T]) WithDefaults() *Value[T] {
 	return v.with(func(o *options[T]) { o.defaults = v.initial })
 }

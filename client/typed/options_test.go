@@ -61,13 +61,13 @@ func TestDefaults(t *testing.T) {
 	ctx, c := start(t)
 	v := typed.NewValue(c, "k", defaults()).WithDefaults().WithUnknownKept(func(err error) { t.Error(err) })
 	for stored, change := range map[string]func(*settings){
-		" {}\r\n":                                func(*settings) {},
-		`{"Step":null,"Main":null,"Since":null}`: func(*settings) {},
-		`{"sTEP":0,"ZONE":"y"}`:                  func(s *settings) { s.Step, s.Zone = 0, "y" },
-		`{"Main":{"Port":9},"Spare":{"Port":0}}`: func(s *settings) { s.Main.Port, s.Spare.Port = 9, 0 },
-		`{"Spare":null,"List":null}`:             func(s *settings) { s.Spare, s.List = nil, nil },
-		`{"List":[{"Host":"x"}]}`:                func(s *settings) { s.List = []backend{{Host: "x"}} },
-		`{"ByName":{"b":{}}}`:                    func(s *settings) { s.ByName = map[string]backend{"b": {}} },
+		" {}\r\n":                                 func(*settings) {},
+		`{"Step":null,"Main":null}`:               func(*settings) {},
+		`{"sTEP":0,"ZONE":"y"}`:                   func(s *settings) { s.Step, s.Zone = 0, "y" },
+		`{"Main":{"Port":9},"Spare":{"Port":0}}`:  func(s *settings) { s.Main.Port, s.Spare.Port = 9, 0 },
+		`{"Spare":null,"List":null,"Since":null}`: func(s *settings) { s.Spare, s.List, s.Since = nil, nil, time.Time{} },
+		`{"List":[{"Host":"x"}]}`:                 func(s *settings) { s.List = []backend{{Host: "x"}} },
+		`{"ByName":{"b":{}}}`:                     func(s *settings) { s.ByName = map[string]backend{"b": {}} },
 	} {
 		_, err := c.Put(ctx, "k", stored)
 		must(t, err)

@@ -112,6 +112,9 @@ func Opaque(t reflect.Type) bool {
 
 // nullable reports whether null can be the encoding of a value of type t.
 func nullable(t reflect.Type) bool {
-	zero, err := json.Marshal(reflect.New(t).Interface())
-	return err == nil && isNull(zero) || t.Kind() == reflect.Map || t.Kind() == reflect.Slice
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Interface, reflect.Map, reflect.Slice:
+		return true
+	}
+	return Opaque(t)
 }
