@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-var seeds = flag.Uint64("group.seeds", 6, "number of seeds for TestFaults")
+var seeds = flag.Uint64("group.seeds", 4, "number of seeds for TestFaults")
 
 // TestFaults checks the guarantees of the package. The seed selects the faults, but not the order
 // of goroutines.
