@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -106,7 +105,7 @@ func surviveClosedPipes() (stop func()) {
 // run runs the program with its arguments, of which the first is the name that it was called by,
 // and its environment. It returns the exit code, endedBySignal or interrupted.
 func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	name, args := strings.TrimSuffix(filepath.Base(args[0]), ".exe"), args[1:]
+	name, args := splitProgram(args)
 	switch {
 	case name == "etcdctl":
 		return execute(ctx, ctl.Etcdctl(embed.APIVersion), args, stdout, stderr)

@@ -35,7 +35,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	case loaded.Version:
 		return printVersion(stdout, stderr, false)
 	}
-	if err := checkMemory(loaded.Config.MemoryBytes); err != nil {
+	if err := cmp.Or(checkMemory(loaded.Config.MemoryBytes), checkVolumes("/", loaded.Config)); err != nil {
 		return fail(stderr, err)
 	}
 	lg, closeLog, err := embed.NewLogger(loaded.Config.Log, stdout, stderr)
@@ -49,7 +49,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	embed.Log(lg, loaded.Notes)
 	loaded.Config.OnState = notifySystemd(ctx, lg)
 	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
-	tune := tuneGC(environ, cmp.Or(loaded.Config.Dir, loaded.Config.Name+".etcd"))
+	tune := tuneGC(environ, dataDir(loaded.Config))
 	tune.expectIndex()
 	err = runTraced(ctx, loaded.Config, memory)
 	tune.stop()
