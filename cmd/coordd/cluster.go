@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -28,6 +29,9 @@ type plan struct {
 	Size     int  `json:"size"`
 	BasePort int  `json:"basePort"`
 	TLS      bool `json:"tls,omitempty"`
+	Secret   bool `json:"secret,omitempty"`
+
+	secretFile string // each run names it
 }
 
 const (
@@ -57,6 +61,20 @@ func (p plan) validate() error {
 	return nil
 }
 
+// checkSecret returns an error if the members could not use the secret.
+func (p plan) checkSecret() error {
+	switch {
+	case !p.Secret:
+		return nil
+	case p.TLS:
+		return errors.New("--secret-file includes TLS: omit --tls")
+	case p.secretFile == "":
+		return errors.New("--secret-file is empty: name the file, or remove the flag")
+	}
+	_, err := secret.Open(p.secretFile, nil)
+	return err
+}
+
 func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	want := plan{Size: 3, BasePort: defaultBasePort}
 	dir := "coordd-data"
@@ -72,7 +90,12 @@ func newCluster(stdout, stderr io.Writer) *cobra.Command {
 	f.StringVar(&dir, "data-dir", dir, "directory of the data and the logs")
 	f.IntVar(&want.BasePort, "base-port", want.BasePort, "client port of the first member; the other ports are derived from it")
 	f.BoolVar(&want.TLS, "tls", false, "use TLS for clients and members, with a generated certificate")
+	f.StringVar(&want.secretFile, "secret-file", "", "file from \"coordd secret new\", for mutual TLS and authentication; each run needs it")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		want.Secret = f.Changed("secret-file")
+		if err := want.checkSecret(); err != nil {
+			return status(fail(stderr, err))
+		}
 		p, err := settle(dir, want, func(given, kept plan) bool {
 			return f.Changed("size") && given.Size != kept.Size || f.Changed("base-port") && given.BasePort != kept.BasePort || f.Changed("tls") && given.TLS != kept.TLS
 		})
@@ -114,9 +137,14 @@ func settle(dir string, want plan, contradict func(given, kept plan) bool) (plan
 	if err := json.Unmarshal(data, &kept); err != nil || kept.validate() != nil {
 		return want, fmt.Errorf("%s is damaged: correct it, or move the directory %s away", path, dir)
 	}
-	if contradict(want, kept) {
+	switch kept.secretFile = want.secretFile; {
+	case kept.Secret && !want.Secret:
+		return want, fmt.Errorf("%s holds a cluster with a secret: set --secret-file, or choose another --data-dir", dir)
+	case want.Secret && !kept.Secret:
+		return want, fmt.Errorf("%s holds a cluster without a secret: choose another --data-dir, or move the directory away", dir)
+	case contradict(want, kept):
 		return want, fmt.Errorf("%s holds a cluster of %d members with base port %d and %s TLS: run it without --size, --base-port and --tls, choose another --data-dir, or move the directory away",
-			dir, kept.Size, kept.BasePort, map[bool]string{true: "with", false: "without"}[kept.TLS])
+			dir, kept.Size, kept.BasePort, map[bool]string{true: "with", false: "without"}[kept.TLS || kept.Secret])
 	}
 	return kept, nil
 }
@@ -137,13 +165,13 @@ func savePlan(dir, path string, p plan) error {
 
 // scheme returns the scheme of all URLs.
 func (p plan) scheme() string {
-	if p.TLS {
+	if p.TLS || p.Secret {
 		return "https"
 	}
 	return "http"
 }
 
-// certificate returns the certificate of the members and its key, or empty options without TLS. It
+// certificate returns the certificate of the members and its key, or empty options without --tls. It
 // creates missing files. Other members and clients trust only this certificate.
 func (p plan) certificate(dir string) (embed.TLSOptions, error) {
 	if !p.TLS {
@@ -161,7 +189,7 @@ func (p plan) config(dir string, i int, own embed.TLSOptions) *embed.Config {
 		c.Join = append(c.Join, fmt.Sprintf("127.0.0.1:%d", peer))
 	}
 	c.Expect, c.ConsoleHandler = p.Size, console.Handler
-	c.ClientTLS, c.PeerTLS = own, own
+	c.ClientTLS, c.PeerTLS, c.SecretFile = own, own, p.secretFile
 	c.PeerTLS.TrustedCAFile = own.CertFile
 	client, peer := p.ports(i)
 	c.Name = fmt.Sprintf("m%d", i+1)
@@ -288,7 +316,7 @@ func firstEnd(ctx context.Context, nodes []*embed.Node) int {
 	}
 }
 
-// advice returns commands to try with the cluster. certificate is empty without TLS.
+// advice returns commands to try with the cluster. certificate is empty without --tls.
 func (p plan) advice(certificate string) string {
 	var all []string
 	for i := range p.Size {
@@ -297,15 +325,24 @@ func (p plan) advice(certificate string) string {
 	}
 	trust := ""
 	if certificate != "" {
-		if full, err := filepath.Abs(certificate); err == nil { // for commands in other directories
-			certificate = full
-		}
-		trust = " --cacert " + quote(certificate)
+		trust = " --cacert " + quoteAbsolute(certificate)
+	} else if p.Secret {
+		trust = " --secret-file " + quoteAbsolute(p.secretFile)
 	}
 	endpoints := " --endpoints " + strings.Join(all, ",") + trust
 	own := endpoints
 	if p.BasePort == defaultBasePort {
 		own = trust // the endpoint is the client's default
+	}
+	if p.Secret { // a browser and etcd's client have no certificate
+		return fmt.Sprintf(`Console: run %[2]s console%[1]s
+Try in another terminal, as root:
+  %[2]s put greeting hello%[1]s
+  %[2]s get greeting%[1]s
+or write the credentials of a program:
+  %[2]s credentials shop --prefix /shop/ --out shop/%[1]s
+Interrupt with ^C to stop.
+`, own, programName())
 	}
 	return fmt.Sprintf(`Console: %[4]s://%[5]s/console/
 Try in another terminal:
@@ -328,6 +365,14 @@ func programName() string {
 	path, err := os.Executable()
 	if err != nil {
 		return name
+	}
+	return quote(path)
+}
+
+// quoteAbsolute is like quote, for commands that run in any directory.
+func quoteAbsolute(path string) string {
+	if full, err := filepath.Abs(path); err == nil {
+		path = full
 	}
 	return quote(path)
 }

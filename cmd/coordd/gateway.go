@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -31,6 +32,7 @@ type gatewayFlags struct {
 	insecureSRV bool
 	ca          string
 	cert, key   string
+	credentials string
 	retryDelay  time.Duration
 }
 
@@ -51,12 +53,14 @@ func newGateway(stdout, stderr io.Writer) *cobra.Command {
 	f.StringVar(&o.ca, "trusted-ca-file", "", "CA file in PEM format; members from SRV records need a certificate from it")
 	f.StringVar(&o.cert, "cert", "", "certificate file in PEM format for the probes, if the members require client certificates")
 	f.StringVar(&o.key, "key", "", "key file of --cert")
+	f.StringVar(&o.credentials, "credentials", "", "folder that the command credentials has written, for the probes of a cluster with a secret; its user needs no rights")
 	f.BoolVar(&o.insecureSRV, "insecure-discovery", false, "also use SRV records of members without TLS")
 	f.DurationVar(&o.retryDelay, "retry-delay", time.Minute, "time between two attempts to connect to a member that is down, and between two look-ups of the SRV records")
 	c := &cobra.Command{
 		Use: "gateway", Short: "Forward TCP connections to the members of a cluster",
 		Long: "Forwards TCP connections to the members of a cluster. Programs can then use one local address.",
 	}
+	refuseSecret(start, gatewayStep)
 	addStart(c, start)
 	return c
 }
@@ -83,10 +87,9 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	if o.retryDelay <= 0 {
 		return fmt.Errorf("--retry-delay is %v: it must be greater than 0", o.retryDelay)
 	}
-	// A probe contains no secret, and only its duration is used. Clients verify the members themselves.
-	files := transport.TLSOptions{CertFile: o.cert, KeyFile: o.key, InsecureSkipVerify: true}
-	if _, err := files.Client(); err != nil {
-		return fmt.Errorf("--cert and --key: %w", err)
+	files, err := o.probeTLS()
+	if err != nil {
+		return err
 	}
 	cfg := tcp.Config{CheckInterval: o.retryDelay, Logger: lg, ProbeInterval: time.Second, ProbeOptions: []client.Option{client.WithTLSFiles(files)}}
 	if o.srv != "" {
@@ -138,6 +141,26 @@ func (o *gatewayFlags) run(ctx context.Context, lg *zap.Logger) error {
 	lg.Info("received signal; closing each connection at its next pause", zap.NamedError("cause", context.Cause(ctx)))
 	stop()
 	return <-failed
+}
+
+// probeTLS returns the TLS of the probes.
+func (o *gatewayFlags) probeTLS() (t transport.TLSOptions, err error) {
+	t, flags := transport.TLSOptions{CertFile: o.cert, KeyFile: o.key}, "--cert and --key"
+	if o.credentials != "" {
+		if o.cert != "" || o.key != "" {
+			return t, errors.New("--credentials takes the place of --cert and --key: omit them")
+		}
+		flags = "--credentials"
+		if t, err = clientFiles(o.credentials, gatewayStep); err != nil {
+			return t, err
+		}
+	}
+	// A probe contains no secret, and only its duration is used. Clients verify the members themselves.
+	t.TrustedCAFile, t.InsecureSkipVerify = "", true
+	if _, err := t.Client(); err != nil {
+		return t, fmt.Errorf("%s: %w", flags, err)
+	}
+	return t, nil
 }
 
 // afterScheme returns the part of an endpoint after any scheme, or "" if that has not the form host:port.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type grpcProxyFlags struct {
 	listen, metrics string
 	cfg             proxy.Config
 	dataDir         string
+	credentials     string
 	debug           bool
 
 	srv, srvName  string
@@ -79,6 +81,7 @@ func newGRPCProxy(stdout, stderr io.Writer) *cobra.Command {
 		Use: "grpc-proxy", Short: "Serve many clients with few requests to a cluster",
 		Long: "Serves the API of a cluster. Many clients that watch the same keys cost the cluster one watch.",
 	}
+	refuseSecret(start, proxyStep)
 	addStart(c, start)
 	return c
 }
@@ -91,6 +94,7 @@ func (o *grpcProxyFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.cfg.Namespace, "namespace", "", "prefix of all keys that clients can use; they use the keys without it")
 	f.BoolVar(&o.cfg.Pprof, "enable-pprof", false, "serve profiles at /debug/pprof/")
 	f.StringVar(&o.dataDir, "data-dir", "default.proxy", "directory for the certificate of --auto-tls")
+	f.StringVar(&o.credentials, "credentials", "", "folder that the command credentials has written with --proxy: TLS for clients, and for a cluster with a secret")
 	f.BoolVar(&o.debug, "debug", false, "log more")
 
 	f.StringSliceVar(&o.cfg.Endpoints, "endpoints", []string{"127.0.0.1:2379"}, "addresses of members, separated by commas")
@@ -158,7 +162,7 @@ func (o *grpcProxyFlags) validate() error {
 
 // run runs the proxy until ctx ends.
 func (o *grpcProxyFlags) run(ctx context.Context, lg *zap.Logger) error {
-	if err := o.validate(); err != nil {
+	if err := cmp.Or(o.readCredentials(), o.validate()); err != nil {
 		return err
 	}
 	if o.srv != "" {
@@ -248,11 +252,13 @@ func (o *grpcProxyFlags) options() (_ []client.Option, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS for members: %w", err)
 	}
-	if c := own.Certificate(); c != nil && c.Subject.CommonName != "" {
-		return nil, fmt.Errorf("cert has non empty Common Name (%s): members would give every client the rights of that user; use a certificate without a common name",
-			c.Subject.CommonName)
+	if err := checkNoUser(own); err != nil {
+		return nil, err
 	}
-	o.cfg.MetricsTLS = own
+	o.cfg.MetricsTLS, opts = own, append(opts, withoutUser(own))
+	if o.credentials != "" {
+		return append(opts, client.WithCredentialsDir(o.credentials)), nil
+	}
 	return append(opts, client.WithTLSFiles(t)), nil
 }
 

@@ -117,7 +117,7 @@ func (f *Forwarder) probe(p *prober, url string) time.Duration {
 // cannotProbe delays the next probe, since members log each failed handshake. It returns unknown.
 func (f *Forwarder) cannotProbe(p *prober, url string, err error) time.Duration {
 	if p.close(); p.pause == 0 {
-		f.o.Logger.Warn("cannot find out whether a member is slow; if it requires a client certificate, give the gateway one",
+		f.o.Logger.Warn("cannot find out whether a member is slow; if it requires a client certificate, give the gateway one with --credentials or --cert",
 			zap.String("endpoint", url), zap.Error(err))
 	}
 	p.pause = min(max(2*p.pause, f.o.ProbeInterval), f.o.CheckInterval)

@@ -153,22 +153,10 @@ func consoleCommand(t *testing.T, browser context.Context) {
 	for _, args := range []string{"put color blue", "user add root --no-password", "auth enable"} {
 		run(t, cluster.Program(t), append(strings.Fields(args), flags...)...)
 	}
-	cmd := command(t, cluster.Program(t), append([]string{"console"}, flags...)...)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
-	address, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	address := serveConsole(t, flags...)
 	withoutSecret, _, _ := strings.Cut(address, "#")
 	newTab(t, browser, withoutSecret).see(".notice", "lacks the secret")
-	b := newTab(t, browser, strings.TrimSpace(address))
+	b := newTab(t, browser, address)
 	b.see(".verdict", "Healthy")
 	b.see("aside", "root")
 	b.see(".command", "--cacert "+ca.File+" --cert "+root.CertFile)
@@ -185,4 +173,63 @@ func consoleCommand(t *testing.T, browser context.Context) {
 	b.submit("Undo 1 change")
 	b.open(keyPage("color"))
 	b.see(".value", "blue")
+}
+
+// serveConsole runs coordd console until the test ends, and returns its address.
+func serveConsole(t *testing.T, flags ...string) string {
+	cmd := command(t, cluster.Program(t), append([]string{"console"}, flags...)...)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	address, err := bufio.NewReader(out).ReadString('\n')
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(address)
+}
+
+// With a secret, coordd console has the rights of root, or those of a folder of credentials.
+func consoleWithSecret(t *testing.T, browser context.Context) {
+	program, m, dir := cluster.Program(t), cluster.NewMember(t, "m1"), t.TempDir()
+	https, file := strings.NewReplacer("http:", "https:").Replace, dir+"/cluster.secret"
+	run(t, program, "secret", "new", file)
+	m.Use(program, "--secret-file", file, "--unsafe-no-fsync", "--listen-client-urls", https(m.ClientURL), "--advertise-client-urls", https(m.ClientURL),
+		"--listen-peer-urls", https(m.PeerURL), "--initial-advertise-peer-urls", https(m.PeerURL), "--initial-cluster", "m1="+https(m.PeerURL))
+	m.Restart(t)
+	with := func(args ...string) []string {
+		return append(args, "--endpoints", https(m.ClientURL), "--command-timeout=1m", "--dial-timeout=1m")
+	}
+	run(t, program, with("credentials", "shop", "--prefix", "shop/", "--out", dir, "--secret-file", file)...)
+	run(t, program, with("put", "shop/color", "blue", "--ttl=1h", "--credentials", dir)...)
+	edit := func(user string, flags ...string) *tab {
+		b := newTab(t, browser, serveConsole(t, with(flags...)...))
+		b.see("aside", user)
+		b.open(keyPage("shop/color"))
+		b.click("button", "Edit")
+		b.fill("textarea", "by "+user)
+		b.submit("Save")
+		b.see(".value", "by "+user)
+		b.see(".badge.good", "Live")
+		return b
+	}
+	b := edit("shop", "--credentials", dir)
+	b.open(keyPage("other"))
+	b.see(".notice", "Permission denied")
+
+	b = edit("root", "--secret-file", file)
+	b.open("overview")
+	b.see(".verdict", "Healthy")
+	b.see(".command", "--secret-file "+file)
+	b.open("leases")
+	b.see("tr", "shop")
+	b.open("users")
+	b.click("button", "New role")
+	b.fill("[name=name]", "readers")
+	b.submit("Add")
+	b.see("tr", "readers")
 }

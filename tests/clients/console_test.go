@@ -34,6 +34,7 @@ func TestConsole(t *testing.T) {
 	t.Run("dead members", func(t *testing.T) { consoleDeadMembers(t, browser) })
 	t.Run("frozen members", func(t *testing.T) { consoleFrozenMembers(t, browser) })
 	t.Run("command", func(t *testing.T) { consoleCommand(t, browser) })
+	t.Run("secret", func(t *testing.T) { consoleWithSecret(t, browser) })
 }
 
 func consoleKeyboard(s *store, b *tab) {

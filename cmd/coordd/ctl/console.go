@@ -39,8 +39,10 @@ func newConsole(s *settings) *cobra.Command {
 		Short: "Serve the console for a browser on this machine",
 		Long: "Serves the console on loopback until it is interrupted, with the credentials of this command.\n" +
 			"The printed address contains a secret. Without it, nobody can use the credentials.",
-		Example: "  coordd console --endpoints https://m1:2379 --cacert ca.pem --cert alice.pem --key alice-key.pem",
-		Args:    arguments(0, 0, "no arguments"),
+		Example: "  coordd console --endpoints m1:2379 --secret-file cluster.secret\n" +
+			"  coordd console --endpoints m1:2379 --credentials alice/\n" +
+			"  coordd console --endpoints https://m1:2379 --cacert ca.pem --cert alice.pem --key alice-key.pem",
+		Args: arguments(0, 0, "no arguments"),
 	}
 	cmd.Flags().Uint16Var(&port, "port", 0, "port on 127.0.0.1; 0 for any free one")
 	cmd.Flags().BoolVar(&readOnly, "read-only", false, "refuse all changes")
@@ -87,6 +89,9 @@ func (s *settings) userName() string {
 		_, _, _ = jwt.NewParser().ParseUnverified(s.fixedToken(), claims) // fails for a simple token; members verify it
 		name, _ := claims["username"].(string)
 		return name
+	}
+	if s.user == "" && s.secret != nil {
+		return root
 	}
 	if s.user != "" || s.cert == "" {
 		return s.user

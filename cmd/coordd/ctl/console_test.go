@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -54,6 +55,7 @@ func TestConsoleUserName(t *testing.T) {
 	testnode.Must(t, err)
 	for want, s := range map[string]*settings{
 		"alice": {user: "alice", cert: cert}, "bob": {user: "alice", token: token}, "carol": {cert: cert}, "": {token: "simple.1"},
+		"root": {secret: new(secret.Source)}, "dave": {user: "dave", secret: new(secret.Source)},
 	} {
 		if got := s.userName(); got != want {
 			t.Errorf("got %q, want %q", got, want)
