@@ -22,7 +22,9 @@ func TestOnKubernetes(t *testing.T) {
 	testprog.Helm(t)
 	k := startKubernetes(t)
 	var wg sync.WaitGroup
-	stories := map[string]func(*site){"scaling": scaling, "volumes": volumes, "backups": backups, "recovery": recovery, "rollback": rollback, "plain": plain}
+	stories := map[string]func(*site){
+		"scaling": scaling, "volumes": volumes, "backups": backups, "recovery": recovery, "rollback": rollback, "plain": plain, "secret": withSecret,
+	}
 	for name, story := range stories {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {

@@ -113,6 +113,11 @@ func TestWrongValues(t *testing.T) {
 		"tls.peers.enabled=true,tls.peers.secret=s,tls.peers.name=n,tls.clients.enabled=true,tls.clients.secret=s": "a Secret of its own",
 		"offline.member=3":          "below replicas",
 		"monitoring.rules=file.yml": "with --set-file",
+
+		"clusterSecret.hosts={a}":                                       "set clusterSecret.name",
+		"clusterSecret.name=s,clusterSecret.hosts={a:2379}":             "hosts",
+		"clusterSecret.name=s,auth.enabled=true":                        "remove the values tls and auth",
+		"clusterSecret.name=coordd-secret-1-" + strings.Repeat("0", 72): "the secret itself",
 	} {
 		if out, err := helm(t, "template", "store", chart, image, "--set", values); err == nil || !bytes.Contains(out, []byte(want)) {
 			t.Errorf("%s: want an error with %q, got %v", values, want, err)

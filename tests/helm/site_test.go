@@ -29,14 +29,15 @@ const password = `0123: "$(POD)" $$ #'`
 // site is a namespace with the Pod Security level restricted, and the terminal of its user.
 type site struct {
 	*kubelet
-	t    *testing.T
-	ca   *testcert.Authority
-	home string // working directory, with links into the repository
-	file string // replaces FILE in the commands of the page
+	t     *testing.T
+	ca    *testcert.Authority
+	home  string   // working directory, with links into the repository
+	file  string   // replaces FILE in the commands of the page
+	login []string // flags with which commands in a pod are root
 }
 
 func newSite(t *testing.T, k *kubernetes, namespace string) *site {
-	s := &site{t: t, ca: testcert.New(t), home: t.TempDir(), kubelet: &kubelet{
+	s := &site{t: t, ca: testcert.New(t), home: t.TempDir(), login: []string{"--user=root"}, kubelet: &kubelet{
 		kubernetes: k, namespace: namespace, program: cluster.Program(t), dir: t.TempDir(), basePort: testport.Reserve(t, 15),
 	}}
 	k.must(t, http.MethodPost, "/api/v1/namespaces", fmt.Sprintf(`{"metadata":{"name":%q,"labels":{
@@ -79,13 +80,15 @@ func (s *site) follow(heading string) {
 	s.run(s.commands(heading)...)
 }
 
-// run runs commands of helm and kubectl, which must succeed. It returns the output of the last one.
+// run runs commands of helm, kubectl and coordd, which must succeed. It returns the output of the last one.
 func (s *site) run(lines ...string) (out string) {
 	s.t.Helper()
 	for _, line := range lines {
 		begin := time.Now()
 		if args, ok := strings.CutPrefix(line, "kubectl "); ok {
 			out = s.kubectl(strings.Fields(args))
+		} else if args, ok := strings.CutPrefix(line, "coordd "); ok {
+			out = s.coordd(strings.Fields(args)...)
 		} else if text, err := s.shell(line); err != nil || strings.Contains(text, "PodSecurity") {
 			s.t.Fatalf("%s: %v\n%s", line, err, text)
 		} else {
@@ -213,7 +216,7 @@ type state struct {
 
 // members returns the list of members.
 func (s *site) members() (now state, err error) {
-	out, err := s.exec("store-0", "member", "list", "--user=root", "-w=json")
+	out, err := s.exec("store-0", append([]string{"member", "list", "-w=json"}, s.login...)...)
 	if err != nil {
 		return now, err
 	}
@@ -256,7 +259,7 @@ func (s *site) settled(n int) (now state) {
 func (s *site) serves(n int) state {
 	s.t.Helper()
 	now := s.settled(n)
-	if out := s.kubectl(strings.Fields("exec -it store-0 -- coordd get greeting --user root")); out != "greeting\nhello\n" {
+	if out := s.kubectl(append(strings.Fields("exec -it store-0 -- coordd get greeting"), s.login...)); out != "greeting\nhello\n" {
 		s.t.Fatalf("got %q", out)
 	}
 	return now

@@ -70,6 +70,16 @@ compaction:
   # History to keep: a duration, or a number of revisions. "0" keeps all.
   retention: 1h
 
+# Mutual TLS and authentication from the file of "coordd secret new", instead of tls and auth.
+clusterSecret:
+  # An existing Secret with that file, and its key there.
+  name: ""
+  key: cluster.secret
+  # The DNS domain of Kubernetes, for the full names of the Services.
+  clusterDomain: cluster.local
+  # Further names and addresses at which clients reach the members.
+  hosts: []
+
 # Each Secret has tls.crt, tls.key and ca.crt. Without a Secret, cert-manager issues the certificate.
 tls:
   clients:

@@ -22,6 +22,15 @@ The annotation has the number while the members are stopped.
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" $name) }}
 {{- fail (printf "%q cannot name a Service and its pods: set fullnameOverride to at most 52 lower-case letters, digits and hyphens, with a letter first" $name) }}
 {{- end }}
+{{- if not (include "coordd.secret" .) }}
+{{- if or (.Values.clusterSecret).hosts (ne ((.Values.clusterSecret).key | default "cluster.secret") "cluster.secret") }}
+{{- fail "clusterSecret has no effect: set clusterSecret.name" }}
+{{- end }}
+{{- else if regexMatch "coordd-secret-[0-9]+-[0-9a-f]{32}" (toJson .Values.clusterSecret) }}
+{{- fail "clusterSecret contains the secret itself: put its file into a Secret, and set clusterSecret.name to the name of that" }}
+{{- else if or .Values.tls.clients.enabled .Values.tls.peers.enabled .Values.auth.enabled }}
+{{- fail "clusterSecret includes TLS and authentication: remove the values tls and auth" }}
+{{- end }}
 {{- range $use := list "clients" "peers" }}
 {{- $tls := index $.Values.tls $use }}
 {{- if and $tls.enabled (not $tls.secret) (not $.Values.tls.certManager.issuer) }}
@@ -82,9 +91,9 @@ The annotation has the number while the members are stopped.
 {{- define "coordd.checkOffline" -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "coordd.name" .) }}
 {{- if and $set (not .Values.offline.args) }}
-{{- $scheme := include "coordd.scheme" .Values.tls.peers }}
+{{- $scheme := include "coordd.peerScheme" . }}
 {{- if and $set.spec.replicas (ne $scheme (dig "metadata" "annotations" "coordd/peer-scheme" $scheme $set)) }}
-{{- fail "members with and without TLS cannot reach each other, so tls.peers.enabled cannot change pod by pod. Stop all members with this upgrade, by adding --set-json 'offline.args=[\"version\"]', and start them with another one when their pods are gone" }}
+{{- fail "members with different kinds of TLS cannot reach each other, so tls.peers.enabled and the use of clusterSecret cannot change pod by pod. Stop all members with this upgrade, by adding --set-json 'offline.args=[\"version\"]', and start them with another one when their pods are gone" }}
 {{- end }}
 {{- $directory := dig "metadata" "annotations" "coordd/directory" .Values.data.directory $set }}
 {{- if ne $directory .Values.data.directory }}

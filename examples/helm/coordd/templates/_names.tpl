@@ -8,9 +8,14 @@
 {{ include "coordd.name" . }}-members.{{ .Release.Namespace }}.svc
 {{- end }}
 
-{{/* The scheme of URLs. The argument is tls.clients or tls.peers. */}}
+{{/* The scheme of URLs. The arguments are the root, and tls.clients or tls.peers. */}}
 {{- define "coordd.scheme" -}}
-{{ ternary "https" "http" .enabled }}
+{{ if or (index . 1).enabled (include "coordd.secret" (index . 0)) }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{/* How members reach each other: http, https or secret. */}}
+{{- define "coordd.peerScheme" -}}
+{{ if include "coordd.secret" . }}secret{{ else }}{{ include "coordd.scheme" (list . .Values.tls.peers) }}{{ end }}
 {{- end }}
 
 {{/* The URLs of all members, separated by commas. The arguments are the root, tls.clients or tls.peers, and the port. */}}
@@ -18,7 +23,7 @@
 {{- $root := index . 0 }}
 {{- range $i := until (int $root.Values.replicas) }}
 {{- if $i }},{{ end }}
-{{- include "coordd.scheme" (index $ 1) }}://{{ include "coordd.name" $root }}-{{ $i }}.{{ include "coordd.domain" $root }}:{{ index $ 2 }}
+{{- include "coordd.scheme" $ }}://{{ include "coordd.name" $root }}-{{ $i }}.{{ include "coordd.domain" $root }}:{{ index $ 2 }}
 {{- end }}
 {{- end }}
 

@@ -42,7 +42,9 @@ securityContext:
 {{- define "coordd.commandEnv" -}}
 - name: ETCDCTL_ENDPOINTS
   value: {{ include "coordd.urls" (list . .Values.tls.clients 2379) | quote }}
-{{- if .Values.tls.clients.enabled }}
+{{- if include "coordd.secret" . }}
+- {name: ETCDCTL_SECRET_FILE, value: {{ include "coordd.secretFile" . }}}
+{{- else if .Values.tls.clients.enabled }}
 - {name: ETCDCTL_CACERT, value: /etc/coordd/clients/ca.crt}
 {{- if .Values.tls.clients.requireCertificate }}
 - {name: ETCDCTL_CERT, value: /etc/coordd/clients/tls.crt}

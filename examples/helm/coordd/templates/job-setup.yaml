@@ -19,6 +19,9 @@ resources: {{ .Values.hook.resources | toJson }}
 {{- if .Values.tls.clients.enabled }}
 volumeMounts:
   {{- include "coordd.tlsMount" "clients" | nindent 2 }}
+{{- else if include "coordd.secret" . }}
+volumeMounts:
+  {{- include "coordd.secretMount" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
@@ -55,5 +58,8 @@ spec:
       {{- if .Values.tls.clients.enabled }}
       volumes:
         {{- include "coordd.tlsVolume" (list . "clients") | nindent 8 }}
+      {{- else if include "coordd.secret" . }}
+      volumes:
+        {{- include "coordd.secretVolume" . | nindent 8 }}
       {{- end }}
 {{- end }}

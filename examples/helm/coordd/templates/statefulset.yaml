@@ -3,8 +3,8 @@
 {{- include "coordd.checkOffline" . }}
 {{- $name := include "coordd.name" . }}
 {{- $domain := include "coordd.domain" . }}
-{{- $clients := include "coordd.scheme" .Values.tls.clients }}
-{{- $peers := include "coordd.scheme" .Values.tls.peers }}
+{{- $clients := include "coordd.scheme" (list . .Values.tls.clients) }}
+{{- $peers := include "coordd.scheme" (list . .Values.tls.peers) }}
 {{- /* While members are stopped, the annotation keeps their last directory, so that coordd.checkOffline sees a change. */}}
 {{- $directory := .Values.data.directory }}
 {{- if .Values.offline.args }}
@@ -17,7 +17,7 @@ metadata:
   {{- include "coordd.metadata" (list . "") | nindent 2 }}
   annotations:
     coordd/members: {{ int .Values.replicas | quote }}
-    coordd/peer-scheme: {{ $peers }}
+    coordd/peer-scheme: {{ include "coordd.peerScheme" . }}
     coordd/directory: {{ quote $directory }}
 spec:
   replicas: {{ if .Values.offline.args }}0{{ else }}{{ int .Values.replicas }}{{ end }}
@@ -80,6 +80,10 @@ spec:
             - --backup-keep={{ int64 .Values.backups.keep }}
             {{- end }}
             {{- include "coordd.archiveArgs" . | trim | nindent 12 }}
+            {{- if include "coordd.secret" . }}
+            - --secret-file={{ include "coordd.secretFile" . }}
+            - {{ print "--tls-san=" (include "coordd.secretHosts" .) | quote }}
+            {{- end }}
             {{- if .Values.tls.clients.enabled }}
             - --cert-file=/etc/coordd/clients/tls.crt
             - --key-file=/etc/coordd/clients/tls.key
@@ -128,6 +132,9 @@ spec:
             {{- include "coordd.archiveMount" . | trim | nindent 12 }}
             {{- end }}
             - {name: tmp, mountPath: /tmp}
+            {{- if include "coordd.secret" . }}
+            {{- include "coordd.secretMount" . | nindent 12 }}
+            {{- end }}
             {{- range $use := list "clients" "peers" }}
             {{- if (index $.Values.tls $use).enabled }}
             {{- include "coordd.tlsMount" $use | nindent 12 }}
@@ -139,6 +146,9 @@ spec:
       volumes:
         # The root file system is read-only, but a large revert and a snapshot for etcd need temporary files.
         - {name: tmp, emptyDir: {}}
+        {{- if include "coordd.secret" . }}
+        {{- include "coordd.secretVolume" . | nindent 8 }}
+        {{- end }}
         {{- range $use := list "clients" "peers" }}
         {{- if (index $.Values.tls $use).enabled }}
         {{- include "coordd.tlsVolume" (list $ $use) | nindent 8 }}
