@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ type cluster struct {
 	top       string // directory of all members
 	elsewhere string // directory of a member outside of top, or ""
 	nodes     []*member
+	appTLS    *tls.Config   // of the workloads, or nil
 	marks     []io.Closer   // reserve the ports
 	cold      time.Duration // duration of the warm-up that is due
 	loaded    int           // number of keys that preload has written

@@ -42,7 +42,7 @@ type v3Conn interface {
 
 // dial returns a conn that knows these members. It is closed at the end of the trial.
 func dial[C conn](t *trial, members ...*member) (typed C, err error) {
-	c, err := t.system.dial(addresses(members))
+	c, err := t.system.dial(addresses(members), t.appTLS)
 	if err != nil {
 		return typed, err
 	}

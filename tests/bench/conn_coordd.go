@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 
@@ -14,8 +15,12 @@ type coorddConn struct{ c *client.Client }
 
 var _ v3Conn = coorddConn{}
 
-func dialCoordd(addresses []string) (conn, error) {
-	c, err := client.New(addresses)
+func dialCoordd(addresses []string, secure *tls.Config) (conn, error) {
+	var opts []client.Option
+	if secure != nil {
+		opts = append(opts, client.WithTLS(secure))
+	}
+	c, err := client.New(addresses, opts...)
 	return coorddConn{c}, err
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"io"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,8 +16,8 @@ type etcdConn struct{ c *clientv3.Client }
 
 var _ v3Conn = etcdConn{}
 
-func dialEtcd(addresses []string) (conn, error) {
-	c, err := newEtcdClient(addresses)
+func dialEtcd(addresses []string, secure *tls.Config) (conn, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: addresses, TLS: secure, Logger: zap.NewNop()})
 	return etcdConn{c}, err
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log"
@@ -21,7 +22,7 @@ type zooKeeperConn struct {
 	closed   atomic.Bool
 }
 
-func dialZooKeeper(addresses []string) (conn, error) {
+func dialZooKeeper(addresses []string, _ *tls.Config) (conn, error) {
 	z := &zooKeeperConn{}
 	for i := range addresses {
 		s, _, err := zk.Connect(addresses, 20*time.Second, zk.WithLogger(log.New(io.Discard, "", 0)),

@@ -59,6 +59,8 @@ A system is SERVER or SERVER:CLIENT. Ratios divide the first system by each othe
   etcd       etcd 3.7, as installed by .ci/programs          etcd
   archiving  this checkout, with --backup-url                coordd's
   quotas     this checkout, with 1,000 quotas                coordd's
+  secret     this checkout, with a secret; puts and gets     coordd's
+  etcd-tls   etcd with mutual TLS and users; puts and gets   etcd
   zookeeper  ZooKeeper from Debian's libzookeeper-java       go-zookeeper, and no other
   floor      a gRPC server that answers with constants       etcd
   a path     a program with etcd's flags, such as ./server   etcd

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +19,9 @@ type member struct {
 	program   string
 	args      []string
 	abort     context.CancelCauseFunc // called if the process ends by itself
+
+	rootTLS      *tls.Config // connects as root; nil without TLS
+	pagesAddress string      // for HTTP, if that has a port of its own
 
 	cmd      *exec.Cmd     // nil while the member is down
 	exited   chan struct{} // closed when cmd has ended

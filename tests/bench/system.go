@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -20,7 +21,7 @@ type system struct {
 	title   string // in tables
 	version string
 	program string
-	dial    func(addresses []string) (conn, error)
+	dial    func(addresses []string, secure *tls.Config) (conn, error)
 	only    []string // the workloads that it can run, or nil for all
 	java    bool     // whether it needs a warm-up
 	pages   bool     // whether its members serve metrics and profiles
@@ -44,7 +45,7 @@ func (r *run) provide(ctx context.Context) ([]*system, error) {
 			return nil, fmt.Errorf("-systems contains %s twice", name)
 		}
 		server, client, _ := strings.Cut(name, ":")
-		dial := map[string]func([]string) (conn, error){"coordd": dialCoordd, "etcd": dialEtcd}[client]
+		dial := map[string]func([]string, *tls.Config) (conn, error){"coordd": dialCoordd, "etcd": dialEtcd}[client]
 		if client != "" && (dial == nil || server == "zookeeper") {
 			return nil, fmt.Errorf("%s has no client %q; see -help", server, client)
 		}
@@ -86,6 +87,13 @@ func (r *run) provideServer(ctx context.Context, server string) (s system, err e
 	case server == withQuotas:
 		s.dial, s.prepare, s.program = dialCoordd, setQuotas, filepath.Join(r.scratch, "coordd-"+server)
 		s.version, err = host.Build(ctx, r.log, "coordd", s.program)
+	case server == withSecret:
+		s.only, s.configure, s.prepare = secureWorkloads, configureSecret, issueCredentials
+		s.dial, s.program = dialCoordd, filepath.Join(r.scratch, "coordd-"+server)
+		s.version, err = host.Build(ctx, r.log, "coordd", s.program)
+	case server == etcdWithTLS:
+		s.only, s.configure, s.prepare = secureWorkloads, configureCertificates, enableAuth
+		s.program, s.version, err = host.Etcd(ctx)
 	case server == "etcd":
 		s.program, s.version, err = host.Etcd(ctx)
 	case strings.Contains(server, "/"):

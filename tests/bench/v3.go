@@ -3,6 +3,7 @@ package main
 // This file configures and observes servers with etcd's flags and API.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
@@ -52,7 +54,11 @@ func configureFlags(r *run, c *cluster) error {
 // callOnce makes a call on a new connection. It fails at once if the member does not listen. A client
 // would wait before it connects again, which would add to the measured time of a restart.
 func callOnce(ctx context.Context, m *member, call func(context.Context, *grpc.ClientConn) error) error {
-	cc, err := grpc.NewClient("passthrough:///"+m.address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	creds := insecure.NewCredentials()
+	if m.rootTLS != nil {
+		creds = credentials.NewTLS(m.rootTLS)
+	}
+	cc, err := grpc.NewClient("passthrough:///"+m.address, grpc.WithTransportCredentials(creds))
 	if err != nil {
 		return err
 	}
@@ -98,12 +104,16 @@ func (c *cluster) checkLevel(ctx context.Context) error {
 
 // fetch returns a page of the member.
 func (m *member) fetch(ctx context.Context, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.address+path, nil)
+	scheme := "http://"
+	if m.rootTLS != nil {
+		scheme = "https://"
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+cmp.Or(m.pagesAddress, m.address)+path, nil)
 	if err != nil {
 		return nil, err
 	}
 	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := (&http.Client{Transport: &http.Transport{TLSClientConfig: m.rootTLS}}).Do(req)
 	if err != nil {
 		return nil, err
 	}
