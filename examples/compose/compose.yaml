@@ -1,4 +1,4 @@
-# Three members on one machine, without TLS. In this directory:
+# Three members on one machine, without TLS, which secret.yaml adds. In this directory:
 #
 #   docker compose up --detach --wait
 #   docker compose exec m1 coordd status

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -122,42 +123,63 @@ func (c container) run(args ...string) *exec.Cmd {
 	return c.command(slices.Concat(c.Config.Entrypoint, args)...)
 }
 
-// TestImageInCompose runs the services of the compose file, with loopback addresses in place of their own.
-func TestImageInCompose(t *testing.T) {
+// composed is a service of the compose files.
+type composed struct {
+	User        string
+	Command     []string
+	Tmpfs       []string
+	Environment map[string]string
+	Healthcheck struct{ Test []string }
+	Volumes     []any
+}
+
+func readCompose(t *testing.T, name string) map[string]composed {
+	var file struct{ Services map[string]composed }
+	must(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose", name)), &file))
+	return file.Services
+}
+
+func TestImageInCompose(t *testing.T) { runCompose(t, func(string, *composed, container) {}) }
+
+func TestImageInComposeWithSecret(t *testing.T) {
 	needsRoot(t, "tar")
-	img, a := openImage(t), reserve(t)
-	var file struct {
-		Services map[string]struct {
-			User        string
-			Command     []string
-			Tmpfs       []string
-			Environment map[string]string
-			Healthcheck struct{ Test []string }
-		}
-	}
-	must(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose/compose.yaml")), &file))
+	host := openImage(t).unpack(t, "0:0").dir
+	output(t, command("sh", "-ec", `cd "$1"; PATH=$1/usr/local/bin:$PATH; umask 077; `+documented(t, "mkdir -m")+"\n"+documented(t, "coordd secret new private"), "sh", host))
+	runCompose(t, func(name string, s *composed, c container) {
+		more := readCompose(t, "secret.yaml")[name]
+		s.Command = more.Command
+		maps.Copy(s.Environment, more.Environment)
+		mount := more.Volumes[0].(map[any]any)
+		output(t, command("cp", "-a", filepath.Join(host, mount["source"].(string)), filepath.Join(c.dir, mount["target"].(string))))
+	})
+}
+
+// runCompose runs the services of the compose file after a change, with loopback addresses in place of their own.
+func runCompose(t *testing.T, change func(name string, s *composed, c container)) {
+	needsRoot(t, "tar")
+	img, a, services := openImage(t), reserve(t), readCompose(t, "compose.yaml")
 	var c container
 	var checks []func() *exec.Cmd
 	for i := range 3 {
 		local := strings.NewReplacer("m1:2380", a.peers[0], "m2:2380", a.peers[1], "m3:2380", a.peers[2],
-			"0.0.0.0:2380", a.peers[i], "0.0.0.0:2379", a.clients[i], fmt.Sprintf("m%d:2379", i+1), a.clients[i])
-		service := file.Services[fmt.Sprint("m", i+1)]
+			"0.0.0.0:2380", a.peers[i], "0.0.0.0:2379", a.clients[i], fmt.Sprintf("m%d:2379", i+1), a.clients[i], "0.0.0.0:2381", testport.Address(t))
+		service := services[fmt.Sprint("m", i+1)]
 		if c = img.unpack(t, service.User); c.uid == 0 {
 			t.Error("the compose file runs a member as root")
 		}
 		if !slices.Contains(service.Tmpfs, "/tmp:mode=1777") {
 			t.Error("the root file system is read-only, and the member has no directory for temporary files")
 		}
+		change(fmt.Sprint("m", i+1), &service, c)
 		member := c.run(strings.Fields(local.Replace(strings.Join(service.Command, " ")))...)
 		for name, value := range service.Environment {
 			member.Env = append(member.Env, name+"="+local.Replace(value))
 		}
 		start(t, member)
+		c.Config.Env = member.Env // as for docker compose exec
 		own := c
 		checks = append(checks, func() *exec.Cmd {
-			check := own.command(slices.Concat(service.Healthcheck.Test[1:], []string{"--endpoints", a.clients[i]})...)
-			check.Env = member.Env
-			return check
+			return own.command(slices.Concat(service.Healthcheck.Test[1:], []string{"--endpoints", a.clients[i]})...)
 		})
 	}
 	checkVersion(t, c.run("--version"))
@@ -194,6 +216,7 @@ func TestImageAsEtcd(t *testing.T) {
 	}
 	secure := []string{"--cacert=/pki/ca.pem", "--cert=/pki/cert.pem", "--key=/pki/key.pem"}
 	checkVersion(t, c.command("etcd", "--version"))
+	checkVersion(t, c.run("/usr/local/bin/etcd", "--version"))
 	checkService(t, a, func(args ...string) *exec.Cmd { return c.run(slices.Concat(args, secure)...) })
 	cluster.Eventually(t, cluster.StartLimit, func() error {
 		_, err := try(c.command(append([]string{"etcdctl", "--endpoints", a.clients[0], "snapshot", "save", "/var/lib/etcd/saved.db"}, secure...)...))
@@ -201,6 +224,18 @@ func TestImageAsEtcd(t *testing.T) {
 	})
 	if got := output(t, c.command("etcdutl", "snapshot", "status", "/var/lib/etcd/saved.db", "-w", "json")); !strings.Contains(got, `"hash":`) {
 		t.Errorf("etcdutl has printed %q", got)
+	}
+}
+
+// The data of Bitnami's image belong to another user, so the member cannot even look into them.
+func TestImageBesideBitnamiVolume(t *testing.T) {
+	needsRoot(t, "tar")
+	c, a := openImage(t).unpack(t, "65532:65532"), reserve(t)
+	output(t, command("install", "-d", "-m700", "-o1001", filepath.Join(c.dir, "bitnami/etcd/data")))
+	client := "http://" + a.clients[0]
+	member := start(t, c.run("etcd", "--listen-peer-urls=http://"+a.peers[0], "--listen-client-urls="+client, "--advertise-client-urls="+client))
+	if member.await(t, "beside the data in /bitnami/etcd/data"); member.wait() == nil {
+		t.Error("the member has ended without an error")
 	}
 }
 
