@@ -69,7 +69,10 @@ type lockCases struct {
 	faults         chan struct{} // closed after the faults
 }
 
-func newLockCases(t *testing.T) *lockCases { return &lockCases{t: t, faults: make(chan struct{})} }
+func newLockCases(t *testing.T) *lockCases {
+	_, _ = compileJava() // before the holders compete for the processors; needJava reports an error
+	return &lockCases{t: t, faults: make(chan struct{})}
+}
 
 // run starts a case, whose holder has a lock of its own and the long TTL.
 func (c *lockCases) run(e lockExample, name string, test func(h *holder, awaitFaults func())) {
