@@ -46,11 +46,11 @@ To try things out, run three members on this machine:
 
 For a secure cluster, create a secret, copy it to three machines, and start a member on each:
   coordd secret new cluster.secret
-  coordd --secret-file cluster.secret --expect 3 --join m1,m2,m3 --data-dir /var/lib/coordd
+  coordd --secret-file cluster.secret --expect 3 --join m1:2380,m2:2380,m3:2380 --data-dir /var/lib/coordd
 
       --secret-file     file from which members derive their certificates; enables TLS and authentication
       --expect          number of members that found the cluster
-      --join            hosts of the members
+      --join            peer addresses of the members
       --data-dir        directory for the data of this member
 
 In place of etcd, keep its flags, variables or --config-file. This example has neither TLS nor authentication:
