@@ -73,7 +73,9 @@ func (c *cutoff) screen(ctx context.Context, contact health.Contact, m *method, 
 	if contact < from {
 		c.await(ctx, health.CutOffTimeouts*c.electionTimeout, func(now health.Contact) bool { return now != health.Adrift })
 	} else if fromEtcdClient(ctx) {
-		c.await(ctx, c.delay(ctx, req), func(now health.Contact) bool { return now < from })
+		least, most := c.delay(ctx, req)
+		c.await(ctx, least, func(now health.Contact) bool { return now < from })
+		c.await(ctx, most-least, func(now health.Contact) bool { return now < from || now == health.LeftOut })
 	}
 	s, _ := c.follow()
 	if ctx.Err() != nil || s.Contact < from {
@@ -90,18 +92,19 @@ func (e sentAway) Unwrap() error { return e.error }
 // delay returns the time for which a refusal waits, so that the 100 attempts of etcd's client last as
 // long as they would without refusals. For most calls, that is one request timeout: 60 ms each by
 // default, and the client's own pauses. Calls that it repeats even after a timeout must last until
-// their deadline, so each attempt also takes a share of an unusually long one.
-func (c *cutoff) delay(ctx context.Context, req any) time.Duration {
+// their deadline, so each attempt also takes a share of an unusually long one. That is most.
+// While other members are known to serve, least is enough.
+func (c *cutoff) delay(ctx context.Context, req any) (least, most time.Duration) {
 	const usual = 5 * time.Second
 	least, timeout := 40*time.Millisecond+c.electionTimeout/50, usual+2*c.electionTimeout
 	switch req.(type) {
 	case *rpcpb.RangeRequest, *rpcpb.MemberListRequest, *rpcpb.LeaseGrantRequest, *rpcpb.LeaseRevokeRequest, *rpcpb.LeaseTimeToLiveRequest:
 		if deadline, ok := ctx.Deadline(); ok {
-			return min(least+max(time.Until(deadline)-usual, 0)/20, timeout)
+			return least, min(least+max(time.Until(deadline)-usual, 0)/20, timeout)
 		}
-		return timeout
+		return least, timeout
 	}
-	return least
+	return least, least
 }
 
 // await waits until done accepts the contact, but no longer than limit.

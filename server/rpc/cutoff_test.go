@@ -187,3 +187,18 @@ func TestRefusedReadsLastUntilTheirDeadline(t *testing.T) {
 		})
 	}
 }
+
+// While others serve, the next attempt succeeds, so a read without a deadline has no reason to wait.
+func TestLeftOutMemberRefusesReadsSoon(t *testing.T) {
+	withCutNode(t, func(t *testing.T, n *cutNode, conn *grpc.ClientConn) {
+		n.set(health.CutOff)
+		time.AfterFunc(time.Second, func() { n.set(health.LeftOut) })
+		for _, want := range []time.Duration{time.Second, 60 * time.Millisecond} {
+			ctx, begin := context.WithoutCancel(with(t, metaVersion, "3.7")), time.Now()
+			_, err := services.NewKVClient(conn).Range(ctx, &rpcpb.RangeRequest{Key: []byte("k")}, plainType)
+			if took := time.Since(begin); err == nil || took != want {
+				t.Errorf("got %v after %v, want a refusal after %v", err, took, want)
+			}
+		}
+	})
+}
