@@ -57,14 +57,16 @@ func (g *Gate) admit(c Claim, handshake bool) error {
 	if handshake && !users.accept(c) {
 		ctx, cancel := context.WithTimeout(context.Background(), catchUpLimit)
 		defer cancel()
-		if err := users.CatchUp(ctx); err != nil {
+		if err := users.CatchUp(ctx); err != nil && !users.accept(c) {
 			return fmt.Errorf("the credentials of %q are revoked, or newer than the data of this member, which cannot catch up: %w", c.User, err)
 		}
 	}
 	if !users.accept(c) {
 		return fmt.Errorf("the credentials of %q are revoked, or were issued for other data: issue new ones with \"coordd credentials\"", c.User)
 	}
-	g.note(c)
+	if !handshake { // a handshake asks before the client has proved that it has the key
+		g.note(c)
+	}
 	return nil
 }
 

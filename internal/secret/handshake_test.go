@@ -137,10 +137,11 @@ func TestGate(t *testing.T) {
 		if g.admit(claim("a", ""), false) == nil || g.admit(claim("a", "1"), true) != nil || g.admit(claim("a", "0"), true) == nil {
 			t.Error("a member that is behind must catch up, and then admit exactly the present generation")
 		}
+		_ = g.admit(claim("a", "1"), false)
 		quorum = false
 		time.Sleep(replacedAfter)
 		renewed := claim("a", "1")
-		if g.admit(renewed, true) != nil || g.admit(claim("a", "2"), true) == nil {
+		if g.admit(renewed, true) != nil || g.admit(renewed, false) != nil || g.admit(claim("a", "2"), true) == nil {
 			t.Error("without a quorum, the known generation must count")
 		}
 		if uses := g.Uses(set); len(uses) != 1 || uses[0] != (Use{renewed, catchUpLimit}) {
@@ -161,6 +162,38 @@ func TestKeptCertificatesAreBounded(t *testing.T) {
 		host := fmt.Sprint("127.0.0.", i)
 		if cert, err := a.own(memberSubject, host); err != nil || cert.Leaf.VerifyHostname(host) != nil || len(a.kept) > maxKept {
 			t.Fatalf("%s: %v, with %d certificates", host, err, len(a.kept))
+		}
+	}
+}
+
+// A restarted member may find the generation in its own log, although it reaches no leader.
+func TestGenerationArrivesWithoutQuorum(t *testing.T) {
+	var g Gate
+	known := ""
+	g.Start(Users{Generation: func(string) string { return known }, CatchUp: func(context.Context) error {
+		known = "1"
+		return context.DeadlineExceeded
+	}})
+	if err := g.admit(Claim{Kind: KindUser, User: "a", Generation: "1"}, true); err != nil {
+		t.Error(err)
+	}
+}
+
+// A certificate with the wrong key is not in use.
+func TestOnlyFinishedHandshakesAreUses(t *testing.T) {
+	set := parse(t, New())
+	server, dialer := ends(set, ClientPort)
+	server.Gate.Start(Users{Generation: func(string) string { return "1" }})
+	claim := Claim{Kind: KindUser, User: "a", Generation: "1"}
+	right, _ := set.newest().authorities[forClients].issue(order{subject: claim.subject(), expiry: never})
+	wrong, _ := set.newest().authorities[forClients].issue(order{subject: claim.subject(), expiry: never})
+	wrong.PrivateKey = right.PrivateKey
+	for want, cert := range []*tls.Certificate{wrong, right} {
+		served, _ := connect(t, server, changed{dialer, func(c *tls.Config) {
+			c.GetClientCertificate, c.Certificates = nil, []tls.Certificate{*cert}
+		}})
+		if uses := server.Gate.Uses(set); len(uses) != want {
+			t.Errorf("uses after the result %v: %v", served, uses)
 		}
 	}
 }

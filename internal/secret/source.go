@@ -114,8 +114,8 @@ func (s *Source) replaceLocked() error {
 		return err
 	}
 	if present != nil && !slices.ContainsFunc(next.secrets, func(o *secret) bool { return present.has(o.raw) }) {
-		return fmt.Errorf("it has the secret %v instead of %v, which is in use: put the old file back, "+
-			"or restart all members together to use the new one (docs/secret.md#a-lost-or-leaked-secret)", next, present)
+		return fmt.Errorf("it has the secret %v instead of %v, which is in use: if the other members use the new one, restart this member; "+
+			"otherwise put the old file back, or restart all members together (docs/secret.md#a-lost-or-leaked-secret)", next, present)
 	}
 	s.content = content
 	s.set.Store(next)
