@@ -75,6 +75,9 @@ type Loaded struct {
 // The error is flag.ErrHelp for the flag --help, and a *UsageError for flags that cannot be parsed.
 // All errors name the flag, the variable, or the key in the file.
 func Load(args, environ []string) (*Loaded, error) {
+	if err := secret.CheckPath(strings.Join(args, " ")); err != nil { // the command logs its arguments
+		return nil, err
+	}
 	l := &loader{}
 	l.reset()
 	if err := l.parse(args); err != nil {
@@ -119,6 +122,8 @@ type loader struct {
 	file   string
 	given  map[string]bool // names of the flags that were set by the command line, a variable or the file
 	unused []unusedInput
+
+	ignoredSecret unusedInput // zero if there is none
 }
 
 // reset sets all settings to their defaults.

@@ -208,3 +208,31 @@ func TestSecretSettings(t *testing.T) {
 		}
 	}
 }
+
+// A secret in the wrong place neither leaves the member open nor reaches the log.
+func TestMisplacedSecret(t *testing.T) {
+	word := strings.TrimSpace(string(secret.New()))
+	for _, c := range []struct{ file, args, env, want string }{
+		{"name: a", "--secret-file s", "", "open to everybody"},
+		{"name: a", "", "COORDD_SECRET_FILE=s", "open to everybody"},
+		{"secret_file: s", "", "", "open to everybody"},
+		{"peer-transport-security: {secret-file: s}", "", "", "top level"},
+		{"secret: " + word, "", "", "open to everybody"},
+		{"", "", "COORDD_SECRET=" + word, "open to everybody"},
+		{"", "--secret-file " + word, "", "the secret itself"},
+		{"secret-file: s", "--secret-file " + word, "", "the secret itself"},
+		{"secret-file: s", "", "COORDD_SECRET_FILE=s", "<nil>"},
+		{"", "", "ETCD_SECRET=of-a-script", "<nil>"},
+	} {
+		args := strings.Fields(c.args)
+		if c.file != "" {
+			path := filepath.Join(t.TempDir(), "config")
+			wantNoError(t, os.WriteFile(path, []byte(c.file), 0o600), "write the file")
+			args = append(args, "--config-file", path)
+		}
+		_, err := load(t, args, strings.Fields(c.env))
+		if got := fmt.Sprint(err); !strings.Contains(got, c.want) || strings.Contains(got, word) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -89,10 +90,21 @@ func (c *Config) fillJoined() {
 	}
 }
 
+var secretFileName = regexp.MustCompile(`(?i)(^|\.)secrets?.?file$`)
+
+// namesSecret reports whether the input is meant for --secret-file, or contains a secret.
+func (u unusedInput) namesSecret() bool {
+	return secretFileName.MatchString(u.bareName()) || secret.CheckPath(u.text) != nil
+}
+
 // secureDefaults replaces the default URLs of the command if it has a secret.
 func (l *loader) secureDefaults() error {
 	c := l.Config
 	if !c.hasSecret() {
+		if u := l.ignoredSecret; u.name != "" {
+			return fmt.Errorf("%s %s, so this member would be open to everybody: name the file of the secret in --secret-file, "+
+				"or in the key secret-file if there is a configuration file; to run without a secret, remove %[1]s", u.name, u.why)
+		}
 		if l.given["secret-file"] && l.file == "" {
 			return errors.New("--secret-file is empty, so this member would be open to everybody: name the file, or remove the flag")
 		}

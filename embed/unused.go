@@ -39,6 +39,9 @@ func (l *loader) skip(name string, data any, why string) {
 	if isOff(data) || u.text == "false" || u.text == "[]" {
 		return
 	}
+	if u.namesSecret() {
+		l.ignoredSecret = u
+	}
 	if u.asksForEncryption() || slices.ContainsFunc(l.all, u.means) {
 		l.unused = append(l.unused, u)
 	}

@@ -111,7 +111,8 @@ type Config struct {
 	AuthTokenTTL time.Duration // idle time after which a simple token expires; 0 = 300 s
 	BcryptCost   int           // cost of hashing a password; 0 = 10
 	CertUsers    bool          // the common name of a client's certificate is its user name
-	// FoundWithAuth makes a new cluster enable authentication before it serves. Restored data keep their setting.
+	// FoundWithAuth makes a new cluster enable authentication before it serves. Restored data
+	// keep their setting, unless they never had a key or a user.
 	FoundWithAuth bool
 	// OnUsers, if not nil, is called after each change of users or roles. It must not block.
 	OnUsers func()
