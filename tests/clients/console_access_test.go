@@ -232,4 +232,7 @@ func consoleWithSecret(t *testing.T, browser context.Context) {
 	b.fill("[name=name]", "readers")
 	b.submit("Add")
 	b.see("tr", "readers")
+	b.open("activity")
+	b.see("main", "m1")
+	b.lack("main", "No access")
 }
