@@ -152,15 +152,20 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 				return n, fmt.Errorf("the new member needs an address for other members (--initial-advertise-peer-urls): %w", err)
 			}
 			self.PeerURLs, self.ID = urls, member.BootstrapID(urls, rand.Text()) // a new id
-			r.Elsewhere = !slices.ContainsFunc(data.members, func(m *member.Member) bool {
-				return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
-			})
+			r.Elsewhere = !anyMemberAt(data.members, urls)
 			n = datadir.Founder(self.ID, []member.Member{self})
 			n.Fill, n.Successor, n.Clock, n.Lowering = data.move, true, c.Clock, c.Lowering
 			return n, nil
 		}, datadir.Options{})
 	})
 	return r, self, err
+}
+
+// anyMemberAt reports whether a member has one of the peer URLs.
+func anyMemberAt(members []*member.Member, urls []string) bool {
+	return slices.ContainsFunc(members, func(m *member.Member) bool {
+		return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.PeerURLs, u) })
+	})
 }
 
 // describe returns the entry of the old member that the new one replaces.
