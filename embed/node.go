@@ -111,6 +111,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg = cfg.withJoinRoute(ctx)
 	n := &Node{
 		cfg: cfg.resolved(), lg: cfg.Logger, closeLog: func() error { return nil }, drain: &drain{}, memory: bufconn.Listen(pipeBytes),
 		stopping: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),

@@ -15,6 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/credfiles"
 	"github.com/coordd/coordd/internal/secret"
@@ -234,5 +236,21 @@ func TestMisplacedSecret(t *testing.T) {
 		if got := fmt.Sprint(err); !strings.Contains(got, c.want) || strings.Contains(got, word) {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+}
+
+// A member that later loses its disk is replaced by its stored URL.
+func TestSecretStoresHTTPS(t *testing.T) {
+	t.Parallel()
+	address, cfg := testport.Address(t), NewTestConfig(t.TempDir())
+	for _, scheme := range []string{"http://", "https://"} {
+		cfg.ListenPeerURLs, cfg.Logger = []string{scheme + address}, zap.NewNop()
+		n := ready(t, start(t, cfg))
+		awaitTrue(t, "the stored URL", func() bool {
+			list, err := services.NewClusterClient(n.Conn()).MemberList(testContext(t), &rpcpb.MemberListRequest{})
+			return err == nil && slices.Equal(list.Members[0].PeerURLs, cfg.ListenPeerURLs)
+		})
+		wantNoError(t, n.Close(), "close")
+		cfg.Secret = secret.New()
 	}
 }

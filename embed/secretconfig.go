@@ -4,6 +4,7 @@ package embed
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/coordd/coordd/internal/secret"
 )
@@ -58,7 +60,30 @@ func (c *Config) towardsJoin() (host, port string) {
 			host = cmp.Or(host, local)
 		}
 	}
-	return host, cmp.Or(port, "2380")
+	return cmp.Or(host, c.towardsNames), cmp.Or(port, "2380")
+}
+
+// lookUpLimit bounds the time for resolving all names in Config.Join.
+const lookUpLimit = 2 * time.Second
+
+// withJoinRoute returns a copy that knows the route to the host names in Config.Join, if it needs that.
+func (c *Config) withJoinRoute(ctx context.Context) *Config {
+	if !c.hasSecret() || c.resolved().derivedPeerURLs == nil {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookUpLimit)
+	defer cancel()
+	known := *c
+	for _, address := range c.Join {
+		host, port := hostPort(address)
+		ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // without any, the default route counts
+		for _, ip := range ips {
+			if ip.IsGlobalUnicast() { // the name of this machine may stand for loopback
+				known.towardsNames = cmp.Or(known.towardsNames, routed(net.JoinHostPort(ip.String(), port)))
+			}
+		}
+	}
+	return &known
 }
 
 // ownAddress is the findAddress of a configuration. Without a secret, it keeps the choice of etcd.

@@ -16,7 +16,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 	c := n.cfg
 	return admission.New(admission.Options{
 		Name: c.Name, DataDir: c.DataDir, Version: c.Version, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs, Join: c.Join,
-		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs,
+		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs, PeerOnlyTLS: c.PeerOnlyTLS,
 		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
 		FS: c.FS, Store: n.store, Data: n.data,
 		Network: c.network.cards, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -165,6 +166,11 @@ func (n *Node) links() (links []*coorddpb.Link) {
 		}
 		if open != nil {
 			l.Urls = open.Connections(l.To)
+		}
+		for i, u := range l.Urls {
+			if n.cfg.PeerOnlyTLS {
+				l.Urls[i] = strings.Replace(u, "http:", "https:", 1)
+			}
 		}
 		if timed != nil {
 			l.RoundTripUs = timed.RoundTrip(l.To).Microseconds()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -105,7 +106,10 @@ func (p *Place) storePeerURLs(ctx context.Context, urls []string) error {
 	if me == nil || len(urls) == 0 || slices.Equal(me.PeerURLs, urls) {
 		return nil
 	}
+	plain := func(u string) bool { return strings.HasPrefix(u, "http:") }
 	switch stored, given := reachOf(me.PeerURLs), reachOf(urls); {
+	case p.o.PeerOnlyTLS && !p.o.KeepPeerURLs && given >= stored && slices.ContainsFunc(me.PeerURLs, plain) && !slices.ContainsFunc(urls, plain):
+		// The stored URLs work only because members ignore the scheme. A member that replaces this one would not match them.
 	case p.o.KeepPeerURLs, given < stored, given == noReach, given == stored && p.answersAt(ctx, me.PeerURLs) == nil, p.reachedByOthers(ctx):
 		p.o.Logger.Info("keeping the stored peer URLs, which differ from --initial-advertise-peer-urls; to change them, use coordd member update",
 			zap.Strings("stored", me.PeerURLs), zap.Strings("peer-urls", urls))

@@ -30,7 +30,7 @@ type Options struct {
 	Name, DataDir, Version       string
 	PeerURLs, ClientURLs, Join   []string
 	InitialCluster, ClusterToken string
-	KeepPeerURLs                 bool
+	KeepPeerURLs, PeerOnlyTLS    bool
 	PreVote, InitialTickAdvance  bool
 	Tick                         time.Duration
 	ElectionTicks                int
