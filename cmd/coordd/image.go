@@ -59,7 +59,7 @@ func checkVolumes(root string, cfg *embed.Config) error {
 	}
 	if i := slices.IndexFunc(others, mayHaveData); i >= 0 {
 		return fmt.Errorf("this member would start empty in %[1]s, beside the data in %[2]s: to use them, set --data-dir or "+
-			"ETCD_DATA_DIR to %[2]s; to start empty, unmount them (docs/migration.md#containers)", dir, others[i])
+			"ETCD_DATA_DIR to %[2]s; to start empty, move or unmount them (docs/migration.md#containers)", dir, others[i])
 	}
 	if mounted && cfg.Dir == "" {
 		return fmt.Errorf("this member would keep its data in %s, outside of the volume %s: set --data-dir or "+

@@ -38,6 +38,7 @@ type Claim struct {
 	User       string // the common name
 	Generation string // of the user's credentials, in 32 hexadecimal digits; the serial number in the subject
 	Expiry     time.Time
+	Trial      bool // only its issuer has it, to try a connection, which a [Gate] does not count as a use
 
 	// [Set.Client] sets the fields below itself.
 	Secret string    // id of the issuing secret
@@ -46,10 +47,17 @@ type Claim struct {
 
 var oidDescription = asn1.ObjectIdentifier{2, 5, 4, 13}
 
+// trial is the description of a certificate with Claim.Trial.
+const trial = "trial"
+
 func (c Claim) subject() pkix.Name {
+	description := time.Now().UTC().Format(time.RFC3339)
+	if c.Trial {
+		description = trial
+	}
 	return pkix.Name{
 		CommonName: c.User, OrganizationalUnit: []string{string(c.Kind)}, SerialNumber: c.Generation,
-		ExtraNames: []pkix.AttributeTypeAndValue{{Type: oidDescription, Value: time.Now().UTC().Format(time.RFC3339)}},
+		ExtraNames: []pkix.AttributeTypeAndValue{{Type: oidDescription, Value: description}},
 	}
 }
 
@@ -66,6 +74,7 @@ func Stated(cert *x509.Certificate) (Claim, bool) {
 	}
 	for _, attribute := range name.Names {
 		if text, ok := attribute.Value.(string); ok && attribute.Type.Equal(oidDescription) {
+			c.Trial = text == trial
 			c.Issued, _ = time.Parse(time.RFC3339, text) // only warnings depend on it
 		}
 	}

@@ -64,7 +64,7 @@ func (g *Gate) admit(c Claim, handshake bool) error {
 	if !users.accept(c) {
 		return fmt.Errorf("the credentials of %q are revoked, or were issued for other data: issue new ones with \"coordd credentials\"", c.User)
 	}
-	if !handshake { // a handshake asks before the client has proved that it has the key
+	if !handshake && !c.Trial { // in a handshake, the client has not proved yet that it has the key
 		g.note(c)
 	}
 	return nil

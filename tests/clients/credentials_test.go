@@ -98,8 +98,11 @@ func TestCredentialsGrantNothingByAccident(t *testing.T) {
 	o.want("! coordd credentials shop --prefix /shop/ --out root && ! coordd user get shop", `credentials of the user "root"`)
 	o.want("coordd role add ops && coordd role grant-permission ops readwrite / --prefix", "")
 	o.want("! coordd credentials ops --prefix /ops/ --out ops", "has another permission")
+	o.want("! coordd put k v --credentials=", "set --credentials")
 	o.want("coordd credentials ops --out ops && ! coordd get /k --credentials ops", "may use no key")
 	o.want("coordd credentials view --prefix /a/ --read-only --out view && ! coordd put /a/k v --credentials view", "permission denied")
+	o.want("coordd user add admin:pw && coordd user grant-role admin root && export ETCDCTL_USER=admin ETCDCTL_PASSWORD=pw && "+
+		"! coordd put /a/k v --credentials view && coordd put /a/k v --credentials view --user admin", "permission denied.*OK")
 	o.want("! coordd credentials view --prefix /a/ --out view", "has the permission READ")
 	o.want("coordd credentials view --prefix /b/ --out view", "read below /a/; read and write below /b/")
 	o.want("! coordd credentials view --read-only --out view", "in spite of --read-only")
@@ -108,6 +111,21 @@ func TestCredentialsGrantNothingByAccident(t *testing.T) {
 	o.want("coordd credentials t --prefix /tenants/t/ --out t && coordd tenant add t --keys 9 --no-password", "Tenant t")
 	o.want("coordd credentials t --prefix /tenants/t/ --out t && ! coordd credentials t --prefix /more/ --out t", "is a tenant")
 	o.want("coordd credentials edge --proxy edge.example --out edge && ls edge && ! coordd get k --credentials edge", "server-key.pem.*--user")
+}
+
+func TestCredentialsNameTheirRisks(t *testing.T) {
+	o := newOperator(t, 1)
+	o.want("coordd credentials a --prefix /a/ --out .", "also has the secret")
+	o.want("ETCDCTL_CACERT="+testcert.New(t).File+" coordd credentials b --prefix /b/ --out b", "^Wrote.*Trusts: +also the authorities in ")
+	o.want(`! coordd credentials c --out "$(cat secret)"`, "^Error: the secret itself")
+}
+
+// Otherwise a renewal that never reaches its program would end the findings of doctor.
+func TestCredentialsAreNotUsedByTheirTrial(t *testing.T) {
+	o := newOperator(t, 1)
+	o.want("coordd credentials unused --out unused && coordd credentials shop --prefix /shop/ --out shop", "")
+	o.want("coordd get /shop/k --credentials shop && coordd secret add secret && coordd credentials shop --out shop", "")
+	o.want("coordd doctor; true", `still\s+used\s+by\s+"shop"\.`)
 }
 
 func TestCredentialsDuringAChangeOfTheSecret(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +43,7 @@ name for --prefix, if they are missing. It never takes rights away.
 
 Repeat the command to renew the files. They keep their key, and earlier copies stay valid until they expire.
 --revoke ends all certificates of the user, and closes their connections. The next ones get a new key.
+Clients trust the server.pem of a revoked proxy until it expires, or until the secret is changed.
 
 If members present their own certificates to clients, set --cacert. Its authorities are added to ca.pem.`,
 		Example: "  coordd credentials shop --prefix /shop/ --out shop/ --secret-file cluster.secret\n" +
@@ -107,6 +110,9 @@ func (i *issuing) completeOrder() error {
 	} else if validFor < time.Second {
 		return errors.New("--valid-for must be at least a second, such as 90d")
 	}
+	if err := secret.CheckPath(i.out); err != nil {
+		return err
+	}
 	i.out = readPath(i.cmd, i.out)
 	o.Set, o.Kind, o.Expiry = i.s.secret.Set(), secret.KindUser, time.Now().Add(validFor).UTC().Truncate(time.Second)
 	for _, host := range o.Hosts {
@@ -170,7 +176,17 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *printer) error
 	if len(old.OtherAuthorities()) > 0 && len(next.OtherAuthorities()) == 0 {
 		warn(i.cmd, "ca.pem no longer has the authority of --cacert. Repeat that flag if a member still presents its own certificate.")
 	}
-	return i.report(p)
+	if isInFolder(i.s.secretFile, i.out) {
+		warn(i.cmd, "the folder also has the secret, which makes its holder root. Give only the .pem files to the program.")
+	}
+	return i.report(p, next)
+}
+
+// isInFolder reports whether a file lies directly in a folder.
+func isInFolder(file, dir string) bool {
+	parent, err1 := os.Stat(filepath.Dir(file))
+	folder, err2 := os.Stat(dir)
+	return err1 == nil && err2 == nil && os.SameFile(parent, folder)
 }
 
 func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {
@@ -220,8 +236,15 @@ func (i *issuing) checkFolder(ctx context.Context, c *client.Client, old credfil
 	return nil
 }
 
-// try makes a call with new credentials, as their program would.
+// try makes a call with new credentials, as their program would. It marks the certificate as a trial,
+// or doctor would conclude that the program has got them.
 func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
+	trial := i.order
+	trial.Trial = true
+	f, err := f.Renew(trial)
+	if err != nil {
+		return err
+	}
 	config, err := f.TLS()
 	if err != nil {
 		return err
@@ -254,7 +277,7 @@ func (i *issuing) try(ctx context.Context, f credfiles.Folder) error {
 	return &advised{fmt.Errorf("the new credentials do not work: %w", err), "no file was written: " + step}
 }
 
-func (i *issuing) report(p *printer) error {
+func (i *issuing) report(p *printer, written credfiles.Folder) error {
 	o, rights := i.order, i.account.rights()
 	if o.Kind == secret.KindProxy {
 		rights = "none, as a proxy at " + strings.Join(o.Hosts, ", ")
@@ -267,6 +290,9 @@ func (i *issuing) report(p *printer) error {
 		w.line("Wrote the credentials of %s to %s", o.User, i.out)
 		w.line("Rights:  %s", rights)
 		w.line("Secret:  %s", newestID(o.Set))
+		if len(written.OtherAuthorities()) > 0 { // a variable may have set --cacert
+			w.line("Trusts:  also the authorities in %s; --cacert= omits them", i.s.ca)
+		}
 		w.line("Expires: %s; repeat this command before then", o.Expiry.Format(time.RFC3339))
 	}})
 }

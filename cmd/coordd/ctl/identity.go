@@ -19,16 +19,22 @@ func (s *settings) overruled(f *pflag.FlagSet) (names []string) {
 		_, value := s.variable(name)
 		return typed(name) || !f.Changed(name) && value != ""
 	}
+	logins := []string{"credentials", "cert", "user", "auth-jwt-token"}
 	switch {
 	case typed("credentials"):
-		return []string{"secret-file", "cacert", "cert", "key"}
+		names = []string{"secret-file", "cacert", "cert", "key", "auth-jwt-token"}
+		if !typed("user") && !typed("password") { // a login would replace the user of the certificate
+			names = append(names, "user", "password")
+		}
+		return names
 	case typed("secret-file"), s.issues:
 		return []string{"credentials", "cert", "key"}
 	case typed("cert"), typed("cacert") && given("credentials"):
 		return []string{"credentials", "secret-file"}
 	case given("credentials"):
 		return []string{"secret-file", "cacert", "cert", "key"}
-	case slices.ContainsFunc([]string{"cert", "user", "auth-jwt-token"}, given):
+	case slices.ContainsFunc(logins, given), slices.ContainsFunc(logins, f.Changed):
+		// An empty flag counts, so that an unset variable in a script does not make it root.
 		return []string{"secret-file"}
 	}
 	return nil

@@ -47,6 +47,8 @@ func TestOtherLoginsWinOverTheSecretInTheEnvironment(t *testing.T) {
 	for _, c := range []struct{ variables, flags, want string }{ // want is secret,credentials,cert
 		{"", "", "env,,"},
 		{"", "--user u", ",,"},
+		{"", "--user=", ",,"},
+		{"", "--credentials=", ",,"},
 		{"", "--cert c", ",,c"},
 		{"ETCDCTL_USER", "", ",,"},
 		{"ETCDCTL_CERT", "--credentials d", ",d,"},
