@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/pprof"
+	"regexp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -88,11 +89,22 @@ func (p *Proxy) reportHealth(ctx context.Context, interval time.Duration) {
 			continue
 		}
 		if failing = reason != ""; failing {
-			p.cfg.Logger.Warn("the cluster does not serve requests; trying again", zap.Strings("endpoints", p.client.Endpoints()), zap.String("reason", reason))
+			p.cfg.Logger.Warn("the cluster does not serve requests; trying again", zap.Strings("endpoints", p.client.Endpoints()), zap.String("reason", withTLSAdvice(reason)))
 		} else {
 			p.cfg.Logger.Info("the cluster serves requests again")
 		}
 	}
+}
+
+// lacksTLS matches the errors of a connection without TLS, without a certificate, or without the right CA.
+var lacksTLS = regexp.MustCompile(`server preface|connection reset|broken pipe|certificate required|signed by unknown authority`)
+
+// withTLSAdvice adds the next step to the reason of a failure that missing flags for TLS may cause.
+func withTLSAdvice(reason string) string {
+	if !lacksTLS.MatchString(reason) {
+		return reason
+	}
+	return reason + "; if the cluster has a secret, check --credentials; if it has other TLS, check --cacert, --cert and --key"
 }
 
 // answerHealth answers a health check in the form that members use.

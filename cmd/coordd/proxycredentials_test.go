@@ -90,6 +90,7 @@ func TestProxiesRefuseWrongCredentials(t *testing.T) {
 	for _, more := range []string{"--credentials shop", "--cert shop/cert.pem --key shop/key.pem"} {
 		failsWith(t, "grpc-proxy"+flags+more, `the user "shop", whose rights`)
 	}
+	serving(t, "grpc-proxy"+flags, "check --credentials")
 }
 
 func TestGatewayWithCredentials(t *testing.T) {

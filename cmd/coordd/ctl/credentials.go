@@ -283,7 +283,7 @@ func (i *issuing) report(p *printer, written credfiles.Folder) error {
 		rights = "none, as a proxy at " + strings.Join(o.Hosts, ", ")
 	} else if rights == "" {
 		rights = "none"
-		warn(i.cmd, "the user may use no key. Repeat the command with --prefix or --role.")
+		warn(i.cmd, "the user may use no key. Unless it is for a gateway, repeat the command with --prefix or --role.")
 	}
 	result := map[string]any{"user": o.User, "folder": i.out, "secret": newestID(o.Set), "expires": o.Expiry}
 	return p.show(view{json: result, simple: func(w *lines) {
