@@ -33,8 +33,8 @@ func (v *Value[T]) WithValidation(check func(T) error) *Value[T] {
 // argument. Any goroutine that reads may call report. If report is nil, nothing is reported.
 //
 // Update can add, move and remove the elements of a slice. It returns an error if it would replace
-// or change an element with unknown fields, because they may not belong to the new element. Maps
-// have no such limit.
+// or change an element with unknown fields, because they may not belong to the new element. Nor
+// does it choose between elements that differ only in unknown fields. Maps have no such limits.
 func (v *Value[T]) WithUnknownKept(report func(error)) *Value[T] {
 	return v.with(func(o *options[T]) { o.unknown, o.report = keepUnknown, report })
 }

@@ -93,6 +93,7 @@ func TestUpdateKeepsUnknownFields(t *testing.T) {
 	ctx, c := start(t)
 	v := typed.NewValue(c, "k", settings{}).WithDefaults().WithUnknownKept(nil)
 	const list = `{"List":[{"Host":"a","N":1},{"Host":"b","N":2}]}`
+	const twins = `{"List":[{"Host":"a","N":1},{"Host":"a"}]}`
 	for _, x := range []struct {
 		stored, want string
 		change       func(*settings)
@@ -108,6 +109,9 @@ func TestUpdateKeepsUnknownFields(t *testing.T) {
 		{list, `{"List":[{"Host":"b","N":2}]}`, func(s *settings) { s.List = s.List[1:] }},
 		{list, `{"List":[{"Host":"c"},{"Host":"b","N":2},{"Host":"a","N":1}]}`,
 			func(s *settings) { s.List = []backend{{Host: "c"}, s.List[1], s.List[0]} }},
+		{twins, twins, func(s *settings) { s.List = s.List[1:] }},
+		{twins, `{"List":null}`, func(s *settings) { s.List = nil }},
+		{`{"List":[{"N":1},{"N":1}]}`, `{"List":[{"N":1}]}`, func(s *settings) { s.List = s.List[1:] }},
 		{list, list, func(s *settings) { s.List[0].Host = "c" }},
 	} {
 		_, err := c.Put(ctx, "k", x.stored)

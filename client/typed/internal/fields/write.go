@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 )
 
 // Write encodes the value that pointer points to. The result has the fields of defaults and old even
@@ -110,7 +112,7 @@ func writeSlice(element reflect.Type, data, old text, path string) (text, error)
 		id := string(recode(element, e))
 		unused[id] = append(unused[id], e)
 	}
-	added := false
+	stored, added := maps.Clone(unused), false
 	for i, e := range now {
 		if same := unused[string(e)]; len(same) > 0 {
 			now[i], unused[string(e)] = same[0], same[1:]
@@ -119,7 +121,12 @@ func writeSlice(element reflect.Type, data, old text, path string) (text, error)
 		}
 	}
 	var removed reader
-	for _, same := range unused {
+	for id, same := range unused {
+		if 0 < len(same) && len(same) < len(stored[id]) {
+			if err := checkAlike(element, stored[id], path); err != nil {
+				return nil, err
+			}
+		}
 		for _, e := range same {
 			removed.value(element, e, nil, path+"[]")
 		}
@@ -129,6 +136,21 @@ func writeSlice(element reflect.Type, data, old text, path string) (text, error)
 			"use a version of the program that has this field, or remove the element first", removed.unknown[0])
 	}
 	return json.Marshal(now)
+}
+
+// checkAlike returns an error if elements with the same known fields may differ in unknown ones.
+// Then it is not known which of them an update has removed.
+func checkAlike(element reflect.Type, same []text, path string) error {
+	var r reader
+	for _, e := range same {
+		r.value(element, e, nil, path+"[]")
+	}
+	differs := func(e text) bool { return !bytes.Equal(e, same[0]) }
+	if len(r.unknown) == 0 || !slices.ContainsFunc(same, differs) {
+		return nil
+	}
+	return fmt.Errorf("a removed element differs from a remaining one only in unknown fields such as %q: "+
+		"use a version of the program that has this field", r.unknown[0])
 }
 
 // omitted returns the encoding of the zero value of f, or nil if it has none that decodes.
