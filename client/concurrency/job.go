@@ -65,6 +65,9 @@ func (j job) run(held context.Context, r *lastRun, due time.Time) (turn, error) 
 		return turn{}, err
 	}
 	t := turn{ran: true, failure: j.f(held)}
+	if j.Loops && t.failure != nil && held.Err() != nil {
+		return t, nil // a recorded failure would make the other processes pause
+	}
 	r.TookMs = time.Since(begin).Milliseconds()
 
 	// Work that ends during a shutdown is recorded, too.

@@ -9,6 +9,9 @@ import (
 	"github.com/coordd/coordd/client/internal/ended"
 )
 
+// limitPause is the time between the attempts of Every while the cluster is at a limit.
+const limitPause = 5 * time.Second
+
 // OncePer calls f under the lock with a name, unless a run has succeeded in this period. It is for
 // programs that a scheduler such as cron starts on several machines. It reports whether it has called
 // f, which it does at most once. The context of f is as for [WithLock], with [Holds] and [Token].
@@ -43,7 +46,8 @@ func OncePer(ctx context.Context, c *client.Client, name string, period time.Dur
 //
 // An error of f does not end Every, so f should log it. The run is repeated after an eighth of the
 // period. If a process dies during a run, another one repeats the run after the TTL of the session.
-// A run that lasts longer than the period delays the next one.
+// If f fails after ctx has ended, another one repeats it at once. A run that lasts longer than the
+// period delays the next one. Every waits while the cluster is unreachable or full.
 //
 // Every returns the cause of ctx, an error that wraps client.ErrClosed, or an error that another attempt
 // cannot change, such as a missing permission.
@@ -57,7 +61,12 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 	defer done()
 	for {
 		t, err := j.lockAndOffer(ctx, c, name, opts)
-		if err != nil && !mayPass(err) && ctx.Err() == nil {
+		switch {
+		case attempt.AtLimit(err) && t.ran: // the end is not recorded, so the job is still due
+			t.again = time.Now().Add(period)
+		case attempt.AtLimit(err):
+			t.again = time.Now().Add(min(period, limitPause))
+		case err != nil && !mayPass(err) && ctx.Err() == nil:
 			return err
 		}
 		select {

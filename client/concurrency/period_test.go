@@ -8,6 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
@@ -84,6 +89,50 @@ func TestEveryPausesAfterFailures(t *testing.T) {
 		for range 3 {
 			if err := <-ended; !errors.Is(err, client.ErrClosed) || calls.Load() != 5 {
 				t.Errorf("%d calls, and the error %v", calls.Load(), err)
+			}
+		}
+	})
+}
+
+// fullStore is a connection to a cluster that refuses transactions while full is set.
+type fullStore struct {
+	grpc.ClientConnInterface
+	full atomic.Bool
+}
+
+func (s *fullStore) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	if method == services.KV_Txn_FullMethodName && s.full.Load() {
+		return status.Error(codes.ResourceExhausted, errs.ErrNoSpace.Error())
+	}
+	return s.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
+}
+
+func TestEveryOutlastsFullStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &fullStore{ClientConnInterface: coorddtest.Start(t, 1).Node(0).Conn()}
+		fill := func() {
+			store.full.Store(true)
+			time.AfterFunc(12*time.Second, func() { store.full.Store(false) })
+		}
+		fill() // before the first run, and then at the end of each
+		ctx, cancel := context.WithTimeout(t.Context(), 110*time.Second)
+		defer cancel()
+		calls := 0
+		err := concurrency.Every(ctx, fresh(t, store), "j", time.Minute, func(context.Context) error { calls++; fill(); return nil })
+		if !errors.Is(err, context.DeadlineExceeded) || calls != 2 {
+			t.Errorf("%d calls, and the error %v", calls, err)
+		}
+	})
+}
+
+func TestEveryHandsOverAtShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coorddtest.Start(t, 1).Client()
+		for process := range 2 {
+			ctx, stop := context.WithTimeout(t.Context(), 5*time.Second)
+			err := concurrency.Every(ctx, c, "j", 24*time.Hour, func(held context.Context) error { stop(); return held.Err() })
+			if stop(); !errors.Is(err, context.Canceled) {
+				t.Errorf("process %d has not run the job: %v", process, err)
 			}
 		}
 	})

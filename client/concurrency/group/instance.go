@@ -7,10 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
@@ -85,13 +81,7 @@ func (in *instance) runSession(ctx context.Context, s *concurrency.Session) erro
 }
 
 // mayPass reports whether a call may succeed later. That includes a full store and other limits.
-func mayPass(err error) bool {
-	var known *errs.Error
-	var call *client.CallError
-	return attempt.MayPass(err) || errors.Is(err, errs.ErrTooManyLeases) ||
-		errors.As(err, &known) && known.Kind() == errs.ResourceExhausted ||
-		errors.As(err, &call) && status.Code(call.Err) == codes.ResourceExhausted
-}
+func mayPass(err error) bool { return attempt.MayPass(err) || attempt.AtLimit(err) }
 
 // signal wakes one goroutine. Its capacity is 1, so signals that were not received count as one.
 type signal chan struct{}

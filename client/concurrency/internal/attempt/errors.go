@@ -23,3 +23,12 @@ func MayPass(err error) bool {
 	var call *client.CallError
 	return errors.As(err, &call) && status.Code(call.Err) == codes.Unavailable
 }
+
+// AtLimit reports whether a call was refused because of a full store, a quota or another limit.
+func AtLimit(err error) bool {
+	var known *errs.Error
+	var call *client.CallError
+	return errors.Is(err, errs.ErrTooManyLeases) ||
+		errors.As(err, &known) && known.Kind() == errs.ResourceExhausted ||
+		errors.As(err, &call) && status.Code(call.Err) == codes.ResourceExhausted
+}
