@@ -41,8 +41,12 @@ type JobSearch struct {
 
 // Search adds the jobs whose records are in a range.
 func (s *JobSearch) Search(ctx context.Context, from, end []byte) error {
-	for !s.Cut {
-		page, err := s.Range(ctx, &rpcpb.RangeRequest{Key: from, RangeEnd: end, KeysOnly: true, Limit: searchedKeys + 1})
+	for size := int64(searchedKeys + 1); !s.Cut; {
+		page, err := s.Range(ctx, &rpcpb.RangeRequest{Key: from, RangeEnd: end, KeysOnly: true, Limit: size})
+		if codeOf(err) == codes.ResourceExhausted && size > 1 { // the keys are long, or responses are limited
+			size /= 2
+			continue
+		}
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,11 @@ func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []str
 	err = c.Wait()
 	asked := !stop()
 	killed := context.Cause(running)
+	result := exitStatus(command[0], err, killed, ctx.Err() != nil)
+	// On a terminal, ^C reaches neither ctx nor the background processes of a script.
+	if exit, ok := errors.AsType[*ExitError](result); ok && exit.Code == 128+int(syscall.SIGINT) {
+		asked, linger.limit = true, 0
+	}
 	waiting, giveUp := context.WithTimeout(held, linger.limit)
 	defer giveUp()
 	defer context.AfterFunc(ctx, giveUp)()
@@ -87,7 +92,7 @@ func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []str
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", cut) //nolint:errcheck // there is no other place to report it
 	}
-	return exitStatus(command[0], err, killed, ctx.Err() != nil)
+	return result
 }
 
 // exitStatus returns an error with the exit code that a shell would report for a command, where err

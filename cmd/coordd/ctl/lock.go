@@ -177,7 +177,9 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer,
 	name string, f lockFlags, command []string,
 ) (outcome int, err error) {
+	endWait := warnOfData(ctx, c, p, name)
 	session, m, err := s.awaitLock(ctx, c, name, f)
+	endWait(errors.Is(err, concurrency.ErrLocked))
 	if session != nil {
 		defer func() { closeSession(session, p, err) }()
 	}
@@ -216,10 +218,16 @@ func (f lockFlags) ifDue(ctx context.Context, m locker, p *printer, use func() e
 	if ran {
 		return lost(err)
 	}
-	if out, ok := p.errOut.(*os.File); err == nil && ok && term.IsTerminal(int(out.Fd())) { // cron would mail it
+	if err == nil && p.attended() {
 		p.hint("The command has already succeeded in this period. `coordd locks` shows the last run.")
 	}
 	return interrupted(ctx, lost(err))
+}
+
+// attended reports whether hints go to a terminal, and not to a log or the mail of cron.
+func (p *printer) attended() bool {
+	out, ok := p.errOut.(*os.File)
+	return ok && term.IsTerminal(int(out.Fd()))
 }
 
 // useLock runs the command under a lock, or prints the key and holds the lock.

@@ -64,6 +64,11 @@ func TestLockOncePer(t *testing.T) {
 		_, err := tl.node.Client().Txn(t.Context()).Then(puts...).Commit()
 		testnode.Must(t, err)
 	}
+	if _, errOut, code := tl.run(t.Context(), "", "locks", "--command-timeout=1m"); errOut != "" || code != 0 {
+		t.Errorf("many keys, and no job among the first: exit %d, %s", code, errOut)
+	}
+	tl.want("locks|-w|json", 0, "jobs_cut")
+	tl.wantLock("--once-per=1h|A|true", 0, "")
 	tl.want("locks", 0, "Not all keys")
 	tl.want("locks|--limit=0", 0, "job k")
 }
@@ -75,6 +80,7 @@ func TestLockLingers(t *testing.T) {
 	_, err := os.Stat(done)
 	testnode.Must(t, err)
 	const endless = "|m|sh|-c|sleep 600 >/dev/null 2>&1 &"
+	tl.wantLock(endless[1:]+" exit 130", 130, "") // as after ^C
 	tl.wantLock("--linger=0"+endless, 0, "Warning: processes")
 	tl.wantLock("--linger=1ms"+endless+" exit 3", 3, "Warning: processes")
 	tl.wantLock("--linger=1ms|--once-per=1h"+endless, 1, "may be incomplete")
@@ -103,6 +109,19 @@ func TestLockTimeoutOutlastsOutage(t *testing.T) {
 		time.AfterFunc(50*time.Second, func() { _ = s.Close() })
 		time.AfterFunc(70*time.Second, func() { _, _ = c.Delete(ctx, "m/", client.WithPrefix()) })
 		l.want("lock --timeout 5m m", 76, "m/", "the key was deleted")
+	})
+}
+
+func TestLockWarnsOfData(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("put jobs/x.last-run {}", 0)
+		const warning = "jobs/x.last-run is data"
+		l.want("lock --try jobs", 75, warning, "others hold the lock")
+		c := l.nodes["m1"].Client()
+		time.AfterFunc(5*time.Second, func() { _, _ = c.Delete(l.t.Context(), "jobs/x.last-run") })
+		time.AfterFunc(9*time.Second, func() { _, _ = c.Delete(l.t.Context(), "jobs/", client.WithPrefix()) })
+		l.want("lock jobs", 1, warning)
 	})
 }
 

@@ -104,7 +104,8 @@ func (l *lockListing) show(p *printer) error {
 	if l.more > 0 && p.format == "table" {
 		fmt.Fprintln(p.errOut, l.omitted()) //nolint:errcheck // there is no other place to report it
 	}
-	if l.jobsCut && (p.format == "simple" || p.format == "table") {
+	// A script on a large store without jobs would get this note each time.
+	if l.jobsCut && (len(l.jobs) > 0 || p.attended()) && (p.format == "simple" || p.format == "table") {
 		_, _ = fmt.Fprintln(p.errOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.") // only information
 	}
 	for _, lock := range l.locks {

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -12,6 +13,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/locklist"
 )
 
 // The outcomes of lock that have an exit code of their own, in the order of these codes.
@@ -79,6 +82,40 @@ func (s *settings) awaitLock(ctx context.Context, c *client.Client, name string,
 		time.Sleep(outagePause)
 		if session != nil && session.Err() != nil {
 			expired, session = session, nil
+		}
+	}
+}
+
+// dataPatience is the time after which a waiter looks for data in the queue, and the limit of that call.
+const dataPatience = 2 * time.Second
+
+// warnOfData warns if other keys below the name block a lock, such as the record of a job. It looks once: when the
+// wait is long, or has failed. The caller must call endWait before it uses p again.
+func warnOfData(ctx context.Context, c *client.Client, p *printer, name string) (endWait func(busy bool)) {
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	look := func() {
+		defer close(done)
+		ctx, cancel := context.WithTimeout(ctx, dataPatience)
+		defer cancel()
+		r, _ := c.ListLocks(ctx, name, 1) // only information, which etcd lacks
+		for role, e := range roles(r.GetHolders(), r.GetWaiters()) {
+			if role == string(locklist.Data) {
+				p.hint(fmt.Sprintf("Warning: the key %s is data, but blocks the lock: use a name that has no keys below it", keytext.Key(e.Key)))
+				return
+			}
+		}
+	}
+	timer := time.AfterFunc(dataPatience, look)
+	return func(busy bool) {
+		defer cancel()
+		if !busy {
+			cancel()
+		}
+		if !timer.Stop() {
+			<-done
+		} else if busy {
+			look()
 		}
 	}
 }
