@@ -26,7 +26,8 @@ const limitPause = 5 * time.Second
 // the job, and takes over unless that run succeeds. If no server can be reached, it tries until ctx ends.
 //
 // The key name + ".last-run" describes the last run, with the text of its error. Deleting it makes the
-// job due. The user needs permission to read and write all keys that begin with the name.
+// job due. The user needs permission to read and write all keys that begin with the name. A key without
+// a lease below name + "/", such as the record of another job, would block the lock, and is an error.
 func OncePer(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) (ran bool, err error) {
 	j, err := newJob(period, f)
 	if err != nil {
@@ -102,6 +103,9 @@ func (m *Mutex) OncePer(ctx context.Context, period time.Duration, f func(ctx co
 func (j job) lockAndOffer(ctx context.Context, c *client.Client, name string, opts []SessionOption) (t turn, err error) {
 	var m *Mutex
 	acquire := func(ctx context.Context, s *Session) (*holder, error) {
+		if err := checkJobName(ctx, c, name); err != nil {
+			return nil, err
+		}
 		m = NewMutex(s, name)
 		return &m.holder, m.Lock(ctx)
 	}

@@ -14,6 +14,17 @@ import (
 	"github.com/coordd/coordd/internal/period"
 )
 
+// checkJobName returns an error if --once-per is set, and cannot work with a name.
+func (s *settings) checkJobName(ctx context.Context, c *client.Client, name string, f lockFlags) error {
+	if f.period == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
+	defer cancel()
+	queue, _ := c.Get(ctx, name+"/", client.WithPrefix(), client.WithLimit(period.CheckedKeys)) // the lock reports errors
+	return period.CheckName(name, queue.GetKvs())
+}
+
 // findJobs returns at most limit periodic jobs below a prefix, and reports whether there may be more.
 func (s *settings) findJobs(ctx context.Context, c *client.Client, prefix string, limit int64) (jobList, bool, error) {
 	search := locklist.JobSearch{Limit: int(limit), Range: func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {

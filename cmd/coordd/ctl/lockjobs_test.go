@@ -42,6 +42,10 @@ func TestLockOncePer(t *testing.T) {
 	tl.wantLock("--once-per=0|j|true", exitArguments, "at least 1s")
 	tl.wantLock("--once-per=1h|j", exitArguments, "needs a command")
 	tl.wantLock("--once-per=1h|--limit=2|j|true", exitArguments, "--limit")
+	tl.wantLock("--once-per=1h|j/|true", 1, "slash")
+	tl.want("put|other/data|x", 0, "")
+	tl.wantLock("--once-per=1h|--try|other|true", 77, `"other/data" blocks the job`)
+	tl.want("del|other/data", 0, "1")
 	tl.want("put|other.last-run|yesterday", 0, "")
 	tl.wantLock("--once-per=1h|other|true", 1, "not the record")
 

@@ -74,7 +74,9 @@ func (s *settings) awaitLock(ctx context.Context, c *client.Client, name string,
 		}
 		if session != nil {
 			m = f.locker(session, name)
-			err = f.wait.acquire(ctx, m, deadline, s.commandTimeout)
+			if err = s.checkJobName(ctx, c, name, f); err == nil {
+				err = f.wait.acquire(ctx, m, deadline, s.commandTimeout)
+			}
 		}
 		if !isOutage(err) || ctx.Err() != nil || !time.Now().Before(deadline) {
 			return session, m, err
