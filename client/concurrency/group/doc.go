@@ -22,9 +22,9 @@
 // # Changing the number of shards
 //
 // Shard 3 of 16 has other data than shard 3 of 32, so shards of different counts never run together.
-// The count of the most instances applies, or in a tie that of the oldest among them. The other
-// instances report that, and wait. So about halfway through a rollout, all old shards stop, and then
-// the new ones start.
+// The count of the most instances applies. In a tie, it is the one that has claims, or else that of
+// the oldest instance. The other instances report that, and wait. So about halfway through a
+// rollout, all old shards stop, and then the new ones start.
 //
 // # Keys
 //

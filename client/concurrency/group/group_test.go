@@ -220,3 +220,36 @@ func TestInvalidArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestTieKeepsTheRunningCount(t *testing.T) {
+	virtual(t, func(t *testing.T, w *world) {
+		a := w.serve(w.c, 16, idle)
+		w.settle(16, a)
+		w.serve(w.c, 4, idle)
+		w.settle(16, a)
+		b := w.serve(w.c, 16, idle)
+		w.settle(16, a, b)
+		a.stop()
+		w.settle(16, b)
+	})
+}
+
+// A cluster that restarts renews all leases, also those that their instances have given up.
+func TestOutageLeavesNoOldSession(t *testing.T) {
+	virtual(t, func(t *testing.T, w *world) {
+		conn := testconn.New(t, w.Node(0).Conn(), 1, testconn.Faults{})
+		a := w.serve(w.over(conn), 4, idle)
+		w.settle(4, a)
+		old := w.instances(1)[0].Lease
+		conn.Cut()
+		for i := range 10 {
+			if i == 6 {
+				conn.Calm()
+			}
+			_, _ = w.c.KeepAliveOnce(t.Context(), old) // fails once it is revoked
+			pass(ttl / 2)
+		}
+		w.settle(4, a)
+		w.instances(1)
+	})
+}

@@ -33,10 +33,13 @@ type instance struct {
 func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) error {
 	ctx, done := attempt.Track(ctx, in.c, concurrency.ErrSessionClosed)
 	defer done()
+	var previous client.LeaseID
 	for failures := 0; ; failures++ {
 		begin := time.Now()
 		s, err := concurrency.NewSession(ctx, in.c, opts...)
 		if err == nil {
+			in.revoke(ctx, previous)
+			previous = s.Lease()
 			err = in.runSession(ctx, s)
 		}
 		if ctx.Err() != nil {
@@ -53,6 +56,17 @@ func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) e
 			return ended.Cause(ctx, err)
 		}
 	}
+}
+
+// revoke ends the lease of an earlier session, whose functions have returned. After an outage of
+// the cluster, it would keep its shards idle for another time to live.
+func (in *instance) revoke(ctx context.Context, lease client.LeaseID) {
+	if lease == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, retries.Max)
+	defer cancel()
+	_, _ = in.c.Revoke(ctx, lease) // otherwise it has expired, or will
 }
 
 // runSession takes part until ctx or the session ends, or a step fails for good. It ends the session

@@ -88,8 +88,8 @@ func (v view) count() (count, instances int) {
 		votes[p.count]++
 	}
 	for _, p := range v.peers {
-		if p.count > 0 && votes[p.count] > instances {
-			count, instances = p.count, votes[p.count]
+		if n := votes[p.count]; p.count > 0 && (n > instances || n == instances && v.counts[p.count]) {
+			count, instances = p.count, n
 		}
 	}
 	return count, instances
