@@ -196,7 +196,8 @@ func (c *Cluster) Leader() (leader int) {
 
 // Expire ends a session at once by revoking its lease, which deletes its keys. name is a key with
 // that lease, or else a lock or an election, all of whose holders lose their sessions. The owner
-// notices the loss later, as it would after a long pause.
+// notices the loss later, as it would after a long pause. For the instance that runs shard 3 of 16
+// in the group "workers", pass "workers.group/claims/16/3".
 func (c *Cluster) Expire(name string) {
 	c.t.Helper()
 	ctx, root := testbed.Context(c.t), c.Node(c.Leader()).Client()

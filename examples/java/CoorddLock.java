@@ -100,7 +100,7 @@ public final class CoorddLock implements AutoCloseable {
             try (var held = CoorddLock.acquire(name, CoorddLock::stop, processName())) {
                 System.out.println("working with token " + held.token());
                 while (true) {
-                    held.put("results/" + name, "token " + held.token());
+                    held.put(name + ".result", "token " + held.token());
                     Thread.sleep(1000);
                 }
             }

@@ -254,7 +254,7 @@ async function main() {
   let working = true
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => { working = false })
   try {
-    for (; working; await sleep(1000)) await held.put(`results/${name}`, `token ${held.token}`)
+    for (; working; await sleep(1000)) await held.put(`${name}.result`, `token ${held.token}`)
   } finally {
     await held.release()
   }

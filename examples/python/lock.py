@@ -277,7 +277,7 @@ def main(name: str) -> None:
     with Lock(name, stop, f"{socket.gethostname()}:{os.getpid()}") as held:
         print("working with token", held.token)
         while True:
-            held.put(f"results/{name}", f"token {held.token}")
+            held.put(f"{name}.result", f"token {held.token}")
             time.sleep(1)
 
 

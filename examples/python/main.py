@@ -1,24 +1,35 @@
-"""A client in Python without other packages: it counts under a revision, and waits for the change.
+"""A client in Python 3.10 without other packages: it counts under a revision, and waits for the change.
 
 Start a cluster with "coordd cluster", and then:
 
-    python3 examples/python/main.py
+    python3 examples/python/main.py [key]
 
+It uses the first address in COORDD_ENDPOINTS, and the folder in COORDD_CREDENTIALS on a secure cluster.
 docs/http.md describes the API. Clients for gRPC can be generated from api/proto/clients.
 """
 
 import json
 import os
+import ssl
+import sys
 import urllib.error
+import urllib.parse
 import urllib.request
 
-ENDPOINT = os.environ.get("ENDPOINT", "http://127.0.0.1:2379")
+ENDPOINT = (os.environ.get("ENDPOINT") or os.environ.get("COORDD_ENDPOINTS") or "127.0.0.1:2379").split(",")[0]
+TLS: ssl.SSLContext | None = None
+if folder := os.environ.get("COORDD_CREDENTIALS"):
+    TLS = ssl.create_default_context(cafile=f"{folder}/ca.pem")
+    TLS.load_cert_chain(f"{folder}/cert.pem", f"{folder}/key.pem")
+if "://" not in ENDPOINT:
+    ENDPOINT = f"{'https' if TLS else 'http'}://{ENDPOINT}"
 
 
 def request(method, key, value=None, **headers):
     """Sends a request for a key, and returns the response."""
     names = {name.replace("_", "-"): text for name, text in headers.items()}
-    return urllib.request.urlopen(urllib.request.Request(f"{ENDPOINT}/v1/kv/{key}", value, names, method=method))
+    message = urllib.request.Request(f"{ENDPOINT}/v1/kv/{key}", value, names, method=method)
+    return urllib.request.urlopen(message, context=TLS)
 
 
 def increment(key):
@@ -47,6 +58,7 @@ def changes(key, revision):
                 yield json.loads(line[len("data: "):])
 
 
-number, revision = increment("python/visits")
-change = next(changes("python/visits", revision))
+visits = urllib.parse.quote(sys.argv[1] if len(sys.argv) > 1 else "python/visits", safe="")
+number, revision = increment(visits)
+change = next(changes(visits, revision))
 print("visits:", number, "in the event:", change["value"])

@@ -20,7 +20,7 @@ import (
 )
 
 // lockExample is a program that waits for the lock in its last argument. While it holds the lock, it writes
-// "token N" to the key results/NAME each second. It reads the variables COORDD_ENDPOINTS and TTL.
+// "token N" to the key NAME.result each second. It reads the variables COORDD_ENDPOINTS and TTL.
 type lockExample struct {
 	name     string
 	command  string // for sh
@@ -35,7 +35,7 @@ type lockExample struct {
 const fencedWrite = `coordd txn --fail <<END
 create("$COORDD_LOCK_KEY") = "$COORDD_LOCK_TOKEN"
 
-put results/jobs/report "token $COORDD_LOCK_TOKEN"
+put jobs/report.result "token $COORDD_LOCK_TOKEN"
 
 
 END
@@ -89,7 +89,7 @@ func holdInGo(example, name string) error {
 		return err
 	}
 	step := func(ctx context.Context, holds client.Cmp, token int64) error {
-		put := client.OpPut("results/"+name, fmt.Sprint("token ", token))
+		put := client.OpPut(name+".result", fmt.Sprint("token ", token))
 		r, err := c.Txn(ctx).If(holds).Then(put).Commit()
 		if err == nil && !r.Succeeded {
 			return concurrency.ErrLost // nothing was written

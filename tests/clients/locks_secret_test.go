@@ -56,7 +56,7 @@ func examplesUseCredentials(t *testing.T) {
 	cases := newLockCases(t)
 	cases.runPortable("folder", func(h *holder, awaitFaults func()) {
 		dir := filepath.Join(h.t.TempDir(), "credentials")
-		credentials(h.t, h.name, "--prefix", h.lock+"/", "--prefix", "results/", "--out", dir)
+		credentials(h.t, h.name, "--prefix", h.lock, "--out", dir)
 		h.Client, h.command = root, cmp.Or(asUsersRunThem[h.name], h.command)
 		h.env = append(exampleEnv(frozen.ClientURL, strings.TrimPrefix(healthy.ClientURL, "https://")), "COORDD_CREDENTIALS="+dir)
 		h.start()

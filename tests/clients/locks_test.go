@@ -234,7 +234,7 @@ func (h *holder) queue() (tokens []int64) {
 func (h *holder) tokens() []int64 {
 	known, count := h.read, len(h.written)
 	for revision := int64(0); ; {
-		r, err := h.Get(h.ctx(), "results/"+h.lock, clientv3.WithRev(revision))
+		r, err := h.Get(h.ctx(), h.lock+".result", clientv3.WithRev(revision))
 		h.must(r, err)
 		if len(r.Kvs) == 0 || r.Kvs[0].ModRevision <= known {
 			return h.written
@@ -264,7 +264,7 @@ func (h *holder) succeed() {
 	h.t.Cleanup(s.Orphan)
 	m := concurrency.NewMutex(s, h.lock)
 	h.must(nil, m.Lock(h.ctx()))
-	h.must(h.native.Put(h.ctx(), "results/"+h.lock, fmt.Sprint("token ", m.FencingToken())))
+	h.must(h.native.Put(h.ctx(), h.lock+".result", fmt.Sprint("token ", m.FencingToken())))
 }
 
 // signal sends a signal, unless the process has lost its lock and ended.
