@@ -35,6 +35,7 @@ CREDENTIALS, CACERT, CERT, KEY, USER, PASSWORD = (
 )
 _TLS_PATIENCE = 2  # seconds for which all members may refuse TLS, because they may not know new credentials yet
 _NEEDS_LOGIN = ("invalid auth token", "revision of auth store is old", "user name is empty")
+_DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))  # ignores http_proxy
 
 _first = 0  # index of the endpoint that has answered last
 _tokens: dict[str, str] = {}  # by URL; empty if authentication is off
@@ -100,8 +101,13 @@ def _post(url: str, path: str, request: dict[str, Any], headers: dict[str, str])
     post = urllib.request.Request(f"{url}/v3/{path}", json.dumps(request).encode())
     for name, value in headers.items():
         post.add_unredirected_header(name, value)  # a redirect must not get the token
+    timeout = min(2, TTL / 4)
     try:
-        with urllib.request.urlopen(post, timeout=min(2, TTL / 4), context=_tls()) as response:
+        if USER and post.type == "http":  # a proxy could read the password and the token
+            response = _DIRECT.open(post, timeout=timeout)
+        else:
+            response = urllib.request.urlopen(post, timeout=timeout, context=_tls())
+        with response:
             return json.load(response)
     except urllib.error.HTTPError as error:
         status, text = error.code, error.read().decode(errors="replace")

@@ -195,6 +195,9 @@ func examplesRefuseSettings(t *testing.T) {
 	} {
 		cases.runPortable(name, func(h *holder, _ func()) {
 			h.env = append(exampleEnv(c.endpoint), "COORDD_USER=app:sesame", c.setting)
+			if c.endpoint == redirect { // a proxy must not get the password either
+				h.env = append(h.env, "no_proxy=", "NO_PROXY=", "http_proxy="+plain)
+			}
 			h.start()
 			if h.expectError(c.want); strings.Contains(h.output.String(), "sesame") {
 				h.t.Errorf("the output has the password:\n%s", h.output)
