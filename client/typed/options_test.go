@@ -200,7 +200,9 @@ func TestNamesMatchAsInPackageJSON(t *testing.T) {
 	type all struct {
 		Left
 		*Right
+		//lint:ignore SA5008 odd tags are the subject
 		Dash int `json:"-,"`
+		//lint:ignore SA5008 likewise
 		Odd  int `json:"o'dd"`
 		Kind int
 	}

@@ -75,15 +75,7 @@ func serve(ctx context.Context, c *client.Client) error {
 		log.Printf("totals: %v, error: %v", all, err)
 		return err
 	}
-	go func() { // Every fails while the store is full, and the cure needs a running member.
-		for ctx.Err() == nil {
-			warn(concurrency.Every(ctx, c, "report", time.Minute, report))
-			select {
-			case <-time.After(time.Second):
-			case <-ctx.Done():
-			}
-		}
-	}()
+	go func() { warn(concurrency.Every(ctx, c, "report", time.Minute, report)) }()
 	count := func(ctx context.Context, shard int) error { // runs again a second after it returns
 		add := func(n *int64) error { *n += step.Load(); return nil }
 		// Holds refuses the write if this process was paused, and the shard has moved.
