@@ -50,7 +50,7 @@ func TestCall(t *testing.T) {
 // notShown has the fields of requests that the log omits on purpose. A new field of a request must be
 // added here or to shown.
 var notShown = names(`
-	value password hashedPassword token
+	value password hashedPassword token generation
 	sort_order sort_target min_mod_revision max_mod_revision min_create_revision max_create_revision
 	result target progress_notify progress_request filters fragment expired with_name with_owner checkpoints remaining_TTL ver duration_ms prefix_depth
 	max_holders find from revisions time

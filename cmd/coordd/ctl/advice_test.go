@@ -97,7 +97,7 @@ func TestServerKnowsVariablesOfCommands(t *testing.T) {
 	new(settings).register(flags)
 	var environ []string
 	flags.VisitAll(func(f *pflag.Flag) {
-		if isServerFlag(f.Name) {
+		if isServerFlag(f.Name) || f.Name == "secret-file" { // members and commands share the secret
 			return
 		}
 		environ = append(environ, "COORDD_"+strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))+"=1")

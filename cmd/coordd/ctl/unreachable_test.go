@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -13,10 +14,12 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// onlineCommands has arguments for each command that uses a cluster. Those after a + get an answer without a quorum, too.
+// onlineCommands has arguments for each command that uses a cluster. Those after a + get an answer without a quorum, too,
+// or need TLS.
 const onlineCommands = `
 get k
 get k --stream
@@ -31,6 +34,7 @@ watch k -i
 + doctor
 + top
 + console
++ credentials u --revoke --secret-file SECRET
 history k
 revert k --rev 1 --yes
 lease grant 10
@@ -152,6 +156,9 @@ var nextStep = regexp.MustCompile(`--endpoints|--command-timeout|endpoint status
 func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), endpoint string, running bool) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "x.db")
+	secretFile := filepath.Join(t.TempDir(), "secret")
+	testnode.Must(t, os.WriteFile(secretFile, secret.New(), 0o600))
+	files := strings.NewReplacer("FILE", file, "SECRET", secretFile)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for line := range strings.Lines(strings.TrimSpace(onlineCommands)) {
@@ -162,7 +169,7 @@ func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
-			args := append(strings.Fields(strings.ReplaceAll(line, "FILE", file)), "--endpoints", endpoint, "--dial-timeout", "200ms", "--command-timeout", "300ms")
+			args := append(strings.Fields(files.Replace(line)), "--endpoints", endpoint, "--dial-timeout", "200ms", "--command-timeout", "300ms")
 			input := "password\n"
 			if line == "txn" {
 				input = "\nput k v\n\n\n"
