@@ -18,8 +18,8 @@ import (
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
-// onlineCommands has arguments for each command that uses a cluster. Those after a + get an answer without a quorum, too,
-// or need TLS.
+// onlineCommands has arguments for each command that uses a cluster. Those after a + get an answer
+// without a quorum, too, or need TLS.
 const onlineCommands = `
 get k
 get k --stream

@@ -24,8 +24,8 @@ const (
 	callerWait = time.Second
 )
 
-// refusedByTLS matches the error of a call in which one side does not accept the TLS of the other, or its lack. gRPC keeps
-// only the text.
+// refusedByTLS matches the error of a call in which one side does not accept the TLS of the other,
+// or its lack. gRPC keeps only the text.
 var refusedByTLS = regexp.MustCompile(`x509: |remote error: tls: |requires TLS|look like a TLS handshake`)
 
 // awaitGone returns nil when no member of the replayed state has data any more, and no other member calls. It returns an
