@@ -419,6 +419,7 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.fitness.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
 	if leader != 0 {
+		n.place.NoteLeader()
 		n.metrics.leaderChanges.Inc()
 	}
 	n.leases.NoteLeader()

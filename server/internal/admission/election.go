@@ -27,6 +27,10 @@ func (p *Place) TakesPart() bool {
 	return v < standing.Wait
 }
 
+// NoteLeader must be called for each new leader. One that hands over between two ticks would
+// otherwise be missed, and the first election would disturb that of its successor.
+func (p *Place) NoteLeader() { p.hadLeader.Store(true) }
+
 // firstElection starts an early election after the start. When all members start together, there
 // can be no leader. Nevertheless each member would wait for one to two election timeouts.
 //
@@ -53,7 +57,7 @@ func (p *Place) firstElection(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		if p.o.Leader() != 0 {
+		if p.hadLeader.Load() {
 			return nil
 		}
 		if !p.parts.Members.QuorumConnected() {

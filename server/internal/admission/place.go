@@ -80,6 +80,7 @@ type Place struct {
 	written       bool          // at the start, the WAL had changes by clients
 	ofEtcd        sync.Map      // ids of the members whose last answer showed data of etcd
 	readyRevision atomic.Int64  // the revision when this member became ready, or 0
+	hadLeader     atomic.Bool   // since the start
 	gone          chan struct{} // closed when this member has applied its own removal
 
 	advertised   atomic.Pointer[addresses]
