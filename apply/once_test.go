@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
 )
 

@@ -3,7 +3,7 @@ package apply
 import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/leaserights"
+	"github.com/coordd/coordd/internal/tables/leaserights"
 	"github.com/coordd/coordd/member"
 )
 

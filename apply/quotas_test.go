@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/quota"
+	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/coordd/coordd/api/fieldnum"
-	"github.com/coordd/coordd/internal/timeline"
+	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
-// Stamper puts the leader's time in front of entries, see package internal/timeline. It belongs to the goroutine that
+// Stamper puts the leader's time in front of entries, see package internal/tables/timeline. It belongs to the goroutine that
 // appends them. The zero value is ready to use.
 type Stamper struct {
 	term   uint64 // of the last mark

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/internal/base/batch"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 	callBytes = 128
 )
 
-// batcher sends the small calls of an endpoint in batches (package internal/batch), while there are many. Until its
+// batcher sends the small calls of an endpoint in batches (package internal/base/batch), while there are many. Until its
 // stream is open, calls are plain ones. So only those have to deal with connections.
 type batcher struct {
 	stream atomic.Pointer[batchStream] // nil unless it takes calls

@@ -26,7 +26,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/internal/base/batch"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/backoff"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/internal/base/batch"
 )
 
 // send sends a call once: in a batch if it can be part of one, and otherwise as a plain call.

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/coordd/coordd/internal/console"
+	"github.com/coordd/coordd/internal/operator/console"
 )
 
 // Handler returns the handler of /console/, and is the value for embed.Config.ConsoleHandler. It calls

@@ -3,8 +3,8 @@
 //
 //	member/LOCK     locked while a process uses the directory
 //	member/pair     a random text, which the directory of the WAL has, too
-//	member/standing what the member knows of other clusters (internal/standing)
-//	member/takeover the stage of an incomplete takeover from etcd (internal/takeover)
+//	member/standing what the member knows of other clusters (internal/forming/standing)
+//	member/takeover the stage of an incomplete takeover from etcd (internal/forming/takeover)
 //	member/snap/    the data file db, its saved index db.index, and received snapshots
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster

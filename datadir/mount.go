@@ -3,7 +3,7 @@ package datadir
 import (
 	"fmt"
 
-	"github.com/coordd/coordd/internal/fstab"
+	"github.com/coordd/coordd/internal/disk/fstab"
 )
 
 // checkMounts returns an error if a directory of a new member is on a disk that /etc/fstab lists, but that is

@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // adjust replaces empty values by the defaults, and values out of range by those with the nearest effect.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // mistakes returns the values for server.Config.Mistakes and server.ArchiveConfig.Withhold. a is the member's archive,

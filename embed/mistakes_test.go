@@ -10,7 +10,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/coordd/coordd/internal/archive/remote"
+	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 // wantMistakes loads each text, and compares its only mistake with the wanted words, where "" stands for none. KEY1

@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/coordd/coordd/internal/memnet"
+	"github.com/coordd/coordd/internal/base/memnet"
 )
 
 // pipeBytes is the size of the buffer for each direction of a connection from Node.Dialer.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // readAsTyped makes the numbers and durations of some settings accept the spellings of the commands. A text that

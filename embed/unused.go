@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 const recipientsFlag = "backup-recipients"

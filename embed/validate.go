@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/coordd/coordd/internal/ownurls"
+	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/access"

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/pkg/transport"
 )
 

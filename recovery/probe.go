@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/transport"

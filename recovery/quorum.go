@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/ask"
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 )

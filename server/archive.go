@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/archiver"
 )

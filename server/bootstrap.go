@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/internal/boot"

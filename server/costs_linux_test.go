@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testmount"
 	"github.com/coordd/coordd/internal/test/testseed"

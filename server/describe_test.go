@@ -27,7 +27,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/embed/inproc"
-	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"

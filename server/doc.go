@@ -63,7 +63,7 @@
 // answers only the questions of others in the same state.
 //
 // A member without data may be new, or it may have lost its files. In the second case it must not
-// vote again. So it asks the other members before its Raft runs, see package internal/standing.
+// vote again. So it asks the other members before its Raft runs, see package internal/forming/standing.
 //
 // The same package lets a member stand aside if another cluster has taken its place, or if it is a copy.
 //

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/wait"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/coordd/coordd/internal/quota"
+	"github.com/coordd/coordd/internal/tables/quota"
 )
 
 // quotaCollector collects the metrics of quotas.

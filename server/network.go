@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/founding"

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/snapshot"

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/timeline"
+	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/lessor"

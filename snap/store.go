@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/pace"
-	"github.com/coordd/coordd/internal/statefile"
+	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

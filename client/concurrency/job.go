@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/period"
+	"github.com/coordd/coordd/internal/base/period"
 )
 
 // maxErrorText is the number of bytes of an error that the record of a run keeps.

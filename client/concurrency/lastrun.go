@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
-	"github.com/coordd/coordd/internal/period"
+	"github.com/coordd/coordd/internal/base/period"
 )
 
 // lastRun reads and writes the record of a job for the holder of its lock.

@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/proxy/tcp"
 )

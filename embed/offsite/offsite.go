@@ -6,7 +6,7 @@ package offsite
 
 import (
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/archive/remote"
+	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 // Driver returns the value for the field Driver of [embed.ArchiveOptions].

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 )
 
 var errBucket = errors.New("sim: the bucket fails")

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	decision "github.com/coordd/coordd/internal/standing"
+	decision "github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/server"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
-	once "github.com/coordd/coordd/internal/outcome"
+	once "github.com/coordd/coordd/internal/tables/outcome"
 	members "github.com/coordd/coordd/member"
 )
 

@@ -157,9 +157,9 @@
 //	auth             authEnabled, authRevision                        1 byte, 8 bytes
 //	authUsers        name                                             marshalled authpb.User
 //	authRoles        name                                             marshalled authpb.Role
-//	coorddOutcomes   see package internal/outcome; empty below format level 3
-//	coorddTimes      see package internal/timeline; empty below format level 4
-//	coorddQuotas     see package internal/quota; empty below format level 4
+//	coorddOutcomes   see package internal/tables/outcome; empty below format level 3
+//	coorddTimes      see package internal/tables/timeline; empty below format level 4
+//	coorddQuotas     see package internal/tables/quota; empty below format level 4
 //
 // # Errors
 //

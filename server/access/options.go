@@ -9,7 +9,7 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // signMethods are the supported algorithms of JSON Web Tokens.

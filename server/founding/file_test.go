@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/coordd/coordd/internal/statefile"
+	"github.com/coordd/coordd/internal/disk/statefile"
 )
 
 func (s state) encode() []byte {
@@ -20,7 +20,7 @@ var decode = statefile.Decode[state]
 
 // The file of a release is read, and written again without a change.
 func TestReleasedFile(t *testing.T) {
-	want, err := os.ReadFile("../../internal/statefile/testdata/founding")
+	want, err := os.ReadFile("../../internal/disk/statefile/testdata/founding")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/web"
 )
 
 // The methods and headers that CORS allows.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/internal/health"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/coordd/coordd/api"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server/httpapi/gateway"

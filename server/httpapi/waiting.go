@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/web"
 	"github.com/coordd/coordd/server/httpapi/gateway"
 )
 

@@ -12,7 +12,7 @@
 //     mvcc/backend, type Window). Special entries divide the log into windows. So all members have a
 //     checksum of exactly the same entries, whatever their progress. This finds a difference within
 //     seconds, and names the entries that have caused it. It does not find rows that were changed on the
-//     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/outcome).
+//     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/tables/outcome).
 //   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
 //     other time. This reads all rows, so it finds those that were changed on the disk. The more data there are,
 //     the more compactions pass without it. If members base their checksums at the compacted revision on different

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/internal/base/batch"
 )
 
 const (

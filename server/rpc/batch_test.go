@@ -22,7 +22,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/batch"
+	"github.com/coordd/coordd/internal/base/batch"
 	"github.com/coordd/coordd/mvcc/query"
 )
 

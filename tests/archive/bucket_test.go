@@ -9,8 +9,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/archive/remote"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/archive/remote"
 )
 
 func TestLockedBucketWithBreakingDownloads(t *testing.T) {

@@ -22,8 +22,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/credfiles"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/secret/credfiles"
 	"github.com/coordd/coordd/tests/bench/internal/host"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 // account is the user of credentials with its rights. Like a tenant, it has a role of its own name.

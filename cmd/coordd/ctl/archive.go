@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/time/rate"
 
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/archive/remote"
-	"github.com/coordd/coordd/internal/replay"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/archive/remote"
+	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // positionFlag is the value of --position.

@@ -12,8 +12,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/replay"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/snapshot"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 func newBackupList(s *settings) *cobra.Command {

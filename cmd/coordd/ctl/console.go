@@ -27,7 +27,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/console"
+	"github.com/coordd/coordd/internal/operator/console"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 

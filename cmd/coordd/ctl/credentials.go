@@ -18,10 +18,10 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/credfiles"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/secret/credfiles"
 )
 
 // issuing is a run of the command credentials.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/discovery"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/secret"
-	"github.com/coordd/coordd/internal/spelling"
 	"github.com/coordd/coordd/pkg/usertext"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
 // diagnosticError returns the error of a call of the service Diagnostics, with advice.

@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
 // doctorPatience is the time for which doctor waits for further endpoints. A starting member needs

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/transport"

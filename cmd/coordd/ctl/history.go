@@ -12,8 +12,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/history"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/history"
 )
 
 // shownByDefault is the default of --limit for history and revert.

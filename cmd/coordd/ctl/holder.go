@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/lease"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 

@@ -23,7 +23,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/operator/doctor"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/backoff"
 )

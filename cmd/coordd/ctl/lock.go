@@ -19,8 +19,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/period"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/period"
 )
 
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.

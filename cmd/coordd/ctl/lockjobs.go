@@ -9,9 +9,9 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/locklist"
-	"github.com/coordd/coordd/internal/period"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
 // checkJobName returns an error if --once-per is set, and cannot work with a name.

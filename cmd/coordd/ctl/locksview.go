@@ -9,8 +9,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/locklist"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
 // roles yields holders and waiters, each with its role.

@@ -13,8 +13,8 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/locklist"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
 // The outcomes of lock that have an exit code of their own, in the order of these codes.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // defaultMaxLeases is the limit for a user who has none yet. With the longest names, these leases

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/ownurls"
+	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/recovery"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/replay"
+	"github.com/coordd/coordd/internal/backup/replay"
 )
 
 // Founders form a cluster only if all restore the same part of an entry.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/ownurls"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/ownurls"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 )

@@ -14,10 +14,10 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/history"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/replay"
-	"github.com/coordd/coordd/internal/revert"
+	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/operator/revert"
 )
 
 // reverting is one run of the command revert.

@@ -3,7 +3,7 @@ package ctl
 import (
 	"github.com/dustin/go-humanize"
 
-	"github.com/coordd/coordd/internal/revert"
+	"github.com/coordd/coordd/internal/operator/revert"
 )
 
 // revertReport prints what a revert does. The exported fields are its JSON form.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/credfiles"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/secret/credfiles"
 )
 
 func newSecret(s *settings) *cobra.Command {

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/internal/history"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/revert"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/operator/revert"
 )
 
 // hint writes a line for people.

@@ -12,7 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/doctor"
+	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
 const (

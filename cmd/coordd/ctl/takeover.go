@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/internal/forming/takeover"
 )
 
 func newAbortTakeover(s *settings) *cobra.Command {

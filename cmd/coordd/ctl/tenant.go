@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
 )
 
 func newTenant(s *settings) *cobra.Command {

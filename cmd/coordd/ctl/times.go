@@ -14,9 +14,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/spelling"
-	"github.com/coordd/coordd/internal/timeline"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
 // timeFlag is a flag that selects a revision by its time.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 

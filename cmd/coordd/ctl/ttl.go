@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/lease"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/coordd/coordd/internal/unpack"
+	"github.com/coordd/coordd/cmd/coordd/internal/unpack"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 

@@ -2,8 +2,8 @@ package mutation
 
 // archiveMutations returns bugs of the archive. The drills must find each of them.
 func archiveMutations() []Mutation {
-	const session, catalog = "server/internal/archiver/session.go", "internal/archive/catalog.go"
-	const judge, verdict = "server/internal/archiver/verdict.go", "internal/archive/verdict.go"
+	const session, catalog = "server/internal/archiver/session.go", "internal/backup/archive/catalog.go"
+	const judge, verdict = "server/internal/archiver/verdict.go", "internal/backup/archive/verdict.go"
 	return []Mutation{
 		{"drill-archive-hold-nothing", "raftnode/reader.go",
 			"	return m.need\n",
@@ -20,7 +20,7 @@ func archiveMutations() []Mutation {
 		{"drill-archive-overlook-lost-objects", "server/internal/archiver/bases.go",
 			"s.based, s.restorable = nil, time.Time{}",
 			"s.restorable = time.Time{}"},
-		{"drill-archive-take-an-overlap-for-a-fork", "internal/archive/period.go",
+		{"drill-archive-take-an-overlap-for-a-fork", "internal/backup/archive/period.go",
 			"		} else if has {\n",
 			"		} else if has && owners != nil {\n"},
 		{"drill-archive-include-the-second-after-the-time", catalog,
@@ -35,13 +35,13 @@ func archiveMutations() []Mutation {
 		{"drill-archive-delete-within-the-retention", "server/internal/archiver/tidy.go",
 			"now.Add(-s.Policy.Retention - tolerance)",
 			"now.Add(-s.Policy.Retention / 4)"},
-		{"drill-archive-delete-the-log-of-the-first-base", "internal/archive/tidy.go",
+		{"drill-archive-delete-the-log-of-the-first-base", "internal/backup/archive/tidy.go",
 			"if l.To.Index >= keep.At.Index {",
 			"if l.From.Index >= keep.At.Index {"},
 		{"drill-careless-check-only-after-a-base", judge,
 			"(due || p.based != s.judged)",
 			"p.based != s.judged"},
-		{"drill-careless-ask-only-the-leader", "internal/doctor/archive_summary.go",
+		{"drill-careless-ask-only-the-leader", "internal/operator/doctor/archive_summary.go",
 			`return m.problem() != "" })`,
 			`return false })`},
 		{"drill-careless-ignore-the-choice", verdict,
@@ -50,7 +50,7 @@ func archiveMutations() []Mutation {
 		{"drill-careless-read-nothing-back", verdict,
 			"cmp.Or(v.Lost, err, unusable)",
 			"cmp.Or(v.Lost, err)"},
-		{"drill-careless-forget-another-key", "internal/archive/notes.go",
+		{"drill-careless-forget-another-key", "internal/backup/archive/notes.go",
 			"n.index >= b.At.Index &&",
 			"n.index == 0 &&"},
 		{"drill-careless-yield-to-staging", judge,

@@ -2,7 +2,7 @@ package mutation
 
 // onceMutations returns bugs of writes that are sent again.
 func onceMutations() []Mutation {
-	const slots = "internal/outcome/slots.go"
+	const slots = "internal/tables/outcome/slots.go"
 	return []Mutation{
 		{"once-run-a-write-again-after-a-lost-answer", slots,
 			"s != nil && w.GetSequence() > s.sequence:",
@@ -13,14 +13,14 @@ func onceMutations() []Mutation {
 		{"once-take-a-dropped-slot-for-a-new-one", slots,
 			"t.horizon, t.moved = s.used, true",
 			"t.moved = true"},
-		{"once-leave-slots-out-of-snapshots", "internal/outcome/table.go",
+		{"once-leave-slots-out-of-snapshots", "internal/tables/outcome/table.go",
 			"		t.addSlot(s)\n",
 			"		_ = s\n"},
 		// The comparison of the tables finds these two.
 		{"once-store-other-bytes-where-the-caller-waits", "apply/once.go",
 			"h.GetUsername(), c.Index, x.outcome, h.GetRoom())",
 			"h.GetUsername(), c.Index+map[bool]uint64{true: 1}[c.Wanted], x.outcome, h.GetRoom())"},
-		{"once-leave-keys-out-of-the-checksum-after-a-restart", "internal/outcome/table.go",
+		{"once-leave-keys-out-of-the-checksum-after-a-restart", "internal/tables/outcome/table.go",
 			"				t.addKey(one)\n",
 			"				t.addKey(one)\n				t.sum -= t.keySum(one)\n"},
 		{"once-accept-a-key-below-the-level", "server/once.go",

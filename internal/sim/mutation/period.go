@@ -2,7 +2,7 @@ package mutation
 
 // periodMutations returns bugs of jobs that run once per period. The tests of their packages find them.
 func periodMutations() []Mutation {
-	const rule, job, record = "internal/period/period.go", "client/concurrency/job.go", "client/concurrency/lastrun.go"
+	const rule, job, record = "internal/base/period/period.go", "client/concurrency/job.go", "client/concurrency/lastrun.go"
 	return []Mutation{
 		{"period-allow-no-early-caller", rule, "allowed := next.Sub(now), slack", "allowed := next.Sub(now), 0*slack"},
 		{"period-keep-a-rhythm-at-the-edge", rule, "if early > 0 && last.State", "if early > slack && last.State"},

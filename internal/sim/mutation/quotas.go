@@ -9,7 +9,7 @@ func quotaMutations() []Mutation {
 		{"quota-keep-compacted-bytes", "apply/kv.go",
 			"		x.quotas.Compacted(rev)\n",
 			""},
-		{"quota-drop-writes-during-a-count", "internal/quota/count.go",
+		{"quota-drop-writes-during-a-count", "internal/tables/quota/count.go",
 			"q.counted, q.base = r.Compacted, count.GetBase()",
 			"q.counted, q.base = r.Compacted, min(count.GetBase(), -q.written/2)"},
 		{"quota-count-rows-that-wait-for-removal", "mvcc/versions.go",

@@ -26,7 +26,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/coordd/coordd/internal/memnet"
+	"github.com/coordd/coordd/internal/base/memnet"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 

@@ -24,8 +24,8 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/spelling"
-	"github.com/coordd/coordd/internal/web"
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/base/web"
 )
 
 // keysPrefix is the prefix of the paths of keys.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/spelling"
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // revision returns the revision in the parameter revision, or that for the time in at or since. It is 0 without them.

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
 )
 

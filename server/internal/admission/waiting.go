@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/coordd/coordd/internal/standing"
+	"github.com/coordd/coordd/internal/forming/standing"
 )
 
 // Waiting returns the reason why this member is not ready, or "" if it has only just started.

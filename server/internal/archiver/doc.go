@@ -1,4 +1,4 @@
-// Package archiver checks the archive of a cluster, and writes it while this member leads. Package internal/archive has
+// Package archiver checks the archive of a cluster, and writes it while this member leads. Package internal/backup/archive has
 // the terms.
 //
 // # Sessions

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 )

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 

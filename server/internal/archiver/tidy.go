@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/coordd/coordd/internal/archive"
+	"github.com/coordd/coordd/internal/backup/archive"
 )
 
 // expireEvery is the longest time between two looks for old objects.

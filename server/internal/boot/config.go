@@ -8,8 +8,8 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/archive"
-	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/snap"

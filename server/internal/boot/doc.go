@@ -22,7 +22,7 @@
 //     newest state, this member has replayed it, none of its members has survived, and all founders
 //     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
 //
-// Whether the opened member may take part in its cluster is decided later, see internal/standing.
+// Whether the opened member may take part in its cluster is decided later, see internal/forming/standing.
 //
 // # Goroutines and locks
 //

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/datadir"
-	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/internal/forming/takeover"
 )
 
 // Facts are the files of a data directory that decide how a member starts.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )

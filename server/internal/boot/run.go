@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/statefile"
+	"github.com/coordd/coordd/internal/disk/statefile"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/snap"

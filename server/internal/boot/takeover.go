@@ -3,7 +3,7 @@ package boot
 import (
 	"context"
 
-	"github.com/coordd/coordd/internal/takeover"
+	"github.com/coordd/coordd/internal/forming/takeover"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
 )

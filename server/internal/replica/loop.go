@@ -14,7 +14,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
-	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/raftnode"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/quota"
+	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/pkg/schedule"
 )
 

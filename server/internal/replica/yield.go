@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/internal/disk/pace"
 )
 
 // removalPace lets the removal of a compaction's rows yield to the WAL. With much data, its commits read and write

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/internal/disk/pace"
 )
 
 // A committer whose next batch is filled during each commit removes rows for half of the time if the WAL is delayed,

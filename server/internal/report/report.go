@@ -23,7 +23,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
-	"github.com/coordd/coordd/internal/ask"
+	"github.com/coordd/coordd/internal/forming/ask"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/apply/check"
-	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/internal/test/testwrites"

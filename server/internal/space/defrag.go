@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/pace"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 

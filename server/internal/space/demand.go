@@ -3,7 +3,7 @@ package space
 import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/outcome"
+	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
 )

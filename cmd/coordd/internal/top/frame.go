@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/doctor"
-	"github.com/coordd/coordd/internal/keytext"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/doctor"
 )
 
 // Frame is one measurement. Its JSON form is the output of coordd top. All its texts are printable.

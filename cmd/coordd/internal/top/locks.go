@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/internal/keytext"
-	"github.com/coordd/coordd/internal/locklist"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
 const (

@@ -1,0 +1,287 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/tables/timeline"
+)
+
+// namedChoices is the number of choices that an error names.
+const namedChoices = 8
+
+// ErrEmpty is wrapped by the error for an archive without objects.
+var ErrEmpty = errors.New("has no backups")
+
+// Cluster is all that an archive has of one origin.
+type Cluster struct {
+	Origin  uint64
+	Parent  uint64    // the origin with whose data it has begun, or 0
+	Periods []*Period // ordered by their ends; at least one
+}
+
+func (c *Cluster) last() *Period { return c.Periods[len(c.Periods)-1] }
+
+// Catalog lists an archive.
+type Catalog struct {
+	*Archive
+	Clusters []*Cluster // ordered by the beginning of their first periods
+	notes    []note
+	hollow   []uint64 // origins that have a folder in a directory, but no object
+}
+
+// Load lists the archive. The result takes about 100 bytes for each object.
+func (a *Archive) Load(ctx context.Context) (c *Catalog, err error) {
+	for range 3 { // a leader may merge logs meanwhile
+		if c, err = a.load(ctx); !Vanished(err) {
+			break
+		}
+	}
+	return c, err
+}
+
+func (a *Archive) load(ctx context.Context) (*Catalog, error) {
+	t, err := a.listTop(ctx)
+	if err != nil {
+		return nil, err
+	}
+	clusters := make([]*Cluster, len(t.origins))
+	for i, origin := range t.origins {
+		if clusters[i], err = a.loadCluster(ctx, origin); err != nil {
+			return nil, err
+		}
+	}
+	return newCatalog(a, clusters, t.notes), nil
+}
+
+// loadCluster lists an origin. The result may have no periods.
+func (a *Archive) loadCluster(ctx context.Context, origin uint64) (*Cluster, error) {
+	bases, err := a.Bases(ctx, origin)
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{Origin: origin}
+	for _, b := range bases {
+		c.Parent = cmp.Or(c.Parent, b.Parent)
+	}
+	c.Periods, err = a.Periods(ctx, Range{Origin: origin}, bases)
+	return c, err
+}
+
+func newCatalog(a *Archive, clusters []*Cluster, notes []note) *Catalog {
+	c := &Catalog{Archive: a, notes: notes}
+	for _, cluster := range clusters {
+		if len(cluster.Periods) > 0 {
+			c.Clusters = append(c.Clusters, cluster)
+		} else if a.volume != nil {
+			c.hollow = append(c.hollow, cluster.Origin)
+		}
+	}
+	slices.SortFunc(c.Clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
+	return c
+}
+
+// Target selects the state to restore. The zero value stands for the newest one.
+type Target struct {
+	// Position selects the period. Without the fields below, it is also the state.
+	Position Position
+	At       time.Time // the last state that is certainly not after this time
+	Revision int64
+}
+
+// Plan describes how to compute a state.
+type Plan struct {
+	Period *Period
+	Base   Base
+	// The replay ends with the entry Until, or before that when it has reached Revision, unless that is 0.
+	Until    uint64
+	Revision int64
+}
+
+// Choose returns the plan for a target. It refuses if the archive has several answers, and names them.
+func (c *Catalog) Choose(ctx context.Context, t Target) (Plan, error) {
+	if len(c.Clusters) == 0 {
+		return Plan{}, fmt.Errorf("%s %w: compare it with --backup-url of the members", c.Location, ErrEmpty)
+	}
+	p, err := c.period(ctx, t)
+	if err != nil {
+		return Plan{}, err
+	}
+	plan := Plan{Period: p, Until: p.End().Index, Revision: t.Revision}
+	switch {
+	case len(p.Bases) == 0:
+		return Plan{}, c.baseless(p)
+	case !t.At.IsZero():
+		plan.Until, err = c.indexAt(ctx, p, t.At)
+	case t.Revision == 0 && t.Position != Position{}:
+		plan.Until = t.Position.Index
+	}
+	if err != nil {
+		return Plan{}, err
+	}
+	for i, b := range p.Bases { // a base at the revision may also have later changes of users and leases
+		if b.At.Index <= plan.Until && (t.Revision == 0 || b.Revision < t.Revision || i == 0 && b.Revision == t.Revision) {
+			plan.Base = b
+		}
+	}
+	if plan.Base == (Base{}) {
+		return Plan{}, fmt.Errorf("that state is too early: the period begins with revision %d, at %s", p.Bases[0].Revision, text(p.from()))
+	}
+	return plan, nil
+}
+
+// baseless returns the error for a period without a base.
+func (c *Catalog) baseless(p *Period) error {
+	why := "their snapshot is missing or still being written"
+	all := c.cluster(p.End().Origin).Periods
+	if i := slices.Index(all, p); i > 0 && !p.Fork {
+		why = fmt.Sprintf("those from %d to %d are missing, and no snapshot follows yet", all[i-1].End().Index+1, p.First())
+	}
+	return refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because %s", p.First()+1, p.End().Index, why), c.restorable())
+}
+
+// period returns the period for a target.
+func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
+	all := c.periods()
+	switch {
+	case t.Position != Position{}:
+		for _, p := range all {
+			if has, err := c.Has(ctx, p, t.Position); has || err != nil {
+				return p, err
+			}
+		}
+		return nil, refusal(fmt.Sprintf("%s does not have the position %v", c.Location, t.Position), c.restorable())
+	case !t.At.IsZero():
+		return c.periodAt(t.At)
+	case t.Revision != 0:
+		return c.periodOfRevision(ctx, t.Revision)
+	}
+	ends := c.ends()
+	if len(ends) != 1 {
+		return nil, fmt.Errorf("%w; `coordd backup delete` removes a period that nobody needs", refusal(several("a newest state", ends), ends))
+	}
+	return ends[0], nil
+}
+
+// cluster returns the cluster of an origin, or nil.
+func (c *Catalog) cluster(origin uint64) *Cluster {
+	if i := slices.IndexFunc(c.Clusters, func(c *Cluster) bool { return c.Origin == origin }); i >= 0 {
+		return c.Clusters[i]
+	}
+	return nil
+}
+
+// periodAt returns the period for a time.
+func (c *Catalog) periodAt(at time.Time) (*Period, error) {
+	p, err := c.only(text(at), func(p, next *Period) bool {
+		return !at.Before(p.Since()) && (next == nil || next.begun().IsZero() || at.Before(next.begun().Add(timeline.Span)))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if next := c.next(p); next != nil && next.End().Origin == p.End().Origin && at.After(p.Until().Add(timeline.Span)) {
+		return nil, refusal(fmt.Sprintf("%s is in a gap of the archive, which lacks the entries from %d to %d",
+			text(at), p.End().Index+1, next.First()), c.restorable())
+	}
+	return p, nil
+}
+
+// only returns the one period that can be restored and fits.
+func (c *Catalog) only(what string, fits func(p, next *Period) bool) (*Period, error) {
+	found := slices.DeleteFunc(c.restorable(), func(p *Period) bool { return !fits(p, c.next(p)) })
+	switch len(found) {
+	case 0:
+		return nil, refusal(fmt.Sprintf("%s does not cover %s", c.Location, what), c.restorable())
+	case 1:
+		return found[0], nil
+	}
+	return nil, refusal(several(what, found), found)
+}
+
+func (c *Catalog) restorable() []*Period {
+	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return len(p.Bases) == 0 })
+}
+
+func several(what string, periods []*Period) string {
+	if slices.ContainsFunc(periods, func(p *Period) bool { return p.Fork }) {
+		return "the archive has a fork: two sides of a split cluster have written to it, and each has " + what
+	}
+	return "several clusters in the archive have " + what
+}
+
+// refusal returns an error that names the periods among which a person can choose.
+func refusal(problem string, choices []*Period) error {
+	if len(choices) == 0 {
+		return errors.New(problem + "; nothing in the archive can be restored")
+	}
+	var lines []string
+	for _, p := range choices[max(len(choices)-namedChoices, 0):] {
+		what := "has no snapshot"
+		if len(p.Bases) > 0 {
+			what = fmt.Sprintf("from %s to %s", text(p.from()), text(Later(p.from(), p.Until())))
+		}
+		lines = append(lines, fmt.Sprintf("--position %v (%s)", p.End(), what))
+	}
+	return fmt.Errorf("%s; choose the end of a period: %s", problem, strings.Join(lines, ", or "))
+}
+
+// from returns Since for a text without fractions of seconds.
+func (p *Period) from() time.Time { return p.Since().Add(time.Second - 1) }
+
+// Later returns the later one of two times.
+func Later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func text(t time.Time) string { return t.Local().Format(spelling.TimeLayout) }
+
+// indexAt returns the last entry of a period that was certainly not written after a time. As in package timeline, it is
+// before a mark that may date later entries, and after one that cannot. If a clock was set back, there are several.
+func (c *Catalog) indexAt(ctx context.Context, p *Period, at time.Time) (uint64, error) {
+	limit, first := at.Add(-timeline.Span).UnixMilli(), p.Bases[0]
+	early, seen := first.UnixMs <= limit, first.At.Index // whether the last mark is up to the limit, and its index
+	var fits []string
+	var index uint64
+	for _, l := range p.LogsFrom(first.At.Index + 1) {
+		if l.Latest == 0 || early && l.Latest <= limit || !early && l.Earliest > limit {
+			seen = l.To.Index
+			continue
+		}
+		chunks, err := c.ReadLog(ctx, l, nil)
+		if err != nil {
+			return 0, err
+		}
+		for _, chunk := range chunks {
+			for _, m := range chunk.Marks {
+				if m.Index > seen && early && m.UnixMs > limit {
+					index = m.Index - 1
+					fits = append(fits, fmt.Sprintf("--position %v (before a change at %s)", chunk.At(index), text(time.UnixMilli(m.UnixMs))))
+				}
+				if m.Index > seen {
+					early, seen = m.UnixMs <= limit, m.Index
+				}
+			}
+		}
+		seen = l.To.Index
+	}
+	if early {
+		index, fits = p.End().Index, append(fits, fmt.Sprintf("--position %v (the end)", p.End()))
+	}
+	switch len(fits) {
+	case 0:
+		return 0, fmt.Errorf("%s is too early: the period begins at %s", text(at), text(p.from()))
+	case 1:
+		return index, nil
+	}
+	return 0, fmt.Errorf("%s fits several states, because a clock was changed; replace the time by %s",
+		text(at), strings.Join(fits[:min(len(fits), namedChoices)], ", or "))
+}

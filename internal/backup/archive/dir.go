@@ -1,0 +1,255 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const (
+	// dirCalls is the number of operations on a directory that may run, or hang, at once.
+	dirCalls = 32
+	// listBatch is the number of files that one operation of a listing describes. listAgain is how often a listing may
+	// read the names again.
+	listBatch, listAgain = 256, 10
+	// partFolder has the files that are being written. One that has not changed for partAge is left from a crash.
+	partFolder = ".parts"
+	partAge    = time.Hour
+	// flushBytes is the size of the pieces in which a large file is flushed, so that it does not delay a WAL.
+	flushBytes = 8 << 20
+)
+
+// dir is a [Store] in a directory.
+type dir struct {
+	root  string
+	calls chan struct{} // has a token for each operation
+}
+
+func newDir(root string) *dir { return &dir{root, make(chan struct{}, dirCalls)} }
+
+func (d *dir) path(name string) string { return filepath.Join(d.root, filepath.FromSlash(name)) }
+
+// do runs f, and returns when that or ctx has ended. A network disk may hang for ever.
+func do[T any](ctx context.Context, d *dir, f func() (T, error)) (none T, _ error) {
+	select {
+	case d.calls <- struct{}{}:
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+	var value T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		value, err = f()
+		<-d.calls
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w; give user %d access to all of %s, through its group if several users share it", err, os.Geteuid(), d.root)
+		}
+		return value, err
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+}
+
+// Put implements [Store].
+func (d *dir) Put(ctx context.Context, name string, data io.Reader, size int64) error {
+	_, err := do(ctx, d, func() (struct{}, error) {
+		path, parts := d.path(name), d.path(partFolder)
+		group := groupOf(d.root)
+		if err := cmp.Or(makeDir(parts, group), makeDir(filepath.Dir(path), group)); err != nil {
+			return struct{}{}, err
+		}
+		if size < 0 {
+			sweep(parts)
+		}
+		f, err := os.CreateTemp(parts, "")
+		if err != nil {
+			return struct{}{}, err
+		}
+		group.shareFile(f)
+		if err = errors.Join(fill(f, data), f.Close()); err == nil {
+			err = os.Rename(f.Name(), path)
+		}
+		if err != nil {
+			_ = os.Remove(f.Name()) // or sweep does
+			return struct{}{}, err
+		}
+		return struct{}{}, vfs.OS().SyncDir(filepath.Dir(path))
+	})
+	return err
+}
+
+// fill writes data to a file, and makes it durable. It leaves a reserve on the disk, which may also have a member.
+func fill(f *os.File, data io.Reader) error {
+	flusher := pace.Flusher{Sync: f.Sync, Piece: flushBytes}
+	for {
+		err := vfs.CheckFree(vfs.OS().Free, filepath.Dir(f.Name()), vfs.Reserve(1<<30)+flushBytes)
+		var n int64
+		if err == nil {
+			n, err = io.CopyN(f, data, flushBytes)
+		}
+		if err == nil {
+			err = flusher.Wrote(n)
+		}
+		if err == io.EOF {
+			return errors.Join(flusher.Wait(), f.Sync())
+		}
+		if err != nil {
+			return errors.Join(err, flusher.Wait())
+		}
+	}
+}
+
+// makeDir creates a directory and those above it durably.
+func makeDir(path string, group dirGroup) error {
+	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(path) == path {
+		return err
+	}
+	if err := makeDir(filepath.Dir(path), group); err != nil {
+		return err
+	}
+	if err := os.Mkdir(path, 0o700); err == nil {
+		group.shareFolder(path)
+	} else if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return vfs.OS().SyncDir(filepath.Dir(path))
+}
+
+// sweep deletes what crashes have left in a folder.
+func sweep(parts string) {
+	files, _ := os.ReadDir(parts) // the next call tries again
+	for _, f := range files {
+		if info, err := f.Info(); err == nil && time.Since(info.ModTime()) > partAge {
+			_ = os.Remove(filepath.Join(parts, f.Name()))
+		}
+	}
+}
+
+// Get implements [Store].
+func (d *dir) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	f, err := do(ctx, d, func() (*os.File, error) { return os.Open(d.path(name)) })
+	if err != nil {
+		return nil, err
+	}
+	return &dirFile{ctx: ctx, dir: d, file: f}, nil
+}
+
+// dirFile reads a file until ctx ends.
+type dirFile struct {
+	ctx    context.Context
+	dir    *dir
+	file   *os.File
+	buffer []byte // a read that hangs may still write to it
+}
+
+func (f *dirFile) Read(p []byte) (int, error) {
+	if f.ctx.Err() != nil {
+		return 0, context.Cause(f.ctx)
+	}
+	buffer := slices.Grow(f.buffer[:0], len(p))[:len(p)]
+	f.buffer = buffer
+	n, err := do(f.ctx, f.dir, func() (int, error) { return f.file.Read(buffer) })
+	return copy(p, buffer[:n]), err
+}
+
+func (f *dirFile) Close() error {
+	_, err := do(f.ctx, f.dir, func() (struct{}, error) { return struct{}{}, f.file.Close() })
+	return err
+}
+
+// List implements [Store]. A file that is gone before its turn may have been merged, so then it reads the names again.
+func (d *dir) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		names, err := do(ctx, d, func() ([]string, error) { return d.names(folder, after) })
+		for last, again := after, listAgain; err == nil && len(names) > 0; {
+			batch := names[:min(len(names), listBatch)]
+			var objects []Object
+			if objects, err = do(ctx, d, func() ([]Object, error) { return d.stat(batch) }); err == nil && len(objects) < len(batch) && again > 0 {
+				from := last
+				again--
+				names, err = do(ctx, d, func() ([]string, error) { return d.names(folder, from) })
+				continue
+			}
+			for _, o := range objects {
+				if !yield(o, nil) {
+					return
+				}
+			}
+			last, names = batch[len(batch)-1], names[len(batch):]
+		}
+		if err != nil {
+			yield(Object{}, err)
+		}
+	}
+}
+
+// names returns the sorted names in a folder that are above after.
+func (d *dir) names(folder, after string) (all []string, err error) {
+	f, err := os.Open(d.path(folder))
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, err = os.Stat(d.root); errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("the directory %s does not exist: correct the path, mount its disk, or create it for a new archive", d.root)
+		}
+		return nil, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	for {
+		names, err := f.Readdirnames(listBatch)
+		if err == io.EOF {
+			slices.Sort(all)
+			return all, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if folder+name > after {
+				all = append(all, folder+name)
+			}
+		}
+	}
+}
+
+// stat describes those names that still exist.
+func (d *dir) stat(names []string) (all []Object, _ error) {
+	for _, name := range names {
+		switch info, err := os.Stat(d.path(name)); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, err
+		case info.IsDir():
+			all = append(all, Object{Name: name + "/"})
+		default:
+			all = append(all, Object{name, info.Size()})
+		}
+	}
+	return all, nil
+}
+
+// Delete implements [Store].
+func (d *dir) Delete(ctx context.Context, name string) error {
+	_, err := do(ctx, d, func() (struct{}, error) { return struct{}{}, os.Remove(d.path(name)) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

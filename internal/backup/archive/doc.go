@@ -1,0 +1,56 @@
+// Package archive defines the continuous archive of a cluster: its objects, and what can be restored from them. The
+// leader writes it (server/internal/archiver), and package internal/backup/replay reads it.
+//
+// The archive has committed entries, not events. So a replay computes the same revisions, leases and users.
+//
+// # Terms
+//
+//   - Position: an entry of a cluster, identified by the origin of the cluster, its index and its print.
+//   - Print: 32 bits of the SHA-256 of an entry. A request has an id of its own, so two logs with the same position
+//     have the same entries before it. That is not true of an entry without data, so no name has its position.
+//   - Base: an object with a snapshot at a position.
+//   - Log: an object with the entries between two positions.
+//   - Period: logs that continue each other, and the bases among them. It can be restored from its first base on.
+//   - Gap: entries between two periods of an origin, which the archive lacks.
+//   - Fork: periods of an origin that contradict each other. Two sides of a split cluster have written them.
+//   - Note: an object whose name states what bases and logs do not show, such as that a cluster has outlived its
+//     successor. Release 0.4 ignores notes.
+//   - Verdict: whether a restore without options would reach a position. A [Survey] finds it with [Catalog.Choose].
+//
+// # Invariants
+//
+//   - An object appears whole or not at all. Objects with the same name have the same entries or data. So two leaders
+//     need no lock, and a write whose answer was lost can be repeated.
+//   - Logs may overlap. One is deleted only if another one with more entries contains it, or by the retention.
+//   - Nothing is used because of its name alone: a reader compares the header with the name, and each entry with its
+//     print.
+//   - Names and headers are never encrypted. They have positions, times and checksums, and no keys or values. So
+//     members merge and delete objects without a secret.
+//
+// # Names
+//
+//	ORIGIN/base/INDEX-PRINT-REVISION-TIME-PARENT-RECIPIENTS
+//	ORIGIN/log/INDEX-PRINT-INDEX-PRINT-EARLIEST-LATEST
+//	note-ORIGIN-OTHER-INDEX-KIND
+//
+// [Base], [Log] and note describe the fields. A log's name begins with its last position, so a listing can skip the older
+// ones. Other names are ignored.
+//
+// # Contents
+//
+// A base is one chunk. A log is one or more, so that merging only joins them. A chunk consists of:
+//
+//	"coordd archive 1\n"
+//	a frame with the header, in JSON
+//	frames with the body, and an empty frame
+//	the SHA-256 of all that
+//
+// A frame is a length of 4 bytes, big endian, and that many bytes. The body is a stream of s2, encrypted with age if
+// [Header.Encrypted] is set. In a base, it contains a data file. In a log, each entry is its term, its type and the
+// length of its data as varints, and then the data.
+//
+// # Goroutines and locks
+//
+// A directory has a goroutine for each operation, for which nobody waits if the disk hangs. A survey has at most one,
+// for a long listing. There are no locks.
+package archive

@@ -1,0 +1,264 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/coordd/coordd/internal/tables/timeline"
+)
+
+// clockSlack is the time by which the end of a period may lie after the beginning of the next one without a fork.
+const clockSlack = 10 * time.Second
+
+// Period is a part of the history of a cluster without a gap. It has a base or a log.
+type Period struct {
+	Bases []Base // ascending
+	Logs  []Log  // ascending; each continues the one before it, and may repeat some of its entries
+	Spare []Log  // further logs, whose entries are in Logs or before them
+	Fork  bool   // another period of the origin contradicts this one
+}
+
+// First returns the index after which the logs begin.
+func (p *Period) First() uint64 {
+	if len(p.Logs) == 0 {
+		return p.Bases[0].At.Index
+	}
+	return p.Logs[0].From.Index
+}
+
+// End returns the last position.
+func (p *Period) End() Position {
+	if len(p.Logs) == 0 {
+		return p.Bases[0].At
+	}
+	return p.Logs[len(p.Logs)-1].To
+}
+
+func (p *Period) lastBase() Base { return p.Bases[len(p.Bases)-1] }
+
+// Since returns the time from which the period can be restored. It is zero if the period has no base.
+func (p *Period) Since() time.Time {
+	if len(p.Bases) == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(p.Bases[0].UnixMs).Add(timeline.Span)
+}
+
+// LastChange returns the time of the last write, or that of the last base if it is later or the logs have no write. It
+// is zero if there is neither.
+func (p *Period) LastChange() time.Time {
+	for _, l := range slices.Backward(p.Logs) {
+		if l.Latest != 0 {
+			return time.UnixMilli(l.Latest)
+		}
+	}
+	if len(p.Bases) == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(p.Bases[len(p.Bases)-1].UnixMs)
+}
+
+// Until returns the time up to which the period certainly has all writes.
+func (p *Period) Until() time.Time {
+	until := p.LastChange()
+	if n := len(p.Bases); n > 0 && until.UnixMilli() < p.Bases[n-1].UnixMs {
+		until = time.UnixMilli(p.Bases[n-1].UnixMs)
+	}
+	return until
+}
+
+// begun returns a time at which the cluster was writing this period, as early as is known. It may be zero.
+func (p *Period) begun() time.Time {
+	if len(p.Bases) > 0 {
+		return time.UnixMilli(p.Bases[0].UnixMs)
+	}
+	return p.LastChange()
+}
+
+// Size returns the size of all objects.
+func (p *Period) Size() (size int64) {
+	for _, b := range p.Bases {
+		size += b.Size
+	}
+	for _, l := range slices.Concat(p.Logs, p.Spare) {
+		size += l.Size
+	}
+	return size
+}
+
+// LogsFrom returns the logs that have the entry of an index, or later ones.
+func (p *Period) LogsFrom(index uint64) []Log {
+	return p.Logs[sort.Search(len(p.Logs), func(i int) bool { return p.Logs[i].To.Index >= index }):]
+}
+
+// Has reports whether a position belongs to a period. It may read one log.
+func (a *Archive) Has(ctx context.Context, p *Period, at Position) (bool, error) {
+	logs := p.LogsFrom(at.Index)
+	if len(logs) == 0 {
+		return p.End() == at, nil
+	}
+	return a.contains(ctx, logs[0], at)
+}
+
+// contains reports whether a position is that of an entry of a log, or the one before them.
+func (a *Archive) contains(ctx context.Context, l Log, at Position) (bool, error) {
+	if at.Index <= l.From.Index || at.Index >= l.To.Index || at.Origin != l.To.Origin {
+		return at == l.From || at == l.To, nil
+	}
+	chunks, err := a.ReadLog(ctx, l, nil)
+	return slices.ContainsFunc(chunks, func(c Chunk) bool {
+		return c.From.Index < at.Index && at.Index <= c.Last() && c.At(at.Index) == at
+	}), err
+}
+
+// presumed takes a damaged log for one that has a position. So a listing goes on, and only a replay through that log
+// fails.
+func presumed(has bool, err error) (bool, error) {
+	if errors.Is(err, ErrDamaged) {
+		return true, nil
+	}
+	return has, err
+}
+
+// Bases returns the bases of an origin, in ascending order.
+func (a *Archive) Bases(ctx context.Context, origin uint64) (bases []Base, err error) {
+	err = a.list(ctx, fmt.Sprintf("%016x/base/", origin), "", func(o Object) bool {
+		if b, ok := parseBase(o); ok {
+			bases = append(bases, b)
+		}
+		return true
+	})
+	return bases, err
+}
+
+// Range selects the objects of an origin that have an index from First to Last. Last is 0 for no limit.
+type Range struct{ Origin, First, Last uint64 }
+
+// Periods returns the periods of a range, ordered by their ends. bases are those of its origin. They must have been
+// listed before the call, so that their logs are listed, too.
+func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period, error) {
+	folder, last := fmt.Sprintf("%016x/log/", r.Origin), cmp.Or(r.Last, math.MaxUint64)
+	var logs []Log
+	after := "" // LoadWhole also looks at hidden files
+	if r.First > 0 {
+		after = fmt.Sprintf("%s%020d", folder, r.First)
+	}
+	err := a.list(ctx, folder, after, func(o Object) bool {
+		l, ok := parseLog(o)
+		if ok && l.From.Index < last {
+			logs = append(logs, l)
+		}
+		return !ok || l.From.Index < last || len(logs) == 0 || logs[len(logs)-1].To.Index < last
+	})
+	if err != nil {
+		return nil, err
+	}
+	periods, err := a.link(ctx, logs)
+	for _, b := range bases {
+		if err == nil && r.First <= b.At.Index && b.At.Index <= last {
+			periods, err = a.attach(ctx, periods, b)
+		}
+	}
+	slices.SortStableFunc(periods, func(a, b *Period) int { return cmp.Compare(a.End().Index, b.End().Index) })
+	markForks(periods)
+	return periods, err
+}
+
+// link joins logs to periods. It begins with the last one, and asks for each whether a period has its end.
+func (a *Archive) link(ctx context.Context, logs []Log) (periods []*Period, _ error) {
+	slices.SortStableFunc(logs, func(a, b Log) int {
+		return cmp.Or(cmp.Compare(b.To.Index, a.To.Index), cmp.Compare(a.From.Index, b.From.Index))
+	})
+	var open []*Period // those that reach up to the current log; their Logs are still descending
+	for _, l := range logs {
+		open = slices.DeleteFunc(open, func(p *Period) bool { return p.Logs[len(p.Logs)-1].From.Index > l.To.Index })
+		owners, err := a.owners(ctx, open, l.To)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range owners {
+			if beginsBefore(l, p.Logs[len(p.Logs)-1]) {
+				p.Logs = append(p.Logs, l)
+			} else {
+				p.Spare = append(p.Spare, l)
+			}
+		}
+		if owners == nil {
+			p := &Period{Logs: []Log{l}}
+			periods, open = append(periods, p), append(open, p)
+		}
+	}
+	for _, p := range periods {
+		slices.Reverse(p.Logs)
+	}
+	return periods, nil
+}
+
+// beginsBefore reports whether a replay needs l to reach next. A leader that begins a period does not know the print
+// before it. If a late log of the old leader closes that gap, only that log shows what the first entry follows.
+func beginsBefore(l, next Log) bool {
+	return l.From.Index < next.From.Index || l.From.Index == next.From.Index && l.From.Print != 0 && next.From.Print == 0
+}
+
+// owners returns the open periods of link that have a position. It reads logs only if the names show none.
+func (a *Archive) owners(ctx context.Context, open []*Period, at Position) (owners []*Period, _ error) {
+	for _, p := range open {
+		l := p.Logs[len(p.Logs)-1]
+		if l.From == at || l.To == at || len(p.Spare) > 0 && p.Spare[len(p.Spare)-1].From == at {
+			owners = append(owners, p)
+		}
+	}
+	for _, p := range open {
+		if owners != nil {
+			break
+		}
+		if has, err := presumed(a.contains(ctx, p.Logs[len(p.Logs)-1], at)); err != nil {
+			return nil, err
+		} else if has {
+			owners = append(owners, p)
+		}
+	}
+	return owners, nil
+}
+
+// attach adds a base to its periods, or to a new one. A base is written after the log with its position. So if only one
+// period has its index, nothing is read. A replay compares the prints anyway.
+func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Period, error) {
+	around := slices.DeleteFunc(slices.Clone(periods), func(p *Period) bool {
+		return p.End() != b.At && (b.At.Index < p.First() || b.At.Index >= p.End().Index)
+	})
+	attached := false
+	for _, p := range around {
+		has, err := len(around) == 1 && b.At.Index > p.First(), error(nil)
+		if !has {
+			has, err = presumed(a.Has(ctx, p, b.At))
+		}
+		if err != nil {
+			return nil, err
+		}
+		if has {
+			p.Bases, attached = append(p.Bases, b), true
+		}
+	}
+	if !attached {
+		periods = append(periods, &Period{Bases: []Base{b}})
+	}
+	return periods, nil
+}
+
+// markForks marks the periods that have the same indexes, or whose times contradict the order of their indexes.
+func markForks(periods []*Period) {
+	for i, early := range periods {
+		for _, late := range periods[i+1:] {
+			if late.First() < early.End().Index || late.End().Index == early.End().Index || !early.endsBefore(late) {
+				early.Fork, late.Fork = true, true
+			}
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"iter"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+)
+
+// bucket implements [archive.Store].
+type bucket struct {
+	name, prefix string
+	addressing   string
+	encryption   encryption
+	keys         *keyring
+	client       *minio.Client
+
+	guess       atomic.Pointer[minio.Client] // has the profile's region, until the server refuses that
+	refusesPath atomic.Bool                  // the server has asked for the bucket in the host name
+}
+
+func (b *bucket) core() minio.Core {
+	if guess := b.guess.Load(); guess != nil {
+		return minio.Core{Client: guess}
+	}
+	return minio.Core{Client: b.client}
+}
+
+// lookup returns the place of the bucket's name in a URL.
+func (b *bucket) lookup(url.URL, string) minio.BucketLookupType {
+	switch {
+	case b.addressing == "path":
+		return minio.BucketLookupPath
+	case b.addressing == "virtual" || b.refusesPath.Load():
+		return minio.BucketLookupDNS
+	}
+	return minio.BucketLookupAuto
+}
+
+// adapt changes later requests as the code of a refusal demands. It reports whether a repetition may succeed.
+func (b *bucket) adapt(code string) bool {
+	switch code {
+	case "PathStyleDomainForbidden", "SecondLevelDomainForbidden", "VirtualHostDomainRequired", "InvalidPathAccess":
+		b.refusesPath.Store(true)
+		return b.addressing != "path"
+	case "AuthorizationHeaderMalformed", "InvalidRegion", "InvalidRegionName", "PermanentRedirect", "TemporaryRedirect",
+		"IllegalLocationConstraintException":
+		b.guess.Store(nil)
+		return true // the library also learns the region from a refusal
+	case "SignatureDoesNotMatch":
+		return b.guess.Swap(nil) != nil
+	}
+	return false
+}
+
+// retry repeats a request after temporary errors.
+func (b *bucket) retry(ctx context.Context, limit time.Duration, request func(minio.Core) error) error {
+	return archive.Retry(archive.WithRetries(ctx, limit, nil), func() error { return b.failure(request(b.core())) })
+}
+
+// List implements [archive.Store].
+func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[archive.Object, error] {
+	return func(yield func(archive.Object, error) bool) {
+		o := minio.ListObjectsOptions{Prefix: b.prefix + folder}
+		if after != "" {
+			o.StartAfter = b.prefix + after
+		}
+		for item := range b.core().ListObjectsIter(ctx, b.name, o) {
+			err := b.failure(item.Err)
+			if err == nil && !strings.HasPrefix(item.Key, o.Prefix) {
+				err = errors.New("the server answers with the listing of another folder: check the endpoint, and any proxy before it")
+			}
+			if !yield(archive.Object{Name: strings.TrimPrefix(item.Key, b.prefix), Size: item.Size}, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// Delete implements [archive.Store].
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	err := b.retry(ctx, archive.BriefRetries, func(c minio.Core) error {
+		return c.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	})
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,198 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/internal/tables/timeline"
+)
+
+const (
+	// smallLog is the size below which a log is merged with its neighbours, up to mergedLog.
+	smallLog  = 256 << 10
+	mergedLog = 4 << 20
+)
+
+func (l Log) small() bool { return l.Size < smallLog }
+
+// DamagedLog is the error of [Archive.Merge] for a log that no replay can pass.
+type DamagedLog struct {
+	error
+	Log Log
+}
+
+// Merge replaces runs of small logs of a period by one log each. It also deletes the logs that a larger one contains.
+// It leaves a side of a fork alone, since the other side may need the same logs. It skips damaged logs, and returns a
+// [DamagedLog] for the last one.
+func (a *Archive) Merge(ctx context.Context, p *Period) (damage error) {
+	if p.Fork {
+		return nil
+	}
+	var kept []Log
+	spare := slices.Clone(p.Spare)
+	for rest := p.Logs; len(rest) > 0; {
+		n, all := 1, rest[0]
+		for ; n < len(rest) && rest[0].small() && rest[n].small() && rest[n].From == all.To && all.Size < mergedLog; n++ {
+			all = all.Joined(rest[n])
+		}
+		if n > 1 {
+			err := a.join(ctx, all, rest[:n])
+			if d, ok := errors.AsType[DamagedLog](err); ok {
+				damage, rest = d, rest[slices.Index(rest, d.Log)+1:]
+				continue
+			} else if err != nil {
+				return err
+			}
+			spare = append(spare, rest[:n]...)
+		}
+		kept, rest = append(kept, all), rest[n:]
+	}
+	slices.SortFunc(spare, func(a, b Log) int { return cmp.Compare(a.To.Index, b.To.Index) })
+	for _, l := range spare {
+		if slices.ContainsFunc(kept, func(k Log) bool {
+			return k.From.Index <= l.From.Index && l.To.Index <= k.To.Index && k.To.Index-k.From.Index > l.To.Index-l.From.Index
+		}) {
+			if err := a.Remove(ctx, l.Name()); err != nil {
+				return err
+			}
+		}
+	}
+	return damage
+}
+
+// join stores logs as one, and reads that again.
+func (a *Archive) join(ctx context.Context, all Log, parts []Log) error {
+	var object bytes.Buffer
+	for _, l := range parts {
+		if _, err := a.ReadLog(ctx, l, &object); errors.Is(err, ErrDamaged) {
+			return DamagedLog{err, l}
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := a.Write(ctx, all.Name(), object.Bytes()); err != nil {
+		return err
+	}
+	_, err := a.ReadLog(ctx, all, nil)
+	if errors.Is(err, ErrDamaged) { // it would hide its parts
+		return errors.Join(err, a.Remove(ctx, all.Name()))
+	}
+	return err
+}
+
+// Aged returns the newest base from which all times since cutoff can be restored, unless that is the first one. A base
+// whose time has fallen, or lies after now, has a wrong clock or follows one. It is never chosen.
+func Aged(bases []Base, cutoff, now time.Time) (keep Base, ok bool) {
+	limit, newest := cutoff.Add(-timeline.Span).UnixMilli(), int64(0)
+	for i, b := range bases {
+		switch {
+		case b.UnixMs < newest || b.UnixMs > now.UnixMilli():
+		case b.UnixMs > limit:
+			return keep, ok
+		default:
+			keep, ok, newest = b, i > 0, b.UnixMs
+		}
+	}
+	return keep, ok
+}
+
+// Expire deletes what is older than the base keep, which [Aged] has chosen from bases. It reads that base first.
+func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff time.Time) error {
+	periods, err := a.Periods(ctx, Range{Origin: keep.At.Origin, Last: keep.At.Index}, bases)
+	if err != nil {
+		return err
+	}
+	var names []string
+	var logs []Log
+	for _, p := range periods {
+		if p.Fork {
+			return errors.New("nothing is deleted while the archive has a fork: see `coordd backup list`")
+		}
+		for _, b := range p.Bases {
+			if b.At.Index < keep.At.Index {
+				names = append(names, b.Name())
+			}
+		}
+		logs = slices.Concat(logs, p.Spare, p.Logs)
+	}
+	for _, l := range logs {
+		if l.To.Index >= keep.At.Index {
+			continue
+		}
+		if l.Latest > cutoff.UnixMilli() && l.Latest < keep.UnixMs+maxClockError.Milliseconds() {
+			return nil // the base is younger than its time says
+		}
+		names = append(names, l.Name())
+	}
+	if err := a.ReadBase(ctx, keep, nil); err != nil {
+		return fmt.Errorf("older objects are kept: %w", err)
+	}
+	t, err := a.listTop(ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range t.notes {
+		if n.kind == encrypts && n.origin == keep.At.Origin && n.index < keep.At.Index {
+			names = append(names, n.name())
+		}
+	}
+	return a.removeAll(ctx, names)
+}
+
+// maxClockError is the time by which a write may seem to be later than a base that contains it. Beyond that, the time
+// of the write is the wrong one, and must not stop the retention for ever.
+const maxClockError = 30 * 24 * time.Hour
+
+// Discard deletes the objects that belong only to one period. It returns their number. The other clusters keep their
+// order.
+func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
+	shared, others := map[string]bool{}, slices.DeleteFunc(slices.Clone(c.cluster(p.End().Origin).Periods), func(o *Period) bool { return o == p })
+	if len(p.Bases) > 0 && len(others) > 0 && !slices.ContainsFunc(others, func(o *Period) bool { return len(o.Bases) > 0 }) {
+		return 0, errors.New("no other period of that cluster has a snapshot: wait until its leader has written one, or delete those periods first")
+	}
+	for _, other := range others {
+		for _, name := range other.names() {
+			shared[name] = true
+		}
+	}
+	names := slices.DeleteFunc(p.names(), func(name string) bool { return shared[name] })
+	for _, n := range c.bridges(p) {
+		if err := c.writeNote(ctx, n); err != nil {
+			return 0, err
+		}
+	}
+	for _, n := range c.notes {
+		if n.origin == p.End().Origin && !slices.ContainsFunc(others, func(o *Period) bool { return o.End().Index >= n.index }) {
+			names = append(names, n.name())
+		}
+	}
+	if len(others) == 0 {
+		defer c.Prune(ctx, p.End().Origin) //nolint:errcheck // the leader reports what is left
+	}
+	return len(names), c.removeAll(ctx, names)
+}
+
+// names returns the names of all objects. If they are deleted in this order, the rest keeps its end.
+func (p *Period) names() (names []string) {
+	for _, b := range p.Bases {
+		names = append(names, b.Name())
+	}
+	for _, l := range slices.Concat(p.Spare, p.Logs) {
+		names = append(names, l.Name())
+	}
+	return names
+}
+
+func (a *Archive) removeAll(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if err := a.Remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

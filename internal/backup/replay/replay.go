@@ -1,0 +1,303 @@
+// Package replay computes the data file for a state in an archive: it loads a base, and applies the entries after it as
+// a member does.
+//
+// Equal positions give equal data, whichever base they begin with. So the founders of a cluster can each replay for
+// themselves. A replay compares the base with its checksums, each entry with its print, and what the entries change
+// with the leader's checksums. A replay up to a revision may end within an entry, see [State.Cut].
+//
+// Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/snapshot"
+)
+
+// removalStep is the number of rows that a compaction removes between two looks at the size of the batch.
+const removalStep = 1000
+
+// ErrDiffers is wrapped by the error for a replay whose result is not what the leader had.
+var ErrDiffers = errors.New("the replay differs from the data of the leader")
+
+// Stage is a part of a replay.
+type Stage string
+
+// The stages. They count bytes.
+const (
+	loading   Stage = "loading the snapshot"
+	checking  Stage = "checking the snapshot"
+	replaying Stage = "replaying"
+)
+
+// Options are those of a replay. All fields may be nil.
+type Options struct {
+	Progress func(s Stage, done, size int64)
+	// Differs is called with an error that wraps ErrDiffers, instead of ending the replay with it.
+	Differs func(error)
+	// Skipped is called with the error of a base that is damaged or gone. Build then tries the one before it.
+	Skipped func(error)
+}
+
+func (o Options) progress(s Stage) func(done, size int64) {
+	return func(done, size int64) {
+		if o.Progress != nil {
+			o.Progress(s, done, size)
+		}
+	}
+}
+
+// State describes a data file that was replayed.
+type State struct {
+	Position archive.Position
+	Revision int64
+	// Cut is set if the entry at Position has revisions after Revision, which the file lacks.
+	Cut      bool
+	Voters   int
+	PeerURLs []string // of all members
+	// Time is that of the last write, or zero if it is unknown.
+	Time time.Time
+	// Entries is the number of entries that were applied, and Sums that of the leader's checksums that were compared.
+	Entries, Sums int64
+}
+
+// replayer applies the entries of an archive to a data file.
+type replayer struct {
+	Options
+	a     *archive.Archive
+	m     *apply.Machine
+	state State
+	last  archive.Position // of the last applied entry, which may have no data
+}
+
+// Build writes the data file for a plan to path, which must not exist. The file is not flushed. After an error, it is
+// deleted.
+func Build(ctx context.Context, a *archive.Archive, plan archive.Plan, path string, o Options) (State, error) {
+	r, err := load(ctx, a, plan.Base, path, o)
+	for i := slices.Index(plan.Period.Bases, plan.Base) - 1; i >= 0 && o.Skipped != nil && isLost(err); i-- {
+		o.Skipped(err)
+		r, err = load(ctx, a, plan.Period.Bases[i], path, o)
+	}
+	if err != nil {
+		return State{}, err
+	}
+	if err := errors.Join(r.run(ctx, plan), r.m.Close()); err != nil {
+		_ = os.Remove(path) // the first error matters
+		return State{}, err
+	}
+	return r.state, nil
+}
+
+// isLost reports whether an error is about an object that is damaged or gone.
+func isLost(err error) bool {
+	return errors.Is(err, archive.ErrDamaged) || errors.Is(err, snapshot.ErrDamaged) || archive.Vanished(err)
+}
+
+// load writes a base to path, checks it, and opens it.
+func load(ctx context.Context, a *archive.Archive, b archive.Base, path string, o Options) (_ *replayer, err error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = os.Remove(path) // the first error matters
+		}
+	}()
+	err = a.ReadBase(ctx, b, func(size int64) (io.Writer, error) {
+		return &counter{to: f, size: size, report: o.progress(loading)}, vfs.CheckSpace(vfs.OS().Free, filepath.Dir(path), size)
+	})
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	if err := snapshot.CheckProgress(ctx, path, o.progress(checking)); err != nil {
+		return nil, fmt.Errorf("%s/%s: %w", a.Location, b.Name(), err)
+	}
+	m, err := apply.Open(path, apply.Options{Backend: backend.Options{NoSync: true}})
+	if err != nil {
+		return nil, err
+	}
+	if m.Position().Index != b.At.Index || m.Members.Origin() != b.At.Origin {
+		return nil, errors.Join(fmt.Errorf("%s/%s %w: it has other data than its name says", a.Location, b.Name(), archive.ErrDamaged), m.Close())
+	}
+	return &replayer{Options: o, a: a, m: m, state: State{Position: b.At}, last: b.At}, nil
+}
+
+// counter reports how much was written.
+type counter struct {
+	to         io.Writer
+	done, size int64
+	report     func(done, size int64)
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.to.Write(p)
+	c.done += int64(n)
+	c.report(c.done, c.size)
+	return n, err
+}
+
+// run applies the entries of a plan, and writes their effects to the file.
+func (r *replayer) run(ctx context.Context, plan archive.Plan) error {
+	for period := plan.Period; !r.done(plan); {
+		before := r.last
+		err := r.applyLogs(ctx, period, plan)
+		if archive.Vanished(err) { // a leader has merged it
+			if again := r.relist(ctx, plan); again != nil && (r.last != before || period == plan.Period) {
+				period = again
+				continue
+			}
+		}
+		if isLost(err) {
+			return fmt.Errorf("%w; the last state before it is --position %v", err, r.state.Position)
+		}
+		if err != nil {
+			return err
+		}
+		if r.last == before {
+			return fmt.Errorf("%s lacks the entries after %d", r.a.Location, r.last.Index)
+		}
+	}
+	if rev := r.m.KV.Revision(); plan.Revision != 0 && rev != plan.Revision {
+		return fmt.Errorf("the archive does not have revision %d: its period ends with revision %d", plan.Revision, rev)
+	}
+	r.state.Revision, r.state.Voters = r.m.KV.Revision(), len(r.m.Members.ConfState().GetVoters())
+	for _, m := range r.m.Members.Members() {
+		r.state.PeerURLs = append(r.state.PeerURLs, m.PeerURLs...)
+	}
+	if ms, before := r.m.Times.View(0, r.state.Revision).Time(r.state.Revision); !before {
+		r.state.Time = time.UnixMilli(ms)
+	}
+	return cmp.Or(r.compact(ctx), r.m.Commit(true))
+}
+
+// done reports whether the replay has reached the end of a plan.
+func (r *replayer) done(plan archive.Plan) bool {
+	return r.last.Index >= plan.Until || plan.Revision != 0 && r.m.KV.Revision() >= plan.Revision
+}
+
+// relist returns the period of a plan as it is now, or nil.
+func (r *replayer) relist(ctx context.Context, plan archive.Plan) *archive.Period {
+	periods, _ := r.a.Periods(ctx, archive.Range{Origin: r.last.Origin, First: r.last.Index}, nil) // the caller has an error
+	for _, p := range periods {
+		if has, _ := r.a.Has(ctx, p, plan.Period.End()); has && p.First() <= r.last.Index {
+			return p
+		}
+	}
+	return nil
+}
+
+// applyLogs applies the logs of a period until the plan is done.
+func (r *replayer) applyLogs(ctx context.Context, p *archive.Period, plan archive.Plan) error {
+	logs := p.LogsFrom(r.last.Index + 1)
+	logs = logs[:min(len(logs)-len(p.LogsFrom(max(plan.Until, r.last.Index+1)))+1, len(logs))]
+	var done, size int64
+	for _, l := range logs {
+		size += l.Size
+	}
+	report := r.progress(replaying)
+	for part, err := range readAhead(ctx, r.a, logs, span{r.last.Index, plan.Until}) {
+		if err != nil {
+			return err
+		}
+		if err := r.applyChunk(ctx, part, plan); err != nil || r.done(plan) {
+			return err
+		}
+		if part.Last() == part.log.To.Index {
+			done += part.log.Size
+			report(done, size)
+		}
+	}
+	return nil
+}
+
+// applyChunk applies those entries of a chunk that follow the last one.
+func (r *replayer) applyChunk(ctx context.Context, c decoded, plan archive.Plan) error {
+	if c.Last() < r.last.Index {
+		return nil
+	}
+	if c.From.Index > r.last.Index || c.At(r.last.Index) != r.last {
+		return fmt.Errorf("%s/%s does not continue the position %v: it belongs to another side of a fork", r.a.Location, c.log.Name(), r.last)
+	}
+	for _, e := range c.entries {
+		if r.done(plan) {
+			break
+		}
+		if err := r.apply(ctx, c, e, plan.Revision); err != nil {
+			return err
+		}
+		if r.last, r.state.Entries = c.At(e.GetIndex()), r.state.Entries+1; len(e.GetData()) > 0 {
+			r.state.Position = r.last
+		}
+		if plan.Revision != 0 {
+			r.m.Publish() // for done
+		}
+	}
+	r.m.Publish()
+	return cmp.Or(context.Cause(ctx), r.m.CommitIfDue())
+}
+
+// apply applies an entry, without its revisions after until unless that is 0.
+func (r *replayer) apply(ctx context.Context, c decoded, e *raftpb.Entry, until int64) error {
+	if e.GetType() != raftpb.EntryNormal {
+		r.m.ApplyConf(e)
+		return r.m.Err()
+	}
+	alone := apply.BeginsRun(e)
+	if alone {
+		r.m.Publish()
+	}
+	res, cut := r.m.ApplyUntil(e, until)
+	r.state.Cut = cut
+	if err := r.m.Err(); err != nil {
+		return err
+	}
+	if alone {
+		r.m.Publish()
+		return r.compact(ctx)
+	}
+	w := res.Window
+	if w == nil || c.WindowVersion != backend.WindowVersion {
+		return nil
+	}
+	i := slices.IndexFunc(c.Windows, func(x archive.Window) bool { return x.Since == w.Since && x.Until == w.Until })
+	if i < 0 {
+		return nil
+	}
+	if r.state.Sums++; c.Windows[i].Sum != w.Sum {
+		return r.differs(fmt.Errorf("%w in the entries from %d to %d, in %s/%s", ErrDiffers, w.Since+1, w.Until, r.a.Location, c.log.Name()))
+	}
+	return nil
+}
+
+func (o Options) differs(err error) error {
+	if o.Differs == nil {
+		return err
+	}
+	o.Differs(err)
+	return nil
+}
+
+// compact removes all rows that a compaction has made unreadable, so that the file does not grow with the archive.
+func (r *replayer) compact(ctx context.Context) error {
+	for r.m.CompactStep(removalStep) {
+		if err := cmp.Or(context.Cause(ctx), r.m.CommitIfDue()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

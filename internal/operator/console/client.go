@@ -1,0 +1,62 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"errors"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs/grpcerr"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/operator/history"
+)
+
+// newClient returns a client for packages history and revert, with the credentials in the context of a
+// request. The caller must close it.
+func (v *visit) newClient(ctx context.Context) (*client.Client, error) {
+	return client.NewFromConn(visitorConn{v.conn, ctx})
+}
+
+// visitorConn gives all streams the credentials of a request. A client opens the streams of its watches
+// with a context of its own, which has none.
+type visitorConn struct {
+	grpc.ClientConnInterface
+	request context.Context
+}
+
+// NewStream implements grpc.ClientConnInterface.
+func (c visitorConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	if p, ok := peer.FromContext(c.request); ok {
+		ctx = peer.NewContext(ctx, p)
+	}
+	md, _ := metadata.FromOutgoingContext(c.request)
+	return c.ClientConnInterface.NewStream(metadata.NewOutgoingContext(ctx, md), d, method, opts...)
+}
+
+// sets returns the spans of the scope for packages history and revert.
+func (sc scope) sets(c *client.Client) []history.Keys {
+	var all []history.Keys
+	for _, s := range sc {
+		key, end := s.bounds()
+		if bytes.Equal(end, after(key)) {
+			end = nil
+		}
+		all = append(all, history.Keys{Client: c, Key: string(key), End: string(end), Timeout: callTimeout})
+	}
+	return all
+}
+
+// statusOf returns the error of a route as a status error, without the endpoint that a client adds.
+func statusOf(err error) error {
+	var call *client.CallError
+	if errors.As(err, &call) {
+		if _, ok := status.FromError(call.Err); ok {
+			return call.Err
+		}
+	}
+	return grpcerr.ToStatus(err)
+}

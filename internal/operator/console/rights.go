@@ -1,0 +1,151 @@
+package console
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/coordd/coordd/api/authpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/web"
+)
+
+const (
+	// rootRole is the role that permits everything.
+	rootRole = "root"
+	// rightsTime is the longest time for which rights are kept.
+	rightsTime = 15 * time.Minute
+	// maxRightsBytes limits the memory of all rights that are kept.
+	maxRightsBytes = 8 << 20
+)
+
+// rights is what the roles of a user permit. It only selects what to ask for: the member checks each call.
+// It is shared between requests, and does not change.
+type rights struct {
+	auth        bool   // whether authentication is enabled
+	revision    uint64 // of users and roles
+	root        bool
+	unknown     bool // whether the roles are unknown, because a token does not name its user
+	roles       []string
+	read, write scope
+}
+
+// readsAll reports whether the user may read all keys.
+func (r *rights) readsAll() bool { return r.read.covers(span{}) }
+
+// bytes estimates the memory of the rights in a cache.
+func (r *rights) bytes() int {
+	n := 256
+	for _, name := range r.roles {
+		n += 16 + len(name)
+	}
+	for _, s := range slices.Concat(r.read, r.write) {
+		n += 48 + len(s.From) + len(s.To)
+	}
+	return n
+}
+
+// identity is a hash of the credentials of a request, and of the name that it claims.
+type identity [sha256.Size]byte
+
+func identify(r *http.Request, user string) identity {
+	var certificate []byte
+	if web.HasCertificate(r) {
+		certificate = r.TLS.PeerCertificates[0].Raw
+	}
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %s", user, r.Header.Get("Authorization"), certificate))
+}
+
+// rightsCache keeps rights, because each lookup of a user or a role is a line in the audit log. It starts
+// again when it is full or old.
+type rightsCache struct {
+	mu    sync.Mutex
+	all   map[identity]*rights
+	bytes int
+	since time.Time
+}
+
+// get returns the rights of an identity at a revision of users and roles, or nil.
+func (c *rightsCache) get(id identity, revision uint64) *rights {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.since) > rightsTime {
+		c.all = nil
+	}
+	if r := c.all[id]; r != nil && r.revision == revision {
+		return r
+	}
+	return nil
+}
+
+func (c *rightsCache) put(id identity, r *rights) {
+	n := r.bytes()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all == nil || c.bytes+n > maxRightsBytes {
+		c.all, c.bytes, c.since = map[identity]*rights{}, 0, time.Now()
+	}
+	c.all[id], c.bytes = r, c.bytes+n
+}
+
+// rights returns the current rights of the user.
+func (v *visit) rights(ctx context.Context) (*rights, error) {
+	state, err := v.auth.AuthStatus(ctx, &rpcpb.AuthStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	r := &rights{auth: state.Enabled, revision: state.AuthRevision, root: true, read: scope{{}}, write: scope{{}}}
+	if !r.auth {
+		return r, nil
+	}
+	if kept := v.cache.get(v.id, r.revision); kept != nil {
+		return kept, nil
+	}
+	if r.roles, err = v.roles(ctx); err != nil {
+		return nil, err
+	}
+	if r.root = slices.Contains(r.roles, rootRole); !r.root {
+		r.unknown = v.user == ""
+		if r.read, r.write, err = v.permitted(ctx, r.roles); err != nil {
+			return nil, err
+		}
+	}
+	v.cache.put(v.id, r)
+	return r, nil
+}
+
+// roles returns the roles of the user.
+func (v *visit) roles(ctx context.Context) ([]string, error) {
+	if v.user == "" { // a token of unknown origin, or no credentials
+		_, err := v.auth.RoleList(ctx, &rpcpb.AuthRoleListRequest{})
+		if denied(err) {
+			return nil, nil
+		}
+		return []string{rootRole}, err
+	}
+	user, err := v.auth.UserGet(ctx, &rpcpb.AuthUserGetRequest{Name: v.user})
+	return user.GetRoles(), err
+}
+
+// permitted returns the keys that the roles may read, and those that they may write.
+func (v *visit) permitted(ctx context.Context, roles []string) (read, write scope, err error) {
+	for _, name := range roles {
+		role, err := v.auth.RoleGet(ctx, &rpcpb.AuthRoleGetRequest{Role: name})
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, p := range role.Perm {
+			if p.PermType != authpb.Permission_WRITE {
+				read = append(read, rangeSpan(p.Key, p.RangeEnd))
+			}
+			if p.PermType != authpb.Permission_READ {
+				write = append(write, rangeSpan(p.Key, p.RangeEnd))
+			}
+		}
+	}
+	return union(read), union(write), nil
+}

@@ -1,0 +1,232 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// Severity is how soon a finding needs an operator.
+type Severity string
+
+// The severities.
+const (
+	Broken Severity = "broken" // something does not work now
+	Urgent Severity = "urgent" // something is about to break
+	Advice Severity = "advice" // a risk that can wait
+)
+
+// Finding is a fault or a risk. Its JSON form is in the output of coordd doctor.
+type Finding struct {
+	Check    string   `json:"check"` // never changes, so scripts can use it
+	Severity Severity `json:"severity"`
+	Seen     string   `json:"seen"`
+	Means    string   `json:"means"`
+	Next     []Step   `json:"next"`
+}
+
+// Step is something to do.
+type Step struct {
+	Text    string `json:"text"`
+	Command string `json:"command,omitempty"` // for a POSIX shell
+}
+
+// NewFinding returns a finding with printable texts.
+func NewFinding(check string, severity Severity, seen, means string, next ...Step) Finding {
+	for i, s := range next {
+		next[i] = Step{keytext.Printable(s.Text), keytext.Printable(s.Command)}
+	}
+	return Finding{check, severity, keytext.Printable(seen), keytext.Printable(means), next}
+}
+
+// Answer is what an endpoint has answered to Describe.
+type Answer struct {
+	Endpoint    string
+	Description *coorddpb.DescribeResponse // nil after an error
+	Err         error
+}
+
+// exam is the state of Examine.
+type exam struct {
+	*cluster
+	endpoints []string // that have answered for the cluster
+	answers   []Answer // of those endpoints
+	flags     []string
+	findings  []Finding
+}
+
+// checks are all checks of one cluster. Findings of the same severity have this order.
+var checks = []func(*exam){
+	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowMembers,
+	(*exam).progress, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
+	(*exam).disks, (*exam).space, (*exam).quotas, (*exam).history, (*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
+	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
+	(*exam).certificates, (*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
+	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).pastMoves,
+}
+
+// Examine returns the findings for the answers of some endpoints, the most severe first. Commands in
+// the findings get the flags, which are those for TLS and the user.
+func Examine(answers []Answer, flags []string) []Finding {
+	e := &exam{cluster: newCluster(nil), flags: flags, findings: []Finding{}}
+	switch sides := groupByCluster(answers); len(sides) {
+	case 0:
+	case 1:
+		e.cluster, e.answers = newCluster(merge(sides[0])), sides[0]
+		for _, a := range sides[0] {
+			e.endpoints = append(e.endpoints, a.Endpoint)
+		}
+		for _, check := range checks {
+			check(e)
+		}
+	default:
+		e.differentClusters(sides)
+	}
+	e.silentEndpoints(answers)
+	order := []Severity{Broken, Urgent, Advice}
+	slices.SortStableFunc(e.findings, func(a, b Finding) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
+	return e.findings
+}
+
+// groupByCluster returns the answers with a description, in one list for each cluster.
+func groupByCluster(answers []Answer) (sides [][]Answer) {
+	for _, a := range answers {
+		if a.Description == nil {
+			continue
+		}
+		i := slices.IndexFunc(sides, func(side []Answer) bool {
+			return !slices.ContainsFunc(side, func(b Answer) bool { return differ(a.Description, b.Description) })
+		})
+		if i < 0 {
+			i, sides = len(sides), append(sides, nil)
+		}
+		sides[i] = append(sides[i], a)
+	}
+	return sides
+}
+
+// differ reports whether two descriptions are of different clusters.
+func differ(a, b *coorddpb.DescribeResponse) bool {
+	return a.GetHeader().GetClusterId() != b.GetHeader().GetClusterId() || a.Origin != 0 && b.Origin != 0 && a.Origin != b.Origin || cloned(a, b)
+}
+
+// cloned reports whether two clusters with the same ids both serve, and have no peer URL in common.
+func cloned(a, b *coorddpb.DescribeResponse) bool {
+	urls := func(d *coorddpb.DescribeResponse) (all []string) {
+		for _, m := range d.Members {
+			all = append(all, m.GetMember().GetPeerURLs()...)
+		}
+		return all
+	}
+	ours, theirs := urls(a), urls(b)
+	return len(ours) > 0 && len(theirs) > 0 && !slices.ContainsFunc(theirs, func(u string) bool { return slices.Contains(ours, u) }) &&
+		newCluster(a).self.Report.GetLeader() != 0 && newCluster(b).self.Report.GetLeader() != 0
+}
+
+// merge returns the description by the most advanced member that does not stand aside, with the reports
+// that only the others have got.
+func merge(answers []Answer) *coorddpb.DescribeResponse {
+	applied := func(a Answer) uint64 {
+		if self := newCluster(a.Description).self; self.Report.GetAside() == "" {
+			return self.now().GetAppliedIndex()
+		}
+		return 0
+	}
+	return complete(slices.MaxFunc(answers, func(a, b Answer) int { return cmp.Compare(applied(a), applied(b)) }).Description, answers)
+}
+
+// complete returns a copy of d with the reports that only other answers of its cluster have.
+func complete(d *coorddpb.DescribeResponse, answers []Answer) *coorddpb.DescribeResponse {
+	d = proto.CloneOf(d)
+	for _, a := range answers {
+		other := newCluster(a.Description)
+		for _, m := range d.Members {
+			if seen := other.byID(m.GetMember().GetID()); m.Report == nil && seen != nil {
+				m.Report = seen.Report
+			}
+		}
+	}
+	return d
+}
+
+func (e *exam) differentClusters(sides [][]Answer) {
+	var seen []string
+	next := []Step{{Text: "Give each client the endpoints of only one cluster. If both claim to be the same cluster, choose one as docs/recovery.md#split-brain says."}}
+	for _, side := range sides {
+		var endpoints []string
+		for _, a := range side {
+			endpoints = append(endpoints, a.Endpoint)
+		}
+		c := newCluster(side[0].Description)
+		seen = append(seen, fmt.Sprintf("%s: cluster %x of origin %x with %s, at revision %d",
+			strings.Join(endpoints, ", "), c.GetHeader().GetClusterId(), c.Origin, names(c.members), c.GetHeader().GetRevision()))
+		next = append(next, Step{"Examine the cluster of " + endpoints[0] + " alone:", e.at(endpoints, "doctor")})
+	}
+	e.add("different-clusters", Broken, "The endpoints belong to different clusters. "+strings.Join(seen, "; ")+".",
+		"A client with these endpoints spreads its writes over them, and a lock can have a holder in each.", next...)
+}
+
+// silentEndpoints reports the endpoints that have failed, unless their members have a finding.
+func (e *exam) silentEndpoints(answers []Answer) {
+	for _, a := range answers {
+		explains := func(m *member) bool {
+			silent := m.Report == nil || e.slowness(m) != "" && !aboutTLS(fmt.Sprint(a.Err))
+			return silent && slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(a.Endpoint) })
+		}
+		// A new member has not published its client URLs yet.
+		isNew := strings.Contains(fmt.Sprint(a.Err), "has not received the users")
+		catchesUp := isNew && slices.ContainsFunc(e.members, func(m *member) bool { return e.catchUp(m) != nil })
+		if a.Description == nil && !catchesUp && !slices.ContainsFunc(e.members, explains) {
+			advice := "Start its member, or remove it from the endpoints of your clients."
+			if isNew {
+				advice = "Its member runs. Wait until it has caught up, and ask the other members for its progress."
+			} else if aboutTLS(fmt.Sprint(a.Err)) {
+				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
+			}
+			e.add("endpoint-fails", Broken, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
+				"Clients may be unable to use it.",
+				Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
+		}
+	}
+}
+
+func (e *exam) add(check string, severity Severity, seen, means string, next ...Step) {
+	e.findings = append(e.findings, NewFinding(check, severity, seen, means, next...))
+}
+
+// command returns a command of coordd for the cluster.
+func (e *exam) command(args ...string) string { return e.at(e.endpoints, args...) }
+
+// at returns a command of coordd for some endpoints.
+func (e *exam) at(endpoints []string, args ...string) string {
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	if slices.ContainsFunc(endpoints, secure) && slices.ContainsFunc(e.endpoints, secure) { // a member may advertise both schemes
+		endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(u string) bool { return strings.HasPrefix(u, "http://") })
+	}
+	if list := strings.Join(endpoints, ","); list != "" {
+		args = append(slices.Clone(args), "--endpoints", list)
+	}
+	return keytext.Command(slices.Concat([]string{"coordd"}, args, e.flags)...)
+}
+
+// save returns the command that saves a snapshot, which accepts only one endpoint.
+func (e *exam) save(file string) string { return e.at(first(e.endpoints), "snapshot", "save", file) }
+
+func first(endpoints []string) []string { return endpoints[:min(len(endpoints), 1)] }
+
+// again returns the step that checks the result of earlier steps.
+func (e *exam) again() Step { return Step{"Then check the result:", e.command("doctor")} }
+
+// restart returns the step that restarts members with other flags.
+func (e *exam) restart(list []*member, how string) Step {
+	list = slices.DeleteFunc(slices.Clone(list), func(m *member) bool { return m.Report == nil && m.Member.GetName() == "" })
+	return Step{fmt.Sprintf("Restart %s %s. Before each restart, see which members may be restarted:", names(list), how), e.command("status")}
+}

@@ -1,0 +1,192 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// dataDir returns the data directory of m, or a placeholder if it is unknown.
+func (m *member) dataDir() string { return cmp.Or(m.Report.GetSetup().GetDataDir(), "DATA_DIR") }
+
+// displaced reports whether the members that are missing may belong to another cluster now. Advice to
+// start or to replace them would be wrong then.
+func (e *exam) displaced() bool { return e.self.Report.GetAside() != "" }
+
+// leadership reports a cluster without a leader.
+func (e *exam) leadership() {
+	if e.serves() || e.displaced() {
+		return
+	}
+	silent := e.those(func(m *member) bool { return m.votes() && m.Report == nil && len(e.reachedBy(m)) == 0 })
+	if len(e.voters())-len(silent) >= e.quorum() {
+		e.add("no-leader", Broken, fmt.Sprintf("The cluster has no working leader, although %d of %d voters run.", len(e.voters())-len(silent), len(e.voters())),
+			"Nobody can write. An election takes a few seconds. If this lasts, the members do not reach each other, or their disks do not work.",
+			Step{"Follow the other findings, wait ten seconds, and check again:", e.command("doctor")})
+		return
+	}
+	seen := fmt.Sprintf("%s reaches %d of %d voters, and the cluster needs %d.", e.self.name, len(e.voters())-len(silent), len(e.voters()), e.quorum())
+	answering := e.those(func(m *member) bool { return m.Report != nil && m.Report.Aside == "" })
+	for _, m := range answering {
+		seen += fmt.Sprintf(" %s has the data up to revision %d (entry %d).", m.name, m.now().GetRevision(), m.now().GetAppliedIndex())
+	}
+	endpoints := slices.Clone(e.endpoints)
+	for _, m := range silent {
+		seen += fmt.Sprintf(" %s does not answer %s", m.name, e.silence(m))
+		endpoints = append(endpoints, m.Member.GetClientURLs()...)
+	}
+	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
+	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
+		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
+			Step{"Start the members that are down. To ask the others for their view:", e.at(endpoints, "doctor")})
+		return
+	}
+	next := []Step{
+		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
+	}
+	useless := func(m *member) bool {
+		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
+	}
+	if whole := slices.DeleteFunc(answering, useless); len(whole) > 0 {
+		next = append(next, recovery(whole))
+	}
+	e.add("quorum-lost", Broken, seen, means, next...)
+}
+
+// recovery returns the step that makes a new cluster of the data of some members. The applied index
+// does not show which of them has the longest Raft log, so the command gets all their directories.
+func recovery(left []*member) Step {
+	at := mostAdvanced(left)
+	text := "Only if their disks are lost for good: stop all members. "
+	var from, wals []string
+	if others := without(left, at); len(others) > 0 {
+		text += fmt.Sprintf("Copy the data directories of %s to the machine of %s, so that the command can choose the newest data. ", names(others), at.name)
+		for _, m := range others {
+			from = append(from, "COPY_OF_"+m.argument())
+			wals = append(wals, "WAL_COPY_OF_"+m.argument())
+		}
+	}
+	text += "Run this on the machine of " + at.name
+	words := []string{"coordd", "recover", "--data-dir", at.dataDir()}
+	if wal := at.Report.GetSetup().GetWalDir(); wal != "" { // such a member cannot be replaced in its place
+		text += ", and start it with the two new directories"
+		words = []string{"coordd", "recover", "--data-dir", at.dataDir() + "-recovered", "--wal-dir", wal + "-recovered"}
+		from, wals = append([]string{at.dataDir()}, from...), append([]string{wal}, wals...)
+	}
+	if len(from) > 0 {
+		words = append(words, "--from", strings.Join(from, ","))
+	}
+	if len(wals) > 0 && slices.ContainsFunc(left, func(m *member) bool { return m.Report.GetSetup().GetWalDir() != "" }) {
+		words = append(words, "--from-wal-dir", strings.Join(wals, ","))
+	}
+	return Step{text + ". Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)}
+}
+
+// refuses reports whether a silent member runs, but TLS fails between it and the answering one.
+func (e *exam) refuses(m *member) bool { return aboutTLS(e.self.link(m).GetError() + m.Silence) }
+
+// tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
+var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
+
+func aboutTLS(why string) bool { return tlsWords.MatchString(why) }
+
+// silence returns where and why m has not answered.
+func (e *exam) silence(m *member) string {
+	return failure(m, cmp.Or(e.self.link(m).GetError(), m.Silence))
+}
+
+// failure returns the end of a sentence about a failed connection to m.
+func failure(m *member, why string) string {
+	urls := strings.Join(m.Member.GetPeerURLs(), ", ")
+	return "at " + urls + ": " + sentence(strings.TrimPrefix(why, urls+": "))
+}
+
+const replicaMissing = "It is a replica, so only its own clients depend on it. But the cluster's format level cannot rise without it."
+
+// silentMembers reports the members that nobody reaches. Without a quorum, leadership names the voters.
+func (e *exam) silentMembers() {
+	if !e.serves() {
+		return
+	}
+	for _, m := range e.those(func(m *member) bool { return m.Report == nil && len(e.reachedBy(m)) == 0 }) {
+		seen := fmt.Sprintf("%s does not answer %s", m.name, e.silence(m))
+		if e.refuses(m) {
+			e.add("member-unreachable", Broken, fmt.Sprintf("%s runs, but nobody can connect to it %s", m.name, e.silence(m)),
+				"It takes no part in the cluster.", Step{Text: linkAdvice(e.silence(m), e.self, m)}, e.again())
+			continue
+		}
+		remove := e.command("member", "remove", m.argument())
+		if m.Member.GetName() == "" {
+			means := "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile."
+			if m.Member.GetIsReplica() {
+				means = replicaMissing
+			}
+			e.add("member-never-started", Urgent, "The new member "+seen, means,
+				Step{Text: "Start it with an empty data directory and the settings that `member add` has printed."},
+				Step{"If its address is wrong, or you do not need it:", remove})
+			continue
+		}
+		severity, means := Urgent, "It is a learner, so the quorum does not depend on it."
+		if m.Member.GetIsReplica() {
+			means = replicaMissing
+		}
+		if m.votes() {
+			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
+		}
+		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means),
+			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},
+			Step{"If its machine or disk is lost for good, remove it, and then add a new member (docs/members.md):", remove})
+	}
+}
+
+// progress reports members that are connected, but do not keep up or do not serve.
+func (e *exam) progress() {
+	if !e.serves() {
+		return
+	}
+	for _, m := range e.members {
+		r, now, earlier, u := m.Report, m.now(), m.before(patience), e.catchUp(m)
+		if !e.follows(m) || e.cutOff(m) {
+			continue // another finding has the cause
+		}
+		switch {
+		case u != nil && u.Phase != coorddpb.CatchUp_ENTRIES && (u.Phase != coorddpb.CatchUp_OPENING || !u.overdue()):
+			e.catchingUp(u)
+		case earlier == nil: // it has only just started
+		case now.AppliedIndex == earlier.AppliedIndex && earlier.AppliedIndex < earlier.CommitIndex:
+			e.add("apply-stuck", Broken, fmt.Sprintf("%s has applied no entry for %s, although %d are committed and wait.", m.name, Span(millis(earlier.AgeMs)), now.CommitIndex-now.AppliedIndex),
+				"Its data are old, and its clients wait. Usual causes are a disk that does not read, and a machine without free memory.",
+				e.restart([]*member{m}, "with its data, unless its log names another cause"))
+		case (u != nil || r.Lagging) && e.slowness(m) != "": // that finding has the cause
+		case u != nil:
+			e.catchingUp(u)
+		case r.Absent != "":
+			e.add("member-not-ready", Urgent, fmt.Sprintf("%s has run for %s, and serves no keys: %s", m.name, Span(millis(r.UptimeMs)), sentence(r.Absent)),
+				"Its clients must use the other members.", Step{"Look into its log and that of " + e.leader.name + ". Then check again:", e.command("doctor")})
+		case r.Lagging:
+			e.add("replica-lags", Urgent, fmt.Sprintf("The replica %s does not keep up with the leader %s.", m.name, e.leader.name),
+				"It is not ready. Its watches are late, and its linearizable reads are slow. The voters do not wait for it.",
+				Step{"Check its processor, its disk, and the bandwidth from the leader. Then check again:", e.command("doctor")})
+		}
+	}
+}
+
+// voterCount reports an even number of voters.
+func (e *exam) voterCount() {
+	n := len(e.voters())
+	if n%2 == 1 || !e.serves() || slices.ContainsFunc(e.members, func(m *member) bool { return m.Promoting }) {
+		return
+	}
+	next := Step{Text: "Add a member (docs/members.md). If a voter was meant to be a replica, remove it, " +
+		"and let it join again without data and with --replica (docs/sites.md)."}
+	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
+		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
+	}
+	e.add("even-voters", Advice, fmt.Sprintf("The cluster has %d voters, and needs %d of them.", n, e.quorum()),
+		fmt.Sprintf("It tolerates no more failures than one with %d. One more voter would tolerate one more.", n-1), next)
+}

@@ -1,0 +1,99 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// copyReported is how long a copy that no longer answers is reported.
+const copyReported = day
+
+// copiesAside returns the endpoints that stand aside, while the cluster has another process with their member's id.
+func (e *exam) copiesAside() (all []*member) {
+	for _, a := range e.answers {
+		self := newCluster(a.Description).self
+		if known := e.byID(self.id); self.Report.GetAside() != "" && (known == nil || known.Report.GetAside() == "") {
+			self.name = "the member at " + a.Endpoint
+			all = append(all, self)
+		}
+	}
+	return all
+}
+
+// sides reports members that know of another cluster in the place of theirs.
+func (e *exam) sides() {
+	for _, m := range slices.Concat(e.members, e.copiesAside()) {
+		if why := m.Report.GetAside(); why != "" && m.Report.OriginalUrl == "" {
+			e.add("stands-aside", Broken, fmt.Sprintf("%s stands aside: %s", m.name, sentence(why)),
+				"It serves nobody and does not vote. It keeps its files, which may have the only copy of some writes.",
+				Step{Text: "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
+				Step{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
+					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
+				Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
+					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
+		}
+	}
+	if contested := e.those(func(m *member) bool { return m.Report.GetContested() != "" }); len(contested) > 0 {
+		e.add("place-contested", Urgent, fmt.Sprintf("%s knows of another cluster in the place of this one: %s", contested[0].name, sentence(contested[0].Report.Contested)),
+			"They do not both serve now. Clients that reach the wrong one read and write other data.",
+			Step{Text: "Compare the members and revisions of both, and choose one. Stop all members of the other for good, and start all those of the chosen one (docs/recovery.md#split-brain)."})
+	}
+	if split := e.those(func(m *member) bool { return m.Report.GetSplit() != "" }); len(split) > 0 {
+		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
+			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
+			Step{"Save a snapshot of each cluster, with only its own endpoints:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "cluster-"+split[0].argument()+".db")},
+			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."})
+	}
+}
+
+// copies reports members whose data directory is in use twice. Each of the two processes may be the one that says so.
+func (e *exam) copies() {
+	var reported []string
+	for _, m := range slices.Concat(e.copiesAside(), e.members) {
+		if original := m.Report.GetOriginalUrl(); original != "" {
+			c := &coorddpb.MemberCopy{PeerUrls: m.Report.GetSetup().GetPeerUrls(), DataDir: m.dataDir(), Runs: true}
+			e.copied(Broken, cmp.Or(m.Member.GetName(), m.name), original, c)
+			reported = append(reported, c.PeerUrls...)
+		}
+	}
+	for _, m := range e.members {
+		for _, c := range m.Report.GetCopies() {
+			at := strings.Join(m.Member.GetPeerURLs(), ", ")
+			switch {
+			case slices.ContainsFunc(c.PeerUrls, func(u string) bool { return slices.Contains(reported, u) }):
+			case c.Runs:
+				e.copied(Urgent, m.name, at, c)
+			case time.UnixMilli(m.Report.UnixMs).Sub(time.Unix(c.SeenUnix, 0)) < copyReported:
+				e.copied(Advice, m.name, at, c)
+			}
+		}
+	}
+}
+
+// copied adds the finding for the member at the address original, and its copy.
+func (e *exam) copied(severity Severity, name, original string, c *coorddpb.MemberCopy) {
+	at := strings.Join(c.PeerUrls, ", ")
+	if at == original { // it has the flags of the original
+		at = "another machine"
+	}
+	state := "stands aside"
+	switch {
+	case !c.Runs:
+		state = "has answered within the last day, but does not now"
+	case c.DataDir == "":
+		state = "does not stand aside, so it may serve other data"
+	}
+	e.add("member-copied", severity,
+		fmt.Sprintf("Two processes have the data of %s. The cluster uses the one at %s. The one at %s %s.", name, original, at, state),
+		"A machine or its disk was copied. A copy that first starts while its member is down takes its place, so check which machine should be the member.",
+		Step{Text: fmt.Sprintf("To keep the one at %s, stop the one at %s, disable its service, and move its data directory and its WAL to a safe place (docs/recovery.md#split-brain).", original, at)},
+		Step{fmt.Sprintf("To keep the one at %s, stop the one at %s and disable its service. The other members must keep running, since only they have the later writes. "+
+			"Run this on the machine that you keep, and wait until it serves before you replace another member:", at, original),
+			keytext.Command("coordd", "overrule", "--data-dir", cmp.Or(c.DataDir, "DATA_DIR"))})
+}

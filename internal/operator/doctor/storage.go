@@ -1,0 +1,208 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+const (
+	lowDisk      = 256 << 20 // free bytes below which a disk is almost full
+	nearQuota    = 0.8       // part of the quota from which it is near
+	historySight = 90 * day  // how far ahead the growth of the history matters
+	oldBackup    = 2 * day   // age from which a snapshot that a client has saved is old
+)
+
+// disks reports disks that hang.
+func (e *exam) disks() {
+	for _, m := range e.members {
+		if why := m.Report.GetHangingDisk(); why != "" {
+			e.add("disk-hangs", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(why)),
+				paragraph(e.moved(m), "The member cannot store writes.",
+					"It sends its clients to the others if they have a quorum, and returns by itself when the write has finished."),
+				Step{"Check the disk on the machine of " + m.name + ":", "dmesg -T | tail -n 50"})
+		}
+	}
+}
+
+// walDir returns the directory of the WAL of m. It begins with a placeholder if it is unknown.
+func (m *member) walDir() string {
+	return cmp.Or(m.Report.GetSetup().GetWalDir(), path.Join(m.dataDir(), "member", "wal"))
+}
+
+// compact returns steps that end with the removal of the history.
+func (e *exam) compact(alternative Step) []Step {
+	var revision int64
+	for _, m := range e.members {
+		revision = max(revision, m.now().GetRevision())
+	}
+	return []Step{
+		alternative,
+		{"Or remove the history. A revert needs it, so first save it, on another disk:", e.save("before-compaction.db")},
+		{"Then compact. Deleted keys free their space only if they were deleted before this revision:", e.command("compaction", strconv.FormatInt(revision, 10))},
+	}
+}
+
+// quota returns the quota of m, or 0 if it has none, or if that is unknown.
+func (m *member) quota() int64 { return m.Report.GetSpace().GetQuotaBytes() }
+
+// space reports members that have no space left, or will have none soon.
+func (e *exam) space() {
+	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
+	for _, m := range full {
+		e.add("disk-full", Broken, fmt.Sprintf("On %s, %s", m.name, sentence(m.Report.FullDisk)), "The cluster refuses writes that need space. Deletions work while they fit.",
+			e.compact(Step{"Make room on that disk, without touching the data directory:", keytext.Command("df", "-h", m.dataDir())})...)
+	}
+	near := e.those(func(m *member) bool {
+		return m.quota() > 0 && float64(m.now().GetUsedBytes()) >= nearQuota*float64(m.quota())
+	})
+	alarmed := slices.ContainsFunc(e.GetAlarms(), func(a *coorddpb.StoredAlarm) bool { return a.Type == "NOSPACE" })
+	switch {
+	case len(near) > 0:
+		quota := near[0].Report.Space.QuotaBytes
+		check, severity, means := "quota-near", Urgent, "At the quota, the cluster refuses writes that need space."
+		if alarmed {
+			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
+		}
+		used := near[0].now().UsedBytes
+		seen := fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(used), size(quota))
+		enough := 2 * max(quota, used)
+		if roomy := e.those(func(m *member) bool { return nearQuota*float64(m.quota()) > float64(used) }); len(roomy) > 0 {
+			enough = roomy[0].quota()
+			seen += fmt.Sprintf(" The quotas differ: %s has %s.", roomy[0].name, size(enough))
+		}
+		lower := e.those(func(m *member) bool { return m.Report.GetSpace() == nil || 0 < m.quota() && m.quota() < enough })
+		e.add(check, severity, seen, means,
+			e.compact(e.restart(lower, fmt.Sprintf("with --quota-backend-bytes %d if you need all the data", enough)))...)
+	case alarmed && len(full) == 0:
+		e.add("alarm-nospace", Broken, "The alarm NOSPACE is active, but no member that answers lacks space.", "The cluster refuses writes that need space.",
+			Step{"It ends by itself within seconds. Otherwise:", e.command("alarm", "disarm")})
+	}
+	for _, m := range e.members {
+		s := m.Report.GetSpace()
+		if s.GetDiskBytes() == 0 || m.Report.FullDisk != "" {
+			continue
+		}
+		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
+		switch growth := s.QuotaBytes - s.FileBytes; {
+		case s.FreeBytes < min(lowDisk, s.DiskBytes/10):
+			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes)), "When it is full, the member cannot store writes.", room)
+		case s.FreeBytes < growth:
+			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth)),
+				"The disk will be full before the quota is reached, and alerts about the quota come too late.",
+				room, e.restart([]*member{m}, fmt.Sprintf("with --quota-backend-bytes %d if that is impossible", s.FileBytes+s.FreeBytes/2)))
+		}
+	}
+}
+
+// history reports data that grow because nobody compacts them.
+func (e *exam) history() {
+	m := e.leader
+	if m == nil || m.before(patience) == nil || m.Report.GetSpace().GetAutoCompaction() {
+		return
+	}
+	oldest, now := m.Report.Samples[0], m.now()
+	observed, growth, room := millis(oldest.AgeMs), now.UsedBytes-oldest.UsedBytes, m.Report.GetSpace().GetQuotaBytes()-now.UsedBytes
+	// A client may compact at long intervals, as Kubernetes does.
+	compacts := now.CompactedRevision != oldest.CompactedRevision || now.CompactedRevision > 0 && observed < 30*time.Minute
+	if compacts || growth <= 0 || room <= 0 || now.Revision == oldest.Revision {
+		return
+	}
+	left := observed.Seconds() * float64(room) / float64(growth)
+	if left > historySight.Seconds() {
+		return
+	}
+	severity := Advice
+	if left < day.Seconds() && (observed >= 10*time.Minute || room < now.UsedBytes) { // otherwise it may be a short burst
+		severity = Urgent
+	}
+	how := "with --auto-compaction-retention 1h, or a longer time that your watchers and reverts need"
+	if left < time.Hour.Seconds() {
+		how = "with --auto-compaction-retention 1h, and a --quota-backend-bytes that has room for it: at this rate, an hour takes " +
+			size(int64(float64(growth)/observed.Hours())) + ". Or choose a shorter time, if your watchers and reverts allow it"
+	}
+	e.add("history-grows", severity,
+		fmt.Sprintf("Nobody compacts the history, and the data have grown by %s in %s. At this rate they reach the quota in %s.", size(growth), Span(observed), Span(time.Duration(left*float64(time.Second)))),
+		"Each write keeps the old value until a compaction. At the quota, the cluster refuses writes that need space.",
+		e.compact(e.restart(e.members, how))...)
+}
+
+// integrity reports wrong data.
+func (e *exam) integrity() {
+	for _, m := range e.members {
+		switch {
+		case m.Report.GetRepairing():
+			e.add("member-repairs", Urgent, fmt.Sprintf("The data of %s are wrong, and it replaces them by those of the leader.", m.name),
+				"It serves no keys meanwhile. The repair needs a quorum, and no command. The data of a healthy machine do not change.",
+				Step{"Check the memory and the disk of its machine (docs/recovery.md#corrupt-data):", "dmesg -T | tail -n 50"})
+		case m.Report.GetDamage() != "":
+			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
+				"No majority of other members can repair it. Its answers may be wrong.",
+				Step{"Rescue a copy of what it has:", e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")},
+				Step{Text: "Start the members that are down, if there are any. Otherwise restore a backup from before the damage into a new directory (docs/backup.md)."})
+		}
+	}
+	for _, a := range e.GetAlarms() {
+		switch {
+		case a.Type != "CORRUPT":
+		case !a.Compared:
+			e.add("alarm-corrupt", Broken, "A client has raised the alarm CORRUPT.", "The cluster refuses writes until a client clears it.",
+				Step{"Check that all members have the same hash:", e.command("endpoint", "hashkv", "--cluster")}, Step{"If so:", e.command("alarm", "disarm")})
+		case a.MemberId == 0:
+			e.add("data-differ", Broken, "The members have different data, and no majority agrees.", "The cluster refuses writes, and reads depend on the member.",
+				Step{Text: "Start the members that are down. Their answers can make a majority."},
+				Step{"Otherwise see which members differ, and choose the right ones as docs/recovery.md#corrupt-data says:", e.command("endpoint", "hashkv", "--cluster")},
+				Step{"Remove each wrong member while it runs, and keep its data directory:", e.command("member", "remove", "WRONG_MEMBER")},
+				Step{"Then allow writes again, and add new members (docs/members.md):", e.command("alarm", "disarm")})
+		}
+	}
+}
+
+// backups reports backups that are missing, old, or would be lost with the data.
+func (e *exam) backups() {
+	scheduled := e.those(func(m *member) bool { return m.Report.GetBackups().GetIntervalMs() > 0 })
+	save := Step{"Save a snapshot now, on another machine:", e.save("backup.db")}
+	for _, m := range scheduled {
+		b := m.Report.Backups
+		// Saving may take longer than a short interval.
+		overdue := min(m.since(b.SavedUnixMs), millis(m.Report.UptimeMs)) > 2*millis(b.IntervalMs)+10*time.Minute
+		if b.Error == "" && !overdue {
+			continue
+		}
+		seen := m.name + " has saved no backup."
+		if b.SavedUnixMs != 0 {
+			seen = fmt.Sprintf("The newest backup of %s is %s old.", m.name, Span(m.since(b.SavedUnixMs)))
+		}
+		advice := "A member saves backups only after it has become ready, so follow the other findings. If it is ready, check whether the disk of its --backup-dir hangs."
+		if b.Error != "" {
+			seen += " The last attempt has failed: " + sentence(b.Error)
+			advice = "Correct that error: usually its --backup-dir lacks space or permissions, or it has no contact with a quorum. The member tries again within ten minutes."
+		}
+		e.add("backup-fails", Urgent, seen, "After the loss of the cluster, all later writes would be lost.", Step{Text: advice}, save)
+	}
+	if len(scheduled) > 0 && !slices.ContainsFunc(scheduled, func(m *member) bool { return !m.Report.Backups.OnDataDisk }) && e.complete() {
+		e.add("backup-on-data-disk", Advice, fmt.Sprintf("The backups of %s are in the same file system as the data.", names(scheduled)),
+			"A lost disk takes its backups with it, and backups can fill the disk of the data.",
+			e.restart(scheduled, "with a --backup-dir on another disk"))
+	}
+	if age, ok := e.backupAge(); len(scheduled) == 0 && len(e.archiving()) == 0 && e.complete() && (!ok || age > oldBackup) {
+		seen := "No member saves backups, and no client has saved a snapshot since the members started."
+		if ok {
+			seen = fmt.Sprintf("No member saves backups, and the last snapshot that a client has saved is %s old.", Span(age))
+		}
+		e.add("no-backup", Advice, seen, "Replication does not help against a mistaken deletion or the loss of all disks.",
+			save, e.restart(e.members, "with a --backup-url, or a --backup-dir on another disk"))
+	}
+}
+
+// complete reports whether all members have made a whole report, so that what none has reported does
+// not exist.
+func (e *exam) complete() bool {
+	return !slices.ContainsFunc(e.members, func(m *member) bool { return m.Report.GetRelease() == "" })
+}

@@ -1,0 +1,237 @@
+package doctor
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// Condition is the state of a whole cluster.
+type Condition string
+
+// The conditions.
+const (
+	Healthy     Condition = "healthy"     // all members work
+	Degraded    Condition = "degraded"    // it has a leader with a quorum, but a member, a connection or an alarm needs attention
+	Unavailable Condition = "unavailable" // the answering member sees no leader with a quorum
+)
+
+// Summary is the state of a cluster in a few figures. Its JSON form is the output of coordd status.
+type Summary struct {
+	ClusterID   string    `json:"cluster_id"`
+	Condition   Condition `json:"condition"`
+	SeenBy      string    `json:"seen_by"` // name of the answering member
+	Leader      string    `json:"leader"`  // its name, or ""
+	Revision    int64     `json:"revision"`
+	FormatLevel uint32    `json:"format_level"`
+	Voters      int       `json:"voters"`
+	Working     int       `json:"working_voters"`
+	Tolerates   int       `json:"tolerated_failures"` // of any voters, in addition to the current ones
+	Alarms      []string  `json:"alarms"`
+	BackupAge   *int64    `json:"last_backup_age_seconds"` // nil if no member knows of a backup
+	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
+	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
+	Members     []Member  `json:"members"`
+	// WrongSettings are the members with a setting for backups that misses its purpose.
+	WrongSettings []string `json:"wrong_settings,omitempty"`
+	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
+	FullPrefixes []string `json:"full_prefixes,omitempty"`
+	Faults       []Fault  `json:"faults,omitempty"`       // sick members and links
+	Moves        []Move   `json:"leader_moves,omitempty"` // of the last hour, the latest first
+}
+
+// Member is the state of one member. Its figures are 0 if it has not answered.
+type Member struct {
+	Name       string   `json:"name"`
+	ID         string   `json:"id"`
+	Role       string   `json:"role"`    // leader, voter, replica or learner
+	Trouble    string   `json:"trouble"` // "" if it works and is not slow
+	Answers    bool     `json:"answers"`
+	MayRestart bool     `json:"may_restart"` // writes neither stop nor become slow, and its TLS works
+	Lag        uint64   `json:"lag_entries"`
+	Release    string   `json:"release"` // "" if it is unknown
+	UsedBytes  int64    `json:"used_bytes"`
+	QuotaBytes int64    `json:"quota_bytes"`
+	FreeBytes  int64    `json:"disk_free_bytes"`
+	ClientURLs []string `json:"client_urls"`
+	CatchUp    *CatchUp `json:"catch_up,omitempty"` // nil unless it is behind
+	Priority   int64    `json:"leader_priority,omitempty"`
+	// RoundTrips has the round trips that it has measured, in milliseconds, by the names of the other members.
+	RoundTrips map[string]float64 `json:"round_trips_ms,omitempty"`
+}
+
+// Summarize returns the summary of a description.
+func Summarize(d *coorddpb.DescribeResponse) Summary {
+	c := newCluster(d)
+	working := c.those(func(m *member) bool { return m.votes() && c.trouble(m) == "" })
+	s := Summary{
+		ClusterID: hex(d.GetHeader().GetClusterId()), Condition: Healthy, SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
+		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
+	}
+	for _, m := range c.moves() {
+		s.Moves = append(s.Moves, m.Move)
+	}
+	impaired := len(s.Alarms) > 0 || len(s.Faults) > 0
+	for _, m := range c.members {
+		row := c.summarize(m)
+		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m)
+		if m.Report.GetBackups().GetError() != "" {
+			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
+		}
+		if len(m.Report.GetBackups().GetMistakes()) > 0 {
+			s.WrongSettings, impaired = append(s.WrongSettings, row.Name), true
+		}
+		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
+		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
+	}
+	for _, q := range d.GetQuotas() {
+		if q.Fullness() >= 1 {
+			s.FullPrefixes = append(s.FullPrefixes, keytext.Key(q.Prefix))
+		}
+	}
+	if age, ok := c.backupAge(); ok {
+		s.BackupAge = new(int64(age.Seconds()))
+	}
+	if s.Archive = c.summarizeArchive(); s.Archive != nil && s.Archive.Trouble != "" {
+		impaired = true
+	}
+	if !c.serves() {
+		s.Condition = Unavailable
+		return s
+	}
+	if impaired {
+		s.Condition = Degraded
+	}
+	s.Leader = keytext.Printable(c.leader.name)
+	for s.Tolerates < maxTolerated && c.survives(working, 0, s.Tolerates+1) {
+		s.Tolerates++
+	}
+	return s
+}
+
+// SummarizeAll returns the summary of the first endpoint that sees a leader, or else of the last
+// one with a description. Like [Examine], it adds the reports that only other endpoints have got.
+func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
+	var best Answer
+	for _, a := range answers {
+		if a.Description != nil && !newCluster(best.Description).serves() {
+			best = a
+		}
+	}
+	if best.Description == nil {
+		return s, ""
+	}
+	foreign := func(a Answer) bool { return a.Description == nil || differ(a.Description, best.Description) }
+	return Summarize(complete(best.Description, slices.DeleteFunc(slices.Clone(answers), foreign))), best.Endpoint
+}
+
+func (c *cluster) summarize(m *member) Member {
+	row := Member{
+		Name: keytext.Printable(m.name), ID: hex(m.id), Role: "voter", Answers: m.Report != nil,
+		Trouble: keytext.Printable(cmp.Or(c.trouble(m), c.slowness(m))),
+		Release: keytext.Printable(m.Report.GetRelease()), UsedBytes: m.now().GetUsedBytes(),
+		QuotaBytes: m.Report.GetSpace().GetQuotaBytes(), FreeBytes: m.Report.GetSpace().GetFreeBytes(), ClientURLs: []string{},
+		Priority: m.Report.GetLeaderPriority(), RoundTrips: c.roundTrips(m),
+	}
+	switch {
+	case m == c.leader && c.serves():
+		row.Role = "leader"
+	case m.Member.GetIsReplica():
+		row.Role = "replica"
+	case !m.votes():
+		row.Role = "learner"
+	}
+	if row.Answers {
+		row.Lag = c.lag(m)
+	}
+	if u := c.catchUp(m); u != nil && c.serves() && c.follows(m) {
+		row.CatchUp = u.summary()
+	}
+	for _, u := range m.Member.GetClientURLs() {
+		row.ClientURLs = append(row.ClientURLs, keytext.Printable(u))
+	}
+	return row
+}
+
+// alarms returns the stored alarms, and those that only their members know.
+func (c *cluster) alarms() []string {
+	all := []string{}
+	add := func(typ string, m *member) {
+		if m != nil {
+			typ += " on " + m.name
+		}
+		if typ = keytext.Printable(typ); !slices.Contains(all, typ) {
+			all = append(all, typ)
+		}
+	}
+	for _, a := range c.GetAlarms() {
+		add(a.Type, c.byID(a.MemberId))
+	}
+	for _, m := range c.members {
+		if m.Report.GetRepairing() || m.Report.GetDamage() != "" {
+			add("CORRUPT", m)
+		}
+		if m.Report.GetSplit() != "" {
+			add("SPLIT", m)
+		}
+	}
+	return all
+}
+
+// backupAge returns the age of the newest snapshot that a member has saved or sent to a client.
+func (c *cluster) backupAge() (age time.Duration, ok bool) {
+	for _, m := range c.members {
+		if at := max(m.Report.GetBackups().GetSavedUnixMs(), m.Report.GetBackups().GetSentUnixMs()); at != 0 {
+			if !ok || m.since(at) < age {
+				age, ok = max(m.since(at), 0), true
+			}
+		}
+	}
+	return age, ok
+}
+
+// maxTolerated bounds the search for the number of tolerated failures. It is exact for up to ten voters.
+const maxTolerated = 4
+
+// survives reports whether the working voters have a quorum after any n of those from an index on
+// have failed.
+func (c *cluster) survives(working []*member, from, n int) bool {
+	if n == 0 || len(working)-n < c.quorum() {
+		return n == 0 && c.hasQuorum(working, c.parted)
+	}
+	for i := from; i+n <= len(working); i++ {
+		if !c.survives(without(working, working[i]), i, n-1) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayRestart reports whether the other working voters have a quorum that waits for nothing slow.
+// If every quorum is slow already, a sick voter may restart too, because its cure may need that.
+func (c *cluster) mayRestart(m *member, working []*member) bool {
+	rest := without(working, m)
+	if !c.serves() || m.Member.GetName() == "" || !c.hasQuorum(rest, c.parted) {
+		return false
+	}
+	return len(rest) == len(working) || c.hasQuorum(rest, c.hindered) || c.sick(m) && !c.hasQuorum(working, c.hindered)
+}
+
+// hasQuorum reports whether one of the working voters could lead without those that are apart from it.
+func (c *cluster) hasQuorum(working []*member, apart func(a, b *member) bool) bool {
+	return slices.ContainsFunc(working, func(leader *member) bool {
+		return len(slices.DeleteFunc(slices.Clone(working), func(m *member) bool { return apart(leader, m) })) >= c.quorum()
+	})
+}
+
+func without(list []*member, m *member) []*member {
+	return slices.DeleteFunc(slices.Clone(list), func(other *member) bool { return other == m })
+}
+
+// mostAdvanced returns the member of a list that has applied the most entries.
+func mostAdvanced(list []*member) *member {
+	return slices.MaxFunc(list, func(a, b *member) int { return cmp.Compare(a.now().GetAppliedIndex(), b.now().GetAppliedIndex()) })
+}

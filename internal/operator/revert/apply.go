@@ -1,0 +1,226 @@
+package revert
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+const (
+	// firstOps and firstBytes are the limits of a transaction until the cluster refuses one. They fit
+	// the default limits of a server.
+	firstOps   = 128
+	firstBytes = 1 << 20
+	// overhead is more than the bytes that a compare and an operation need beside keys and values.
+	overhead = 64
+	// maxFailures is the number of consecutive transactions without a result after which Apply gives up.
+	maxFailures = 8
+	// firstPause is the pause after the first such transaction. It doubles with each further one.
+	firstPause = 20 * time.Millisecond
+)
+
+// writer is the state of [Plan.Apply].
+type writer struct {
+	*Plan
+	observer Observer
+	maxOps   int
+	maxBytes int
+	failures int
+	queue    []change // read from the plan and not finished, in the order of keys
+	finished int64
+}
+
+// Apply writes the changes, in the order of their keys. It may be called once. After an error, some
+// changes have taken effect, possibly more than Reverted.
+func (p *Plan) Apply(ctx context.Context, o Observer) (err error) {
+	if p.request.DryRun {
+		return errors.New("cannot apply the plan of a dry run")
+	}
+	// The user may have looked at the preview for a long time.
+	if _, p.known, err = p.keys.Count(ctx, 0); err != nil {
+		return err
+	}
+	w := &writer{Plan: p, observer: o, maxOps: firstOps, maxBytes: firstBytes}
+	decoder, total := gob.NewDecoder(p.changes.reader()), p.Changes()
+	for w.finished < total {
+		for w.finished+int64(len(w.queue)) < total && w.fitting() == len(w.queue) {
+			var c change
+			if err := decoder.Decode(&c); err != nil {
+				return fmt.Errorf("cannot read the old values from the temporary file: %w", err)
+			}
+			w.queue = append(w.queue, c)
+		}
+		if err := w.step(ctx); err != nil {
+			return err
+		}
+		o.Progress(w.finished, total)
+	}
+	return nil
+}
+
+// size returns the bytes that the change needs in a transaction.
+func (c change) size() int { return 2*len(c.Key) + len(c.Value) + overhead }
+
+// fitting returns the number of changes at the start of the queue that fit into a transaction. The
+// first one always does.
+func (w *writer) fitting() int {
+	size := 0
+	for i, c := range w.queue {
+		if size += c.size(); i > 0 && (i == w.maxOps || size > w.maxBytes) {
+			return i
+		}
+	}
+	return len(w.queue)
+}
+
+// step sends one transaction, or removes the changes from it that cannot succeed.
+func (w *writer) step(ctx context.Context) error {
+	if err := w.sync(ctx, w.queue[0].Key); err != nil {
+		return err
+	}
+	batch := w.queue[:w.fitting()]
+	if slices.ContainsFunc(batch, func(c change) bool { return w.changed[string(c.Key)] }) {
+		return w.settle(ctx, batch)
+	}
+	succeeded, err := w.commit(ctx, batch)
+	switch {
+	case succeeded:
+		return w.finish(slices.Repeat([]Action{reverted}, len(batch)))
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err == nil:
+		return w.settle(ctx, batch)
+	case errors.Is(err, errs.ErrTooManyOps) && len(batch) > 1:
+		w.maxOps = len(batch) / 2
+		return w.settle(ctx, batch) // a refusal has no revision
+	case tooLarge(err) && len(batch) > 1:
+		w.halve(batch)
+		return w.settle(ctx, batch)
+	case tooLarge(err):
+		return w.finish([]Action{TooLarge})
+	case errors.Is(err, errs.ErrLeaseNotFound):
+		for _, c := range batch {
+			delete(w.leases, c.Lease)
+		}
+	case !errors.Is(err, client.ErrUnknownOutcome):
+		return err
+	}
+	if w.failures++; w.failures > maxFailures {
+		return err
+	}
+	if w.failures > maxFailures/2 { // a low rate limit or a slow network may never permit this size
+		w.halve(batch)
+	}
+	if err := backoff.Sleep(ctx, firstPause<<(w.failures-1)); err != nil {
+		return err
+	}
+	return w.settle(ctx, batch)
+}
+
+// halve limits further transactions to half the bytes of a batch.
+func (w *writer) halve(batch []change) {
+	size := 0
+	for _, c := range batch {
+		size += c.size()
+	}
+	w.maxBytes = size / 2
+}
+
+// tooLarge reports whether a transaction was refused for its size, by a server or by gRPC.
+func tooLarge(err error) bool {
+	return errors.Is(err, errs.ErrRequestTooLarge) ||
+		status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max")
+}
+
+// commit writes a batch if none of its keys has changed, and reports whether it has done so.
+func (w *writer) commit(ctx context.Context, batch []change) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, w.keys.Timeout)
+	defer cancel()
+	txn := w.keys.Client.Txn(ctx)
+	for _, c := range batch {
+		key := string(c.Key)
+		txn.If(client.ModRevision(key).Equal(c.Mod))
+		if c.Delete {
+			txn.Then(client.OpDelete(key))
+		} else {
+			txn.Then(client.OpPut(key, string(c.Value), client.WithLease(client.LeaseID(c.Lease))))
+		}
+	}
+	resp, err := txn.Commit()
+	if err != nil {
+		return false, err
+	}
+	w.known = max(w.known, resp.GetHeader().GetRevision())
+	return resp.Succeeded, nil
+}
+
+// Outcomes of a change, beside the reasons for leaving a key.
+const (
+	pending  Action = ""
+	reverted Action = "reverted"
+)
+
+// settle reads the keys of a batch, and finishes the changes that are done or cannot be made.
+func (w *writer) settle(ctx context.Context, batch []change) error {
+	outcomes, revisions := make([]Action, len(batch)), make([]int64, len(batch))
+	err := history.Together(ctx, len(batch), func(ctx context.Context, i int) error {
+		c := batch[i]
+		now, rev, err := w.keys.Get(ctx, c.Key, 0)
+		switch revisions[i] = rev; {
+		case c.holds(now):
+			outcomes[i] = reverted
+		case now.GetModRevision() != c.Mod, w.changed[string(c.Key)]:
+			outcomes[i] = Conflict
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	w.known = max(w.known, slices.Max(revisions))
+	for i, c := range batch {
+		alive, err := w.alive(ctx, c.Lease)
+		if err != nil {
+			return err
+		}
+		if !alive && outcomes[i] != reverted {
+			outcomes[i] = LeaseEnded
+		}
+	}
+	return w.finish(outcomes)
+}
+
+// finish records the outcomes of the first changes in the queue. Those that are pending stay there.
+func (w *writer) finish(outcomes []Action) error {
+	var rest []change
+	for i, outcome := range outcomes {
+		if outcome == pending {
+			rest = append(rest, w.queue[i])
+			continue
+		}
+		w.finished++
+		w.failures = 0
+		if outcome == reverted {
+			w.Reverted++
+			continue
+		}
+		w.Counts[outcome]++
+		if err := w.observer.Found(Difference{Action: outcome, Key: w.queue[i].Key}); err != nil {
+			return err
+		}
+	}
+	w.queue = append(rest, w.queue[len(outcomes):]...)
+	return nil
+}

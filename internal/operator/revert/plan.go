@@ -1,0 +1,331 @@
+package revert
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/operator/history"
+)
+
+// ErrBaseCompacted is wrapped by the error for a compaction of the changes after the base. Then
+// conflicts cannot be found, and the user needs a new preview.
+var ErrBaseCompacted = errors.New("the changes since the preview are compacted")
+
+// Action is what a revert does with a key, or the reason why it leaves the key as it is. The values are
+// part of the JSON output of the command.
+type Action string
+
+// The changes, and the reasons for leaving a key.
+const (
+	Create Action = "create"
+	Update Action = "update"
+	Delete Action = "delete"
+
+	Conflict   Action = "conflict"    // the key has changed after the base
+	LeaseEnded Action = "lease_ended" // the lease of the old version has ended
+	TooLarge   Action = "too_large"   // the cluster refuses a transaction with this key alone
+	Lock       Action = "lock"        // the key belongs to a lock or an election
+	Leased     Action = "leased"      // the key has or had a lease, and the request skips such keys
+)
+
+// Difference is a key that differs from the old state.
+type Difference struct {
+	Action Action
+	Key    []byte
+	// Now and Old are the two versions, or nil for a missing key. [Plan.Apply] sets neither.
+	Now, Old *kvpb.KeyValue
+	// OfLock reports whether this is a change of the key of a lock or an election.
+	OfLock bool
+}
+
+// Request describes a revert.
+type Request struct {
+	Keys history.Keys
+	// Snapshot contains the old state. If it is nil, the history of the cluster does.
+	Snapshot *Snapshot
+	// Revision is that of the old state. With a snapshot, 0 is its last revision.
+	Revision int64
+	// Base is the revision of an earlier preview, or 0 for the current one.
+	Base int64
+	// Undo limits the revert to the keys that the revision after Revision has changed. That revision is
+	// the base, so all later changes stay. Base and Snapshot must not be set.
+	Undo bool
+	// IncludeLocks also reverts the keys of locks and elections.
+	IncludeLocks bool
+	// SkipLeased leaves all keys whose old or current version has a lease.
+	SkipLeased bool
+	// DryRun makes a plan that keeps no values, and cannot be applied.
+	DryRun bool
+	// Reserve is called with the bytes of each name and lease that the plan keeps in memory. An error ends
+	// Prepare or Apply. It may be nil.
+	Reserve func(bytes int) error
+}
+
+// Observer is told what Prepare and Apply do. Both functions must be set.
+type Observer struct {
+	// Found is called by Prepare for each difference, and by Apply for each further key that it leaves.
+	// An error ends the caller.
+	Found func(Difference) error
+	// Progress is called with the number of keys that are done, and the total.
+	Progress func(done, total int64)
+}
+
+// Plan is the changes of a revert. Only one goroutine may use it.
+type Plan struct {
+	Revision int64 // of the old state
+	Base     int64
+	// Counts has the number of keys for each action. Apply adds the keys that it leaves.
+	Counts map[Action]int64
+	// Leased is the number of changes whose key has a lease, before or after the change.
+	Leased int64
+	// Locks is the number of those whose key belongs to a lock or an election.
+	Locks int64
+	// Reverted is the number of changes that are known to have taken effect.
+	Reverted int64
+
+	keys    history.Keys
+	request Request
+	undone  []string // with Request.Undo, the keys of the base, sorted
+	changes spool
+	leases  map[int64]bool // whether each lease exists
+	watch   *history.Follower
+	changed map[string]bool // keys that were put or deleted after the base
+	known   int64           // newest revision that the cluster has reported
+}
+
+// change is one write of a plan. The fields are exported for package gob.
+type change struct {
+	Key, Value []byte
+	Lease      int64
+	Delete     bool
+	Mod        int64 // mod revision that the key must have; 0 for a missing key
+}
+
+// Changes returns the number of keys that the plan writes.
+func (p *Plan) Changes() int64 { return p.Counts[Create] + p.Counts[Update] + p.Counts[Delete] }
+
+// Close releases the watch and the temporary file.
+func (p *Plan) Close() {
+	p.watch.Close()
+	p.changes.close()
+}
+
+// Prepare compares the old state with the current keys, and writes nothing. The plan is valid until
+// ctx ends, and the caller must close it. The error wraps errs.ErrCompacted if the old state is compacted.
+func Prepare(ctx context.Context, r Request, o Observer) (*Plan, error) {
+	count, current, err := r.Keys.Count(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if r.Undo {
+		r.Base = r.Revision + 1
+	}
+	newest := r.Base
+	if r.Snapshot == nil {
+		newest = max(newest, r.Revision)
+	}
+	if newest > current {
+		return nil, fmt.Errorf("cannot use revision %d, because the cluster is at revision %d: %w", newest, current, errs.ErrFutureRev)
+	}
+	old, err := r.oldState(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &Plan{
+		Revision: old.revision, Base: cmp.Or(r.Base, current), Counts: map[Action]int64{},
+		keys: r.Keys, request: r, leases: map[int64]bool{}, changed: map[string]bool{}, known: current,
+	}
+	now := state{current, count, r.Keys.At(ctx, current)}
+	if r.Undo {
+		old, now, err = p.startUndo(ctx)
+	} else {
+		p.watch = r.Keys.Follow(ctx, p.Base+1)
+		err = previewError(p.watch.Started(ctx))
+	}
+	if err == nil {
+		err = p.sync(ctx, nil)
+	}
+	if err == nil {
+		err = p.compare(ctx, old, now, o)
+	}
+	if err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// state is the keys at one revision.
+type state struct {
+	revision, count int64
+	keys            iter.Seq2[*kvpb.KeyValue, error]
+}
+
+// oldState returns the state that r restores.
+func (r Request) oldState(ctx context.Context) (state, error) {
+	if r.Snapshot != nil {
+		return r.Snapshot.state(r.Keys, r.Revision)
+	}
+	if r.Revision <= 0 {
+		return state{}, errors.New("the revision of the old state is missing")
+	}
+	if r.Undo { // startUndo finds the keys
+		return state{revision: r.Revision}, nil
+	}
+	count, _, err := r.Keys.Count(ctx, r.Revision)
+	return state{r.Revision, count, r.Keys.At(ctx, r.Revision)}, err
+}
+
+// compare merges the old keys with the current ones, and adds their differences.
+func (p *Plan) compare(ctx context.Context, old, present state, o Observer) error {
+	next, stop := iter.Pull2(present.keys)
+	defer stop()
+	encoder, done, total := gob.NewEncoder(&p.changes), int64(0), old.count+present.count
+	if p.request.DryRun {
+		encoder = gob.NewEncoder(io.Discard)
+	}
+	now, nowErr, _ := next()
+	// take handles one key. If current is set, it is now, and take reads the next key.
+	take := func(was, current *kvpb.KeyValue) error {
+		if err := cmp.Or(ctx.Err(), previewError(nowErr)); err != nil {
+			return err
+		}
+		if err := p.add(ctx, encoder, was, current, o); err != nil {
+			return err
+		}
+		if was != nil {
+			done++
+		}
+		if current != nil {
+			done++
+			now, nowErr, _ = next()
+		}
+		o.Progress(done, total)
+		return nil
+	}
+	for was, err := range old.keys {
+		for err == nil && now != nil && bytes.Compare(now.Key, was.Key) < 0 {
+			err = take(nil, now)
+		}
+		switch {
+		case err != nil:
+		case now != nil && bytes.Equal(now.Key, was.Key):
+			err = take(was, now)
+		default:
+			err = take(was, nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for now != nil {
+		if err := take(nil, now); err != nil {
+			return err
+		}
+	}
+	return previewError(nowErr)
+}
+
+// previewError distinguishes a compaction of the base from one of the old state.
+func previewError(err error) error {
+	if errors.Is(err, errs.ErrCompacted) {
+		return ErrBaseCompacted
+	}
+	return err
+}
+
+// add adds the difference between two versions of a key, if there is one.
+func (p *Plan) add(ctx context.Context, to *gob.Encoder, old, now *kvpb.KeyValue, o Observer) error {
+	c := change{Key: cmp.Or(old, now).Key, Value: old.GetValue(), Lease: old.GetLease(), Delete: old == nil, Mod: now.GetModRevision()}
+	if c.holds(now) {
+		return nil
+	}
+	d := Difference{Action: p.request.skipReason(old, now), Key: c.Key, Now: now, Old: old}
+	if d.Action != "" {
+		p.Counts[d.Action]++
+		return o.Found(d)
+	}
+	alive, err := p.alive(ctx, c.Lease)
+	if err != nil {
+		return err
+	}
+	switch {
+	case !alive:
+		d.Action = LeaseEnded
+	case c.Mod > p.Base, p.changed[string(c.Key)]:
+		d.Action = Conflict
+	default:
+		if d.Action = Update; now == nil {
+			d.Action = Create
+		} else if old == nil {
+			d.Action = Delete
+		}
+		if c.Lease != 0 || now.GetLease() != 0 {
+			p.Leased++
+		}
+		if d.OfLock = isOwnerKey(old) || isOwnerKey(now); d.OfLock {
+			p.Locks++
+		}
+		if err := to.Encode(c); err != nil {
+			return err
+		}
+	}
+	p.Counts[d.Action]++
+	return o.Found(d)
+}
+
+// holds reports whether kv is the result of the change. kv is nil for a missing key.
+func (c change) holds(kv *kvpb.KeyValue) bool {
+	if c.Delete || kv == nil {
+		return c.Delete && kv == nil
+	}
+	return kv.Lease == c.Lease && bytes.Equal(kv.Value, c.Value)
+}
+
+// alive reports whether a key can be attached to a lease, where 0 is none. It asks once for each lease.
+func (p *Plan) alive(ctx context.Context, lease int64) (bool, error) {
+	if alive, ok := p.leases[lease]; ok || lease == 0 {
+		return alive || lease == 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.keys.Timeout)
+	defer cancel()
+	resp, err := p.keys.Client.TimeToLive(ctx, client.LeaseID(lease))
+	if err != nil && !errors.Is(err, errs.ErrLeaseNotFound) {
+		return false, err
+	}
+	p.leases[lease] = err == nil && resp.TTL >= 0
+	return p.leases[lease], p.reserve(nil)
+}
+
+// sync collects the changed keys up to the newest known revision. It ignores keys before from.
+func (p *Plan) sync(ctx context.Context, from []byte) error {
+	err := p.watch.Until(ctx, p.known, func(e *kvpb.Event) error {
+		key := e.Kv.Key
+		if bytes.Compare(key, from) < 0 || p.changed[string(key)] || !p.includes(key) {
+			return nil
+		}
+		p.changed[string(key)] = true
+		return p.reserve(key)
+	})
+	return previewError(err)
+}
+
+// entryBytes is about the memory of an entry in a map, without the bytes of its name.
+const entryBytes = 48
+
+// reserve reserves the memory for an entry with a name.
+func (p *Plan) reserve(name []byte) error {
+	if p.request.Reserve == nil {
+		return nil
+	}
+	return p.request.Reserve(entryBytes + len(name))
+}
