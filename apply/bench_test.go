@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/watch"
 )
@@ -34,20 +35,15 @@ func update(key string, value []byte, revision int64) *requestpb.InternalRaftReq
 func BenchmarkKubernetesWrite(b *testing.B) {
 	for _, size := range []int{500, 10_000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			must := func(err error) {
-				if err != nil {
-					b.Fatal(err)
-				}
-			}
 			m, err := apply.Open(filepath.Join(b.TempDir(), "db"), apply.Options{Backend: backend.Options{NoSync: true}})
-			must(err)
+			must.OK(b, err)
 			defer m.Close()
 			hub := watch.New(m.KV, watch.Options{})
 			defer hub.Close()
 			stream := hub.Open(watch.StreamOptions{})
 			defer stream.Close()
 			_, err = stream.Create(watch.CreateOptions{Key: []byte("/"), End: []byte("0"), PrevKV: true})
-			must(err)
+			must.OK(b, err)
 			value, revisions := make([]byte, size), make([]int64, 5000)
 			b.ReportAllocs()
 			for index := uint64(1); b.Loop(); index++ {
@@ -56,9 +52,9 @@ func BenchmarkKubernetesWrite(b *testing.B) {
 				_, res := m.Apply(entryOf(b, index, 1, request), nil)
 				if revisions[i] = res.Events[0].Rev.Main; index%32 == 0 {
 					hub.Publish(m.Publish())
-					must(m.CommitIfDue())
+					must.OK(b, m.CommitIfDue())
 					_, err := stream.Next(b.Context())
-					must(err)
+					must.OK(b, err)
 				}
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )
 
@@ -16,9 +17,9 @@ import (
 func restoredAt(t *testing.T, level member.Level, revision int64, now time.Time) int64 {
 	t.Helper()
 	r := newReplica(t)
-	must(t, r.m.KV.Raise(revision))
+	must.OK(t, r.m.KV.Raise(revision))
 	r.m.Members.SetLevel(level)
-	must(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, true))
+	must.OK(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, true))
 	r.close()
 	r.open()
 	first := setVersion("3.7.0", 1)
@@ -55,7 +56,7 @@ func TestRestoreTwice(t *testing.T) {
 
 func TestShortClockCannotLower(t *testing.T) {
 	r := newReplica(t)
-	must(t, r.m.KV.Raise(1<<50))
+	must.OK(t, r.m.KV.Raise(1<<50))
 	r.m.Publish()
 	if err := r.m.SetClock(apply.ShortClock); err == nil {
 		t.Error("the short clock is accepted for a revision of 16 digits")
@@ -81,11 +82,11 @@ func TestClockThatKeepsTheLevel(t *testing.T) {
 		{apply.LongClock, 4, 4, apply.LongClock.At(now) - 10},
 	} {
 		r := newReplica(t)
-		must(t, r.m.KV.Raise(c.revision))
+		must.OK(t, r.m.KV.Raise(c.revision))
 		r.m.Publish()
 		r.m.Members.SetLevel(c.level)
-		must(t, r.m.SetClockKeepingLevel(c.clock))
-		must(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, true))
+		must.OK(t, r.m.SetClockKeepingLevel(c.clock))
+		must.OK(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, true))
 		r.close()
 		r.open()
 		level := r.m.Members.Level()
@@ -98,20 +99,20 @@ func TestClockThatKeepsTheLevel(t *testing.T) {
 // A permission that etcd has stored twice becomes one, in a new cluster and in one that is upgraded.
 func TestDoubledPermission(t *testing.T) {
 	for name, merge := range map[string]func(r *replica){
-		"restored": func(r *replica) { must(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, false)) },
+		"restored": func(r *replica) { must.OK(t, r.m.Found(0, 0, []member.Member{{ID: 1}}, false)) },
 		"upgraded": func(r *replica) { r.do(raise(2, 1)) },
 		"stopped at the raise": func(r *replica) {
 			r.m.Members.SetVersion(raise(2, 1).ClusterVersionSet.Ver)
-			must(t, r.m.Commit(true))
+			must.OK(t, r.m.Commit(true))
 			r.close()
 			r.open()
 		},
 	} {
 		r := newReplica(t)
 		etcd, key := auth.Etcd{Store: r.m.Auth}, []byte("a")
-		must(t, etcd.AddRole("r"))
+		must.OK(t, etcd.AddRole("r"))
 		for _, p := range []*authpb.Permission{{Key: key, RangeEnd: []byte("b")}, {Key: key}, {Key: key, PermType: authpb.Permission_WRITE}} {
-			must(t, etcd.GrantPermission("r", p))
+			must.OK(t, etcd.GrantPermission("r", p))
 		}
 		merge(r)
 		if all, _ := r.m.Auth.Current().Permissions("r"); len(all) != 2 || all[0].PermType != authpb.Permission_READWRITE {

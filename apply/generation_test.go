@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )
 
@@ -41,7 +42,7 @@ func TestLifeOfGeneration(t *testing.T) {
 	step(revokeGeneration("1"), "")
 	step(beginGeneration("3"), "3")
 	r.m.Publish()
-	must(t, r.m.Commit(true))
+	must.OK(t, r.m.Commit(true))
 	r.crash()
 	step(revokeGeneration("1"), "3")
 	step(revokeGeneration(""), "")

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -29,20 +30,13 @@ func wantLevel(t *testing.T, m *apply.Machine, level member.Level, origin uint64
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestRaiseLevel(t *testing.T) {
 	for before, after := range map[uint64]uint64{0: 0xfedcba9876543210, 0xa: 0xa} {
 		r := newReplica(t)
 		want := func(level member.Level, origin uint64) {
 			t.Helper()
 			wantLevel(t, r.m, level, origin, "3.7.0")
-			must(t, r.m.Commit(true))
+			must.OK(t, r.m.Commit(true))
 			r.crash()
 			wantLevel(t, r.m, level, origin, "3.7.0")
 		}
@@ -63,12 +57,12 @@ func TestRaiseLevel(t *testing.T) {
 		r.m.Publish()
 		want(2, 0xe)
 
-		must(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
+		must.OK(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
 		r.close()
 		r.open()
 		wantLevel(t, r.m, 2, 0, "")
-		must(t, r.m.SetClock(apply.LongClock))
-		must(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
+		must.OK(t, r.m.SetClock(apply.LongClock))
+		must.OK(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
 		wantLevel(t, r.m, 1, 0, "")
 	}
 }
@@ -80,27 +74,27 @@ func TestOldReleaseHasStoppedAtRaise(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		open := func(readOnly bool) *apply.Machine {
 			m, err := apply.Open(path, apply.Options{Backend: backend.Options{Member: 1, ReadOnly: readOnly}})
-			must(t, err)
+			must.OK(t, err)
 			return m
 		}
 		m, req := open(false), raise(2, 0xb)
-		must(t, m.Found(1, 1, []member.Member{{ID: 1}}, false))
+		must.OK(t, m.Found(1, 1, []member.Member{{ID: 1}}, false))
 		m.Apply(entryOf(t, 2, 1, setVersion("3.7.0", 0)), nil)
 		if old {
 			m.Members.SetVersion(req.ClusterVersionSet.Ver)
 			req = nil
 		}
-		must(t, m.Replay([]*raftpb.Entry{entryOf(t, 3, 1, req)}))
+		must.OK(t, m.Replay([]*raftpb.Entry{entryOf(t, 3, 1, req)}))
 		for _, readOnly := range []bool{true, false, false} {
-			must(t, m.Close())
+			must.OK(t, m.Close())
 			m = open(readOnly)
 			wantLevel(t, m, 2, 0xb, "3.7.0")
 		}
 		_, res := m.Apply(entryOf(t, 4, 1, &requestpb.InternalRaftRequest{WindowEnd: &requestpb.WindowEndRequest{}}), nil)
-		must(t, m.Commit(true))
+		must.OK(t, m.Commit(true))
 		hash, err := m.Backend.Checksum(t.Context())
-		must(t, err)
-		must(t, m.Close())
+		must.OK(t, err)
+		must.OK(t, m.Close())
 		return *res.Window, hash
 	}
 	window, hash := run(true)
@@ -113,7 +107,7 @@ func TestDataOfHigherLevelAreRefused(t *testing.T) {
 	r := newReplica(t)
 	r.do(setVersion("3.7.0", 1))
 	r.m.Members.Raise(member.Raise{Level: member.MaxLevel + 1, Version: "3.7.0"})
-	must(t, r.m.Commit(true))
+	must.OK(t, r.m.Commit(true))
 	r.close()
 	if _, err := apply.Open(r.path, apply.Options{}); err == nil || !strings.Contains(err.Error(), "run a newer release") {
 		t.Errorf("Open returns %v", err)

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/tables/outcome"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )
 
@@ -132,7 +133,7 @@ func TestWriteWhoseOutcomeMayBeDroppedDoesNotRun(t *testing.T) {
 		r.wantRepeat(write(2, 1, 1), 4)
 		r.wantError(write(1, 2, 1), errs.ErrOutcomeDropped)
 		r.wantError(write(9, 1, 2), errs.ErrOutcomeDropped)
-		must(t, r.m.Commit(true))
+		must.OK(t, r.m.Commit(true))
 		r.crash()
 	}
 	r.do(write(1, 3, 3))
@@ -179,7 +180,7 @@ func TestIdempotencyKeys(t *testing.T) {
 		r.wantRepeat(write("a", "u"), 2)
 		endEpoch(epoch)
 		endEpoch(epoch) // by another member
-		must(t, r.m.Commit(true))
+		must.OK(t, r.m.Commit(true))
 		r.crash()
 	}
 	r.wantRepeat(write("b", "u"), 3)
@@ -198,9 +199,9 @@ func TestOutcomesInNewCluster(t *testing.T) {
 		r := remembering(t)
 		r.do(withID(put("k", "v", 0), 1, 1, 1))
 		r.do(withKey(put("k", "v", 0), "a", ""))
-		must(t, r.m.Commit(true))
-		must(t, r.m.SetClock(c.clock))
-		must(t, r.m.Found(3, 1, []member.Member{{ID: 1, PeerURLs: []string{"http://a:2380"}}}, c.successor))
+		must.OK(t, r.m.Commit(true))
+		must.OK(t, r.m.SetClock(c.clock))
+		must.OK(t, r.m.Found(3, 1, []member.Member{{ID: 1, PeerURLs: []string{"http://a:2380"}}}, c.successor))
 		r.close()
 		r.open()
 		if got := r.m.Outcomes.Stats(); got != c.want {
@@ -212,13 +213,13 @@ func TestOutcomesInNewCluster(t *testing.T) {
 // Writes that change no key do not let unwritten slots pile up.
 func TestUnwrittenSlotsAreBounded(t *testing.T) {
 	r := remembering(t)
-	must(t, r.m.Commit(true))
+	must.OK(t, r.m.Commit(true))
 	req := withID(&requestpb.InternalRaftRequest{Txn: new(rpcpb.TxnRequest)}, 0, 1, 1)
 	for slot := range uint64(10_000) {
 		req = proto.CloneOf(req)
 		req.Header.Write.Client = slot
 		r.do(req)
-		must(t, r.m.CommitIfDue())
+		must.OK(t, r.m.CommitIfDue())
 	}
 	if n := r.m.Outcomes.Pending(); n != 0 {
 		t.Fatalf("%d slots are not written", n)
@@ -246,7 +247,7 @@ func TestChecksumOfOutcomes(t *testing.T) {
 	for _, req := range requests {
 		running.append(1, req)
 		restarted.append(1, req)
-		must(t, restarted.m.Commit(true))
+		must.OK(t, restarted.m.Commit(true))
 		restarted.crash()
 		last := sum(running)
 		if last != sum(restarted) || seen[last] {

@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 )
@@ -82,7 +83,7 @@ func TestLimitOfLeases(t *testing.T) {
 	r.do(sentBy("a", grantReq(1, 60)))
 	r.do(sentBy("a", putTTL("a", 60)))
 	r.m.Publish()
-	must(t, r.m.Commit(true))
+	must.OK(t, r.m.Commit(true))
 	r.crash()
 	r.wantError(sentBy("a", grantReq(2, 60)), errs.ErrTooManyLeases)
 	r.wantError(sentBy("a", grantReq(1, 60)), errs.ErrLeaseExist)
@@ -99,8 +100,8 @@ func TestLowerLevelHasNoOwners(t *testing.T) {
 	r.do(isolate("a", 1))
 	r.do(sentBy("a", grantReq(1, 60)))
 	r.m.Publish()
-	must(t, r.m.SetClock(apply.ShortClock))
-	must(t, r.m.Found(r.m.Position().Index, 1, nil, true))
+	must.OK(t, r.m.SetClock(apply.ShortClock))
+	must.OK(t, r.m.Found(r.m.Position().Index, 1, nil, true))
 	r.crash()
 	if owner, ok := r.m.Leases.Owner(1); !ok || owner != "" || r.m.Auth.Current().IsolatesLeases() {
 		t.Errorf("lease exists: %t, owner %q, limit %d", ok, owner, r.m.Auth.Current().MaxLeases("a"))

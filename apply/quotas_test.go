@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/tables/quota"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -38,7 +39,7 @@ func withQuotas(t *testing.T) *replica {
 func (r *replica) count(t *testing.T) (entries []*requestpb.InternalRaftRequest) {
 	r.m.Publish()
 	requests, err := r.m.Quotas.Count(t.Context(), nil)
-	must(t, err)
+	must.OK(t, err)
 	for _, one := range requests {
 		entries = append(entries, &requestpb.InternalRaftRequest{QuotaCount: one})
 	}
@@ -135,7 +136,7 @@ func (m *tenants) write(t *testing.T, r *replica, rng *rand.Rand, name func() st
 		return true
 	}
 	res := r.append(1, req)
-	must(t, res.Err)
+	must.OK(t, res.Err)
 	for key := range m.versions {
 		if doomed != "" && strings.HasPrefix(key, doomed) && m.value(key) >= 0 {
 			puts[key] = -1
@@ -185,7 +186,7 @@ func TestQuotasAgainstModel(t *testing.T) {
 		case x < 40:
 			r.m.CompactStep(1 + rng.IntN(20))
 		case x < 42:
-			must(t, r.m.Commit(true))
+			must.OK(t, r.m.Commit(true))
 		case x < 43:
 			r.crash()
 		case m.write(t, r, rng, name):
@@ -207,7 +208,7 @@ func TestQuotasAgainstModel(t *testing.T) {
 		}
 	}
 	r.m.Publish()
-	must(t, r.m.Check())
+	must.OK(t, r.m.Check())
 	if refusals < 20 || exact < 1000 {
 		t.Errorf("only %d refusals and %d exact counts", refusals, exact)
 	}
@@ -261,7 +262,7 @@ func TestQuotasInANewCluster(t *testing.T) {
 		if r.m.Publish(); level < member.LeaseLevel {
 			r.m.LowerLevel(level)
 		}
-		must(t, r.m.Found(r.m.Position().Index, 1, []member.Member{{ID: 1}}, true))
+		must.OK(t, r.m.Found(r.m.Position().Index, 1, []member.Member{{ID: 1}}, true))
 		r.close()
 		r.open()
 		if list := r.m.Quotas.List(); len(list) != want || want > 0 && (!list[0].Counting || list[0].Keys != 1) {
@@ -282,7 +283,7 @@ func FuzzQuotaRow(f *testing.F) {
 		r := withQuotas(t)
 		r.m.Backend.Put(backend.BucketQuotas, key, value)
 		r.m.Backend.Put(backend.BucketQuotas, []byte("w"), tally)
-		must(t, r.m.Commit(true))
+		must.OK(t, r.m.Commit(true))
 		table, err := quota.Open(r.m.Backend, r.m.KV)
 		if err != nil && !strings.Contains(err.Error(), "damaged") || err == nil && table.Get(key[1:]) == nil {
 			t.Fatal(errors.Join(errors.New("the row is neither refused nor loaded"), err))

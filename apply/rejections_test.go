@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -49,12 +50,12 @@ func TestStoredRejections(t *testing.T) {
 			*c.err = *errs.ErrNoSpace // rewords the error
 			req := withID(c.req, uint64(i), 1, 1)
 			r.wantError(req, c.err)
-			must(t, r.m.Commit(true))
+			must.OK(t, r.m.Commit(true))
 			r.crash()
 			r.wantError(req, c.err)
 		}()
 		want, found := append([]byte{byte(1 + len(c.stored)), 1}, c.stored...), false
-		must(t, r.m.Backend.ForEach(backend.BucketOutcomes, func(_, row []byte) error {
+		must.OK(t, r.m.Backend.ForEach(backend.BucketOutcomes, func(_, row []byte) error {
 			found = found || bytes.HasSuffix(row, want)
 			return nil
 		}))

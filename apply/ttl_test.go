@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
@@ -40,7 +41,7 @@ func (r *replica) leasesOfKeys(t *testing.T) map[string]lease.ID {
 		all[string(kv.Key)] = lease.ID(kv.Lease)
 		return err
 	})
-	must(t, err)
+	must.OK(t, err)
 	return all
 }
 
@@ -65,7 +66,7 @@ func TestLeaseFeaturesNeedTheirLevel(t *testing.T) {
 			r.do(put("k", "v", id))
 			e := r.append(1, revoke(id, term)).Events[0]
 			r.m.Publish()
-			must(t, r.m.KV.History(e.Rev.Main, e.Rev.Main, func(old mvcc.Event) bool {
+			must.OK(t, r.m.KV.History(e.Rev.Main, e.Rev.Main, func(old mvcc.Event) bool {
 				if want := has && term != 0; e.Expired != want || old.Expired != want {
 					t.Errorf("level %d, term %d: expired is %v, and %v in the history", level, term, e.Expired, old.Expired)
 				}
@@ -84,7 +85,7 @@ func TestImplicitLeasesAgainstModel(t *testing.T) {
 	model, reported := map[string]int64{}, map[lease.ID]bool{} // the TTL of each key; the leases that exist
 	for range 1000 {
 		res := r.append(1, drawTTLWrite(rng, model, r.leasesOfKeys(t)))
-		must(t, res.Err)
+		must.OK(t, res.Err)
 		for _, c := range res.Leases {
 			if reported[c.Lease.ID] = c.Op != lease.Revoked; c.Op == lease.Revoked {
 				delete(reported, c.Lease.ID)
@@ -92,7 +93,7 @@ func TestImplicitLeasesAgainstModel(t *testing.T) {
 		}
 		switch rng.IntN(100) {
 		case 0:
-			must(t, r.m.Commit(true))
+			must.OK(t, r.m.Commit(true))
 		case 1:
 			r.crash()
 		}
@@ -166,8 +167,8 @@ func TestLowerLevelDropsDetails(t *testing.T) {
 	r.do(raise(member.LeaseLevel, testOrigin))
 	r.do(namedGrant(1, "ann"))
 	r.do(putTTL("k", 5))
-	must(t, r.m.SetClock(apply.ShortClock))
-	must(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
+	must.OK(t, r.m.SetClock(apply.ShortClock))
+	must.OK(t, r.m.Found(9, 1, []member.Member{{ID: 1}}, true))
 	r.close()
 	r.open()
 	id := r.leasesOfKeys(t)["k"]

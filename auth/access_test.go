@@ -6,20 +6,10 @@ import (
 	"sync"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/test/must"
 )
-
-func must(t rapid.TB, errs ...error) {
-	t.Helper()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 // newStore returns a store with authentication enabled, the user root, and the given number of users.
 // User number i is called u<i>, and has the role r<i>.
@@ -27,10 +17,10 @@ func newStore(t testing.TB, users int) *auth.Store {
 	t.Helper()
 	s, b := openStore(t, filepath.Join(t.TempDir(), "db"))
 	t.Cleanup(func() { _ = b.Close() })
-	must(t, s.AddUser("root", nil, false), s.GrantRole("root", "root"), s.Enable())
+	must.OK(t, s.AddUser("root", nil, false), s.GrantRole("root", "root"), s.Enable())
 	for i := range users {
 		user, role := fmt.Sprint("u", i), fmt.Sprint("r", i)
-		must(t, s.AddUser(user, nil, false), s.AddRole(role), s.GrantRole(user, role))
+		must.OK(t, s.AddUser(user, nil, false), s.AddRole(role), s.GrantRole(user, role))
 	}
 	return s
 }
@@ -58,7 +48,7 @@ func FuzzPermission(f *testing.F) {
 			}
 			return
 		}
-		defer func() { must(t, s.RevokePermission("r0", []byte(key), []byte(end))) }()
+		defer func() { must.OK(t, s.RevokePermission("r0", []byte(key), []byte(end))) }()
 		after, open := bound(key, end)
 		wantAfter, wantOpen := bound(wantKey, wantEnd)
 		if !wantOpen && wantAfter <= wantKey { // no keys
@@ -88,7 +78,7 @@ func bound(key, end string) (after string, open bool) {
 // answers of its own revision. It is most useful with the race detector.
 func TestReadersDuringChanges(t *testing.T) {
 	s := newStore(t, 2)
-	must(t, s.GrantPermission("r0", readWrite("always", "")))
+	must.OK(t, s.GrantPermission("r0", readWrite("always", "")))
 	s.Publish()
 	base := s.Published().Revision
 	c := auth.Caller{User: "u0", Revision: base}
@@ -118,9 +108,9 @@ func TestReadersDuringChanges(t *testing.T) {
 		})
 	}
 	for range 500 {
-		must(t, s.GrantPermission("r0", readWrite("some", "somf")))
+		must.OK(t, s.GrantPermission("r0", readWrite("some", "somf")))
 		s.Publish()
-		must(t, s.RevokePermission("r0", []byte("some"), []byte("somf")))
+		must.OK(t, s.RevokePermission("r0", []byte("some"), []byte("somf")))
 		s.Publish()
 	}
 	close(done)
@@ -132,7 +122,7 @@ func BenchmarkWrite(b *testing.B) {
 	s := newStore(b, 1000)
 	for i := range 1000 {
 		for k := range 100 {
-			must(b, s.GrantPermission(fmt.Sprint("r", i), readWrite(fmt.Sprintf("/tenants/%d/%d/", i, k), fmt.Sprintf("/tenants/%d/%d0", i, k))))
+			must.OK(b, s.GrantPermission(fmt.Sprint("r", i), readWrite(fmt.Sprintf("/tenants/%d/%d/", i, k), fmt.Sprintf("/tenants/%d/%d0", i, k))))
 		}
 	}
 	st, c, key := s.Current(), auth.Caller{User: "u777", Revision: 1 << 60}, []byte("/tenants/777/42/some/key/of/usual/length")

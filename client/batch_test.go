@@ -23,7 +23,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // linkRate is the number of bytes that a slowLink receives per second.
@@ -51,7 +51,7 @@ func (l *lossy) busy(opts ...client.Option) *client.Client {
 func withSlowLink(t *testing.T, test func(l *lossy, c *client.Client, dials *atomic.Int32)) {
 	withLossy(t, 1, func(l *lossy) {
 		_, err := l.nodes[0].Client().Put(l.t.Context(), "large", strings.Repeat("v", 1<<20))
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		var dials atomic.Int32
 		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 			dials.Add(1)
@@ -245,7 +245,7 @@ func TestReadsArePlainAfterLargeResponse(t *testing.T) {
 		l.behind(f)
 		c := l.busy()
 		_, err := c.Put(l.t.Context(), "large", value)
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		get := func(key, want string) {
 			for range 30 {
 				if resp, err := c.Get(l.t.Context(), key); err != nil || string(resp.Kvs[0].Value) != want {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -29,7 +30,7 @@ func TestDrain(t *testing.T) {
 		}
 	}
 	_, err := c.Put(ctx, "k", "v")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	go done()
-	testnode.Must(t, c.Drain(ctx))
+	must.OK(t, c.Drain(ctx))
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -114,7 +115,7 @@ func (r *faultyRun) compact(recorder *client.Watcher) {
 		time.Sleep(time.Duration(random.Int64N(int64(10 * time.Second))))
 		if rev := recorder.Revision(); r.compacts && rev > last {
 			_, err := r.node.Client().Compact(r.ctx, rev)
-			testnode.Must(r, err)
+			must.OK(r, err)
 			last = rev
 		}
 	}
@@ -125,7 +126,7 @@ func (r *faultyRun) compact(recorder *client.Watcher) {
 func (r *faultyRun) finish() {
 	c := r.node.Client()
 	s, err := concurrency.NewSession(r.ctx, c)
-	testnode.Must(r, err)
+	must.OK(r, err)
 	defer s.Close() //nolint:errcheck // the node ends
 	ctx, cancel := context.WithTimeout(r.ctx, calmLimit)
 	defer cancel()
@@ -136,7 +137,7 @@ func (r *faultyRun) finish() {
 		r.Errorf("nobody leads, and the election does not end: %v", err)
 	}
 	_, err = c.Put(r.ctx, lastKey, "")
-	testnode.Must(r, err)
+	must.OK(r, err)
 }
 
 // later adds a check that runs when the timeline is complete.
@@ -159,7 +160,7 @@ func (r *faultyRun) client() *faultyClient {
 	conn := testconn.New(r, r.node.Conn(), r.seed*100+uint64(id), testconn.Faults{Lost: 0.1, Late: 0.1, Down: 0.02, Delay: 12 * time.Second, Broken: 0.05})
 	r.conns = append(r.conns, conn)
 	c, err := client.NewFromConn(conn)
-	testnode.Must(r, err)
+	must.OK(r, err)
 	r.Cleanup(func() { _ = c.Close() })
 	return &faultyClient{faultyRun: r, id: id, c: c, random: rand.New(rand.NewPCG(r.seed, uint64(id)))}
 }
@@ -350,7 +351,7 @@ func (f *faultyClient) read() {
 	for time.Now().Before(f.end) {
 		time.Sleep(f.upTo(time.Second))
 		now, err := f.node.Client().Get(f.ctx, "data/")
-		testnode.Must(f, err)
+		must.OK(f, err)
 		least, read := now.Header.Revision, k.Get
 		if f.random.IntN(2) == 0 {
 			least, read = last, k.Present
@@ -498,7 +499,7 @@ func (f *faultyClient) mirror(to *client.Client) {
 	}
 	run(3 * calmLimit) // longer than the late requests and finish take
 	r, err := f.node.Client().Get(f.ctx, "copy/", client.WithPrefix())
-	testnode.Must(f, err)
+	must.OK(f, err)
 	f.later(func(line timeline) {
 		copied, source := map[string]string{}, map[string]string{}
 		for _, kv := range r.Kvs {

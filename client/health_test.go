@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -147,11 +147,11 @@ func TestWriteWithoutIDAtSlowMember(t *testing.T) {
 	withLagging(t, func(t *testing.T, l *lagging) {
 		l.set(time.Hour)
 		for range 4 {
-			testnode.Must(t, put(t, l.Client))
+			must.OK(t, put(t, l.Client))
 		}
 		l.set(time.Hour, 3*time.Second)
 		for range 4 {
-			testnode.Must(t, put(t, l.Client))
+			must.OK(t, put(t, l.Client))
 		}
 		if l.calls.Load() != 8 {
 			t.Errorf("%d attempts for 8 writes", l.calls.Load())
@@ -260,7 +260,7 @@ func TestMovedLockKeepsItsPlace(t *testing.T) {
 		for i, c := range []*client.Client{direct, l.client(), direct} {
 			id := int64(i + 1)
 			_, err := direct.Grant(ctx, 600, client.WithLeaseID(client.LeaseID(id)))
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			synctest.Wait() // all endpoints are connected, so the first call goes to the first one
 			go func() {
 				_, _ = c.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: id})
@@ -271,7 +271,7 @@ func TestMovedLockKeepsItsPlace(t *testing.T) {
 		muted.Store(0)
 		time.Sleep(4 * time.Second)
 		_, err := direct.Revoke(ctx, client.LeaseID(<-holders))
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		begin := time.Now()
 		if id := <-holders; id != 2 || time.Since(begin) > time.Second || l.version("m/2") == 0 {
 			t.Errorf("waiter %d got the lock after %v", id, time.Since(begin))

@@ -27,6 +27,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/batch"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -52,14 +53,14 @@ func withLossy(t *testing.T, size int, test func(l *lossy)) {
 			cfg := embed.NewTestConfig(t.TempDir())
 			cfg.Registerer, cfg.Heartbeat, cfg.ElectionTimeout = l.metrics, time.Second, 10*time.Second
 			n, err := embed.Start(t.Context(), cfg)
-			testnode.Must(t, err)
+			must.OK(t, err)
 			t.Cleanup(func() { _ = n.Close() })
 			l.nodes = []*embed.Node{n}
 		}
 		for _, n := range l.nodes {
 			for {
 				offer, err := services.NewCallsClient(n.Conn()).Begin(t.Context(), new(coorddpb.BeginRequest))
-				if testnode.Must(t, err); offer.Origin != 0 {
+				if must.OK(t, err); offer.Origin != 0 {
 					break
 				}
 				time.Sleep(100 * time.Millisecond)
@@ -99,7 +100,7 @@ func (l *lossy) client(opts ...client.Option) *client.Client {
 	c, err := client.New(endpoints, append(opts, client.WithDialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 		return (*l.dial.Load())(ctx, network, address)
 	}))...)
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	l.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -114,13 +115,13 @@ func (l *lossy) loseOne(meanwhile func()) {
 func (l *lossy) put(c *client.Client, key string) {
 	l.t.Helper()
 	_, err := c.Put(deadline(l.t, time.Minute), key, "v")
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 }
 
 func (l *lossy) version(key string) int64 {
 	l.t.Helper()
 	resp, err := l.nodes[0].Client().Get(deadline(l.t, time.Minute), key)
-	if testnode.Must(l.t, err); len(resp.Kvs) == 0 {
+	if must.OK(l.t, err); len(resp.Kvs) == 0 {
 		return 0
 	}
 	return resp.Kvs[0].Version
@@ -154,11 +155,11 @@ func TestWritesRunOnce(t *testing.T) {
 func (l *lossy) enableAuth() {
 	ctx, c := deadline(l.t, time.Minute), services.NewAuthClient(l.nodes[0].Conn())
 	_, err := c.UserAdd(ctx, &rpcpb.AuthUserAddRequest{Name: "root", Password: "secret"})
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	_, err = c.UserGrantRole(ctx, &rpcpb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	_, err = c.AuthEnable(ctx, new(rpcpb.AuthEnableRequest))
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 }
 
 func (l *lossy) count(c *client.Client, prefix string) {
@@ -297,7 +298,7 @@ func TestAttemptInBatchHasLimit(t *testing.T) {
 		c := l.client(client.WithRetry(policy))
 		for range 60 {
 			_, err := c.Get(deadline(l.t, time.Minute), "k")
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			synctest.Wait()
 		}
 		l.silent.Store(true)
@@ -319,7 +320,7 @@ func TestAttemptInBatchHasLimit(t *testing.T) {
 // batches returns the number of open streams of batches.
 func (l *lossy) batches() (open int) {
 	families, err := l.metrics.Gather()
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	for _, f := range families {
 		for _, m := range f.Metric {
 			switch {
@@ -381,13 +382,13 @@ func TestIdempotencyKey(t *testing.T) {
 			}
 		}
 		first, err := put("v", "a")
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		if _, err := put("other", `"a"`); err != errs.ErrIdempotencyKeyReused {
 			l.t.Errorf("another request: %v", err)
 		}
 		time.Sleep(5 * time.Minute)
 		leader := slices.IndexFunc(l.nodes, func(n *embed.Node) bool { return n.Leader() == n.ID() })
-		testnode.Must(l.t, l.nodes[leader].Close())
+		must.OK(l.t, l.nodes[leader].Close())
 		time.Sleep(5 * time.Minute)
 		for range l.nodes {
 			if got, err := put("v", "a"); got != first {
@@ -409,7 +410,7 @@ func TestRoutes(t *testing.T) {
 			var h *rpcpb.ResponseHeader
 			for i := range 60 {
 				resp, err := c.Put(ctx, "k", "v")
-				testnode.Must(l.t, err)
+				must.OK(l.t, err)
 				if h = resp.Header; i >= 50 && h.MemberId != h.LeaderId {
 					l.t.Fatalf("put %d: %v", i, h)
 				}
@@ -417,12 +418,12 @@ func TestRoutes(t *testing.T) {
 			}
 			at := slices.IndexFunc(l.nodes, func(n *embed.Node) bool { return n.ID() == h.LeaderId })
 			_, err := c.MoveLeader(ctx, testnode.Name(at), l.nodes[(at+1)%3].ID())
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 		}
 		reads := map[uint64]int{}
 		for range 1600 {
 			resp, err := c.Get(ctx, "k", client.WithSerializable())
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			reads[resp.Header.MemberId]++
 		}
 		for _, n := range l.nodes {

@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -17,9 +18,9 @@ func TestQuotaRefusesOnlyItsPrefix(t *testing.T) {
 	testnode.AwaitLeaseLevel(t, c)
 	value := strings.Repeat("v", 400)
 	_, err := c.Put(ctx, "a/old", value)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = c.SetQuota(ctx, "a/", client.QuotaLimits{Bytes: 1000})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	counted := func(want int64) {
 		t.Helper()
 		testbed.Until(t, "the count", func() bool {
@@ -29,7 +30,7 @@ func TestQuotaRefusesOnlyItsPrefix(t *testing.T) {
 	}
 	counted(5 + 400 + 64)
 	_, err = c.Put(ctx, "a/old", value)
-	testnode.Must(t, err)
+	must.OK(t, err)
 
 	_, err = c.Put(ctx, "a/old", value)
 	const want = `etcdserver: mvcc: database space exceeded: a prefix has reached its quota: "a/" has 938 of 1000 bytes with its history, ` +
@@ -38,17 +39,17 @@ func TestQuotaRefusesOnlyItsPrefix(t *testing.T) {
 		t.Fatalf("a put into a full prefix: %v", err)
 	}
 	session, err := concurrency.NewSession(ctx, c)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer session.Close()
 	if err := concurrency.NewMutex(session, "a/lock").Lock(ctx); !errors.Is(err, errs.ErrPrefixQuota) {
 		t.Errorf("a lock in a full prefix: %v", err)
 	}
 	other, err := c.Put(ctx, "b/key", value)
-	testnode.Must(t, err)
+	must.OK(t, err)
 
 	_, err = c.Compact(ctx, other.Header.Revision)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	counted(469)
 	_, err = c.Put(ctx, "a/old", value)
-	testnode.Must(t, err)
+	must.OK(t, err)
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/coordd/coordd/embed/coorddtest"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/internal/secret/credfiles"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // secretFront is the TLS of a secret in front of a node. Each user has its name as its generation,
@@ -37,7 +37,7 @@ func newSecretFront(t *testing.T) *secretFront {
 	f := &secretFront{t: t, file: t.TempDir() + "/secret", dir: t.TempDir(), network: embed.NewNetwork()}
 	var err error
 	f.set, err = credfiles.NewSecret(f.file)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	node, config := coorddtest.Start(t, 1).Node(0), &tls.Config{NextProtos: []string{"h2"}}
 	server := secret.Server{Source: secret.Fixed(f.set), Port: secret.ClientPort, Hosts: []string{"front"}, Gate: new(secret.Gate)}
 	server.Gate.Start(secret.Users{
@@ -46,7 +46,7 @@ func newSecretFront(t *testing.T) *secretFront {
 	})
 	server.Configure(config)
 	ln, err := f.network.Listen("front:2379")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = ln.Close() })
 	go func() {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
@@ -74,17 +74,17 @@ func (f *secretFront) relay(conn *tls.Conn, node *embed.Node) {
 
 func (f *secretFront) issue(set *secret.Set, generation string, validFor time.Duration) {
 	old, err := credfiles.Read(f.dir)
-	testnode.Must(f.t, err)
+	must.OK(f.t, err)
 	claim := secret.Claim{Kind: secret.KindUser, User: generation, Generation: generation, Expiry: time.Now().Add(validFor)}
 	next, err := old.Renew(credfiles.Order{Claim: claim, Set: set})
-	testnode.Must(f.t, errors.Join(err, next.Write()))
+	must.OK(f.t, errors.Join(err, next.Write()))
 }
 
 func (f *secretFront) connect(login client.Option, endpoints ...string) *client.Client {
 	c, err := client.New(endpoints, login, client.WithDialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return f.network.Dial(ctx, "front:2379")
 	}))
-	testnode.Must(f.t, err)
+	must.OK(f.t, err)
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -108,16 +108,16 @@ func TestRefusedCredentialsNameTheCause(t *testing.T) {
 		f.issue(f.set, "1", -time.Hour)
 		refused("front", "expired at 1999")
 		both, err := credfiles.AddSecret(f.file)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		f.issue(both, "1", time.Hour)
 		refused("front", both.IDs()[1]+", which the member lacks")
 		other, err := secret.Parse(secret.New())
-		testnode.Must(t, err)
+		must.OK(t, err)
 		f.issue(other, "1", time.Hour)
 		refused("front", "but the server has "+f.set.String())
 
 		_, err = f.connect(client.WithSecretFile(f.file), "alias").Get(t.Context(), "k")
-		testnode.Must(t, err)
+		must.OK(t, err)
 		for _, login := range []client.Option{client.WithSecretFile(f.file), client.WithCredentialsDir(f.dir)} {
 			if f.connect(login, "front").SetEndpoints("http://front:2379") == nil {
 				t.Error("a plain endpoint is accepted")
@@ -137,9 +137,9 @@ func TestConnectionsMoveToRenewedCredentials(t *testing.T) {
 			t.Helper()
 			for range 30 {
 				_, err := c.Put(t.Context(), "k", "v")
-				testnode.Must(t, err)
+				must.OK(t, err)
 				_, err = w.Next(t.Context())
-				testnode.Must(t, err)
+				must.OK(t, err)
 				time.Sleep(time.Second)
 			}
 			synctest.Wait()
@@ -170,7 +170,7 @@ func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
 				r := &lockpb.LockRequest{Name: []byte("l")}
 				if withLease {
 					l, err := services.NewLeaseClient(c.Conn()).LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{TTL: 600})
-					testnode.Must(t, err)
+					must.OK(t, err)
 					r.Lease = l.ID
 				}
 				go func() {
@@ -178,12 +178,12 @@ func TestRenewalKeepsLocksAndWaiters(t *testing.T) {
 					ended <- err
 				}()
 			}
-			testnode.Must(t, <-ended)
+			must.OK(t, <-ended)
 			f.issue(f.set, "2", time.Hour)
 			if time.Sleep(30 * time.Second); len(ended) > 0 {
 				t.Fatalf("case %d: the wait has ended with the error %v", i, <-ended)
 			}
-			testnode.Must(t, c.Close())
+			must.OK(t, c.Close())
 			if <-ended == nil {
 				t.Error("Close has not ended the call")
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -19,7 +20,7 @@ func TestTimesOfManyRevisions(t *testing.T) {
 	c := testnode.Start(t).Client()
 	testnode.AwaitLeaseLevel(t, c)
 	put, err := c.Put(t.Context(), "k", "v")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	revisions := slices.Repeat([]int64{put.Header.Revision}, 10_001)
 	times, err := c.Times(t.Context(), revisions...)
 	if err != nil || len(times) != len(revisions) || times[10_000].Time.IsZero() || times[10_000].Before {

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -24,7 +25,7 @@ func TestPutWithTTL(t *testing.T) {
 		put := func(key string, opts ...client.PutOption) {
 			t.Helper()
 			_, err := c.Put(ctx, key, "v", opts...)
-			testnode.Must(t, err)
+			must.OK(t, err)
 		}
 		live := c.Watch(ctx, "", client.WithPrefix(), client.WithRev(1), client.WithoutPuts(), client.WithPrevKV())
 		for _, key := range []string{"deleted", "expires", "kept", "revoked"} {
@@ -33,13 +34,13 @@ func TestPutWithTTL(t *testing.T) {
 		}
 		put("kept")
 		_, err := c.Txn(ctx).If(client.KeyMissing("later")).Then(client.OpPut("later", "v", client.WithTTL(5*time.Second))).Commit()
-		testnode.Must(t, err)
+		must.OK(t, err)
 		_, err = c.Delete(ctx, "deleted")
-		testnode.Must(t, err)
+		must.OK(t, err)
 		r, err := c.Get(ctx, "revoked")
-		testnode.Must(t, err)
+		must.OK(t, err)
 		_, err = c.Revoke(ctx, client.LeaseID(r.Kvs[0].Lease))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if leases, err := c.Leases(ctx); err != nil || len(leases.Leases) != 2 {
 			t.Errorf("two keys have a TTL, but the leases are %v, %v", leases, err)
 		}
@@ -49,7 +50,7 @@ func TestPutWithTTL(t *testing.T) {
 		var got []string
 		for len(got) < len(want) {
 			r, err := live.Next(ctx)
-			testnode.Must(t, err)
+			must.OK(t, err)
 			for _, e := range r.Events {
 				got = append(got, fmt.Sprint(string(e.PrevKv.Key), " ", e.Expired, " ", (time.Since(begin)+100*time.Millisecond).Truncate(time.Second)))
 			}
@@ -60,12 +61,12 @@ func TestPutWithTTL(t *testing.T) {
 
 		// A client of etcd does not ask for the mark.
 		stream, err := services.NewWatchClient(n.Conn()).Watch(ctx)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		create := &rpcpb.WatchCreateRequest{Key: []byte("expires"), StartRevision: 1, Filters: []rpcpb.WatchCreateRequest_FilterType{rpcpb.WatchCreateRequest_NOPUT}}
-		testnode.Must(t, stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		must.OK(t, stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
 		for {
 			r, err := stream.Recv()
-			if testnode.Must(t, err); len(r.Events) > 0 {
+			if must.OK(t, err); len(r.Events) > 0 {
 				if r.Events[0].Expired {
 					t.Errorf("event %v", r.Events[0])
 				}
@@ -94,12 +95,12 @@ func TestHoldersHaveNames(t *testing.T) {
 	testnode.AwaitLeaseLevel(t, c)
 	for _, opts := range [][]concurrency.SessionOption{nil, {concurrency.WithName("ann")}} {
 		s, err := concurrency.NewSession(ctx, c, append(opts, concurrency.WithTTL(time.Hour))...)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		defer s.Orphan()
-		testnode.Must(t, concurrency.NewSemaphore(s, "jobs", 2).Lock(ctx))
+		must.OK(t, concurrency.NewSemaphore(s, "jobs", 2).Lock(ctx))
 	}
 	r, err := c.ListLocks(ctx, "jobs", 0)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	host, _ := os.Hostname()
 	if h := r.Holders; len(h) != 2 || !strings.HasPrefix(h[0].Name, host) || !strings.HasSuffix(h[0].Name, fmt.Sprintf("[%d]", os.Getpid())) || h[1].Name != "ann" {
 		t.Errorf("holders %v", h)

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -40,7 +41,7 @@ func newProcess(t *testing.T, n *embed.Node) *process {
 			conn, err := n.Dialer()(ctx, address)
 			return processConn{conn, p}, err
 		}))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -83,7 +84,7 @@ func (c processConn) Write(b []byte) (int, error) {
 func held(t *testing.T, n *embed.Node) int64 {
 	t.Helper()
 	r, err := n.Client().Get(context.Background(), "l", client.WithPrefix(), client.WithCountOnly())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	return r.Count
 }
 
@@ -98,13 +99,13 @@ func testFrozenClientLosesLocks(t *testing.T) {
 	defer cancel()
 	const ttl = 20
 	_, err := services.NewLockClient(p).Lock(ctx, &lockpb.LockRequest{Name: []byte("l1"), Ttl: ttl})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = services.NewElectionClient(p).Campaign(ctx, &electionpb.CampaignRequest{Name: []byte("l2"), Ttl: ttl})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	stream, err := services.NewLocksClient(p).Hold(ctx, &coorddpb.HoldRequest{Name: []byte("l3"), Ttl: ttl})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = stream.Recv()
-	testnode.Must(t, err)
+	must.OK(t, err)
 	go func() { _, _ = services.NewLockClient(p).Lock(ctx, &lockpb.LockRequest{Name: []byte("l1"), Ttl: ttl}) }()
 
 	time.Sleep(3 * ttl * time.Second)
@@ -123,7 +124,7 @@ func testFrozenClientLosesLocks(t *testing.T) {
 	thaw()
 	for {
 		r, err := stream.Recv()
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if r.State == coorddpb.HoldState_HOLD_LOST {
 			break
 		}
@@ -151,7 +152,7 @@ func testTimedOutClientLosesLocks(t *testing.T, delay time.Duration) {
 		_, err := services.NewLockClient(p).Lock(ctx, &lockpb.LockRequest{Name: []byte(name), Ttl: 20})
 		return err
 	}
-	testnode.Must(t, lock("l/patient", time.Minute))
+	must.OK(t, lock("l/patient", time.Minute))
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	timedOut := 0

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -31,7 +32,7 @@ func TestLeaderChanges(t *testing.T) {
 	}
 	leader := next(all[0], 0)
 	i := slices.IndexFunc(nodes, func(n *embed.Node) bool { return n.ID() == leader })
-	testnode.Must(t, nodes[i].Close())
+	must.OK(t, nodes[i].Close())
 	for range all[i] { // until it is closed
 	}
 	all = slices.Delete(all, i, i+1)

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -85,7 +86,7 @@ func TestCloseReleasesLocks(t *testing.T) {
 			waiter := campaign(t.Context(), nodes[i], untilCanceled) // its key must not stay in the queue
 			next := campaign(t.Context(), nodes[2], untilCanceled)
 			begin := time.Now()
-			testnode.Must(t, nodes[i].Close())
+			must.OK(t, nodes[i].Close())
 			wantAfter(t, "the next one leads", begin, testbed.Await(t, next.leads), 3*time.Second, 3*time.Second+soon)
 			wantClosed(t, <-first.result)
 			wantClosed(t, <-waiter.result)
@@ -100,13 +101,13 @@ func TestCloseReleasesLocks(t *testing.T) {
 		next := campaign(t.Context(), nodes[1], untilCanceled)
 		begin := time.Now()
 		stop()
-		testnode.Must(t, nodes[0].Close())
+		must.OK(t, nodes[0].Close())
 		wantAfter(t, "the next one leads", begin, testbed.Await(t, next.leads), 0, soon)
-		testnode.Must(t, <-first.result)
+		must.OK(t, <-first.result)
 	})
 	inCluster(t, "job", 3, func(t *testing.T, nodes []*embed.Node) {
 		runs, results := make(chan time.Time, 2), make(chan error, 2)
-		testnode.Must(t, recipe.NewJobQueue(nodes[0].Client(), "q").Add(t.Context(), "job"))
+		must.OK(t, recipe.NewJobQueue(nodes[0].Client(), "q").Add(t.Context(), "job"))
 		for _, n := range nodes[:2] {
 			go func() {
 				results <- recipe.NewJobQueue(n.Client(), "q").Work(t.Context(), func(ctx context.Context, _ *recipe.Job) error {
@@ -119,7 +120,7 @@ func TestCloseReleasesLocks(t *testing.T) {
 		}
 		<-runs
 		begin := time.Now()
-		testnode.Must(t, nodes[0].Close())
+		must.OK(t, nodes[0].Close())
 		wantAfter(t, "the job runs again", begin, testbed.Await(t, runs), 0, soon)
 		wantClosed(t, <-results)
 	})
@@ -131,7 +132,7 @@ func TestCloseKeepsLocksInUse(t *testing.T) {
 		campaign(t.Context(), nodes[1], func(context.Context) error { return untilCanceled(t.Context()) })
 		next := campaign(t.Context(), nodes[2], untilCanceled)
 		begin := time.Now()
-		testnode.Must(t, nodes[1].Close())
+		must.OK(t, nodes[1].Close())
 		wantAfter(t, "Close returns", begin, time.Now(), 5*time.Second, 5*time.Second+soon)
 		wantAfter(t, "the next one leads", begin, testbed.Await(t, next.leads), 11*time.Second, 17*time.Second)
 	})
@@ -145,11 +146,11 @@ func TestCloseKeepsLocksInUse(t *testing.T) {
 	})
 	inCluster(t, "session", 3, func(t *testing.T, nodes []*embed.Node) {
 		s, err := concurrency.NewSession(t.Context(), nodes[1].Client())
-		testnode.Must(t, err)
-		testnode.Must(t, concurrency.NewMutex(s, "job").Lock(t.Context()))
+		must.OK(t, err)
+		must.OK(t, concurrency.NewMutex(s, "job").Lock(t.Context()))
 		next := campaign(t.Context(), nodes[2], untilCanceled)
 		begin := time.Now()
-		testnode.Must(t, nodes[1].Close())
+		must.OK(t, nodes[1].Close())
 		wantAfter(t, "Close returns", begin, time.Now(), 0, soon)
 		wantAfter(t, "the next one leads", begin, testbed.Await(t, next.leads), 6*time.Second, 12*time.Second)
 	})
@@ -158,9 +159,9 @@ func TestCloseKeepsLocksInUse(t *testing.T) {
 func TestCloseWithoutQuorum(t *testing.T) {
 	inCluster(t, "holder and waiter", 3, func(t *testing.T, nodes []*embed.Node) {
 		holder, waiter := campaign(t.Context(), nodes[0], untilCanceled), campaign(t.Context(), nodes[0], untilCanceled)
-		testnode.Must(t, errors.Join(nodes[1].Close(), nodes[2].Close()))
+		must.OK(t, errors.Join(nodes[1].Close(), nodes[2].Close()))
 		begin := time.Now()
-		testnode.Must(t, nodes[0].Close())
+		must.OK(t, nodes[0].Close())
 		wantAfter(t, "Close returns", begin, time.Now(), 0, 2*time.Second+soon)
 		wantClosed(t, <-holder.result)
 		wantClosed(t, <-waiter.result)
@@ -174,13 +175,13 @@ func TestLeave(t *testing.T) {
 			next := campaign(t.Context(), nodes[2], untilCanceled)
 			begin := time.Now()
 			for size, n := range []*embed.Node{nodes[i], nodes[1-i]} { // down to one member
-				testnode.Must(t, n.Leave(testnode.Context(t)))
+				must.OK(t, n.Leave(testnode.Context(t)))
 				select {
 				case <-n.Done():
 				default:
 					t.Error("the node still runs")
 				}
-				testnode.Must(t, errors.Join(n.Err(), n.Leave(t.Context()), n.Close()))
+				must.OK(t, errors.Join(n.Err(), n.Leave(t.Context()), n.Close()))
 				list, err := nodes[2].Client().MemberList(testnode.Context(t))
 				if err != nil || len(list.Members) != 2-size {
 					t.Fatalf("the members are %v, %v", list, err)
@@ -204,7 +205,7 @@ func TestLeave(t *testing.T) {
 func TestLeaveKeepsQuorum(t *testing.T) {
 	inCluster(t, "members are down", 3, func(t *testing.T, nodes []*embed.Node) {
 		for _, down := range []*embed.Node{nodes[2], nodes[1]} {
-			testnode.Must(t, down.Close())
+			must.OK(t, down.Close())
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			err := nodes[0].Leave(ctx)
 			cancel()
@@ -213,7 +214,7 @@ func TestLeaveKeepsQuorum(t *testing.T) {
 			}
 			if down == nodes[2] {
 				_, err = nodes[0].Client().Put(testnode.Context(t), "k", "v")
-				testnode.Must(t, err)
+				must.OK(t, err)
 			}
 		}
 		if err := nodes[1].Leave(t.Context()); err == nil {

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/member"
@@ -35,11 +36,11 @@ func newLogged(t *testing.T, size int, join bool) *logged {
 	c := &logged{t: t, bed: testbed.InMemory(t), nodes: make([]*embed.Node, size), logs: logs}
 	c.members = c.bed.Cluster(size)
 	for _, m := range c.members {
-		testnode.Must(t, m.Listener.Close()) // a member listens only while it runs
+		must.OK(t, m.Listener.Close()) // a member listens only while it runs
 		cfg := embed.NewConfig()
 		cfg.Name, cfg.Dir, cfg.Logger, cfg.AutoCompactionRetention = m.Name, t.TempDir(), zap.New(core), "1h"
 		cfg.AdvertisePeerURLs, cfg.PeerDialer = []string{m.URL}, m.Dial
-		testnode.Must(t, os.Chmod(cfg.Dir, 0o755)) // as mkdir creates it
+		must.OK(t, os.Chmod(cfg.Dir, 0o755)) // as mkdir creates it
 		if join {
 			for _, other := range c.members {
 				cfg.Join, cfg.Expect = append(cfg.Join, other.URL), size
@@ -79,7 +80,7 @@ func (c *logged) start(pause time.Duration, members ...int) {
 // stop stops members with a pause after each.
 func (c *logged) stop(pause time.Duration, members ...int) {
 	for _, i := range members {
-		testnode.Must(c.t, c.nodes[i].Close())
+		must.OK(c.t, c.nodes[i].Close())
 		time.Sleep(pause)
 	}
 }
@@ -175,7 +176,7 @@ func TestBusyMemberIsQuiet(t *testing.T) {
 		logs.TakeAll()
 		for range 30 {
 			_, err := c.nodes[0].Client().Put(t.Context(), "k", "v")
-			testnode.Must(t, err)
+			must.OK(t, err)
 			time.Sleep(50 * time.Millisecond)
 		}
 		if logs.FilterMessageSnippet("released the WAL").Len() < 2 {

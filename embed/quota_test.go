@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -27,8 +28,8 @@ func startMember(t *testing.T, all []testbed.Member, i int, change func(*embed.C
 	cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(all)
 	change(cfg)
 	n, err := embed.Start(t.Context(), cfg)
-	testnode.Must(t, err)
-	t.Cleanup(func() { testnode.Must(t, n.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, n.Close()) })
 	return n
 }
 
@@ -56,7 +57,7 @@ func TestFullQuota(t *testing.T) {
 			}
 			ctx, last := testnode.Context(t), nodes[size-1]
 			other, err := client.NewFromConn(namespace.Conn(last.Conn(), "app/"))
-			testnode.Must(t, err)
+			must.OK(t, err)
 			defer other.Close()
 
 			for _, c := range []*client.Client{nodes[0].Client(), other} {
@@ -67,20 +68,20 @@ func TestFullQuota(t *testing.T) {
 					}
 				}
 				_, err = other.Compact(ctx, rev)
-				testnode.Must(t, err)
+				must.OK(t, err)
 				_, err = other.Put(ctx, "k", "v")
-				testnode.Must(t, err)
+				must.OK(t, err)
 			}
 
 			// A compaction that frees too little does not wait for the end of the alarm.
 			r, err := other.Put(ctx, "k", "v")
-			testnode.Must(t, err)
+			must.OK(t, err)
 			_, err = other.Compact(ctx, r.Header.Revision, client.WithPhysical())
-			testnode.Must(t, err)
+			must.OK(t, err)
 			rev, _ := fill(t, other, 40<<10, strconv.Itoa)
 			begin := time.Now()
 			_, err = other.Compact(ctx, rev)
-			testnode.Must(t, err)
+			must.OK(t, err)
 			wantAfter(t, "Compact returns", begin, time.Now(), 0, soon)
 			if _, err = other.Put(ctx, "k", "v"); !errors.Is(err, errs.ErrNoSpace) {
 				t.Errorf("got %v", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -36,7 +37,7 @@ func testRemoval(t *testing.T, leader bool) {
 		c, err := client.New(names, client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) {
 			return nodes[slices.Index(names, address)].Dialer()(ctx, address)
 		}))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() { _ = c.Close() }) // returns nil
 		return c
 	}
@@ -64,7 +65,7 @@ func testRemoval(t *testing.T, leader bool) {
 	time.Sleep(100 * time.Millisecond)
 	removed := nodes[slices.IndexFunc(nodes, func(n *embed.Node) bool { return (n.Leader() == n.ID()) == leader })]
 	_, err := connect().MemberRemove(ctx, removed.ID())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	<-removed.Done()
 	time.Sleep(2 * time.Second)
 	stop()
@@ -81,11 +82,11 @@ func TestRemovedMemberEndsSoon(t *testing.T) {
 		var leases []int64
 		for range 2 {
 			l, err := operator.Grant(t.Context(), 3600)
-			testnode.Must(t, err)
+			must.OK(t, err)
 			leases = append(leases, l.GetID())
 		}
 		_, err := operator.Lock(t.Context(), &lockpb.LockRequest{Name: []byte("l"), Lease: leases[0]})
-		testnode.Must(t, err)
+		must.OK(t, err)
 		var waiting sync.WaitGroup
 		defer waiting.Wait()
 		for _, lease := range []int64{leases[1], 0} { // 0 stands for a lease of the member
@@ -97,7 +98,7 @@ func TestRemovedMemberEndsSoon(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		_, err = operator.MemberRemove(t.Context(), removed.ID())
-		testnode.Must(t, err)
+		must.OK(t, err)
 		begin := time.Now()
 		<-removed.Done()
 		if took := time.Since(begin); took > 10*time.Second {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -108,12 +109,6 @@ func countCalls(b *testing.B, clients []*client.Client, counted *atomic.Int64) {
 // loadedCluster starts three members on loopback, and a process that writes to them. It returns the first member, and a
 // client for each.
 func loadedCluster(b *testing.B) (first *Node, clients []*client.Client) {
-	must := func(err error) {
-		b.Helper()
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
 	var peers, initial, endpoints []string
 	for i := range 3 {
 		peers = append(peers, "http://"+testport.Address(b))
@@ -125,11 +120,11 @@ func loadedCluster(b *testing.B) (first *Node, clients []*client.Client) {
 		cfg.ListenPeerURLs, cfg.AdvertisePeerURLs, cfg.InitialCluster = peers[i:i+1], peers[i:i+1], strings.Join(initial, ",")
 		cfg.ListenClientURLs, cfg.QuotaBytes = []string{"http://127.0.0.1:0"}, -1
 		n, err := Start(b.Context(), cfg)
-		must(err)
-		b.Cleanup(func() { must(n.Close()) })
+		must.OK(b, err)
+		b.Cleanup(func() { must.OK(b, n.Close()) })
 		c, err := client.New(n.ClientURLs())
-		must(err)
-		b.Cleanup(func() { must(c.Close()) })
+		must.OK(b, err)
+		b.Cleanup(func() { must.OK(b, c.Close()) })
 		if clients, endpoints = append(clients, c), append(endpoints, n.ClientURLs()...); i == 0 {
 			first = n
 		}
@@ -137,10 +132,10 @@ func loadedCluster(b *testing.B) (first *Node, clients []*client.Client) {
 	load := exec.Command(os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkActivity$", "-test.benchtime=1x")
 	load.Env = append(os.Environ(), loadEndpoints+"="+strings.Join(endpoints, ","))
 	input, err := load.StdinPipe()
-	must(err)
+	must.OK(b, err)
 	var output strings.Builder
 	load.Stdout, load.Stderr = &output, &output
-	must(load.Start())
+	must.OK(b, load.Start())
 	b.Cleanup(func() {
 		if _ = input.Close(); load.Wait() != nil {
 			b.Errorf("the writing process: %s", &output)

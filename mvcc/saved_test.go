@@ -10,16 +10,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
-
-func must(t rapid.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // saver is a subject that saves its index in steps. Anything may happen between them.
 type saver struct {
@@ -34,18 +28,18 @@ type saver struct {
 func (x *saver) save(t *rapid.T) {
 	switch x.step++; x.step {
 	case 1:
-		must(t, x.b.Check(t.Context(), nil))
+		must.OK(t, x.b.Check(t.Context(), nil))
 		if x.image = x.s.IndexToSave(1); x.image == nil {
 			x.step = 0
 		}
 	case 2:
-		must(t, x.image.Write(t.Context()))
+		must.OK(t, x.image.Write(t.Context()))
 	case 3:
 		x.image.Mark()
 	case 4:
 		x.commit(t)
 	case 5:
-		must(t, x.b.InstallIndex())
+		must.OK(t, x.b.InstallIndex())
 		x.step = 0
 	}
 }
@@ -54,33 +48,33 @@ func (x *saver) save(t *rapid.T) {
 func (x *saver) crash(t *rapid.T) bool {
 	x.s.Close()
 	size, _ := x.b.Size()
-	must(t, x.b.Close())
+	must.OK(t, x.b.Close())
 	x.step = 0
 	index, _ := os.ReadFile(x.path + ".index") // may not exist
 	data, err := os.ReadFile(x.path)
-	must(t, err)
+	must.OK(t, err)
 	data = data[:size] // the rest is room to grow
 	switch fault := rapid.IntRange(0, 15).Draw(t, "fault"); {
 	case fault == 5 && len(index) > 0:
 		index[rapid.IntRange(0, len(index)-1).Draw(t, "at")] ^= 1 << rapid.IntRange(0, 7).Draw(t, "bit")
-		must(t, os.WriteFile(x.path+".index", index, 0o600))
+		must.OK(t, os.WriteFile(x.path+".index", index, 0o600))
 	case fault == 6 && len(index) > 0:
-		must(t, os.Truncate(x.path+".index", int64(rapid.IntRange(0, len(index)-1).Draw(t, "length"))))
+		must.OK(t, os.Truncate(x.path+".index", int64(rapid.IntRange(0, len(index)-1).Draw(t, "length"))))
 	case fault == 7 || fault == 8:
 		x.old, x.then = data, x.committed
 	case fault > 12 && x.old != nil: // the history continues differently from there
 		data, x.committed = x.old, x.then
-		must(t, os.WriteFile(x.path, data, 0o600))
+		must.OK(t, os.WriteFile(x.path, data, 0o600))
 	}
 	x.restart(t)
 	used := x.b.HasIndex()
 
-	must(t, os.WriteFile(x.path+"-alone", data, 0o600))
+	must.OK(t, os.WriteFile(x.path+"-alone", data, 0o600))
 	b, err := backend.Open(x.path+"-alone", backend.Options{NoSync: true, InitialMmap: 1 << 20})
-	must(t, err)
-	defer func() { must(t, b.Close()) }()
+	must.OK(t, err)
+	defer func() { must.OK(t, b.Close()) }()
 	alone, err := mvcc.Open(b, mvcc.Options{})
-	must(t, err)
+	must.OK(t, err)
 	if got, want := everything(t, x.s), everything(t, alone); got != want {
 		t.Fatalf("with the saved index:\n%s\nwithout it:\n%s", got, want)
 	}
@@ -90,14 +84,14 @@ func (x *saver) crash(t *rapid.T) bool {
 // everything returns the keys at all readable revisions, as the index and as the rows have them.
 func everything(t rapid.TB, s *mvcc.Store) string {
 	var all strings.Builder
-	must(t, s.Verify(func(key []byte, lease int64) { fmt.Fprintf(&all, "%q has lease %d\n", key, lease) }))
+	must.OK(t, s.Verify(func(key []byte, lease int64) { fmt.Fprintf(&all, "%q has lease %d\n", key, lease) }))
 	for rev := max(s.CompactedRevision(), 1); rev <= s.Revision(); rev++ {
 		for _, keysOnly := range []bool{false, true} {
 			res, err := s.Range([]byte{0}, []byte{0}, mvcc.RangeOptions{Rev: rev, KeysOnly: keysOnly}, func(row []byte) error {
 				fmt.Fprintf(&all, "%x ", row)
 				return nil
 			})
-			must(t, err)
+			must.OK(t, err)
 			fmt.Fprintln(&all, rev, res)
 		}
 	}
@@ -129,7 +123,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 			case "compact":
 				x.compact(r)
 			case "remove":
-				must(r, x.b.Check(t.Context(), nil))
+				must.OK(r, x.b.Check(t.Context(), nil))
 				for range rapid.SampledFrom([]int{30, 1, 3}).Draw(r, "steps") {
 					x.s.CompactStep(3)
 				}
@@ -137,14 +131,14 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 			x.publish()
 			x.check(r)
 		}
-		must(r, x.b.Check(t.Context(), nil))
+		must.OK(r, x.b.Check(t.Context(), nil))
 		for x.s.CompactStep(3) {
 		}
 		x.commit(r)
 		var got, want []backend.RowID
 		v := x.b.View()
 		defer v.Release()
-		must(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool { got = append(got, id); return true }))
+		must.OK(r, v.Scan(mvcc.Revision{}, backend.EndOf(x.m.rev), func(id backend.RowID, _ []byte) bool { got = append(got, id); return true }))
 		for _, row := range x.m.kept() {
 			want = append(want, row.id)
 		}
@@ -167,21 +161,21 @@ type saving struct {
 func (x *saving) open(path string) {
 	var err error
 	x.b, err = backend.Open(path, backend.Options{NoSync: true, CheckRow: mvcc.CheckRow})
-	must(x.t, err)
+	must.OK(x.t, err)
 	b := x.b
 	x.t.Cleanup(func() { _ = b.Close() })
 	x.s, err = mvcc.Open(b, mvcc.Options{})
-	must(x.t, err)
+	must.OK(x.t, err)
 }
 
 func (x *saving) commit() {
-	must(x.t, x.b.Commit(backend.Position{Index: x.b.Position().Index + 1}, true))
+	must.OK(x.t, x.b.Commit(backend.Position{Index: x.b.Position().Index + 1}, true))
 }
 
 func (x *saving) restart() {
 	x.commit()
 	x.s.Close()
-	must(x.t, x.b.Close())
+	must.OK(x.t, x.b.Close())
 	x.open(x.b.Path())
 }
 
@@ -189,10 +183,10 @@ func (x *saving) restart() {
 func (x *saving) save(least int64) bool {
 	image := x.s.IndexToSave(least)
 	if image != nil {
-		must(x.t, image.Write(x.t.Context()))
+		must.OK(x.t, image.Write(x.t.Context()))
 		image.Mark()
 		x.commit()
-		must(x.t, x.b.InstallIndex())
+		must.OK(x.t, x.b.InstallIndex())
 	}
 	return image != nil
 }
@@ -222,13 +216,13 @@ func TestWhenTheIndexIsSaved(t *testing.T) {
 	due("after an eighth of the rows, with a restart in between", 1, true)
 	puts(1, 100_000)
 	due("after an eighth of the bytes", 1, true)
-	must(t, x.s.Compact(10))
+	must.OK(t, x.s.Compact(10))
 	due("while rows are removed", 1, false)
-	must(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.Check(t.Context(), nil))
 	for x.s.CompactStep(100) {
 	}
 	due("after a compaction", 1<<20, true)
-	must(t, x.b.Defragment(t.Context()))
+	must.OK(t, x.b.Defragment(t.Context()))
 	due("after a defragmentation", 1<<20, true)
 	due("without a change", 1, false)
 }
@@ -260,7 +254,7 @@ func TestCompactionAfterTheSavedIndex(t *testing.T) {
 	if x.restart(); x.s.IndexOutdated() || !x.b.HasIndex() {
 		t.Error("a compaction at the revision of the saved index has outdated it")
 	}
-	must(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.Check(t.Context(), nil))
 	del(x.s, "deleted")
 	if compact(t, x.s, put(x.s, "kept", "v")); !x.s.IndexOutdated() {
 		t.Error("the saved index is not outdated")
@@ -279,7 +273,7 @@ func TestRemovalWaitsForTheCheck(t *testing.T) {
 	rev := put(x.s, "k", "new")
 	x.save(1)
 	x.restart()
-	must(t, x.s.Compact(rev))
+	must.OK(t, x.s.Compact(rev))
 	x.s.CancelPastHash() // it would check the leaves in the background
 	for range 10 {
 		x.s.CompactStep(10)
@@ -287,7 +281,7 @@ func TestRemovalWaitsForTheCheck(t *testing.T) {
 	if x.commit(); x.b.Checked() || x.s.Removed() != 0 {
 		t.Fatal("rows were removed before the check")
 	}
-	must(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.Check(t.Context(), nil))
 	if more := x.s.CompactStep(10); more || x.s.Removed() != 1 {
 		t.Fatal("the row was not removed after the check")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -75,18 +76,18 @@ func start(t *testing.T, id uint64, st raftnode.Start) *node {
 	t.Helper()
 	n := &node{t: t, index: st.Applied, term: 1, conf: st.ConfState, files: map[uint64][]byte{}}
 	log, err := wal.Create(vfs.NewMem(), "/wal", wal.Metadata{MemberID: id, ClusterID: 9}, wal.Options{})
-	check(t, err)
+	must.OK(t, err)
 	if st.Index > 0 {
-		check(t, log.Reset(wal.Position{Index: st.Index, Term: st.Term}, st.HardState))
+		must.OK(t, log.Reset(wal.Position{Index: st.Index, Term: st.Term}, st.HardState))
 	}
 	n.ln, err = net.Listen("tcp", testport.Address(t))
-	check(t, err)
+	must.OK(t, err)
 	n.tr, err = peer.New(peer.Config{ClusterID: 9, MemberID: id, Raft: n, Service: service{}, Source: n.source, Store: n.store})
-	check(t, err)
+	must.OK(t, err)
 	n.raft, err = raftnode.New(raftnode.Config{ID: id, ElectionTicks: 10, HeartbeatTicks: 1, PreVote: true, CheckQuorum: true,
 		CatchUpEntries: raftnode.NoCatchUp, Log: log, Start: st, Send: n.tr.Send,
 		Snapshot: func() (*raftpb.Snapshot, error) { return &raftpb.Snapshot{Metadata: n.meta()}, nil }})
-	check(t, err)
+	must.OK(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	n.ended.Go(func() {
 		if err := n.raft.Run(ctx); err != nil {
@@ -115,18 +116,11 @@ func start(t *testing.T, id uint64, st raftnode.Start) *node {
 	n.tr.Start()
 	t.Cleanup(func() {
 		cancel()
-		check(t, n.tr.Close())
+		must.OK(t, n.tr.Close())
 		n.ended.Wait()
-		check(t, log.Close())
+		must.OK(t, log.Close())
 	})
 	return n
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func (n *node) Step(msgs []*raftpb.Message)       { n.raft.Step(msgs) }
@@ -207,7 +201,7 @@ func TestClusterOnLoopback(t *testing.T) {
 			for _, o := range of {
 				urls[o] = []string{"http://" + nodes[o].ln.Addr().String()}
 			}
-			check(t, nodes[id].tr.SetMembers(urls))
+			must.OK(t, nodes[id].tr.SetMembers(urls))
 		}
 	}
 	connect(1, 2, 3)
@@ -218,7 +212,7 @@ func TestClusterOnLoopback(t *testing.T) {
 		polls := 0
 		eventually(t, "applied "+data, func() bool {
 			if polls++; polls%200 == 1 {
-				check(t, nodes[of[0]].raft.Propose(&raftnode.Proposal{Data: []byte(data)}))
+				must.OK(t, nodes[of[0]].raft.Propose(&raftnode.Proposal{Data: []byte(data)}))
 			}
 			for _, id := range of {
 				if !slices.Contains(nodes[id].applied(), data) {
@@ -230,7 +224,7 @@ func TestClusterOnLoopback(t *testing.T) {
 	}
 	for _, id := range ids {
 		for i := range 200 {
-			check(t, nodes[id].raft.Propose(&raftnode.Proposal{Data: fmt.Appendf(nil, "%d-%d", id, i)}))
+			must.OK(t, nodes[id].raft.Propose(&raftnode.Proposal{Data: fmt.Appendf(nil, "%d-%d", id, i)}))
 		}
 	}
 	all("first", ids...)
@@ -245,10 +239,10 @@ func TestClusterOnLoopback(t *testing.T) {
 	})
 	here := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return id == away })
 	connect(here...) // the others no longer know it, so they send it nothing
-	check(t, nodes[here[0]].raft.Propose(&raftnode.Proposal{Data: bytes.Repeat([]byte("x"), 300<<10)}))
+	must.OK(t, nodes[here[0]].raft.Propose(&raftnode.Proposal{Data: bytes.Repeat([]byte("x"), 300<<10)}))
 	all("missed", here...)
 	for _, id := range here {
-		check(t, nodes[id].raft.Compact(nodes[id].meta().GetIndex()))
+		must.OK(t, nodes[id].raft.Compact(nodes[id].meta().GetIndex()))
 	}
 	connect(ids...)
 	all("last", ids...)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -114,7 +115,7 @@ func newEnd(t *testing.T, id uint64, addr string, opts ...options) *end {
 		network, addr = "tcp", "127.0.0.1:0"
 	}
 	ln, err := net.Listen(network, addr)
-	must(t, err)
+	must.OK(t, err)
 	return newEndOn(t, id, ln, opts...)
 }
 
@@ -122,8 +123,8 @@ func newEnd(t *testing.T, id uint64, addr string, opts ...options) *end {
 // taken by then, even by an outgoing connection.
 func socket(t *testing.T) string {
 	dir, err := os.MkdirTemp("", "peer") // the name of a socket must be short
-	must(t, err)
-	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, os.RemoveAll(dir)) })
 	return filepath.Join(dir, "s")
 }
 

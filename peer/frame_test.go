@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
 
@@ -60,8 +61,8 @@ func TestDamagedFrame(t *testing.T) {
 	var f frame
 	m := message(raftpb.MsgApp, 1, 2, 7, &raftpb.Entry{Data: []byte("precious")})
 	f.encode([]queued{{msg: m, ents: newEntrySet(m.Entries)}})
-	must(t, f.write(w))
-	must(t, w.Flush())
+	must.OK(t, f.write(w))
+	must.OK(t, w.Flush())
 	for n := range network.Len() {
 		_, _, err := readFrame(bufio.NewReader(bytes.NewReader(network.Bytes()[:n])))
 		if n > 0 && !errors.Is(err, io.ErrUnexpectedEOF) || n == 0 && err != io.EOF {
@@ -103,11 +104,4 @@ func FuzzReadFrame(f *testing.F) {
 			}
 		}
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

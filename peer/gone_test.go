@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // suspecting returns a member 1 and the number of its reports that member 2 is gone.
@@ -59,7 +61,7 @@ func TestClosedMemberIsGone(t *testing.T) {
 	if reports.Load() != 0 {
 		t.Fatal("a running member is reported")
 	}
-	must(t, b.tr.Close())
+	must.OK(t, b.tr.Close())
 	poll(t, "reported again and again", func() bool { return reports.Load() >= 2 })
 }
 
@@ -105,7 +107,7 @@ func TestRefusalAtAnUnusedAddress(t *testing.T) {
 		}
 	})
 	b := newEnd(t, 2, "")
-	must(t, a.tr.Update(2, []string{"unix://" + unused, b.url()}))
+	must.OK(t, a.tr.Update(2, []string{"unix://" + unused, b.url()}))
 	a.connected(b)
 	if d.breakWith(t, syscall.ETIMEDOUT); reports.Load() != 0 {
 		t.Error("the member is reported")

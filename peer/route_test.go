@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -152,7 +153,7 @@ func (p *pair) expect(reversed bool, first uint64) {
 			t.Fatalf("proposal %d of %d has arrived %d times", i, p.sent, n)
 		}
 	}
-	must(t, p.renew())
+	must.OK(t, p.renew())
 }
 
 func (p *pair) renew() error {
@@ -246,7 +247,7 @@ func TestReversedMemberRestarts(t *testing.T) {
 		p.state.Store(refusing)
 		p.talk(2 * time.Second)
 		p.expect(true, p.sent)
-		must(t, p.b.tr.Close())
+		must.OK(t, p.b.tr.Close())
 		if synctest.Wait(); p.gone.Load() == 0 {
 			t.Error("the member is not reported as gone")
 		}
@@ -284,7 +285,7 @@ func TestCopyIsNotAskedToCallBack(t *testing.T) {
 				newEndOn(t, 2, p.n.listen("copy"), p.back.use, advertising("http://b:1")).knows(p.a)
 			}
 			p.talk(3 * time.Second)
-			must(t, p.b.tr.Close())
+			must.OK(t, p.b.tr.Close())
 			if p.talk(10 * time.Second); !p.a.tr.ActiveSince(2).IsZero() {
 				t.Errorf("one of %d copies gets the messages", copies)
 			}
@@ -318,12 +319,12 @@ func TestCallbackWithTLS(t *testing.T) {
 	var rejected atomic.Int32
 	start := func(id uint64, state int32, ofServer, ofClient *testcert.Authority) *end {
 		server, err := options(ofServer).Server()
-		must(t, err)
+		must.OK(t, err)
 		client, err := options(ofClient).Client()
-		must(t, err)
+		must.OK(t, err)
 		ln, err := transport.Listen(t.Context(), "https://127.0.0.1:0", transport.WithTLS(server), transport.WithClientSAN(true),
 			transport.WithReject(func(transport.Rejection) { rejected.Add(1) }))
-		must(t, err)
+		must.OK(t, err)
 		f := &firewall{dial: Dialing{}.dial}
 		f.state.Store(state)
 		return newEndOn(t, id, transport.NewRelay(ln), f.use, advertising("https://"+ln.Addr().String()), func(c *Config) { c.ClientTLS = client })
@@ -331,16 +332,16 @@ func TestCallbackWithTLS(t *testing.T) {
 	for _, c := range []struct{ client, server *testcert.Authority }{{ca, ca}, {stranger, ca}, {ca, stranger}} {
 		rejected.Store(0)
 		a, b := start(1, refusing, ca, c.client), start(2, passing, c.server, ca)
-		must(t, b.tr.Update(1, a.tr.cfg.URLs()))
+		must.OK(t, b.tr.Update(1, a.tr.cfg.URLs()))
 		if c.client == c.server {
 			a.reaches(b)
 			_, err := a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{})
-			must(t, err)
+			must.OK(t, err)
 		} else if poll(t, "rejected", func() bool { return rejected.Load() > 1 }); a.tr.Reversed(2) {
 			t.Error("a foreign certificate was accepted")
 		}
-		must(t, a.tr.Close())
-		must(t, b.tr.Close())
+		must.OK(t, a.tr.Close())
+		must.OK(t, b.tr.Close())
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/pkg/raftcodec"
@@ -47,13 +48,13 @@ func TestStreamRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
 			s, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, b.url(), 2)
-			must(t, err)
+			must.OK(t, err)
 			defer s.conn.Close()
 			good := raftcodec.AppendBatch(nil, []*raftpb.Message{snapMessage(1, 2, 10), beat})
-			must(t, (&frame{pieces: [][]byte{good}, size: len(good)}).write(s.w))
-			must(t, junk(s.w))
-			must(t, s.w.Flush())
-			must(t, s.conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+			must.OK(t, (&frame{pieces: [][]byte{good}, size: len(good)}).write(s.w))
+			must.OK(t, junk(s.w))
+			must.OK(t, s.w.Flush())
+			must.OK(t, s.conn.SetReadDeadline(time.Now().Add(20*time.Second)))
 			if _, err := io.Copy(io.Discard, s.r); isTimeout(err) {
 				t.Error("the stream goes on")
 			}
@@ -83,14 +84,14 @@ func TestStreamIsAskedFor(t *testing.T) {
 	a, b := newEnd(t, 1, ""), newEnd(t, 2, "")
 	get := func(path string, header http.Header) (int, string) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, b.url()+path, nil)
-		must(t, err)
+		must.OK(t, err)
 		req.Header = header
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 		resp, err := client.Do(req)
-		must(t, err)
+		must.OK(t, err)
 		defer func() { _ = resp.Body.Close() }()
 		text, err := io.ReadAll(resp.Body)
-		must(t, err)
+		must.OK(t, err)
 		return resp.StatusCode, string(text)
 	}
 	member := http.Header{}
@@ -108,13 +109,13 @@ func TestStreamIsAskedFor(t *testing.T) {
 	}
 	web := http.Server{Handler: http.NotFoundHandler()}
 	ln, err := net.Listen("tcp", testport.Address(t))
-	must(t, err)
+	must.OK(t, err)
 	served := make(chan error, 1)
 	go func() { served <- web.Serve(ln) }()
 	if _, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, "http://"+ln.Addr().String(), 2); err == nil || !strings.Contains(err.Error(), "is this the peer URL of a member?") {
 		t.Errorf("a web server: %v", err)
 	}
-	must(t, web.Close())
+	must.OK(t, web.Close())
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		t.Error(err)
 	}
@@ -130,14 +131,14 @@ func TestStreamWithTLS(t *testing.T) {
 	}
 	client := func(o transport.TLSOptions) func(*Config) {
 		c, err := o.Client()
-		must(t, err)
+		must.OK(t, err)
 		return func(cfg *Config) { cfg.ClientTLS = c }
 	}
 	served, err := options(ca).Server()
-	must(t, err)
+	must.OK(t, err)
 	for i, url := range []string{"https://127.0.0.1:0", "unixs://" + filepath.Join(t.TempDir(), "socket")} {
 		ln, err := transport.Listen(t.Context(), url, transport.WithTLS(served))
-		must(t, err)
+		must.OK(t, err)
 		b := newEndOn(t, 2, ln)
 		clear := "http://" + b.addr
 		if i == 0 {
@@ -146,7 +147,7 @@ func TestStreamWithTLS(t *testing.T) {
 			clear = strings.Replace(url, "unixs", "unix", 1)
 		}
 		trusting := newEnd(t, 1, "", client(options(ca)))
-		must(t, trusting.tr.Update(2, []string{url}))
+		must.OK(t, trusting.tr.Update(2, []string{url}))
 		trusting.connected(b)
 		trusting.tr.Send([]*raftpb.Message{message(raftpb.MsgVote, 1, 2, 7)})
 		b.until("delivered", func() bool { return len(b.got) == 1 })
@@ -207,7 +208,7 @@ func TestTroubleIsLoggedOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ln, err := net.Listen("tcp", testport.Address(t))
-			must(t, err)
+			must.OK(t, err)
 			tries := make(chan error, 100)
 			go func() {
 				defer close(tries)
@@ -221,14 +222,14 @@ func TestTroubleIsLoggedOnce(t *testing.T) {
 				}
 			}()
 			a := newEnd(t, 1, "")
-			must(t, a.tr.Update(2, []string{"http://" + ln.Addr().String()}))
+			must.OK(t, a.tr.Update(2, []string{"http://" + ln.Addr().String()}))
 			for range 6 {
-				must(t, <-tries)
+				must.OK(t, <-tries)
 			}
-			must(t, ln.Close())
-			must(t, a.tr.Close())
+			must.OK(t, ln.Close())
+			must.OK(t, a.tr.Close())
 			for err := range tries {
-				must(t, err)
+				must.OK(t, err)
 			}
 			texts := map[string]bool{}
 			for _, l := range a.logs.FilterMessage("cannot reach another member").All() {
@@ -285,11 +286,11 @@ func TestGoodURLIsKept(t *testing.T) {
 			}
 		})
 		b := newEndOn(t, 2, n.listen("b"))
-		must(t, a.tr.Update(2, []string{b.url(), "http://hole:1"}))
+		must.OK(t, a.tr.Update(2, []string{b.url(), "http://hole:1"}))
 		a.connected(b)
 		time.Sleep(10 * time.Minute)
 		before, begin := a.tr.ActiveSince(2), time.Now()
-		must(t, last.Close())
+		must.OK(t, last.Close())
 		poll(t, "connected again", func() bool { since := a.tr.ActiveSince(2); return !since.IsZero() && since != before })
 		if took := time.Since(begin); took > time.Second {
 			t.Errorf("it took %v", took)
@@ -317,12 +318,12 @@ func TestStuckConnectionIsLeft(t *testing.T) {
 			b := newEnd(t, 2, "")
 			a.knows(b)
 			_, err := a.tr.Info(t.Context(), 2, &peerpb.InfoRequest{})
-			must(t, err)
+			must.OK(t, err)
 			stuck.Store(true)
-			must(t, b.tr.Close())
+			must.OK(t, b.tr.Close())
 			<-writes // gRPC tries to write a GOAWAY frame
-			must(t, leave(a))
-			must(t, a.tr.Close())
+			must.OK(t, leave(a))
+			must.OK(t, a.tr.Close())
 			goleak.VerifyNone(t)
 		})
 	}
@@ -360,9 +361,9 @@ func TestAnswersAreTaken(t *testing.T) {
 		a := newEndOn(t, 1, n.listen("a"), func(c *Config) { c.Dialer = n.dial })
 		b := newEndOn(t, 2, n.listen("b"), func(c *Config) { c.Hooks.Broken = func(uint64) { broken <- struct{}{} } })
 		s, err := a.tr.open(t.Context(), a.tr.cfg.Dialing, b.url(), 2)
-		must(t, err)
+		must.OK(t, err)
 		begin := time.Now()
-		must(t, errors.Join((&frame{}).write(s.w), s.w.Flush()))
+		must.OK(t, errors.Join((&frame{}).write(s.w), s.w.Flush()))
 		<-broken
 		if took := time.Since(begin); took > deadAfter+ackInterval {
 			t.Errorf("it took %v", took)

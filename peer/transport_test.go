@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -84,7 +85,7 @@ func TestURLsOfCalls(t *testing.T) {
 			t.Errorf("%s: %v", url, err)
 			continue
 		}
-		must(t, conn.Close())
+		must.OK(t, conn.Close())
 	}
 }
 
@@ -183,11 +184,11 @@ func TestNewURLComesFirst(t *testing.T) {
 		moved := newEnd(t, 2, "")
 		if round%2 == 1 { // the URL changes while the sender waits for an answer
 			silent, err := net.Listen("tcp", "127.0.0.1:0")
-			must(t, err)
+			must.OK(t, err)
 			defer silent.Close()
-			must(t, a.tr.Update(2, []string{"http://" + silent.Addr().String()}))
+			must.OK(t, a.tr.Update(2, []string{"http://" + silent.Addr().String()}))
 			conn, err := silent.Accept()
-			must(t, err)
+			must.OK(t, err)
 			defer conn.Close()
 		}
 		a.knows(moved)
@@ -393,17 +394,17 @@ func TestAnswerToUnknownAddress(t *testing.T) {
 					return nil
 				}
 			})
-			must(t, b.tr.SetMembers(known))
+			must.OK(t, b.tr.SetMembers(known))
 			var a *end
 			a = newEnd(t, 1, "", func(c *Config) { c.URLs = func() []string { return []string{"http://" + a.addr, "nonsense"} } })
-			must(t, a.tr.SetMembers(map[uint64][]string{2: {"http://" + b.addr}}))
+			must.OK(t, a.tr.SetMembers(map[uint64][]string{2: {"http://" + b.addr}}))
 			again := time.NewTicker(10 * time.Millisecond) // messages are lost until there is a connection
 			defer again.Stop()
 			for answered := false; !answered; <-again.C {
 				b.tr.Send([]*raftpb.Message{message(raftpb.MsgHeartbeatResp, 2, 1, 0)})
 				a.note(func() { answered = len(a.got) > 0 })
 			}
-			must(t, b.tr.SetMembers(known)) // another change of members
+			must.OK(t, b.tr.SetMembers(known)) // another change of members
 			if len(*b.tr.remotes.Load()) != 1 {
 				t.Error("forgot a member that had called")
 			}
@@ -411,7 +412,7 @@ func TestAnswerToUnknownAddress(t *testing.T) {
 				t.Errorf("unknown callers: %v", callers)
 			}
 			refused.Store(true)
-			must(t, b.tr.SetMembers(nil))
+			must.OK(t, b.tr.SetMembers(nil))
 			if len(*b.tr.remotes.Load()) != 0 {
 				t.Error("still calls a member that it refuses")
 			}

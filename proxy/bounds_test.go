@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -156,7 +157,7 @@ func TestWatchersAreBounded(t *testing.T) {
 	refused := func(s *stream, key string) bool {
 		t.Helper()
 		r, err := s.create(ctx, caller{}, &rpcpb.WatchCreateRequest{Key: []byte(key)})
-		must(t, err)
+		must.OK(t, err)
 		if r.resp.Canceled && r.resp.CancelReason != errs.ErrTooManyRequests.Error() {
 			t.Errorf("reason %q", r.resp.CancelReason)
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -33,10 +34,10 @@ func page(t *testing.T, address, path string) string {
 	t.Helper()
 	defer http.DefaultClient.CloseIdleConnections()
 	resp, err := http.Get("http://" + address + path)
-	must(t, err)
+	must.OK(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	must(t, err)
+	must.OK(t, err)
 	return fmt.Sprint(resp.StatusCode, " ", string(body))
 }
 
@@ -48,7 +49,7 @@ func TestReads(t *testing.T) {
 	get := func(opts ...client.GetOption) string {
 		t.Helper()
 		r, err := c.Get(ctx, "k", append(opts, client.WithSerializable())...)
-		must(t, err)
+		must.OK(t, err)
 		if len(r.Kvs) == 0 {
 			return ""
 		}
@@ -57,12 +58,12 @@ func TestReads(t *testing.T) {
 	for i := range 5 {
 		value := fmt.Sprint(i)
 		_, err := c.Put(ctx, "k", value)
-		must(t, err)
+		must.OK(t, err)
 		for range 5 {
 			want(t, "after a write", get(), value)
 		}
 		_, err = n.Client().Put(ctx, "k", value+"'")
-		must(t, err)
+		must.OK(t, err)
 		for get() != value+"'" { // the watch invalidates the answer
 		}
 	}
@@ -84,22 +85,22 @@ func TestPermissions(t *testing.T) {
 	ctx, cfg := testnode.Context(t), embed.NewTestConfig(t.TempDir())
 	cfg.BcryptCost = 4
 	n, err := embed.Start(ctx, cfg)
-	must(t, err)
-	t.Cleanup(func() { must(t, n.Close()) })
-	must(t, n.WaitReady(ctx))
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, n.Close()) })
+	must.OK(t, n.WaitReady(ctx))
 	address, admin := serve(t, []*embed.Node{n}, nil), n.Client().Users()
 	for _, user := range []string{"root", "ann", "bob"} {
 		_, err := admin.Add(ctx, user, user+"-secret")
-		must(t, err)
+		must.OK(t, err)
 		_, err = admin.AddRole(ctx, user)
-		must(t, err)
+		must.OK(t, err)
 		_, err = admin.GrantRole(ctx, user, user)
-		must(t, err)
+		must.OK(t, err)
 	}
 	_, err = admin.Grant(ctx, "ann", client.PermitReadWrite, "a/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	_, err = admin.Enable(ctx)
-	must(t, err)
+	must.OK(t, err)
 	users := map[string]*client.Client{}
 	for _, user := range []string{"root", "ann", "bob"} {
 		users[user] = connect(t, address, client.WithCredentials(user, user+"-secret"))
@@ -108,11 +109,11 @@ func TestPermissions(t *testing.T) {
 	for _, user := range []string{"root", "ann"} {
 		for range 4 { // the last ones come from the cache
 			_, err := users[user].Get(ctx, "a/", client.WithPrefix(), client.WithSerializable())
-			must(t, err)
+			must.OK(t, err)
 		}
 		watchers[user] = users[user].Watch(ctx, "a/", client.WithPrefix(), client.WithCreatedNotify())
 		_, err := watchers[user].Next(ctx)
-		must(t, err)
+		must.OK(t, err)
 	}
 	denied := func(user string) {
 		t.Helper()
@@ -128,14 +129,14 @@ func TestPermissions(t *testing.T) {
 		t.Errorf("nobody reads %v, %v", r, err)
 	}
 	_, err = users["ann"].Put(ctx, "a/1", "x")
-	must(t, err)
+	must.OK(t, err)
 	for _, user := range []string{"root", "ann"} {
 		if got := read(t, watchers[user], 1); !strings.HasPrefix(got, "a/1=x@") {
 			t.Errorf("%s got %s", user, got)
 		}
 	}
 	_, err = users["root"].Users().Revoke(ctx, "ann", "a/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	if r, err := watchers["ann"].Next(ctx); err == nil || !strings.Contains(err.Error(), "permission denied") {
 		t.Errorf("after the permission was revoked: %v, %v", r, err)
 	}
@@ -148,7 +149,7 @@ func TestRenewals(t *testing.T) {
 	address := serve(t, []*embed.Node{n}, nil)
 	ctx := testnode.Context(t)
 	lease, err := n.Client().Grant(ctx, 600)
-	must(t, err)
+	must.OK(t, err)
 	var all []*client.Client
 	for range 5 {
 		all = append(all, connect(t, address))
@@ -174,10 +175,10 @@ func TestLocks(t *testing.T) {
 	address := serve(t, []*embed.Node{n}, nil)
 	ctx := testnode.Context(t)
 	holder, err := client.New([]string{address})
-	must(t, err)
+	must.OK(t, err)
 	request := &lockpb.LockRequest{Name: []byte("l")}
 	_, err = holder.Lock(ctx, request)
-	must(t, err)
+	must.OK(t, err)
 	next := make(chan error, 1)
 	c := connect(t, address)
 	go func() {
@@ -186,7 +187,7 @@ func TestLocks(t *testing.T) {
 	}()
 	for {
 		list, err := c.ListLocks(ctx, "l", 0)
-		must(t, err)
+		must.OK(t, err)
 		if len(list.Waiters) > 0 {
 			break
 		}
@@ -196,8 +197,8 @@ func TestLocks(t *testing.T) {
 		t.Errorf("two holders: %v", err)
 	default:
 	}
-	must(t, holder.Close())
-	must(t, <-next)
+	must.OK(t, holder.Close())
+	must.OK(t, <-next)
 }
 
 // Clients in a namespace use keys without the prefix, and get no others.
@@ -207,26 +208,26 @@ func TestNamespace(t *testing.T) {
 	ctx := testnode.Context(t)
 	w := c.Watch(ctx, "", client.WithPrefix(), client.WithRev(1))
 	_, err := n.Client().Put(ctx, "other", "x")
-	must(t, err)
+	must.OK(t, err)
 	r, err := c.Put(ctx, "k", "v")
-	must(t, err)
+	must.OK(t, err)
 	want(t, "watch", read(t, w, 1), fmt.Sprintf("k=v@%d", r.Header.Revision))
 	for range 4 {
 		all, err := c.Get(ctx, "", client.WithPrefix(), client.WithSerializable())
-		must(t, err)
+		must.OK(t, err)
 		if len(all.Kvs) != 1 || string(all.Kvs[0].Key) != "k" {
 			t.Errorf("keys: %v", all.Kvs)
 		}
 	}
 	stored, err := n.Client().Get(ctx, "app/k")
-	must(t, err)
+	must.OK(t, err)
 	if stored.Count != 1 {
 		t.Error("the key has no prefix")
 	}
 	leader, err := services.NewElectionClient(c.Conn()).Campaign(ctx, &electionpb.CampaignRequest{Name: []byte("e")})
-	must(t, err)
+	must.OK(t, err)
 	stored, err = n.Client().Get(ctx, "app/"+string(leader.Leader.Key))
-	must(t, err)
+	must.OK(t, err)
 	if stored.Count != 1 {
 		t.Errorf("the key %q of the leader has no prefix", leader.Leader.Key)
 	}
@@ -245,7 +246,7 @@ func TestRegistration(t *testing.T) {
 	c := connect(t, address)
 	for {
 		list, err := c.MemberList(ctx)
-		must(t, err)
+		must.OK(t, err)
 		if len(list.Members) == 2 {
 			want(t, "members", fmt.Sprint(list.Members[0].ClientURLs, list.Members[1].ClientURLs), "[10.0.0.1:1] [10.0.0.2:1]")
 			return
@@ -259,16 +260,16 @@ func TestRegistrationAsUser(t *testing.T) {
 	ctx, users := testnode.Context(t), n.Client().Users()
 	for _, name := range []string{"root", "proxy"} {
 		_, err := users.AddRole(ctx, name)
-		must(t, err)
+		must.OK(t, err)
 		_, err = users.Add(ctx, name, "secret")
-		must(t, err)
+		must.OK(t, err)
 		_, err = users.GrantRole(ctx, name, name)
-		must(t, err)
+		must.OK(t, err)
 	}
 	_, err := users.Grant(ctx, "proxy", client.PermitReadWrite, "proxies/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	_, err = users.Enable(ctx)
-	must(t, err)
+	must.OK(t, err)
 	address := serve(t, []*embed.Node{n}, func(cfg *proxy.Config) {
 		cfg.ResolverPrefix, cfg.ResolverTTL, cfg.AdvertiseURL = "proxies", 60, "10.0.0.1:1"
 		cfg.Registrar = []client.Option{client.WithCredentials("proxy", "secret")}
@@ -276,7 +277,7 @@ func TestRegistrationAsUser(t *testing.T) {
 	c := connect(t, address)
 	for found := false; !found; {
 		list, err := c.MemberList(ctx)
-		must(t, err)
+		must.OK(t, err)
 		found = len(list.Members) == 1 && list.Members[0].ClientURLs[0] == "10.0.0.1:1"
 	}
 	if r, err := c.Get(ctx, "proxies/", client.WithPrefix()); err == nil {
@@ -292,21 +293,21 @@ func TestRefusedWatches(t *testing.T) {
 	c, ctx := connect(t, address), testnode.Context(t)
 	for range 5 {
 		_, err := c.Put(ctx, "k", "v")
-		must(t, err)
+		must.OK(t, err)
 	}
 	r, err := c.Put(ctx, "k", "v")
-	must(t, err)
+	must.OK(t, err)
 	_, err = c.Compact(ctx, r.Header.Revision)
-	must(t, err)
+	must.OK(t, err)
 	var compacted *client.CompactedError
 	if _, err := c.Watch(ctx, "k", client.WithRev(2)).Next(ctx); !errors.As(err, &compacted) || compacted.CompactRevision != r.Header.Revision {
 		t.Errorf("compacted: %v", err)
 	}
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	s, err := services.NewWatchClient(conn).Watch(ctx)
-	must(t, err)
+	must.OK(t, err)
 	for _, x := range []struct {
 		req    *rpcpb.WatchCreateRequest
 		id     int64
@@ -318,9 +319,9 @@ func TestRefusedWatches(t *testing.T) {
 		{&rpcpb.WatchCreateRequest{Key: []byte("b"), StartRevision: -1}, -1, "etcdserver: mvcc: required revision has been compacted"},
 		{&rpcpb.WatchCreateRequest{Key: []byte("b")}, 0, ""},
 	} {
-		must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: x.req}}))
+		must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: x.req}}))
 		r, err := s.Recv()
-		must(t, err)
+		must.OK(t, err)
 		if !r.Created || r.WatchId != x.id || r.CancelReason != x.reason || r.Canceled != (x.reason != "") {
 			t.Errorf("%v: %v", x.req, r)
 		}
@@ -337,21 +338,21 @@ func TestSlowClient(t *testing.T) {
 	c, ctx := connect(t, address), testnode.Context(t)
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	slow, err := services.NewWatchClient(conn).Watch(ctx)
-	must(t, err)
-	must(t, slow.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
+	must.OK(t, err)
+	must.OK(t, slow.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
 	_, err = slow.Recv()
-	must(t, err)
+	must.OK(t, err)
 	quick := c.Watch(ctx, "k", client.WithCreatedNotify())
 	_, err = quick.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	const events, size = 40, 64 << 10 // more than a slow client may be behind
 	var revs []int64
 	for range events {
 		r, err := c.Put(ctx, "k", strings.Repeat("x", size))
-		must(t, err)
+		must.OK(t, err)
 		revs = append(revs, r.Header.Revision)
 		if got := read(t, quick, 1); !strings.HasSuffix(got, fmt.Sprintf("@%d", r.Header.Revision)) {
 			t.Fatalf("quick client: %s", got[max(0, len(got)-20):])
@@ -359,7 +360,7 @@ func TestSlowClient(t *testing.T) {
 	}
 	for len(revs) > 0 {
 		r, err := slow.Recv()
-		must(t, err)
+		must.OK(t, err)
 		for _, e := range r.Events {
 			if e.Kv.ModRevision != revs[0] {
 				t.Fatalf("slow client got revision %d, want %d", e.Kv.ModRevision, revs[0])
@@ -375,15 +376,15 @@ func TestClose(t *testing.T) {
 	ctx := testnode.Context(t)
 	p, address, served := begin(t, []*embed.Node{n}, nil)
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	s, err := services.NewWatchClient(conn).Watch(ctx)
-	must(t, err)
-	must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
+	must.OK(t, err)
+	must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
 	_, err = s.Recv()
-	must(t, err)
+	must.OK(t, err)
 	p.Close(context.Background()) // returns although the client stays
-	must(t, <-served)
+	must.OK(t, <-served)
 	if _, err := s.Recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("stream after Close: %v", err)
 	}
@@ -395,21 +396,21 @@ func TestOrderOfRenewals(t *testing.T) {
 	ctx := testnode.Context(t)
 	for _, id := range []client.LeaseID{10, 20} {
 		_, err := n.Client().Grant(ctx, 600, client.WithLeaseID(id))
-		must(t, err)
+		must.OK(t, err)
 	}
 	conn, err := grpc.NewClient(serve(t, []*embed.Node{n}, nil), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	s, err := services.NewLeaseClient(conn).LeaseKeepAlive(ctx)
-	must(t, err)
+	must.OK(t, err)
 	order := []int64{10, 99, 20, 10, 10, -7, 20, 99}
 	for _, id := range order {
-		must(t, s.Send(&rpcpb.LeaseKeepAliveRequest{ID: id}))
+		must.OK(t, s.Send(&rpcpb.LeaseKeepAliveRequest{ID: id}))
 	}
-	must(t, s.CloseSend())
+	must.OK(t, s.CloseSend())
 	for i, id := range order {
 		r, err := s.Recv()
-		must(t, err)
+		must.OK(t, err)
 		if r.ID != id || (r.TTL == 600) != (id == 10 || id == 20) {
 			t.Errorf("answer %d: %v, want lease %d", i, r, id)
 		}
@@ -425,23 +426,23 @@ func TestRequiredLeader(t *testing.T) {
 	nodes := testnode.Cluster(t, 3, func(_ string, dial testnode.Dial) testnode.Dial { return dial })
 	ctx := testnode.Context(t)
 	conn, err := grpc.NewClient(serve(t, nodes, nil), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	var streams []services.Watch_WatchClient
 	for _, ctx := range []context.Context{metadata.AppendToOutgoingContext(ctx, "hasleader", "true"), ctx} {
 		s, err := services.NewWatchClient(conn).Watch(ctx)
-		must(t, err)
-		must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
+		must.OK(t, err)
+		must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
 		_, err = s.Recv()
-		must(t, err)
+		must.OK(t, err)
 		streams = append(streams, s)
 	}
-	must(t, nodes[1].Close())
-	must(t, nodes[2].Close())
+	must.OK(t, nodes[1].Close())
+	must.OK(t, nodes[2].Close())
 	if _, err := streams[0].Recv(); grpcerr.FromStatus(err) != errs.ErrNoLeader {
 		t.Errorf("stream that requires a leader: %v", err)
 	}
-	must(t, streams[1].Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CancelRequest{CancelRequest: new(rpcpb.WatchCancelRequest)}}))
+	must.OK(t, streams[1].Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CancelRequest{CancelRequest: new(rpcpb.WatchCancelRequest)}}))
 	if r, err := streams[1].Recv(); err != nil || !r.Canceled {
 		t.Errorf("other stream: %v, %v", r, err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -34,34 +35,34 @@ func TestReadAfterEvent(t *testing.T) {
 	c, ctx := connect(t, address), testnode.Context(t)
 	get := func() string {
 		r, err := c.Get(ctx, "k", client.WithSerializable())
-		must(t, err)
+		must.OK(t, err)
 		return string(r.Kvs[0].Value)
 	}
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	stuck, err := services.NewWatchClient(conn).Watch(ctx)
-	must(t, err)
-	must(t, stuck.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
+	must.OK(t, err)
+	must.OK(t, stuck.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
 	_, err = stuck.Recv()
-	must(t, err)
+	must.OK(t, err)
 	for range 64 { // more than all buffers have
 		_, err := n.Client().Put(ctx, "k", strings.Repeat("x", 128<<10))
-		must(t, err)
+		must.OK(t, err)
 	}
 	w := c.Watch(ctx, "k", client.WithPrevKV(), client.WithCreatedNotify()) // shares nothing with the other one
 	_, err = w.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	for i := range 5 {
 		for range 3 { // the last ones may come from the cache
 			get()
 		}
 		value := fmt.Sprint("new", i)
 		_, err := n.Client().Put(ctx, "k", value)
-		must(t, err)
+		must.OK(t, err)
 		r, err := w.Next(ctx)
-		must(t, err)
+		must.OK(t, err)
 		if got := string(r.Events[0].Kv.Value); got != value {
 			t.Fatalf("event %q, want %q", got, value)
 		}
@@ -75,11 +76,11 @@ func TestReadAfterEvent(t *testing.T) {
 func TestIncompleteHandshake(t *testing.T) {
 	t.Parallel()
 	conn, err := net.Dial("tcp", serve(t, []*embed.Node{testnode.Start(t)}, nil))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close() //nolint:errcheck // nobody reads what was sent
 	_, err = io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
-	must(t, err)
-	must(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
+	must.OK(t, err)
+	must.OK(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the client is still connected after a minute")
 	}
@@ -98,21 +99,21 @@ func TestMetadata(t *testing.T) {
 		for value, code := range map[string]string{"3.7\xff\xfe": "3", "3.7": "0"} {
 			body := append([]byte{0, 0, 0, 0, 3}, "\x0a\x01k"...) // the key k
 			r, err := http.NewRequestWithContext(testnode.Context(t), http.MethodPost, "http://"+address+"/etcdserverpb.KV/Range", bytes.NewReader(body))
-			must(t, err)
+			must.OK(t, err)
 			r.Header.Set("Content-Type", "application/grpc")
 			r.Header.Set("Te", "trailers")
 			r.Header.Set(key, value)
 			resp, err := c.Do(r)
-			must(t, err)
+			must.OK(t, err)
 			_, err = io.Copy(io.Discard, resp.Body)
-			must(t, err)
-			must(t, resp.Body.Close())
+			must.OK(t, err)
+			must.OK(t, resp.Body.Close())
 			want(t, fmt.Sprintf("code for %s: %q", key, value), resp.Trailer.Get("Grpc-Status")+resp.Header.Get("Grpc-Status"), code)
 		}
 	}
 	ctx := metadata.AppendToOutgoingContext(testnode.Context(t), "token", strings.Repeat("x", 1<<20))
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	if r, err := services.NewKVClient(conn).Range(ctx, &rpcpb.RangeRequest{Key: []byte("k")}); err == nil {
 		t.Errorf("with 1 MiB of metadata: %v", r)
@@ -139,8 +140,8 @@ func TestCloseEndsProfile(t *testing.T) {
 	ctx, cancel := context.WithTimeout(testnode.Context(t), 30*time.Second)
 	defer cancel()
 	p.Close(ctx)
-	must(t, ctx.Err())
-	must(t, <-served)
+	must.OK(t, ctx.Err())
+	must.OK(t, <-served)
 	if n := <-size; n == 0 {
 		t.Error("the client got no profile")
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -38,7 +39,7 @@ func TestReportHealth(t *testing.T) {
 	retry := client.DefaultRetryPolicy()
 	retry.MaxAttempts = 1
 	c, err := client.New([]string{"node:1"}, client.WithRetry(retry), client.WithDialer(dial), client.WithGRPC(grpc.WithUnaryInterceptor(count)))
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close() //nolint:errcheck // always returns nil
 	logged := make(chan zapcore.Entry, 10)
 	log := zap.NewNop().WithOptions(zap.WrapCore(func(zapcore.Core) zapcore.Core {

@@ -12,11 +12,10 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/watch"
 )
-
-var must = testnode.Must
 
 // testHub returns a hub for a node, without a proxy around it.
 func testHub(t *testing.T) *hub {
@@ -92,7 +91,7 @@ func TestDelayedProgress(t *testing.T) {
 	s := testStream(h)
 	create := func(r *rpcpb.WatchCreateRequest) *watcher {
 		a, err := s.create(ctx, caller{}, r)
-		must(t, err)
+		must.OK(t, err)
 		return a.w
 	}
 	attach := s.begin
@@ -185,7 +184,7 @@ func TestReadAfterWrite(t *testing.T) {
 		services.KV_Txn_FullMethodName: &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{{Request: &rpcpb.RequestOp_RequestTxn{RequestTxn: inner}}}},
 	} {
 		g := &call{ctx: context.WithValue(t.Context(), connectionKey{}, c), req: req}
-		must(t, p.unary(g, name, methods()[name]))
+		must.OK(t, p.unary(g, name, methods()[name]))
 		if r := g.resp.(interface{ GetHeader() *rpcpb.ResponseHeader }).GetHeader().GetRevision(); r != 10 {
 			t.Errorf("%s: answer at revision %d after a write at 10", name, r)
 		}
@@ -212,17 +211,17 @@ func TestWatchFromNow(t *testing.T) {
 	for _, cached := range []bool{false, true} {
 		h, ctx := testHub(t), testnode.Context(t)
 		c, err := client.NewFromConn(h.conn)
-		must(t, err)
+		must.OK(t, err)
 		defer c.Close() //nolint:errcheck // always returns nil
 		h.conn = compactingConn{h.conn, func() {
 			var rev int64
 			for range 3 {
 				r, err := c.Put(ctx, "k", "old")
-				must(t, err)
+				must.OK(t, err)
 				rev = r.Header.Revision
 			}
 			_, err = c.Compact(ctx, rev)
-			must(t, err)
+			must.OK(t, err)
 		}}
 		if cached {
 			h.see(1)
@@ -231,9 +230,9 @@ func TestWatchFromNow(t *testing.T) {
 		}
 		s := testStream(h)
 		a, err := s.create(ctx, caller{}, &rpcpb.WatchCreateRequest{Key: []byte("k")})
-		must(t, err)
+		must.OK(t, err)
 		put, err := c.Put(ctx, "k", "new")
-		must(t, err)
+		must.OK(t, err)
 		s.begin(a.w)
 		for rev := a.resp.Header.Revision; rev < put.Header.Revision; { // each revision has an event
 			r := s.next(t, ctx)
@@ -256,7 +255,7 @@ func TestChecksAreNotReused(t *testing.T) {
 	for range 3 {
 		h.see(100) // as if the members had lost their data since
 		_, err := h.current(ctx, topic{key: "k"})
-		must(t, err)
+		must.OK(t, err)
 		if seen := h.seen.Load(); seen != 1 {
 			t.Fatalf("a watcher would begin after revision %d, but the cluster is at 1", seen)
 		}

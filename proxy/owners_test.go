@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -16,7 +17,7 @@ func isolatedUsers(t *testing.T) (a, b *client.Client) {
 	ctx, address := testnode.Context(t), serve(t, []*embed.Node{testnode.Start(t)}, nil)
 	c := connect(t, address)
 	testnode.AwaitLeaseLevel(t, c)
-	ok := func(_ any, err error) { t.Helper(); must(t, err) }
+	ok := func(_ any, err error) { t.Helper(); must.OK(t, err) }
 	for _, name := range []string{"root", "a", "b"} {
 		ok(c.Users().Add(ctx, name, "pw"))
 		ok(c.Users().AddRole(ctx, name))
@@ -32,9 +33,9 @@ func TestIsolatedLeaseIsMissingInEachCall(t *testing.T) {
 	a, b := isolatedUsers(t)
 	ctx := testnode.Context(t)
 	errOf := func(_ any, err error) error { return err }
-	must(t, errOf(a.Grant(ctx, 600, client.WithLeaseID(1))))
-	must(t, errOf(a.Grant(ctx, 600, client.WithLeaseID(2))))
-	must(t, errOf(a.Put(ctx, "a/k", "v", client.WithLease(2))))
+	must.OK(t, errOf(a.Grant(ctx, 600, client.WithLeaseID(1))))
+	must.OK(t, errOf(a.Grant(ctx, 600, client.WithLeaseID(2))))
+	must.OK(t, errOf(a.Put(ctx, "a/k", "v", client.WithLease(2))))
 	for _, id := range []client.LeaseID{1, 2, 3} { // without a key, with one, and absent
 		for call, err := range map[string]error{
 			"put":    errOf(b.Put(ctx, "b/k", "v", client.WithLease(id))),
@@ -55,14 +56,14 @@ func TestIsolatedLeaseIsMissingInEachCall(t *testing.T) {
 	if r, err := b.Leases(ctx); err != nil || len(r.Leases) != 0 {
 		t.Errorf("list: %v, %v", r, err)
 	}
-	must(t, errOf(a.KeepAliveOnce(ctx, 1)))
+	must.OK(t, errOf(a.KeepAliveOnce(ctx, 1)))
 }
 
 func TestSessionAndGuardOfALockHaveAnOwner(t *testing.T) {
 	a, _ := isolatedUsers(t)
 	ctx := testnode.Context(t)
 	_, err := a.Lock(ctx, &lockpb.LockRequest{Name: []byte("a/1"), Ttl: 600, LockDelayMs: 30_000})
-	must(t, err)
+	must.OK(t, err)
 	if r, err := a.LeasesWithOwners(ctx); err != nil || len(r.Leases) != 2 || r.Leases[0].Owner != "a" {
 		t.Errorf("list: %v, %v", r, err)
 	}

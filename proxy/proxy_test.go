@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/proxy"
@@ -21,15 +22,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var must = testnode.Must
-
 // serve starts a proxy for the nodes, and returns its address. change may change its configuration.
 func serve(t *testing.T, nodes []*embed.Node, change func(*proxy.Config)) string {
 	t.Helper()
 	p, address, served := begin(t, nodes, change)
 	t.Cleanup(func() {
 		p.Close(t.Context()) // it has ended, so that Close does not wait for clients
-		must(t, <-served)
+		must.OK(t, <-served)
 	})
 	return address
 }
@@ -52,9 +51,9 @@ func begin(t *testing.T, nodes []*embed.Node, change func(*proxy.Config)) (p *pr
 		change(&cfg)
 	}
 	p, err := proxy.New(cfg)
-	must(t, err)
+	must.OK(t, err)
 	ln, err := net.Listen("tcp", testport.Address(t))
-	must(t, err)
+	must.OK(t, err)
 	served = make(chan error, 1)
 	go func() { served <- p.Serve(ln) }()
 	return p, ln.Addr().String(), served
@@ -64,7 +63,7 @@ func begin(t *testing.T, nodes []*embed.Node, change func(*proxy.Config)) (p *pr
 func connect(t *testing.T, address string, opts ...client.Option) *client.Client {
 	t.Helper()
 	c, err := client.New([]string{address}, opts...)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -91,7 +90,7 @@ func read(t *testing.T, w *client.Watcher, n int) string {
 	var events []*kvpb.Event
 	for len(events) < n {
 		r, err := w.Next(testnode.Context(t))
-		must(t, err)
+		must.OK(t, err)
 		events = append(events, r.Events...)
 	}
 	return text(events)
@@ -110,21 +109,21 @@ func TestWatch(t *testing.T) {
 	c := connect(t, serve(t, []*embed.Node{n}, nil))
 	ctx := testnode.Context(t)
 	first, err := c.Put(ctx, "a/1", "x")
-	must(t, err)
+	must.OK(t, err)
 	rev := first.Header.Revision
 	now := c.Watch(ctx, "a/", client.WithPrefix(), client.WithCreatedNotify())
 	_, err = now.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	old := c.Watch(ctx, "a/", client.WithPrefix(), client.WithRev(rev), client.WithPrevKV())
 	one := c.Watch(ctx, "a/2", client.WithRev(1), client.WithoutPuts())
 	_, err = c.Put(ctx, "a/1", "y")
-	must(t, err)
+	must.OK(t, err)
 	_, err = c.Put(ctx, "a/2", "z")
-	must(t, err)
+	must.OK(t, err)
 	_, err = c.Put(ctx, "b", "other")
-	must(t, err)
+	must.OK(t, err)
 	_, err = n.Client().Delete(ctx, "a/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	events := func(format string) string {
 		return strings.NewReplacer("R0", fmt.Sprint(rev), "R1", fmt.Sprint(rev+1), "R2", fmt.Sprint(rev+2), "R4", fmt.Sprint(rev+4)).Replace(format)
 	}
@@ -134,7 +133,7 @@ func TestWatch(t *testing.T) {
 	for _, w := range []*client.Watcher{now, old, one} {
 		w.RequestProgress()
 		r, err := w.Next(ctx)
-		must(t, err)
+		must.OK(t, err)
 		if !r.IsProgress() || r.Revision != rev+4 {
 			t.Errorf("progress: %v", r)
 		}
@@ -160,7 +159,7 @@ func TestSharedWatch(t *testing.T) {
 			w := c.Watch(ctx, "k", opts...)
 			if i%2 != 0 {
 				_, err := w.Next(ctx)
-				must(t, err)
+				must.OK(t, err)
 			}
 			watchers = append(watchers, w)
 		}
@@ -169,7 +168,7 @@ func TestSharedWatch(t *testing.T) {
 	var expected []string
 	for i := range keys {
 		r, err := c.Put(ctx, "k", fmt.Sprint(i))
-		must(t, err)
+		must.OK(t, err)
 		expected = append(expected, fmt.Sprintf("k=%d@%d", i, r.Header.Revision))
 	}
 	for i, w := range watchers {

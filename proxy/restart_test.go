@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/proxy"
 )
@@ -62,7 +63,7 @@ func TestMembersWithoutData(t *testing.T) {
 			c := connect(t, address)
 			read := func() string {
 				r, err := c.Get(ctx, "k", client.WithSerializable())
-				must(t, err)
+				must.OK(t, err)
 				if len(r.Kvs) == 0 {
 					return ""
 				}
@@ -70,7 +71,7 @@ func TestMembersWithoutData(t *testing.T) {
 			}
 			for range 20 {
 				_, err := c.Put(ctx, "k", "old")
-				must(t, err)
+				must.OK(t, err)
 			}
 			for range 5 { // the last ones may come from the cache
 				want(t, "value", read(), "old")
@@ -80,7 +81,7 @@ func TestMembersWithoutData(t *testing.T) {
 			switch first {
 			case "read":
 				_, err := c.Get(ctx, "other", client.WithSerializable())
-				must(t, err)
+				must.OK(t, err)
 				want(t, "value of the new cluster", read(), "")
 			case "health":
 				ended(t, watched) // the proxy checks the cluster at an interval
@@ -88,11 +89,11 @@ func TestMembersWithoutData(t *testing.T) {
 			w := c.Watch(ctx, "k", client.WithCreatedNotify())
 			defer w.Close()
 			_, err := w.Next(ctx)
-			must(t, err)
+			must.OK(t, err)
 			_, err = fresh.Client().Put(ctx, "k", "new")
-			must(t, err)
+			must.OK(t, err)
 			r, err := w.Next(ctx)
-			must(t, err)
+			must.OK(t, err)
 			want(t, "events", text(r.Events), "k=new@2")
 			want(t, "value after the event", read(), "new")
 			if first != "health" {
@@ -106,14 +107,14 @@ func TestMembersWithoutData(t *testing.T) {
 func watchStream(t *testing.T, ctx context.Context, address string) <-chan error {
 	t.Helper()
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = conn.Close() }) // fails only if it is closed already
 	s, err := services.NewWatchClient(conn).Watch(ctx)
-	must(t, err)
+	must.OK(t, err)
 	create := &rpcpb.WatchCreateRequest{Key: []byte("k")}
-	must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+	must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
 	_, err = s.Recv()
-	must(t, err)
+	must.OK(t, err)
 	ended := make(chan error, 1)
 	go func() { // ends with the stream
 		_, err := s.Recv()

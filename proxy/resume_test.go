@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -22,24 +23,24 @@ func TestStreamsCanResume(t *testing.T) {
 	n, ctx := testnode.Start(t), testnode.Context(t)
 	p, address, served := begin(t, []*embed.Node{n}, nil)
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
 	health, err := healthpb.NewHealthClient(conn).Watch(ctx, new(healthpb.HealthCheckRequest))
-	must(t, err)
+	must.OK(t, err)
 	_, err = health.Recv()
-	must(t, err)
+	must.OK(t, err)
 	s, err := services.NewWatchClient(conn).Watch(metadata.AppendToOutgoingContext(ctx, "hasleader", "true"))
-	must(t, err)
-	must(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
+	must.OK(t, err)
+	must.OK(t, s.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("k")}}}))
 	_, err = s.Recv()
-	must(t, err)
+	must.OK(t, err)
 
-	must(t, n.Close())
+	must.OK(t, n.Close())
 	if _, err := s.Recv(); grpcerr.FromStatus(err) != errs.ErrUnreachable {
 		t.Errorf("watch that requires a leader: %v", err)
 	}
 	p.Close(ctx)
-	must(t, <-served)
+	must.OK(t, <-served)
 	for err == nil {
 		_, err = health.Recv()
 	}

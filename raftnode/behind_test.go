@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -22,7 +23,7 @@ func TestOldCopyCatchesUp(t *testing.T) {
 			m := c.members[lead.id%3+1]
 			c.propose(lead, "a")
 			c.same()
-			must(t, m.stop())
+			must.OK(t, m.stop())
 
 			start := Bootstrap([]uint64{1, 2, 3})
 			m.mem = vfs.NewMem()
@@ -30,13 +31,13 @@ func TestOldCopyCatchesUp(t *testing.T) {
 			for i := range tail {
 				start.Entries = append(start.Entries, &raftpb.Entry{Index: new(start.Index + 1 + i), Term: &start.Term, Data: []byte("uncommitted")})
 			}
-			must(t, m.log.Append(start.HardState, start.Entries, true))
+			must.OK(t, m.log.Append(start.HardState, start.Entries, true))
 			m.mu.Lock()
 			m.durable = image{index: start.Applied, term: start.Term, conf: start.ConfState}
 			m.now = m.durable.clone()
 			m.mu.Unlock()
 			m.run(start)
-			must(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
+			must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 			time.Sleep(100 * testTick)
 			if got := slices.DeleteFunc(m.state().data, func(s string) bool { return s == "" }); !slices.Equal(got, []string{"a", "b"}) {
 				t.Errorf("with %d other entries, the member has applied %q", tail, got)

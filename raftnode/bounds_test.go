@@ -12,20 +12,22 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // logBytes returns the size of the entries that a member holds in memory.
 func (m *member) logBytes() (total int) {
-	must(m.c.t, m.node.wait(context.Background(), func() {
+	must.OK(m.c.t, m.node.wait(context.Background(), func() {
 		first, err := m.node.mem.MemoryStorage.FirstIndex()
-		must(m.c.t, err)
+		must.OK(m.c.t, err)
 		last, err := m.node.mem.LastIndex()
-		must(m.c.t, err)
+		must.OK(m.c.t, err)
 		if first > last {
 			return
 		}
 		ents, err := m.node.mem.Entries(first, last+1, math.MaxUint64)
-		must(m.c.t, err)
+		must.OK(m.c.t, err)
 		for _, e := range ents {
 			total += len(e.GetData())
 		}
@@ -51,7 +53,7 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 		slow.mu.Unlock()
 		for i := range 10 {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
-			must(t, lead.node.Compact(lead.state().index))
+			must.OK(t, lead.node.Compact(lead.state().index))
 		}
 		if n := lead.keptBytes(); n < 300<<10 {
 			t.Errorf("the log has %d bytes, but a member needs more", n)
@@ -66,11 +68,11 @@ func TestLogForMembersThatCatchUp(t *testing.T) {
 				t.Errorf("%d snapshots were sent", n)
 			}
 		})
-		must(t, slow.stop())
+		must.OK(t, slow.stop())
 		time.Sleep(3 * testSecond)
 		for i := range 10 {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
-			must(t, lead.node.Compact(lead.state().index))
+			must.OK(t, lead.node.Compact(lead.state().index))
 		}
 		if n := lead.keptBytes(); n > 100<<10 {
 			t.Errorf("the log has %d bytes for a member that is down", n)
@@ -88,18 +90,18 @@ func TestTightDiskWaitsForSilentMember(t *testing.T) {
 		lead := c.leader()
 		c.propose(lead, "a")
 		c.same()
-		must(t, c.members[lead.id%3+1].stop())
+		must.OK(t, c.members[lead.id%3+1].stop())
 		for i := range 10 {
 			c.propose(lead, fmt.Sprint(i, strings.Repeat("x", 50<<10)))
 		}
 		for range 3 {
-			must(t, lead.node.CompactWithin(lead.state().index, 1))
+			must.OK(t, lead.node.CompactWithin(lead.state().index, 1))
 		}
 		if n := lead.keptBytes(); n < 300<<10 {
 			t.Errorf("the log has only %d bytes after the first silence", n)
 		}
 		time.Sleep(2 * testSecond)
-		must(t, lead.node.CompactWithin(lead.state().index, 1))
+		must.OK(t, lead.node.CompactWithin(lead.state().index, 1))
 		if n := lead.keptBytes(); n > 100<<10 {
 			t.Errorf("the log has %d bytes for a member that is down", n)
 		}
@@ -160,7 +162,7 @@ func TestForwardedProposalsAreBounded(t *testing.T) {
 		lead.mu.Unlock()
 		had := len(lead.state().data)
 		for i := range 200 {
-			must(t, m.node.Propose(&Proposal{Data: []byte(fmt.Sprint(i, strings.Repeat("x", 50<<10)))}))
+			must.OK(t, m.node.Propose(&Proposal{Data: []byte(fmt.Sprint(i, strings.Repeat("x", 50<<10)))}))
 			time.Sleep(testTick)
 		}
 		if _, bytes := lead.node.Waiting(); bytes < 900<<10 || bytes > 1<<20 {

@@ -11,6 +11,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func change(typ raftpb.ConfChangeType, id uint64) *raftpb.ConfChange {
@@ -29,27 +31,27 @@ func TestMembersChange(t *testing.T) {
 			m := c.add(id)
 			m.create(Start{})
 			m.run(Start{})
-			must(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddLearnerNode, id)))
+			must.OK(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddLearnerNode, id)))
 			c.eventually("the learner has caught up", func() bool { return slices.Contains(m.state().data, "a") })
-			must(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddNode, id)))
+			must.OK(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddNode, id)))
 			c.eventually("the learner has a vote", func() bool { return slices.Contains(m.state().conf.GetVoters(), id) })
 		}
 		c.same()
 		st, err := one.node.Progress(context.Background())
-		must(t, err)
+		must.OK(t, err)
 		if len(st.Progress) != 3 || st.Progress[3].State != tracker.StateReplicate {
 			t.Errorf("progress %v", st.Progress)
 		}
 		c.isolate(2) // two of three are enough
 		c.propose(one, "b")
 		c.isolate(0)
-		must(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, 2)))
+		must.OK(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, 2)))
 		c.eventually("removed", func() bool { return !slices.Contains(one.state().conf.GetVoters(), 2) })
-		must(t, c.members[2].stop())
+		must.OK(t, c.members[2].stop())
 		c.propose(one, "c")
-		must(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, 3)))
+		must.OK(t, one.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, 3)))
 		c.eventually("alone", func() bool { return len(one.state().conf.GetVoters()) == 1 })
-		must(t, c.members[3].stop())
+		must.OK(t, c.members[3].stop())
 		c.propose(one, "d")
 		if got := one.node.Status(); got.State != raft.StateLeader {
 			t.Errorf("status %+v", got)
@@ -63,14 +65,14 @@ func TestLeaderRemovesItself(t *testing.T) {
 		c := newCluster(t, 1, 2, 3)
 		defer c.close()
 		lead := c.leader()
-		must(t, lead.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, lead.id)))
+		must.OK(t, lead.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeRemoveNode, lead.id)))
 		c.eventually("removed", func() bool { return len(lead.state().conf.GetVoters()) == 2 })
 		next := c.leader(lead.id)
 		c.propose(next, "a")
 		if st := lead.node.Status(); st.State == raft.StateLeader {
 			t.Errorf("status %+v", st)
 		}
-		must(t, lead.stop())
+		must.OK(t, lead.stop())
 	})
 }
 
@@ -101,9 +103,9 @@ func TestSoleRestartsWithUnappliedChange(t *testing.T) {
 		m.mu.Lock()
 		c.saveEach = 1000
 		m.mu.Unlock()
-		must(t, m.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddLearnerNode, 2)))
+		must.OK(t, m.node.ProposeConf(&Proposal{}, change(raftpb.ConfChangeAddLearnerNode, 2)))
 		c.eventually("learner", func() bool { return len(m.state().conf.GetLearners()) == 1 })
-		must(t, m.stop())
+		must.OK(t, m.stop())
 		begin := time.Now()
 		m.restart()
 		c.eventually("leads", func() bool { return m.node.Status().State == raft.StateLeader })
@@ -123,21 +125,21 @@ func TestSnapshotCatchUp(t *testing.T) {
 		lead := c.leader()
 		late := c.members[lead.id%3+1]
 		c.same()
-		must(t, late.stop())
+		must.OK(t, late.stop())
 		for i := range 100 {
 			c.propose(lead, fmt.Sprint("a", i))
 		}
 		for _, m := range c.members {
 			if m != late {
 				m.node.cfg.CatchUpEntries = 0
-				must(t, m.node.Compact(m.state().index))
+				must.OK(t, m.node.Compact(m.state().index))
 			}
 		}
 		c.set(func() { c.snapshotTime = 20 * testTick })
 		late.restart()
 		for i := range 50 { // writes and compactions go on while the snapshot is on its way
 			c.propose(lead, fmt.Sprint("b", i))
-			must(t, lead.node.Compact(lead.state().index))
+			must.OK(t, lead.node.Compact(lead.state().index))
 			time.Sleep(testTick)
 		}
 		c.eventually("caught up", func() bool { return slices.Contains(late.state().data, "b49") })
@@ -165,10 +167,10 @@ func TestSnapshotFails(t *testing.T) {
 		defer c.close()
 		lead := c.leader()
 		late := c.members[lead.id%3+1]
-		must(t, late.stop())
+		must.OK(t, late.stop())
 		c.propose(lead, "a")
 		lead.node.cfg.CatchUpEntries = 0
-		must(t, lead.node.Compact(lead.state().index))
+		must.OK(t, lead.node.Compact(lead.state().index))
 		c.set(func() { c.drop = 0.5 })
 		late.restart()
 		c.eventually("caught up", func() bool { return slices.Contains(late.state().data, "a") })
@@ -189,19 +191,19 @@ func TestCompact(t *testing.T) {
 			c.propose(m, fmt.Sprint(i, make([]byte, 300)))
 		}
 		index := m.state().index
-		must(t, m.node.Compact(index+1000)) // beyond what is applied
+		must.OK(t, m.node.Compact(index+1000)) // beyond what is applied
 		first, err := m.node.mem.FirstIndex()
-		must(t, err)
+		must.OK(t, err)
 		if want := index - 50 + 1; first != want {
 			t.Errorf("the log begins at %d, want %d", first, want)
 		}
-		must(t, m.node.Compact(10)) // long gone
+		must.OK(t, m.node.Compact(10)) // long gone
 		files, err := m.mem.List("/data/wal")
-		must(t, err)
+		must.OK(t, err)
 		if len(files) > 5 {
 			t.Errorf("the write-ahead log was not released: %v", files)
 		}
-		must(t, m.stop())
+		must.OK(t, m.stop())
 		m.restart()
 		c.propose(m, "more")
 	})

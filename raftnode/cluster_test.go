@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
@@ -107,22 +108,15 @@ func (c *cluster) add(id uint64) *member {
 	return m
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // create creates the WAL of a new member.
 func (m *member) create(start Start) {
 	fs := vfs.WithFaults(m.mem, m.plan)
-	must(m.c.t, fs.MkdirAll("/data"))
-	must(m.c.t, fs.SyncDir("/"))
+	must.OK(m.c.t, fs.MkdirAll("/data"))
+	must.OK(m.c.t, fs.SyncDir("/"))
 	log, err := wal.Create(fs, "/data/wal", wal.Metadata{MemberID: m.id, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10})
-	must(m.c.t, err)
+	must.OK(m.c.t, err)
 	if start.Index > 0 {
-		must(m.c.t, log.Reset(wal.Position{Index: start.Index, Term: start.Term}, start.HardState))
+		must.OK(m.c.t, log.Reset(wal.Position{Index: start.Index, Term: start.Term}, start.HardState))
 	}
 	m.log = log
 }
@@ -162,7 +156,7 @@ func (m *member) run(start Start) {
 	}
 	c.tune(&cfg)
 	node, err := New(cfg)
-	must(c.t, err)
+	must.OK(c.t, err)
 	c.set(func() {
 		m.node = node
 		delete(c.down, m.id)
@@ -235,7 +229,7 @@ func (m *member) apply(node *Node, e *raftpb.Entry) {
 	conf := m.now.conf
 	if e.GetType() == raftpb.EntryConfChange {
 		cc := &raftpb.ConfChange{}
-		must(m.c.t, proto.Unmarshal(e.GetData(), cc))
+		must.OK(m.c.t, proto.Unmarshal(e.GetData(), cc))
 		cs, err := node.ApplyConf(cc)
 		if err != nil && err != ErrStopped {
 			m.c.t.Errorf("member %d: %v", m.id, err)
@@ -292,7 +286,7 @@ func (m *member) restart() {
 		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: m.c.slowDisk})
 	}
 	log, rec, err := wal.Open(vfs.WithFaults(m.mem, m.plan), "/data/wal", wal.Options{SegmentBytes: 64 << 10})
-	must(m.c.t, err)
+	must.OK(m.c.t, err)
 	m.log = log
 	m.mu.Lock()
 	if rec.Start.Index > m.durable.index { // the snapshot was marked in the log, but not installed
@@ -370,7 +364,7 @@ func (c *cluster) keepOrder() {
 func (c *cluster) deliver(to uint64, data []byte, wait time.Duration) {
 	time.Sleep(wait) // the network's delay, in the bubble's time
 	msgs, err := raftcodec.DecodeBatch(data)
-	must(c.t, err)
+	must.OK(c.t, err)
 	c.mu.Lock()
 	var node *Node
 	if m := c.members[to]; m != nil && !c.down[to] {
@@ -468,7 +462,7 @@ func (c *cluster) leader(except ...uint64) *member {
 // propose proposes data at m and waits until m has applied it.
 func (c *cluster) propose(m *member, data string) {
 	c.t.Helper()
-	must(c.t, m.node.Propose(&Proposal{Data: []byte(data)}))
+	must.OK(c.t, m.node.Propose(&Proposal{Data: []byte(data)}))
 	c.eventually("applied "+data, func() bool { return slices.Contains(m.state().data, data) })
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -21,12 +22,12 @@ type follower struct {
 func newFollower(t *testing.T) follower {
 	start := Bootstrap([]uint64{1, 2, 3})
 	log, err := wal.Create(vfs.NewMem(), "/wal", wal.Metadata{MemberID: 2, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10})
-	must(t, err)
-	t.Cleanup(func() { must(t, log.Close()) })
-	must(t, log.Reset(wal.Position{Index: start.Index, Term: start.Term}, start.HardState))
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, log.Close()) })
+	must.OK(t, log.Reset(wal.Position{Index: start.Index, Term: start.Term}, start.HardState))
 	n, err := New(Config{ID: 2, ElectionTicks: 10, HeartbeatTicks: 1, Log: log, Start: start, Send: func([]*raftpb.Message) {},
 		Snapshot: func() (*raftpb.Snapshot, error) { return nil, ErrStopped }})
-	must(t, err)
+	must.OK(t, err)
 	return follower{n, t}
 }
 
@@ -39,11 +40,11 @@ func (f follower) receive(m *raftpb.Message) {
 // commitChange appends and commits cc at index.
 func (f follower) commitChange(index uint64, cc *raftpb.ConfChange) {
 	typ, data, err := raftpb.MarshalConfChange(cc)
-	must(f.t, err)
+	must.OK(f.t, err)
 	term := uint64(1)
 	f.receive(&raftpb.Message{Type: raftpb.MsgApp.Enum(), Index: new(index - 1), LogTerm: &term, Commit: &index,
 		Entries: []*raftpb.Entry{{Type: &typ, Index: &index, Term: &term, Data: data}}})
-	must(f.t, f.turn())
+	must.OK(f.t, f.turn())
 }
 
 func (f follower) receiveSnapshot(index uint64, voters ...uint64) {
@@ -62,8 +63,8 @@ func (f follower) applyBatch(cc *raftpb.ConfChange) {
 			done <- err
 		}()
 		synctest.Wait()
-		must(f.t, f.turn())
-		must(f.t, <-done)
+		must.OK(f.t, f.turn())
+		must.OK(f.t, <-done)
 		last = e.GetIndex()
 	}
 	f.Applied(last)
@@ -74,7 +75,7 @@ func (f follower) wantVoters(want ...uint64) {
 	if got := slices.Sorted(maps.Keys(f.rn.Status().Config.Voters[0])); !slices.Equal(got, want) {
 		f.t.Fatalf("raft has the voters %v, want %v", got, want)
 	}
-	must(f.t, f.CheckConf(&raftpb.ConfState{Voters: want}))
+	must.OK(f.t, f.CheckConf(&raftpb.ConfState{Voters: want}))
 }
 
 // A change of members that waits for a slow apply loop does not alter the configuration of a newer snapshot.
@@ -93,10 +94,10 @@ func TestChangeBeforeSnapshot(t *testing.T) {
 				f.commitChange(2, tc.old)
 				f.receiveSnapshot(10, 1, 2, 3, 4, 5)
 				if !tc.sameTurn {
-					must(t, f.turn())
+					must.OK(t, f.turn())
 				}
 				f.applyBatch(tc.old)
-				must(t, f.CheckConf(&raftpb.ConfState{Voters: []uint64{1, 2, 3}})) // the data are at another index
+				must.OK(t, f.CheckConf(&raftpb.ConfState{Voters: []uint64{1, 2, 3}})) // the data are at another index
 				f.applyBatch(nil)
 				f.wantVoters(1, 2, 3, 4, 5)
 			})
@@ -134,7 +135,7 @@ func TestChangeWithIgnoredSnapshot(t *testing.T) {
 
 func TestCheckConf(t *testing.T) {
 	f := newFollower(t)
-	must(t, f.CheckConf(&raftpb.ConfState{Voters: []uint64{3, 1, 2}}))
+	must.OK(t, f.CheckConf(&raftpb.ConfState{Voters: []uint64{3, 1, 2}}))
 	for _, cs := range []*raftpb.ConfState{
 		{Voters: []uint64{1, 2}},
 		{Voters: []uint64{1, 2}, Learners: []uint64{3}},

@@ -17,6 +17,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -24,7 +25,7 @@ func constant(n int64) func() int64 { return func() int64 { return n } }
 
 // keptBytes returns the size of the entries that a member can send, from memory or from disk.
 func (m *member) keptBytes() (total int64) {
-	must(m.c.t, m.node.wait(context.Background(), func() { total = m.log.BytesAfter(m.node.mem.floor.Index) }))
+	must.OK(m.c.t, m.node.wait(context.Background(), func() { total = m.log.BytesAfter(m.node.mem.floor.Index) }))
 	return total
 }
 
@@ -50,7 +51,7 @@ func newHolding(t *testing.T) *holding {
 	h.late, h.other = h.members[h.lead.id%3+1], h.members[(h.lead.id+1)%3+1]
 	h.propose(h.lead, "a")
 	h.same()
-	must(t, h.late.stop())
+	must.OK(t, h.late.stop())
 	time.Sleep(testSecond / 2)
 	return h
 }
@@ -63,7 +64,7 @@ func (h *holding) write(count int) {
 		h.propose(h.lead, fmt.Sprint(h.written, strings.Repeat("x", 20<<10)))
 		for id, m := range h.members {
 			if !h.down[id] {
-				must(h.t, m.node.Compact(m.state().index))
+				must.OK(h.t, m.node.Compact(m.state().index))
 			}
 		}
 		time.Sleep(testTick)
@@ -73,7 +74,7 @@ func (h *holding) write(count int) {
 // tune changes the configuration of the leader.
 func (h *holding) tune(change func(*Config)) {
 	synctest.Wait()
-	must(h.t, h.lead.node.wait(context.Background(), func() { change(&h.lead.node.cfg) }))
+	must.OK(h.t, h.lead.node.wait(context.Background(), func() { change(&h.lead.node.cfg) }))
 }
 
 // follower returns what the leader reports about the late member.
@@ -192,7 +193,7 @@ func TestStartDropsEntriesThatNobodyNeeds(t *testing.T) {
 		}
 		time.Sleep(testSecond)
 		inMemory := func(m *member) (n uint64) {
-			must(t, m.node.wait(context.Background(), func() { n = m.node.loop.applied - m.node.mem.base() }))
+			must.OK(t, m.node.wait(context.Background(), func() { n = m.node.loop.applied - m.node.mem.base() }))
 			return n
 		}
 		restarted := []*member{h.lead, h.other}
@@ -227,11 +228,11 @@ func TestDroppedEntriesAreFreed(t *testing.T) {
 			c.propose(m, fmt.Sprint(i))
 		}
 		var old weak.Pointer[raftpb.Entry]
-		must(t, m.node.wait(context.Background(), func() {
+		must.OK(t, m.node.wait(context.Background(), func() {
 			ents, _ := m.node.mem.Entries(5, 6, math.MaxUint64)
 			old = weak.Make(ents[0])
 		}))
-		must(t, m.node.Compact(m.state().index))
+		must.OK(t, m.node.Compact(m.state().index))
 		time.Sleep(testSecond)
 		if runtime.GC(); old.Value() != nil {
 			t.Error("something still refers to a dropped entry")
@@ -274,7 +275,7 @@ func TestHoldEndsAtTheRoomOnDisk(t *testing.T) {
 func TestHoldEndsWithoutWrites(t *testing.T) {
 	for name, fill := range map[string]func(*holding){
 		"other files": func(h *holding) { h.spare.Store(100 << 10) },
-		"FreeHeld":    func(h *holding) { must(h.t, h.lead.node.FreeHeld(1)) },
+		"FreeHeld":    func(h *holding) { must.OK(h.t, h.lead.node.FreeHeld(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			holdTest(t, func(t *testing.T, h *holding) {
@@ -377,7 +378,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 			return ok
 		})
 		var ahead int64
-		must(t, h.lead.node.wait(t.Context(), func() {
+		must.OK(t, h.lead.node.wait(t.Context(), func() {
 			for _, c := range h.lead.node.mem.ahead {
 				ahead += c.span.Bytes
 			}
@@ -444,11 +445,11 @@ func TestMarginIsNotForMembersThatAreDown(t *testing.T) {
 func TestFreeHeldForDownSparesCatchUp(t *testing.T) {
 	holdTest(t, func(t *testing.T, h *holding) {
 		h.write(30)
-		must(t, h.lead.node.FreeHeldForDown(1))
+		must.OK(t, h.lead.node.FreeHeldForDown(1))
 		h.wantFollower(FromSnapshot, EndDisk)
 		h.awaitSnapshot(2 * testSecond)
 		h.write(30)
-		must(t, h.lead.node.FreeHeldForDown(1<<30))
+		must.OK(t, h.lead.node.FreeHeldForDown(1<<30))
 		h.finish(1)
 	})
 }
@@ -514,7 +515,7 @@ func TestFailureDoesNotWaitForTheReview(t *testing.T) {
 		m.node.review <- struct{}{}
 		synctest.Wait()
 		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO})
-		must(t, m.node.Propose(&Proposal{Data: []byte("a")}))
+		must.OK(t, m.node.Propose(&Proposal{Data: []byte("a")}))
 		synctest.Wait()
 		if !failed.Load() || len(m.stopped) > 0 {
 			t.Errorf("failure reported: %v; Run has returned: %v", failed.Load(), len(m.stopped) > 0)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A proposal for later waits for an urgent one. Both are in the same batch, in the order in which
@@ -16,18 +18,18 @@ func TestLaterAtLeader(t *testing.T) {
 		lead := c.leader()
 		synctest.Wait()
 		had := len(lead.state().data)
-		must(t, lead.node.Propose(&Proposal{Data: []byte("a"), Later: true}))
-		must(t, lead.node.Propose(&Proposal{Data: []byte("b"), Later: true}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("a"), Later: true}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b"), Later: true}))
 		synctest.Wait()
 		if got := lead.state().data[had:]; len(got) != 0 {
 			t.Fatalf("%q did not wait", got)
 		}
-		must(t, lead.node.Propose(&Proposal{Data: []byte("c")}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("c")}))
 		synctest.Wait() // no time passes, so there is no tick
 		if got := lead.state().data[had:]; !slices.Equal(got, []string{"a", "b", "c"}) {
 			t.Fatalf("applied %q", got)
 		}
-		must(t, lead.node.Propose(&Proposal{Data: []byte("d"), Later: true}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("d"), Later: true}))
 		time.Sleep(2 * testTick)
 		synctest.Wait()
 		if got := lead.state().data[had:]; !slices.Equal(got, []string{"a", "b", "c", "d"}) {
@@ -47,19 +49,19 @@ func TestLaterAtFollower(t *testing.T) {
 		synctest.Wait()
 		had := len(lead.state().data)
 		after := func() []string { return lead.state().data[had:] }
-		must(t, m.node.Propose(&Proposal{Data: []byte("a"), Later: true}))
-		must(t, lead.node.Propose(&Proposal{Data: []byte("b")})) // its append gives the follower a turn
+		must.OK(t, m.node.Propose(&Proposal{Data: []byte("a"), Later: true}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")})) // its append gives the follower a turn
 		synctest.Wait()
 		if got := after(); !slices.Equal(got, []string{"b"}) {
 			t.Fatalf("applied %q", got)
 		}
 		other := c.members[6-lead.id-m.id]
-		must(t, other.node.Propose(&Proposal{Data: []byte("c")}))
+		must.OK(t, other.node.Propose(&Proposal{Data: []byte("c")}))
 		synctest.Wait()
 		if got := after(); !slices.Equal(got, []string{"b", "a", "c"}) {
 			t.Fatalf("applied %q", got)
 		}
-		must(t, m.node.Propose(&Proposal{Data: []byte("d"), Later: true}))
+		must.OK(t, m.node.Propose(&Proposal{Data: []byte("d"), Later: true}))
 		time.Sleep(3 * testTick)
 		synctest.Wait()
 		if got := after(); !slices.Equal(got, []string{"b", "a", "c", "d"}) {
@@ -79,8 +81,8 @@ func TestLaterWithoutLeader(t *testing.T) {
 		c.isolate(m.id)
 		c.eventually("no leader", func() bool { return m.node.Status().Leader == 0 })
 		withdrawn := &Proposal{Data: []byte("withdrawn"), Later: true}
-		must(t, m.node.Propose(withdrawn))
-		must(t, m.node.Propose(&Proposal{Data: []byte("kept"), Later: true}))
+		must.OK(t, m.node.Propose(withdrawn))
+		must.OK(t, m.node.Propose(&Proposal{Data: []byte("kept"), Later: true}))
 		m.node.Withdraw(withdrawn)
 		time.Sleep(testSecond)
 		c.isolate(0)

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -28,7 +29,7 @@ func TestSingleLeadsAtOnce(t *testing.T) {
 			t.Fatalf("status %+v after %v", st, time.Since(begin))
 		}
 		c.propose(m, "a")
-		must(t, m.stop())
+		must.OK(t, m.stop())
 		m.restart()
 		synctest.Wait()
 		if st := m.node.Status(); st.Leader != 1 || st.Term < 3 {
@@ -48,7 +49,7 @@ func TestSingleDurableBeforeApply(t *testing.T) {
 		bad := errors.New("the disk is on fire")
 		flushing, goOn := make(chan struct{}), make(chan struct{})
 		m.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: bad, Hook: func(vfs.Op, string) { close(flushing); <-goOn }, Times: 1})
-		must(t, m.node.Propose(&Proposal{Data: []byte("lost")}))
+		must.OK(t, m.node.Propose(&Proposal{Data: []byte("lost")}))
 		<-flushing
 		time.Sleep(10 * testSecond)
 		synctest.Wait()
@@ -111,7 +112,7 @@ func TestFollowerAnswersAfterDisk(t *testing.T) {
 				}
 			}
 		})
-		must(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 		c.eventually("the others go on", func() bool { return slices.Contains(lead.state().data, "b") })
 		c.set(func() {
 			if early > 0 {
@@ -143,7 +144,7 @@ func TestLeaderSendsBeforeDisk(t *testing.T) {
 				}
 			}
 		})
-		must(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 		<-flushing
 		synctest.Wait()
 		c.set(func() {
@@ -171,7 +172,7 @@ func TestFsyncFailureEndsOneMember(t *testing.T) {
 		c.propose(lead, "a")
 		bad := errors.New("no more sectors")
 		lead.plan.Add(vfs.Fault{Op: vfs.OpSync, Err: bad})
-		must(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
+		must.OK(t, lead.node.Propose(&Proposal{Data: []byte("b")}))
 		err := <-lead.stopped
 		if !errors.Is(err, bad) || !strings.Contains(err.Error(), "write-ahead log") {
 			t.Fatalf("Run returned %v", err)
@@ -201,7 +202,7 @@ func TestForward(t *testing.T) {
 		c.set(func() { clear(c.sent) })
 		// Both sides of a turn: the loop may take the first few alone.
 		for i := range 500 {
-			must(t, follower.node.Propose(&Proposal{Data: fmt.Append(nil, "p", i)}))
+			must.OK(t, follower.node.Propose(&Proposal{Data: fmt.Append(nil, "p", i)}))
 		}
 		c.eventually("all applied", func() bool { return slices.Contains(lead.state().data, "p499") })
 		c.same()
@@ -236,7 +237,7 @@ func TestProposalsWaitForLeader(t *testing.T) {
 		var waiting []*Proposal
 		for i := range 10 {
 			waiting = append(waiting, &Proposal{Data: fmt.Append(nil, "w", i)})
-			must(t, m.node.Propose(waiting[i]))
+			must.OK(t, m.node.Propose(waiting[i]))
 		}
 		time.Sleep(testSecond)
 		m.node.Withdraw(waiting[0])
@@ -308,9 +309,9 @@ func TestTransferLeader(t *testing.T) {
 		to := c.members[lead.id%3+1]
 		c.propose(lead, "a")
 		term := lead.node.Status().Term
-		must(t, lead.node.TransferLeader(to.id))
+		must.OK(t, lead.node.TransferLeader(to.id))
 		for i := range 20 { // some of them while the transfer is under way
-			must(t, lead.node.Propose(&Proposal{Data: fmt.Append(nil, "t", i)}))
+			must.OK(t, lead.node.Propose(&Proposal{Data: fmt.Append(nil, "t", i)}))
 		}
 		c.eventually("transferred", func() bool { return to.node.Status().State == raft.StateLeader })
 		c.eventually("applied", func() bool { return slices.Contains(lead.state().data, "t19") })
@@ -319,7 +320,7 @@ func TestTransferLeader(t *testing.T) {
 			t.Errorf("term %d after %d", got, term)
 		}
 		// A follower may ask, too.
-		must(t, lead.node.TransferLeader(lead.id))
+		must.OK(t, lead.node.TransferLeader(lead.id))
 		c.eventually("back", func() bool { return lead.node.Status().State == raft.StateLeader })
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A leader accepts forwarded proposals only if they are bound to its own term. The caller may have
@@ -40,14 +42,14 @@ func TestProposalIsBound(t *testing.T) {
 		term := old.node.Status().Term
 		c.set(func() { c.cut = func(_, _ uint64) bool { return true } })
 		lost := &Proposal{Data: []byte("lost")} // forwarded to a leader that does not get it
-		must(t, m.node.Propose(lost))
+		must.OK(t, m.node.Propose(lost))
 		synctest.Wait()
 		if lost.Term() != term || lost.Data != nil {
 			t.Errorf("bound to term %d with %d bytes, want term %d", lost.Term(), len(lost.Data), term)
 		}
 		c.eventually("no leader", func() bool { return m.node.Status().Leader == 0 })
 		waiting := &Proposal{Data: []byte("waiting")}
-		must(t, m.node.Propose(waiting))
+		must.OK(t, m.node.Propose(waiting))
 		synctest.Wait()
 		if waiting.Term() != 0 {
 			t.Errorf("bound to term %d without a leader", waiting.Term())

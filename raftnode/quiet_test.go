@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Each follower sends one acknowledgement for a commit. It answers the message with the new commit
@@ -25,7 +27,7 @@ func TestAnswerToCommitWaits(t *testing.T) {
 		}
 		had, size := sent(), len(lead.state().data)
 		for range 10 {
-			must(t, lead.node.Propose(&Proposal{Data: []byte("x")}))
+			must.OK(t, lead.node.Propose(&Proposal{Data: []byte("x")}))
 			synctest.Wait() // no time passes, so there is no tick
 		}
 		n := sent() - had
@@ -80,7 +82,7 @@ func TestHeldBackEntriesFollow(t *testing.T) {
 		defer c.close()
 		lead := c.leader()
 		m := c.members[lead.id%3+1]
-		must(t, m.stop())
+		must.OK(t, m.stop())
 		c.set(func() { c.maxApplying = 2 << 10 })
 		m.restart()
 		time.Sleep(testSecond)
@@ -92,7 +94,7 @@ func TestHeldBackEntriesFollow(t *testing.T) {
 		m.mu.Unlock()
 		const n = 20
 		for range n {
-			must(t, lead.node.Propose(&Proposal{Data: []byte(strings.Repeat("x", 1000))}))
+			must.OK(t, lead.node.Propose(&Proposal{Data: []byte(strings.Repeat("x", 1000))}))
 			synctest.Wait()
 		}
 		if got := len(m.state().data) - had; got != 0 {
@@ -117,7 +119,7 @@ func TestTransferToLeaderSendsNothing(t *testing.T) {
 		lead := c.leader()
 		time.Sleep(testSecond)
 		for _, m := range c.members {
-			must(t, m.node.TransferLeader(lead.id))
+			must.OK(t, m.node.TransferLeader(lead.id))
 		}
 		synctest.Wait()
 		c.set(func() {

@@ -3,6 +3,8 @@ package raftnode
 import (
 	"errors"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // readAll returns the number of entries that the leader can read after an index.
@@ -32,7 +34,7 @@ func TestReaderHold(t *testing.T) {
 				h.data.Store(0)
 				h.tune(func(c *Config) { c.ReaderBytes = 1500 << 10 })
 				after := h.lead.state().index
-				must(t, h.lead.node.Hold(t.Context(), after))
+				must.OK(t, h.lead.node.Hold(t.Context(), after))
 				h.write(40)
 				if n, err := h.readAll(after); n != 40 || err != nil || h.lead.log.HeldBytes() == 0 || h.other.log.HeldBytes() == 0 {
 					t.Fatalf("read %d entries (%v); the leader holds %d bytes, a follower %d", n, err, h.lead.log.HeldBytes(), h.other.log.HeldBytes())

@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A follower's read needs only the leader: no time passes, and the third member may be down.
@@ -19,8 +21,8 @@ func TestFollowerReadsWithTheLeader(t *testing.T) {
 		c.isolate(third.id)
 		c.propose(lead, "b")
 		c.set(func() { clear(c.sent) })
-		must(t, m.node.ReadIndex(1))
-		must(t, m.node.ReadIndex(2))
+		must.OK(t, m.node.ReadIndex(1))
+		must.OK(t, m.node.ReadIndex(2))
 		synctest.Wait()
 		m.mu.Lock()
 		if floor := lead.node.Status().Commit; m.reads[1] != floor || m.reads[2] != floor {
@@ -46,7 +48,7 @@ func TestFollowerReadsAmongFive(t *testing.T) {
 		c.set(func() {
 			c.cut = func(from, to uint64) bool { return from != m.id && from != lead.id || to != m.id && to != lead.id }
 		})
-		must(t, m.node.ReadIndex(1))
+		must.OK(t, m.node.ReadIndex(1))
 		synctest.Wait()
 		m.mu.Lock()
 		if len(m.reads) != 0 {

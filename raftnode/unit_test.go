@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
 
@@ -106,7 +107,7 @@ func TestWithdrawIsQuick(t *testing.T) {
 	all := make([]*Proposal, count)
 	for i := range all {
 		all[i] = &Proposal{}
-		must(t, b.propose(all[i]))
+		must.OK(t, b.propose(all[i]))
 	}
 	begin := time.Now()
 	for _, p := range slices.Backward(all) { // a search from the head would take minutes
@@ -141,8 +142,8 @@ func TestInbox(t *testing.T) {
 	if b.applied(6); len(b.wake) == 0 {
 		t.Error("the loop was not woken for what it waits for")
 	}
-	must(t, b.read(1))
-	must(t, b.read(2))
+	must.OK(t, b.read(1))
+	must.OK(t, b.read(2))
 	big := &raftpb.Message{Entries: []*raftpb.Entry{{Data: make([]byte, 600)}}}
 	small := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum()}
 	if n := b.step([]*raftpb.Message{big, small, big, small}); n != 1 {
@@ -190,16 +191,16 @@ func TestReadsWithoutLeaderAndLost(t *testing.T) {
 			}
 		}
 		c.set(func() { clear(c.sent) })
-		must(t, m.node.ReadIndex(1))
+		must.OK(t, m.node.ReadIndex(1))
 		synctest.Wait()
 		if !answered(1)() {
 			t.Error("a read of a follower takes time although nothing is slow")
 		}
 		c.set(func() { c.cut = func(_, _ uint64) bool { return true } })
-		must(t, m.node.ReadIndex(2)) // the question is lost
+		must.OK(t, m.node.ReadIndex(2)) // the question is lost
 		c.eventually("no leader", func() bool { return m.node.Status().Leader == 0 })
-		must(t, m.node.ReadIndex(3))
-		must(t, m.node.ReadIndex(4))
+		must.OK(t, m.node.ReadIndex(3))
+		must.OK(t, m.node.ReadIndex(4))
 		time.Sleep(testSecond)
 		if answered(2)() || answered(3)() {
 			t.Fatal("answered without a quorum")
@@ -217,7 +218,7 @@ func TestReadsWithoutLeaderAndLost(t *testing.T) {
 		c.set(func() {
 			c.cut = func(_, _ uint64) bool { return true }
 		})
-		must(t, m.node.ReadIndex(5))
+		must.OK(t, m.node.ReadIndex(5))
 		time.Sleep(2 * testTick)
 		c.isolate(0)
 		c.eventually("answered", answered(5))
@@ -232,7 +233,7 @@ func TestDeposedLeaderAnswersNoRead(t *testing.T) {
 		old := c.leader()
 		c.propose(old, "a")
 		c.isolate(old.id)
-		must(t, old.node.ReadIndex(1))
+		must.OK(t, old.node.ReadIndex(1))
 		next := c.leader(old.id)
 		c.propose(next, "b")
 		floor := next.state().index
@@ -241,7 +242,7 @@ func TestDeposedLeaderAnswersNoRead(t *testing.T) {
 			t.Error("answered without a quorum")
 		}
 		old.mu.Unlock()
-		must(t, old.node.ReadIndex(2))
+		must.OK(t, old.node.ReadIndex(2))
 		c.isolate(0)
 		c.eventually("answered", func() bool {
 			old.mu.Lock()
@@ -323,7 +324,7 @@ func TestContradictionEndsRun(t *testing.T) {
 			m = c.members[2]
 		}
 		term, commit := lead.node.Status().Term+1, uint64(1000)
-		must(t, m.node.inbox.call(func() { // past screen, which knows this contradiction
+		must.OK(t, m.node.inbox.call(func() { // past screen, which knows this contradiction
 			_ = m.node.rn.Step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &lead.id, To: &m.id, Term: &term, Commit: &commit})
 		}))
 		err := <-m.stopped
@@ -352,7 +353,7 @@ func FuzzStep(f *testing.F) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 1, 2)
 			m := c.members[1]
-			must(t, m.node.Campaign())
+			must.OK(t, m.node.Campaign())
 			c.leader()
 			m.node.Step(msgs)
 			time.Sleep(20 * testTick)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // followers returns the members other than the leader, by id.
@@ -33,7 +35,7 @@ func TestVacancyNeverSplits(t *testing.T) {
 			c.same()
 			if lacking := rng.IntN(4); lacking < len(rest) {
 				c.isolate(rest[lacking].id)
-				must(t, old.node.Propose(&Proposal{Data: []byte("x")}))
+				must.OK(t, old.node.Propose(&Proposal{Data: []byte("x")}))
 				synctest.Wait()
 			}
 			c.isolate(old.id)
@@ -110,7 +112,7 @@ func TestDeferredProposals(t *testing.T) {
 		defer c.close()
 		leader, release := c.leader(), c.deferring()
 		for _, m := range c.members {
-			must(t, m.node.Propose(&Proposal{Data: fmt.Appendf(nil, "d%d", m.id)}))
+			must.OK(t, m.node.Propose(&Proposal{Data: fmt.Appendf(nil, "d%d", m.id)}))
 			c.propose(m, fmt.Sprint("overtakes", m.id))
 		}
 		count := func() int {
@@ -137,14 +139,14 @@ func TestDeferredProposalsAreBounded(t *testing.T) {
 		props := make([]*Proposal, 4)
 		for i := range props {
 			props[i] = &Proposal{Data: slices.Repeat([]byte{'d'}, 600<<10)}
-			must(t, leader.node.Propose(props[i]))
+			must.OK(t, leader.node.Propose(props[i]))
 		}
 		time.Sleep(5 * testTick)
 		synctest.Wait()
 		if waiting, _ := leader.node.Waiting(); waiting != 2 || props[1].Term() != term || props[2].Term() != 0 {
 			t.Fatalf("%d proposals wait; the second and third are bound to terms %d and %d", waiting, props[1].Term(), props[2].Term())
 		}
-		must(t, leader.node.TransferLeader(next.id))
+		must.OK(t, leader.node.TransferLeader(next.id))
 		c.eventually("the transfer", func() bool { return next.node.Status().Transferred })
 		release()
 		time.Sleep(testSecond)

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // clone returns a new member with a copy of the data directory of member i, which is stopped, and its flags but
@@ -17,8 +17,8 @@ import (
 func (c *cluster) clone(i int) int {
 	c.t.Helper()
 	cfg, machine := c.cfgs[i], c.another(1).cfgs[0]
-	testbed.Must(c.t, os.CopyFS(machine.DataDir, os.DirFS(cfg.DataDir)))
-	testbed.Must(c.t, machine.PeerListeners[0].Close())
+	must.OK(c.t, os.CopyFS(machine.DataDir, os.DirFS(cfg.DataDir)))
+	must.OK(c.t, machine.PeerListeners[0].Close())
 	scheme, _, _ := strings.Cut(cfg.PeerURLs[0], ":")
 	cfg.DataDir, cfg.PeerURLs = machine.DataDir, []string{strings.Replace(machine.PeerURLs[0], "http", scheme, 1)}
 	cfg.PeerDialer, cfg.Logger = machine.PeerDialer, cfg.Logger.Named("clone")

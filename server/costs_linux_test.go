@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/internal/test/testwrites"
@@ -56,9 +56,9 @@ func TestWayOutOfFullDisk(t *testing.T) {
 			}
 			clients.Wait()
 			_, err := n.DeleteRange(t.Context(), &rpcpb.DeleteRangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
-			testbed.Must(t, err)
+			must.OK(t, err)
 			_, err = n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision(), Physical: true})
-			testbed.Must(t, err)
+			must.OK(t, err)
 			time.Sleep(5 * time.Second) // for the end of the alarm
 			wantPut(t.Context(), t, n, largePut("k"), nil)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const largeValue = 100_000
@@ -30,7 +30,7 @@ func txnOfPuts(puts ...*rpcpb.PutRequest) *rpcpb.TxnRequest {
 func limitBytes(t *testing.T, n *Node, bytes int64) {
 	t.Helper()
 	_, err := n.SetQuota(t.Context(), &coorddpb.SetQuotaRequest{Prefix: []byte("t/"), MaxBytes: bytes})
-	testbed.Must(t, err)
+	must.OK(t, err)
 }
 
 // identities returns the contexts of a write with an idempotency key, and of one with an id.
@@ -75,7 +75,7 @@ func TestRefusedValuesAreNotReplicated(t *testing.T) {
 		leased.Lease = 1
 		wantPut(t.Context(), t, n, leased, errs.ErrLeaseNotFound)
 
-		testbed.Must(t, raiseNoSpace(t.Context(), n, 42))
+		must.OK(t, raiseNoSpace(t.Context(), n, 42))
 		before := n.data.AppliedBytes()
 		if wantPut(t.Context(), t, n, largePut("k"), errs.ErrNoSpace); n.data.AppliedBytes()-before > largeValue {
 			t.Error("a put was replicated during the alarm of another member")
@@ -118,7 +118,7 @@ func checkKeptValuesAreRefused(t *testing.T, n *Node, values int, cause string) 
 		wantPut(t.Context(), t, n, r, nil)
 		keep = append(keep, &rpcpb.PutRequest{Key: r.Key, IgnoreValue: true})
 	}
-	testbed.Must(t, n.applier.Flush(t.Context()))
+	must.OK(t, n.applier.Flush(t.Context()))
 	if _, err := n.Txn(t.Context(), txnOfPuts(keep...)); err == nil || !strings.Contains(err.Error(), cause) {
 		t.Errorf("got %v, want an error with %q", err, cause)
 	}

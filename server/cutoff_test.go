@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/health"
@@ -136,7 +137,7 @@ func TestWaitersFollowNextLeader(t *testing.T) {
 			testbed.Await(t, changed)
 		}
 		elected := time.Now()
-		testbed.Must(t, errors.Join(<-done, <-done))
+		must.OK(t, errors.Join(<-done, <-done))
 		if took := time.Since(elected); took >= readRetry/2 {
 			t.Errorf("they ended %v after the election", took)
 		}

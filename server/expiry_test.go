@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/lease"
 )
@@ -20,7 +21,7 @@ func renewAndWait(t *testing.T, leader *Node, id int64, age time.Duration) {
 	t.Helper()
 	old := time.After(age - time.Microsecond)
 	_, err := leader.Leases().LeaseRenew(t.Context(), id)
-	testbed.Must(t, err)
+	must.OK(t, err)
 	<-old
 }
 
@@ -28,7 +29,7 @@ func renewAndWait(t *testing.T, leader *Node, id int64, age time.Duration) {
 func implicitLease(t *testing.T, n *Node, ttl int64) int64 {
 	t.Helper()
 	_, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: []byte("k"), TtlSeconds: ttl})
-	testbed.Must(t, err)
+	must.OK(t, err)
 	return int64(n.data.Leases().List()[0].ID)
 }
 
@@ -59,7 +60,7 @@ func TestNewLeaseWithOldIDKeepsItsTime(t *testing.T) {
 			renewAndWait(t, leader, id, x.age)
 			for _, r := range []*requestpb.InternalRaftRequest{end, {LeaseGrant: &rpcpb.LeaseGrantRequest{ID: id, TTL: 600}}} {
 				_, err := leader.proposer.enqueue(t.Context(), r, true) // waits for the next proposal
-				testbed.Must(t, err)
+				must.OK(t, err)
 			}
 			<-time.After(time.Second)
 			c.stop(0)
@@ -107,13 +108,13 @@ func TestChangeOfLeaderDelaysLockByOneTTL(t *testing.T) {
 			id := grant(t, old, int64(ttl.Seconds()))
 			key := fmt.Sprintf("lock/%x", id)
 			_, err := old.Put(t.Context(), &rpcpb.PutRequest{Key: []byte(key), Value: []byte("held"), Lease: id})
-			testbed.Must(t, err)
+			must.OK(t, err)
 			renewAndWait(t, old, id, ttl-50*time.Millisecond)
 
 			begin, limit := time.Now(), ttl+time.Second
 			switch how {
 			case "handover":
-				testbed.Must(t, old.MoveLeader(t.Context(), other.ID()))
+				must.OK(t, old.MoveLeader(t.Context(), other.ID()))
 			case "quick election":
 				_ = old.transport.Close() // its port refuses connections
 			case "silent leader":

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/member"
@@ -210,7 +211,7 @@ func (c *cluster) secure() {
 	if testbed.Virtual() {
 		cert, err1 := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
 		authority, err2 := os.ReadFile(ca.File)
-		testbed.Must(c.t, errors.Join(err1, err2))
+		must.OK(c.t, errors.Join(err1, err2))
 		trusted := x509.NewCertPool()
 		trusted.AppendCertsFromPEM(authority)
 		c.servedInMemory = &tls.Config{

@@ -22,7 +22,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
@@ -44,7 +44,7 @@ func (c *cluster) wantAnswers(n *Node, want answers) {
 	t.Helper()
 	pages, err1 := httpapi.New(httpapi.Config{Node: n, Gatherer: prometheus.NewRegistry(), RequestTimeout: time.Second})
 	s, err2 := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
-	testbed.Must(t, errors.Join(err1, err2))
+	must.OK(t, errors.Join(err1, err2))
 	at := c.bed.Add("service")
 	defer s.Close()
 	g := s.NewServer()

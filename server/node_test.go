@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/pkg/transport"
 )
@@ -121,7 +122,7 @@ func (c *cluster) listen(i int) {
 	case c.served != nil:
 		var err error
 		ln, err = transport.Listen(c.t.Context(), url, transport.WithTLS(c.served))
-		testbed.Must(c.t, err)
+		must.OK(c.t, err)
 	default:
 		ln = c.bed.Listen(address)
 	}

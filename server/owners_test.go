@@ -4,20 +4,20 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 func TestListedIDsAreBounded(t *testing.T) {
 	b, err := backend.Open(filepath.Join(t.TempDir(), "db"), backend.Options{})
-	testbed.Must(t, err)
+	must.OK(t, err)
 	defer b.Close()
 	table, err := lease.Open(b)
-	testbed.Must(t, err)
+	must.OK(t, err)
 	for id := range lease.ID(maxListedIDs + 2) {
 		_, err := table.GrantWith(id+1, 60, lease.Details{Owner: "a", Implicit: id == 0})
-		testbed.Must(t, err)
+		must.OK(t, err)
 	}
 	if ids := listedIDs(table, "a"); len(ids) != maxListedIDs || ids[0] != 2 {
 		t.Errorf("%d ids from %d on", len(ids), ids[0])

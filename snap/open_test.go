@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -15,8 +16,8 @@ func TestOpenCompletesInterruptedRename(t *testing.T) {
 	s := store(t, disk)
 	for i, data := range []string{"old", "new"} {
 		path, err := receive(t, s, Position{Index: uint64(i + 1), Term: 1}, []byte(data))
-		must(t, err)
-		must(t, disk.Rename(path, db)) // the next Receive makes the first one durable
+		must.OK(t, err)
+		must.OK(t, disk.Rename(path, db)) // the next Receive makes the first one durable
 	}
 	disk = disk.Kill()
 	if got := read(t, disk.Crash(nil), db); !bytes.Equal(got, []byte("old")) {

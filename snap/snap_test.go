@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -20,19 +21,12 @@ const testDir = "member/snap"
 
 var testPos = Position{Index: 0x1388, Term: 7}
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func store(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
-	must(t, fs.MkdirAll(filepath.Dir(testDir)))
-	must(t, fs.SyncDir("."))
+	must.OK(t, fs.MkdirAll(filepath.Dir(testDir)))
+	must.OK(t, fs.SyncDir("."))
 	s, err := Open(fs, testDir, Options{})
-	must(t, err)
+	must.OK(t, err)
 	return s
 }
 
@@ -48,7 +42,7 @@ func content(size int) []byte {
 func stream(t testing.TB, pos Position, data []byte) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	must(t, Send(t.Context(), &b, Header{pos, int64(len(data))}, bytes.NewReader(data)))
+	must.OK(t, Send(t.Context(), &b, Header{pos, int64(len(data))}, bytes.NewReader(data)))
 	return b.Bytes()
 }
 
@@ -66,19 +60,19 @@ func keepNone(uint64) bool { return false }
 func read(t testing.TB, fs vfs.FS, name string) []byte {
 	t.Helper()
 	f, err := fs.Open(name)
-	must(t, err)
+	must.OK(t, err)
 	size, err := f.Size()
-	must(t, err)
+	must.OK(t, err)
 	b := make([]byte, size)
 	_, err = f.ReadAt(b, 0)
-	must(t, errors.Join(err, f.Close()))
+	must.OK(t, errors.Join(err, f.Close()))
 	return b
 }
 
 func names(t testing.TB, fs vfs.FS) string {
 	t.Helper()
 	l, err := fs.List(testDir)
-	must(t, err)
+	must.OK(t, err)
 	return strings.Join(l, " ")
 }
 
@@ -91,15 +85,15 @@ func TestReceiveFindVerify(t *testing.T) {
 			t.Fatalf("finding nothing: %v", err)
 		}
 		path, err := receive(t, s, testPos, data)
-		must(t, err)
+		must.OK(t, err)
 		if path != testDir+"/0000000000001388.snap.db" {
 			t.Fatalf("path is %s", path)
 		}
 		disk := fs.Crash(nil) // it is durable
 		s = store(t, disk)
 		found, err := s.Find(testPos)
-		must(t, err)
-		must(t, s.Verify(t.Context(), testPos))
+		must.OK(t, err)
+		must.OK(t, s.Verify(t.Context(), testPos))
 		if found != path || !bytes.Equal(read(t, disk, path), data) {
 			t.Fatalf("%d bytes: found %s with other content", size, found)
 		}
@@ -112,16 +106,16 @@ func TestReceiveFindVerify(t *testing.T) {
 func TestRealFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "snap")
 	s, err := Open(vfs.OS(), dir, Options{})
-	must(t, err)
+	must.OK(t, err)
 	data := content(100_000)
 	path, err := receive(t, s, testPos, data)
-	must(t, err)
-	must(t, s.Verify(t.Context(), testPos))
+	must.OK(t, err)
+	must.OK(t, s.Verify(t.Context(), testPos))
 	if !bytes.Equal(read(t, vfs.OS(), path), data) {
 		t.Fatal("other content")
 	}
-	must(t, s.Remove(testPos.Index))
-	must(t, s.Purge(keepNone))
+	must.OK(t, s.Remove(testPos.Index))
+	must.OK(t, s.Purge(keepNone))
 	if left, err := vfs.OS().List(dir); err != nil || len(left) != 0 {
 		t.Fatalf("left are %v, %v", left, err)
 	}
@@ -166,22 +160,22 @@ func TestVerifyFindsChanges(t *testing.T) {
 	fs := vfs.NewMem()
 	s := store(t, fs)
 	_, err := receive(t, s, testPos, content(600))
-	must(t, err)
+	must.OK(t, err)
 	for name, size := range map[string]int{"0000000000001388.snap.db": 600, "0000000000001388.snap.meta": metaBytes} {
 		for bit := range int64(size) * 8 {
 			plan := &vfs.Plan{}
 			plan.Add(vfs.Fault{Op: vfs.OpRead, Path: name, FlipBits: []int64{bit}})
 			s, err := Open(vfs.WithFaults(fs, plan), testDir, Options{})
-			must(t, err)
+			must.OK(t, err)
 			if err := s.Verify(t.Context(), testPos); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "remove the snapshot") {
 				t.Fatalf("bit %d of %s: %v", bit, name, err)
 			}
 		}
 	}
 	f, err := fs.OpenReadWrite(testDir + "/" + fileName(testPos.Index))
-	must(t, err)
-	must(t, f.Truncate(599))
-	must(t, f.Close())
+	must.OK(t, err)
+	must.OK(t, f.Truncate(599))
+	must.OK(t, f.Close())
 	if _, err := s.Find(testPos); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("shorter file: %v", err)
 	}
@@ -212,13 +206,13 @@ func TestFaults(t *testing.T) {
 				t.Fatalf("left behind: %s", names(t, disk))
 			}
 			plan.Clear()
-			must(t, s.Purge(keepNone))
+			must.OK(t, s.Purge(keepNone))
 			if left := names(t, disk); left != "" {
 				t.Fatalf("left behind: %s", left)
 			}
 			_, err := receive(t, s, testPos, data)
-			must(t, err)
-			must(t, s.Verify(t.Context(), testPos))
+			must.OK(t, err)
+			must.OK(t, s.Verify(t.Context(), testPos))
 		})
 	}
 }
@@ -235,11 +229,11 @@ func TestPowerCut(t *testing.T) {
 		s := store(t, disk)
 		for _, pos := range []Position{testPos, newPos} {
 			if _, err := s.Find(pos); err == nil {
-				must(t, s.Verify(t.Context(), pos))
+				must.OK(t, s.Verify(t.Context(), pos))
 				found[pos]++
 			}
 		}
-		must(t, s.Purge(keepNone))
+		must.OK(t, s.Purge(keepNone))
 		if strings.Contains(names(t, disk), tempSuffix) {
 			t.Fatalf("left behind: %s", names(t, disk))
 		}
@@ -250,9 +244,9 @@ func TestPowerCut(t *testing.T) {
 		}
 	}})
 	_, err := receive(t, s, testPos, content(5000))
-	must(t, err)
+	must.OK(t, err)
 	_, err = receive(t, s, newPos, content(4000))
-	must(t, err)
+	must.OK(t, err)
 	check(fs.Crash(nil))
 	if found[testPos] == 0 || found[newPos] == 0 {
 		t.Fatalf("found %v", found)
@@ -264,15 +258,15 @@ func TestPurgeAndNames(t *testing.T) {
 	s := store(t, fs)
 	for i := uint64(1); i <= 5; i++ {
 		_, err := receive(t, s, Position{i * 1000, i}, content(10))
-		must(t, err)
+		must.OK(t, err)
 	}
 	foreign, err := fs.Create(testDir + "/notes.txt")
-	must(t, err)
-	must(t, foreign.Close())
-	must(t, fs.Remove(s.path(5000))) // as when it was installed
-	must(t, s.claim(1000))
-	must(t, s.Purge(func(index uint64) bool { return index == 3000 }))
-	must(t, s.Remove(77))
+	must.OK(t, err)
+	must.OK(t, foreign.Close())
+	must.OK(t, fs.Remove(s.path(5000))) // as when it was installed
+	must.OK(t, s.claim(1000))
+	must.OK(t, s.Purge(func(index uint64) bool { return index == 3000 }))
+	must.OK(t, s.Remove(77))
 	for i := uint64(1); i <= 5; i++ {
 		_, err := s.Find(Position{i * 1000, i})
 		if kept := i == 1 || i == 3; kept != (err == nil) {
@@ -280,7 +274,7 @@ func TestPurgeAndNames(t *testing.T) {
 		}
 	}
 	s.Done(1000)
-	must(t, s.Purge(keepNone))
+	must.OK(t, s.Purge(keepNone))
 	if left := names(t, fs.Crash(nil)); left != "notes.txt" && left != "" {
 		t.Fatalf("left are %s", left)
 	}
@@ -310,18 +304,18 @@ func TestBusyAndCancel(t *testing.T) {
 		done <- err
 	}()
 	_, err := pw.Write(whole[:headerBytes+chunkHeader+10])
-	must(t, err)
+	must.OK(t, err)
 	if _, err := receive(t, s, testPos, data); !errors.Is(err, ErrBusy) {
 		t.Errorf("a second one at once: %v", err)
 	}
-	must(t, s.Purge(keepNone))
+	must.OK(t, s.Purge(keepNone))
 	if !strings.Contains(names(t, fs), tempSuffix) {
 		t.Error("Purge removed what is being received")
 	}
 	why := errors.New("shutting down")
 	cancel(why)
 	_, err = pw.Write(whole[headerBytes+chunkHeader+10 : headerBytes+chunkHeader+chunkBytes])
-	must(t, err)
+	must.OK(t, err)
 	if err := <-done; !errors.Is(err, why) {
 		t.Errorf("canceled: %v", err)
 	}
@@ -349,7 +343,7 @@ func FuzzReceive(f *testing.F) {
 		if err != nil {
 			return
 		}
-		must(t, s.Verify(t.Context(), testPos))
+		must.OK(t, s.Verify(t.Context(), testPos))
 		if got := read(t, fs, path); int64(len(got)) != size {
 			t.Fatalf("%d bytes of %d", len(got), size)
 		}

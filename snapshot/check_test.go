@@ -18,23 +18,17 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/mvcc/backend"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // history returns the bytes of a data file with n changes of 50 keys, of which many have a lease. A file
 // for etcd has no checksum of its contents.
 func history(t *testing.T, n, valueBytes int, forEtcd bool) []byte {
 	path, o := filepath.Join(t.TempDir(), "db"), backend.Options{NoSync: true}
 	m, err := apply.Open(path, apply.Options{Backend: o})
-	must(t, err)
+	must.OK(t, err)
 	term := uint64(1)
 	for index := uint64(1); index <= uint64(n); index++ {
 		key, value := fmt.Appendf(nil, "key%d", index%50), bytes.Repeat([]byte("v"), valueBytes)
@@ -46,27 +40,27 @@ func history(t *testing.T, n, valueBytes int, forEtcd bool) []byte {
 			r = &requestpb.InternalRaftRequest{DeleteRange: &rpcpb.DeleteRangeRequest{Key: key}}
 		}
 		data, err := r.MarshalVT()
-		must(t, err)
+		must.OK(t, err)
 		_, res := m.Apply(&raftpb.Entry{Index: &index, Term: &term, Data: data}, nil)
-		must(t, res.Err)
+		must.OK(t, res.Err)
 	}
 	m.Publish()
-	must(t, errors.Join(m.Commit(true), m.Close()))
+	must.OK(t, errors.Join(m.Commit(true), m.Close()))
 	if forEtcd {
-		must(t, backend.ToEtcd(path, "3.6.0", o))
+		must.OK(t, backend.ToEtcd(path, "3.6.0", o))
 	}
 	b, err := backend.Open(path, backend.Options{ReadOnly: true})
-	must(t, err)
+	must.OK(t, err)
 	size, _ := b.Size()
 	data, err := os.ReadFile(path)
-	must(t, errors.Join(err, b.Close()))
+	must.OK(t, errors.Join(err, b.Close()))
 	return data[:size]
 }
 
 // withSum creates a snapshot whose SHA-256 matches data.
 func withSum(t *testing.T, data []byte) string {
 	path := filepath.Join(t.TempDir(), "backup.db")
-	must(t, Write(path, func(w io.Writer) error { return WriteSum(w, bytes.NewReader(data)) }))
+	must.OK(t, Write(path, func(w io.Writer) error { return WriteSum(w, bytes.NewReader(data)) }))
 	return path
 }
 
@@ -85,13 +79,13 @@ func TestCheckAgainstComparison(t *testing.T) {
 		data := bytes.Clone(good)
 		at := rows[rng.IntN(len(rows))] + rng.IntN(36)
 		data[at] ^= 1 << rng.IntN(8)
-		must(t, os.WriteFile(path, data, 0o600))
+		must.OK(t, os.WriteFile(path, data, 0o600))
 		f, err := Open(path, time.Second)
 		if err != nil {
 			continue
 		}
 		want, got := f.m.Check(), f.Check(t.Context())
-		if must(t, f.Close()); want != nil && got == nil {
+		if must.OK(t, f.Close()); want != nil && got == nil {
 			t.Fatalf("offset %d: only the comparison finds this: %v", at, want)
 		}
 		if want != nil {
@@ -135,7 +129,7 @@ func TestRestoreInPieces(t *testing.T) {
 			r.Force = func(error) {}
 		}
 		_, err := Restore(r)
-		must(t, errors.Join(err, Check(t.Context(), r.Dir.Root)))
+		must.OK(t, errors.Join(err, Check(t.Context(), r.Dir.Root)))
 		if copied != int64(len(good)) || hashOf(t, r.Path) != hashOf(t, datadir.Dir{Root: r.Dir.Root}.Data()) {
 			t.Errorf("damage after offset %d: the rows differ, or %d of %d bytes were reported", from, copied, len(good))
 		}
@@ -144,9 +138,9 @@ func TestRestoreInPieces(t *testing.T) {
 
 func hashOf(t *testing.T, path string) uint32 {
 	f, err := Open(path, time.Second)
-	must(t, err)
+	must.OK(t, err)
 	h, err := f.HashKV(t.Context(), 0)
-	must(t, errors.Join(err, f.Close()))
+	must.OK(t, errors.Join(err, f.Close()))
 	return h.Sum
 }
 
@@ -162,7 +156,7 @@ func TestPasses(t *testing.T) {
 				t.Skip("the system does not count what is read")
 			}
 			if i == 0 {
-				must(t, work())
+				must.OK(t, work())
 			}
 		}
 		return (read[1] - read[0]) / float64(len(data))

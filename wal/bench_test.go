@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -27,12 +28,12 @@ func (nullFile) Sync() error                              { return nil }
 // appender appends one entry of 300 bytes per call, with a new hard state.
 func appender(tb testing.TB, fs vfs.FS) func() {
 	l, err := Create(fs, filepath.Join(tb.TempDir(), "wal"), testMeta, Options{SegmentBytes: 1 << 28})
-	must(tb, err)
-	tb.Cleanup(func() { must(tb, l.Close()) })
+	must.OK(tb, err)
+	tb.Cleanup(func() { must.OK(tb, l.Close()) })
 	ents := entries(1, 1, 7, 300)
 	hs := hard(7, 1, 0)
 	return func() {
-		must(tb, l.Append(hs, ents, true))
+		must.OK(tb, l.Append(hs, ents, true))
 		*ents[0].Index++
 		*hs.Commit++
 	}
@@ -65,14 +66,14 @@ func BenchmarkOpen(b *testing.B) {
 	l := create(b, fs, Options{})
 	var bytes int64
 	for i := uint64(1); i <= 100_000; i++ {
-		must(b, l.Append(nil, []*raftpb.Entry{entry(i, 1, 300)}, true))
+		must.OK(b, l.Append(nil, []*raftpb.Entry{entry(i, 1, 300)}, true))
 		bytes += 300
 	}
-	must(b, l.Close())
+	must.OK(b, l.Close())
 	b.SetBytes(bytes)
 	for b.Loop() {
 		l, _, err := Open(fs, testDir, Options{})
-		must(b, err)
-		must(b, l.Close())
+		must.OK(b, err)
+		must.OK(b, l.Close())
 	}
 }

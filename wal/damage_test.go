@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -18,18 +19,18 @@ func segmentPath(seq uint64) string { return filepath.Join(testDir, segmentName(
 func edit(t testing.TB, fs vfs.FS, seq uint64, change func(b []byte) []byte) {
 	t.Helper()
 	f, err := fs.OpenReadWrite(segmentPath(seq))
-	must(t, err)
+	must.OK(t, err)
 	size, err := f.Size()
-	must(t, err)
+	must.OK(t, err)
 	b := make([]byte, size)
 	_, err = f.ReadAt(b, 0)
-	must(t, err)
+	must.OK(t, err)
 	b = change(b)
-	must(t, f.Truncate(int64(len(b))))
+	must.OK(t, f.Truncate(int64(len(b))))
 	_, err = f.WriteAt(b, 0)
-	must(t, err)
-	must(t, f.Sync())
-	must(t, f.Close())
+	must.OK(t, err)
+	must.OK(t, f.Sync())
+	must.OK(t, f.Close())
 }
 
 // buildRecords creates a log with one record for each size, and returns the offsets of the records
@@ -38,11 +39,11 @@ func buildRecords(t testing.TB, fs vfs.FS, sync bool, sizes ...int) (starts []in
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
 	for i, size := range sizes {
 		starts = append(starts, l.off)
-		must(t, l.Append(hard(1, 1, uint64(i)), entries(uint64(i+1), uint64(i+1), 1, size), sync || i < len(sizes)-1))
+		must.OK(t, l.Append(hard(1, 1, uint64(i)), entries(uint64(i+1), uint64(i+1), 1, size), sync || i < len(sizes)-1))
 	}
 	starts = append(starts, l.off)
 	if sync {
-		must(t, l.Close())
+		must.OK(t, l.Close())
 	}
 	return starts
 }
@@ -57,7 +58,7 @@ func TestCutAtEveryByte(t *testing.T) {
 		disk := fs.Kill()
 		edit(t, disk, 1, func(b []byte) []byte { clear(b[cut:]); return b })
 		l, rec, err := Open(disk, testDir, Options{SegmentBytes: minSegmentBytes})
-		must(t, err)
+		must.OK(t, err)
 		want := "after 0/0: 1/1 2/1 3/1 hard 1,1,2"
 		if rec.TornBytes == 0 && cut > begin && len(rec.Entries) == 4 {
 			want = "after 0/0: 1/1 2/1 3/1 4/1 hard 1,1,3" // only padding was cut
@@ -66,13 +67,13 @@ func TestCutAtEveryByte(t *testing.T) {
 		if got := rec.TornBytes; got > cut-begin || len(rec.Entries) == 3 && cut > begin && got == 0 {
 			t.Fatalf("cut at %d of %d: %d torn bytes", cut-begin, end-begin, got)
 		}
-		must(t, l.Append(nil, entries(uint64(len(rec.Entries)+1), 6, 2, 700), true))
-		must(t, l.Close())
+		must.OK(t, l.Append(nil, entries(uint64(len(rec.Entries)+1), 6, 2, 700), true))
+		must.OK(t, l.Close())
 		l, rec = open(t, disk, Options{})
 		if rec.TornBytes != 0 || len(rec.Entries) != 6 {
 			t.Fatalf("cut at %d: after repair and append: %s", cut, summary(t, rec))
 		}
-		must(t, l.Close())
+		must.OK(t, l.Close())
 	}
 }
 
@@ -97,12 +98,12 @@ func TestTornSectors(t *testing.T) {
 			return b
 		})
 		l, rec, err := Open(disk, testDir, Options{})
-		must(t, err)
+		must.OK(t, err)
 		wantSummary(t, rec, "after 0/0: 1/1 hard 1,1,0")
 		if all := lost == 1<<n-1; all != (rec.TornBytes == 0) {
 			t.Fatalf("lost %b of %d sectors: %d torn bytes", lost, n, rec.TornBytes)
 		}
-		must(t, l.Close())
+		must.OK(t, l.Close())
 	}
 }
 
@@ -128,14 +129,14 @@ func TestEveryBitFlip(t *testing.T) {
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
 	sizes := []int{0, 30, 600, 15500, 70, 520, 0}
 	for i, size := range sizes {
-		must(t, l.Append(hard(1, 1, uint64(i)), entries(uint64(i+1), uint64(i+1), 1, size), true))
+		must.OK(t, l.Append(hard(1, 1, uint64(i)), entries(uint64(i+1), uint64(i+1), 1, size), true))
 	}
 	used := l.off
 	if l.current.seq != 3 && l.current.seq != 2 {
 		t.Fatalf("log ends in segment %d", l.current.seq)
 	}
 	last := l.current.seq
-	must(t, l.Close())
+	must.OK(t, l.Close())
 	var refused, repaired, harmless int
 	try := func(seq uint64, bit int64) {
 		plan := &vfs.Plan{}
@@ -157,7 +158,7 @@ func TestEveryBitFlip(t *testing.T) {
 		if bit/8 < used && seq == last {
 			t.Fatalf("segment %d, bit %d: not noticed", seq, bit)
 		}
-		must(t, l.Close())
+		must.OK(t, l.Close())
 	}
 	for bit := int64(0); bit < used*8; bit++ {
 		try(last, bit)
@@ -184,10 +185,10 @@ func TestDamage(t *testing.T) {
 			edit(t, fs, 1, func(b []byte) []byte { clear(b[off : off+40]); return b })
 		}, []string{segmentName(1), "expected a record, found none"}},
 		{"missing segment", func(t *testing.T, fs *vfs.Mem, off int64) {
-			must(t, fs.Remove(segmentPath(2)))
+			must.OK(t, fs.Remove(segmentPath(2)))
 		}, []string{segmentName(3), "expected segment 2", "missing"}},
 		{"segment under another name", func(t *testing.T, fs *vfs.Mem, off int64) {
-			must(t, fs.Rename(segmentPath(1), segmentPath(2)))
+			must.OK(t, fs.Rename(segmentPath(1), segmentPath(2)))
 		}, []string{segmentName(2), "found the header of segment 1"}},
 		{"end of an early segment", func(t *testing.T, fs *vfs.Mem, off int64) {
 			edit(t, fs, 2, func(b []byte) []byte { clear(b[segmentHeader:]); return b })
@@ -214,12 +215,12 @@ func TestDamage(t *testing.T) {
 				if i == 3 {
 					off = l.off
 				}
-				must(t, l.Append(nil, entries(i, i, 1, 3000), true))
+				must.OK(t, l.Append(nil, entries(i, i, 1, 3000), true))
 			}
 			if l.current.seq != 3 || l.durable < 6000 {
 				t.Fatalf("log ends in segment %d at %d", l.current.seq, l.durable)
 			}
-			must(t, l.Close())
+			must.OK(t, l.Close())
 			c.damage(t, fs, off)
 			before := list(t, fs)
 			_, _, err := Open(fs, testDir, Options{})
@@ -246,11 +247,11 @@ func TestDamage(t *testing.T) {
 func TestHoleInLastSegment(t *testing.T) {
 	fs := newFS(t)
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
-	must(t, l.Append(nil, entries(1, 1, 1, 600), true))
+	must.OK(t, l.Append(nil, entries(1, 1, 1, 600), true))
 	second := l.off
-	must(t, l.Append(nil, entries(2, 2, 1, 600), false))
+	must.OK(t, l.Append(nil, entries(2, 2, 1, 600), false))
 	third := l.off
-	must(t, l.Append(nil, entries(3, 3, 1, 600), true))
+	must.OK(t, l.Append(nil, entries(3, 3, 1, 600), true))
 	lose := func(disk *vfs.Mem) *vfs.Mem {
 		edit(t, disk, 1, func(b []byte) []byte { clear(b[second:third]); return b })
 		return disk
@@ -259,7 +260,7 @@ func TestHoleInLastSegment(t *testing.T) {
 	_, rec := open(t, lose(fs.Kill()), Options{})
 	wantSummary(t, rec, "after 0/0: 1/1 hard 0,0,0")
 	// Record 4 does.
-	must(t, l.Append(nil, entries(4, 4, 1, 600), true))
+	must.OK(t, l.Append(nil, entries(4, 4, 1, 600), true))
 	if _, _, err := Open(lose(fs.Kill()), testDir, Options{}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("offset %d", second)) {
 		t.Fatalf("error is %v", err)
 	}
@@ -270,6 +271,6 @@ func checksumOf(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 func list(t testing.TB, fs vfs.FS) string {
 	t.Helper()
 	names, err := fs.List(testDir)
-	must(t, err)
+	must.OK(t, err)
 	return strings.Join(names, " ")
 }

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -46,7 +47,7 @@ func wantPoisoned(t testing.TB, l *Log, first error) {
 
 func TestFailedSync(t *testing.T) {
 	disk, plan, l := faulty(t, Options{})
-	must(t, l.Append(nil, entries(1, 2, 1, 100), true))
+	must.OK(t, l.Append(nil, entries(1, 2, 1, 100), true))
 	hits := plan.Add(vfs.Fault{Op: vfs.OpSync, Err: syscall.EIO, Times: 1})
 	err := l.Append(nil, entries(3, 3, 1, 100), true)
 	if !errors.Is(err, syscall.EIO) || !strings.Contains(err.Error(), segmentName(1)) || !strings.Contains(err.Error(), "restart") {
@@ -84,7 +85,7 @@ func TestShortAndTornWrites(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk, plan, l := faulty(t, Options{})
-			must(t, l.Append(hard(3, 1, 0), entries(1, 2, 3, 100), true))
+			must.OK(t, l.Append(hard(3, 1, 0), entries(1, 2, 3, 100), true))
 			fault.Op = vfs.OpWrite
 			plan.Add(fault)
 			err := l.Append(nil, entries(3, 3, 3, 2000), true)
@@ -98,7 +99,7 @@ func TestShortAndTornWrites(t *testing.T) {
 			if wrote := name != "nothing"; wrote != (rec.TornBytes > 0) || wrote != (logs.Len() == 1) || wrote != (rec.TornFile == segmentPath(1)) {
 				t.Fatalf("recovered %+v, logged %v", rec, logs.All())
 			}
-			must(t, l.Append(nil, entries(3, 3, 4, 10), true))
+			must.OK(t, l.Append(nil, entries(3, 3, 4, 10), true))
 		})
 	}
 }
@@ -110,7 +111,7 @@ func fill(t testing.TB, l *Log) (last uint64) {
 		if physicalEnd(l.off, 3100) > l.current.size {
 			return i - 1
 		}
-		must(t, l.Append(nil, entries(i, i, 1, 3000), true))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 3000), true))
 	}
 }
 
@@ -130,7 +131,7 @@ func TestFullDiskAtCut(t *testing.T) {
 				if got := uint64(len(rec.Entries)); got != last {
 					t.Fatalf("%d entries of %d", got, last)
 				}
-				must(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
+				must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
 				if names := list(t, after); strings.Contains(names, tempSuffix) {
 					t.Fatalf("left behind: %s", names)
 				}
@@ -145,7 +146,7 @@ func TestFullDiskWhilePreparing(t *testing.T) {
 	_, plan, l := faulty(t, Options{})
 	hits := plan.Add(vfs.Fault{Op: vfs.OpPreallocate, Err: syscall.ENOSPC, Times: 1})
 	last := fill(t, l)
-	must(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
+	must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
 	if l.current.seq != 2 || hits() != 1 {
 		t.Fatalf("log is in segment %d after %d failures", l.current.seq, hits())
 	}
@@ -184,7 +185,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	until := func(seq uint64) (size int64) {
 		for l.current.seq < seq {
 			last++
-			must(t, l.Append(nil, entries(last, last, 1, 3000), true))
+			must.OK(t, l.Append(nil, entries(last, last, 1, 3000), true))
 		}
 		return l.current.size
 	}
@@ -230,10 +231,10 @@ func TestFewDescriptors(t *testing.T) {
 				_, plan, l := faulty(t, Options{})
 				hits := plan.Add(vfs.Fault{Op: c.op, Err: c.err, Times: 100})
 				last := fill(t, l)
-				must(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
+				must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
 				plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Err: c.err, Times: 100})
-				must(t, l.Release(last))
-				must(t, l.Append(nil, entries(last+2, last+2, 1, 3000), true))
+				must.OK(t, l.Release(last))
+				must.OK(t, l.Append(nil, entries(last+2, last+2, 1, 3000), true))
 				if hits() != 100 {
 					t.Errorf("%d operations lacked a descriptor", hits())
 				}
@@ -279,23 +280,23 @@ func TestFailedFlushWhilePreparing(t *testing.T) {
 func TestFailedRelease(t *testing.T) {
 	disk, plan, l := faulty(t, Options{})
 	last := fill(t, l)
-	must(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
+	must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 3000), true))
 	plan.Add(vfs.Fault{Op: vfs.OpRemove, Err: syscall.EACCES, Times: 1})
 	if err := l.Release(last); !errors.Is(err, syscall.EACCES) || !strings.Contains(err.Error(), segmentName(1)) {
 		t.Fatalf("error is %v", err)
 	}
-	must(t, l.Append(nil, entries(last+2, last+2, 1, 10), true)) // nothing is lost
-	must(t, l.Release(last))
+	must.OK(t, l.Append(nil, entries(last+2, last+2, 1, 10), true)) // nothing is lost
+	must.OK(t, l.Release(last))
 	if names := list(t, disk); strings.Contains(names, segmentName(1)) {
 		t.Fatalf("not removed: %s", names)
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 	l, rec := open(t, vfs.WithFaults(disk, plan), Options{SegmentBytes: minSegmentBytes})
 	if rec.Start != (Position{last, 1}) || len(rec.Entries) != 2 {
 		t.Fatalf("recovered %s", summary(t, rec))
 	}
 	for i := last + 3; l.current.seq == 2; i++ {
-		must(t, l.Append(nil, entries(i, i, 1, 3000), true))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 3000), true))
 	}
 	plan.Add(vfs.Fault{Op: vfs.OpSyncDir, Err: syscall.EIO, Times: 1})
 	err := l.Release(l.Last().Index)
@@ -307,8 +308,8 @@ func TestFailedRelease(t *testing.T) {
 
 func TestFailedOpenAndCreate(t *testing.T) {
 	disk, _, l := faulty(t, Options{})
-	must(t, l.Append(nil, entries(1, 1, 1, 10), true))
-	must(t, l.Close())
+	must.OK(t, l.Append(nil, entries(1, 1, 1, 10), true))
+	must.OK(t, l.Close())
 	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead, vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpLock} {
 		plan := &vfs.Plan{}
 		hits := plan.Add(vfs.Fault{Op: op, Err: syscall.EIO})
@@ -342,7 +343,7 @@ func TestSlowPreparation(t *testing.T) {
 		if took := time.Since(begin); took != time.Duration(last)*time.Millisecond || len(syncs) != int(last) || syncs[0] != time.Millisecond {
 			t.Fatalf("%d appends took %v, flushes %v", last, took, syncs)
 		}
-		must(t, l.Close())
+		must.OK(t, l.Close())
 		if took := time.Since(begin); took < time.Minute {
 			t.Fatalf("Close returned after %v, before the goroutine ended", took)
 		}
@@ -375,12 +376,12 @@ func TestConcurrentUse(t *testing.T) {
 		})
 	}
 	for i := uint64(1); i <= n; i++ {
-		must(t, l.Append(hard(1, 1, i), entries(i, i, 1, 500), i%7 == 0))
+		must.OK(t, l.Append(hard(1, 1, i), entries(i, i, 1, 500), i%7 == 0))
 	}
 	close(stop)
 	wg.Wait()
-	must(t, l.Release(n/2))
-	must(t, l.Close())
+	must.OK(t, l.Release(n/2))
+	must.OK(t, l.Close())
 	_, rec := open(t, fs, Options{})
 	if end := rec.Start.Index + uint64(len(rec.Entries)); end != n || rec.Start.Index > n/2 || rec.Start.Index < n/3 {
 		t.Fatalf("recovered %s", summary(t, rec))

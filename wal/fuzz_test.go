@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/raftcodec"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -17,13 +18,13 @@ import (
 func openPadded(t *testing.T, segments ...[]byte) *Recovered {
 	t.Helper()
 	disk := vfs.NewMem()
-	must(t, disk.MkdirAll(testDir))
+	must.OK(t, disk.MkdirAll(testDir))
 	for i, content := range segments {
 		file, err := disk.Create(segmentPath(uint64(i + 1)))
-		must(t, err)
-		must(t, file.Preallocate(minSegmentBytes))
+		must.OK(t, err)
+		must.OK(t, file.Preallocate(minSegmentBytes))
 		_, err = file.WriteAt(content, 0)
-		must(t, errors.Join(err, file.Close()))
+		must.OK(t, errors.Join(err, file.Close()))
 	}
 	l, rec, err := Open(disk, testDir, Options{SegmentBytes: minSegmentBytes})
 	if err != nil {
@@ -36,14 +37,14 @@ func openPadded(t *testing.T, segments ...[]byte) *Recovered {
 	if last == 1<<64-1 {
 		return rec
 	}
-	must(t, l.Append(nil, entries(last+1, last+1, 1, 100), true))
-	must(t, l.Close())
+	must.OK(t, l.Append(nil, entries(last+1, last+1, 1, 100), true))
+	must.OK(t, l.Close())
 	l, again, err := Open(disk, testDir, Options{})
-	must(t, err)
+	must.OK(t, err)
 	if len(again.Entries) != len(rec.Entries)+1 || again.TornBytes != 0 {
 		t.Fatalf("%d entries, then %d, %d torn bytes", len(rec.Entries), len(again.Entries), again.TornBytes)
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 	return rec
 }
 
@@ -51,14 +52,14 @@ func openPadded(t *testing.T, segments ...[]byte) *Recovered {
 func FuzzOpen(f *testing.F) {
 	fs := newFS(f)
 	l := create(f, fs, Options{SegmentBytes: minSegmentBytes})
-	must(f, l.Append(hard(1, 1, 1), entries(1, 2, 1, 20), true))
-	must(f, l.Append(nil, entries(2, 3, 2, 300), true))
-	must(f, l.Append(hard(2, 1, 1), nil, true))
+	must.OK(f, l.Append(hard(1, 1, 1), entries(1, 2, 1, 20), true))
+	must.OK(f, l.Append(nil, entries(2, 3, 2, 300), true))
+	must.OK(f, l.Append(hard(2, 1, 1), nil, true))
 	l.mu.Lock()
 	l.current.size = l.off // so that the next append begins a segment
 	l.mu.Unlock()
-	must(f, l.Append(nil, entries(4, 4, 2, 30), true))
-	must(f, l.Close())
+	must.OK(f, l.Append(nil, entries(4, 4, 2, 30), true))
+	must.OK(f, l.Close())
 	content := func(seq uint64) (used []byte) {
 		edit(f, fs, seq, func(b []byte) []byte { used = bytes.TrimRight(b, "\x00"); return b })
 		return used

@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -37,11 +38,11 @@ func readFrom(l *Log, index uint64) (ents []*raftpb.Entry, err error) {
 // heldFiles returns the paths of the held segments and their size.
 func heldFiles(t testing.TB, fs vfs.FS) (paths []string, size int64) {
 	names, err := fs.List(testDir)
-	must(t, err)
+	must.OK(t, err)
 	for _, name := range names {
 		if strings.HasSuffix(name, heldSuffix) {
 			info, err := fs.Stat(filepath.Join(testDir, name))
-			must(t, err)
+			must.OK(t, err)
 			paths, size = append(paths, filepath.Join(testDir, name)), size+info.Size
 		}
 	}
@@ -77,7 +78,7 @@ func (h *holder) append() {
 		h.terms[first+i] = h.term
 		h.want = append(h.want, entry(first+i, h.term, h.rng.IntN(3000)))
 	}
-	must(h.t, h.log.Append(hard(h.term, 0, h.commit), h.want[first-h.from:], true))
+	must.OK(h.t, h.log.Append(hard(h.term, 0, h.commit), h.want[first-h.from:], true))
 }
 
 // release commits entries and releases them. The power may fail meanwhile.
@@ -94,12 +95,12 @@ func (h *holder) release() {
 			Op: vfs.OpRename | vfs.OpRemove | vfs.OpSyncDir, After: h.rng.IntN(6), Times: 1,
 			Hook: func(vfs.Op, string) { crashed = h.mem.Crash(h.rng) },
 		})
-		must(h.t, h.log.ReleaseHolding(h.commit, h.from))
+		must.OK(h.t, h.log.ReleaseHolding(h.commit, h.from))
 		h.reopen(crashed)
 		return
 	}
 	most := h.log.BytesToHold(h.commit, h.from)
-	must(h.t, h.log.ReleaseHolding(h.commit, h.from))
+	must.OK(h.t, h.log.ReleaseHolding(h.commit, h.from))
 	if _, size := heldFiles(h.t, h.mem); size != h.log.HeldBytes() || size > most {
 		h.t.Fatalf("%d bytes are held; the log reports %d, and has predicted %d", size, h.log.HeldBytes(), most)
 	}
@@ -115,11 +116,11 @@ func (h *holder) awaitPrepared() {
 func (h *holder) reset() {
 	h.commit, h.term = h.last()+h.between(1, 5), h.term+1
 	h.from, h.want, h.terms[h.commit] = h.commit+1, nil, h.term
-	must(h.t, h.log.Reset(Position{Index: h.commit, Term: h.term}, nil))
+	must.OK(h.t, h.log.Reset(Position{Index: h.commit, Term: h.term}, nil))
 }
 
 func (h *holder) reopen(mem *vfs.Mem) {
-	must(h.t, h.log.Close())
+	must.OK(h.t, h.log.Close())
 	h.mem, h.plan = mem, &vfs.Plan{}
 	h.log, _ = open(h.t, vfs.WithFaults(mem, h.plan), heldOptions)
 }
@@ -179,10 +180,10 @@ func withHeld(t testing.TB, size int) *vfs.Mem {
 	fs := newFS(t)
 	l := create(t, fs, heldOptions)
 	for i := range uint64(100) {
-		must(t, l.Append(nil, entries(i+1, i+1, 1, size), true))
+		must.OK(t, l.Append(nil, entries(i+1, i+1, 1, size), true))
 	}
-	must(t, l.ReleaseHolding(100, 1))
-	must(t, l.Close())
+	must.OK(t, l.ReleaseHolding(100, 1))
+	must.OK(t, l.Close())
 	return fs
 }
 
@@ -191,7 +192,7 @@ func TestOpenReadsNoHeldSegment(t *testing.T) {
 	touched := plan.Add(vfs.Fault{Op: vfs.OpAny, Path: "*" + heldSuffix})
 	fs := vfs.WithFaults(withHeld(t, 1000), plan)
 	offline, err := Read(fs, testDir)
-	must(t, err)
+	must.OK(t, err)
 	l, rec := open(t, fs, heldOptions)
 	if touched() != 0 || len(rec.Entries) > 16 || len(offline.Entries) != len(rec.Entries) {
 		t.Errorf("%d operations on held segments, %d and %d entries", touched(), len(rec.Entries), len(offline.Entries))
@@ -206,29 +207,29 @@ func TestUselessHeldSegments(t *testing.T) {
 	isLive := func(name string) bool { return strings.HasSuffix(name, segmentSuffix) }
 	removeAll := func(fs vfs.FS, match func(string) bool) {
 		names, err := fs.List(testDir)
-		must(t, err)
+		must.OK(t, err)
 		for _, name := range names {
 			if match(name) {
-				must(t, fs.Remove(filepath.Join(testDir, name)))
+				must.OK(t, fs.Remove(filepath.Join(testDir, name)))
 			}
 		}
 	}
 	for name, change := range map[string]func(fs *vfs.Mem){
-		"no catalog":      func(fs *vfs.Mem) { must(t, fs.Remove(filepath.Join(testDir, catalogName))) },
+		"no catalog":      func(fs *vfs.Mem) { must.OK(t, fs.Remove(filepath.Join(testDir, catalogName))) },
 		"damaged catalog": func(fs *vfs.Mem) { writeFile(t, fs, catalogName, []byte("0 {}")) },
 		"the newest is missing": func(fs *vfs.Mem) {
 			paths, _ := heldFiles(t, fs)
-			must(t, fs.Remove(paths[len(paths)-1]))
+			must.OK(t, fs.Remove(paths[len(paths)-1]))
 		},
 		"a new log": func(fs *vfs.Mem) {
 			removeAll(fs, isLive)
-			must(t, create(t, fs, heldOptions).Close())
+			must.OK(t, create(t, fs, heldOptions).Close())
 		},
 		"another log with the same positions": func(fs *vfs.Mem) {
 			removeAll(fs, isLive)
 			other := withHeld(t, 1001)
 			names, err := other.List(testDir)
-			must(t, err)
+			must.OK(t, err)
 			for _, name := range names {
 				if isLive(name) {
 					writeFile(t, fs, name, readFile(t, other, name))
@@ -243,7 +244,7 @@ func TestUselessHeldSegments(t *testing.T) {
 		if _, found := l.SpanAt(50); found || l.HeldBytes() != size {
 			t.Errorf("%s: entry 50 is found: %t; %d bytes are reported, want %d", name, found, l.HeldBytes(), size)
 		}
-		must(t, l.ReleaseHolding(0, 1))
+		must.OK(t, l.ReleaseHolding(0, 1))
 		if left := list(t, fs); strings.Contains(left, "held") || l.HeldBytes() != 0 {
 			t.Errorf("%s: the files are %s", name, left)
 		}
@@ -252,17 +253,17 @@ func TestUselessHeldSegments(t *testing.T) {
 
 func readFile(t testing.TB, fs vfs.FS, name string) []byte {
 	in, err := openWindow(fs, filepath.Join(testDir, name), nil)
-	must(t, err)
+	must.OK(t, err)
 	data, _, err := in.load(0, in.size)
-	must(t, errors.Join(err, in.file.Close()))
+	must.OK(t, errors.Join(err, in.file.Close()))
 	return data
 }
 
 func writeFile(t testing.TB, fs vfs.FS, name string, data []byte) {
 	f, err := fs.Create(filepath.Join(testDir, name))
-	must(t, err)
+	must.OK(t, err)
 	_, err = f.WriteSync(data, 0)
-	must(t, errors.Join(err, f.Close()))
+	must.OK(t, errors.Join(err, f.Close()))
 }
 
 func TestDamagedHeldSegment(t *testing.T) {
@@ -276,7 +277,7 @@ func TestDamagedHeldSegment(t *testing.T) {
 		}
 		plan.Clear()
 	}
-	must(t, l.Append(nil, entries(101, 101, 1, 10), true))
+	must.OK(t, l.Append(nil, entries(101, 101, 1, 10), true))
 }
 
 // A held segment that cannot be deleted, or a catalog that cannot be written, does not keep the log from shrinking.
@@ -285,7 +286,7 @@ func TestFaultsOfHeldFiles(t *testing.T) {
 	l, _ := open(t, vfs.WithFaults(fs, plan), heldOptions)
 	plan.Add(vfs.Fault{Op: vfs.OpRemove | vfs.OpCreate, Path: "*held*", Err: syscall.EIO})
 	for i := uint64(101); i <= 200; i++ {
-		must(t, l.Append(nil, entries(i, i, 1, 1000), true))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), true))
 	}
 	if err := l.ReleaseHolding(200, 150); !errors.Is(err, syscall.EIO) || len(l.older) > 0 {
 		t.Errorf("%d old segments remain: %v", len(l.older), err)
@@ -294,7 +295,7 @@ func TestFaultsOfHeldFiles(t *testing.T) {
 		t.Errorf("%d entries can be read: %v", len(ents), err)
 	}
 	plan.Clear()
-	must(t, l.Release(200))
+	must.OK(t, l.Release(200))
 	if left := list(t, fs); strings.Contains(left, "held") {
 		t.Errorf("the files are %s", left)
 	}
@@ -311,7 +312,7 @@ func TestCloseOnFullDiskDeletesHeldSegments(t *testing.T) {
 	for free, kept := range map[int64]bool{lowSpace: true, lowSpace - 1: false} {
 		fs := withHeld(t, 1000)
 		l, _ := open(t, freeFS{fs, free}, heldOptions)
-		must(t, l.Close())
+		must.OK(t, l.Close())
 		if _, size := heldFiles(t, fs); size > 0 != kept {
 			t.Errorf("with %d bytes free, %d are held", free, size)
 		}
@@ -341,6 +342,6 @@ func FuzzCatalog(f *testing.F) {
 				t.Fatalf("%d bytes after entry %d", size, index)
 			}
 		}
-		must(t, l.Release(100))
+		must.OK(t, l.Release(100))
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -22,22 +23,15 @@ var testMeta = Metadata{MemberID: 0xA1, ClusterID: 0xC1}
 func newFS(t testing.TB) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
-	must(t, fs.MkdirAll(filepath.Dir(testDir)))
-	must(t, fs.SyncDir("."))
+	must.OK(t, fs.MkdirAll(filepath.Dir(testDir)))
+	must.OK(t, fs.SyncDir("."))
 	return fs
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func create(t testing.TB, fs vfs.FS, opts Options) *Log {
 	t.Helper()
 	l, err := Create(fs, testDir, testMeta, opts)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l
 }
@@ -45,7 +39,7 @@ func create(t testing.TB, fs vfs.FS, opts Options) *Log {
 func open(t testing.TB, fs vfs.FS, opts Options) (*Log, *Recovered) {
 	t.Helper()
 	l, rec, err := Open(fs, testDir, opts)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	return l, rec
 }
@@ -101,15 +95,15 @@ func TestAppendAndReopen(t *testing.T) {
 		t.Fatal("log exists before it was made")
 	}
 	l := create(t, fs, Options{})
-	must(t, l.Append(hard(1, 2, 0), entries(1, 3, 1, 10), true))
-	must(t, l.Append(hard(2, 3, 2), entries(3, 4, 2, 700), false))
-	must(t, l.Append(nil, nil, true))
-	must(t, l.Append(hard(2, 3, 4), nil, true))
+	must.OK(t, l.Append(hard(1, 2, 0), entries(1, 3, 1, 10), true))
+	must.OK(t, l.Append(hard(2, 3, 2), entries(3, 4, 2, 700), false))
+	must.OK(t, l.Append(nil, nil, true))
+	must.OK(t, l.Append(hard(2, 3, 4), nil, true))
 	if got := l.Last(); got != (Position{4, 2}) {
 		t.Fatalf("last is %v", got)
 	}
-	must(t, l.Close())
-	must(t, l.Close())
+	must.OK(t, l.Close())
+	must.OK(t, l.Close())
 	if !Exists(fs, testDir) {
 		t.Fatal("log does not exist after it was made")
 	}
@@ -118,8 +112,8 @@ func TestAppendAndReopen(t *testing.T) {
 	if rec.Meta != testMeta || rec.TornBytes != 0 || rec.Segments != 1 {
 		t.Fatalf("recovered %+v", rec)
 	}
-	must(t, l.Append(nil, entries(5, 5, 2, 0), true))
-	must(t, l.Close())
+	must.OK(t, l.Append(nil, entries(5, 5, 2, 0), true))
+	must.OK(t, l.Close())
 	_, rec = open(t, fs, Options{})
 	wantSummary(t, rec, "after 0/0: 1/1 2/1 3/2 4/2 5/2 hard 2,3,4")
 }
@@ -127,21 +121,21 @@ func TestAppendAndReopen(t *testing.T) {
 func TestRealFiles(t *testing.T) {
 	fs, dir := vfs.OS(), filepath.Join(t.TempDir(), "wal")
 	l, err := Create(fs, dir, testMeta, Options{SegmentBytes: minSegmentBytes})
-	must(t, err)
+	must.OK(t, err)
 	for i := uint64(1); i <= 60; i++ {
-		must(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, 1000), i%2 == 0))
+		must.OK(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, 1000), i%2 == 0))
 	}
 	if _, _, err := Open(fs, dir, Options{}); !errors.Is(err, ErrInUse) || strings.Contains(err.Error(), "\n") {
 		t.Fatalf("opening a log twice: %v", err)
 	}
-	must(t, l.Release(30))
-	must(t, l.Close())
+	must.OK(t, l.Release(30))
+	must.OK(t, l.Close())
 	l, rec, err := Open(fs, dir, Options{SegmentBytes: minSegmentBytes})
-	must(t, err)
+	must.OK(t, err)
 	if last := rec.Start.Index + uint64(len(rec.Entries)); last != 60 || rec.Start.Index == 0 || rec.Start.Index > 30 {
 		t.Fatalf("recovered %s", summary(t, rec))
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 }
 
 // A log on real files goes on where it was, within a block, after each Open, whatever its appends
@@ -149,29 +143,29 @@ func TestRealFiles(t *testing.T) {
 func TestRealFilesReopened(t *testing.T) {
 	fs, dir, opts := vfs.OS(), filepath.Join(t.TempDir(), "wal"), Options{SegmentBytes: minSegmentBytes}
 	l, err := Create(fs, dir, testMeta, opts)
-	must(t, err)
+	must.OK(t, err)
 	for i := uint64(1); i <= 120; i++ {
-		must(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, int(i*i*37%5000)), i%5 != 0))
+		must.OK(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, int(i*i*37%5000)), i%5 != 0))
 		if i%7 != 0 {
 			continue
 		}
-		must(t, l.Close())
+		must.OK(t, l.Close())
 		var rec *Recovered
 		l, rec, err = Open(fs, dir, opts)
-		must(t, err)
+		must.OK(t, err)
 		summary(t, rec) // checks the content
 		if rec.Start.Index != 0 || len(rec.Entries) != int(i) || rec.HardState.GetCommit() != i-1 || rec.TornBytes != 0 {
 			t.Fatalf("recovered %d entries after %d of %d, hard state %v", len(rec.Entries), rec.Start.Index, i, rec.HardState)
 		}
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 }
 
 func TestWrongEntriesChangeNothing(t *testing.T) {
 	fs := newFS(t)
 	l := create(t, fs, Options{})
-	must(t, l.Reset(Position{10, 2}, hard(2, 0, 10)))
-	must(t, l.Append(nil, entries(11, 12, 2, 5), true))
+	must.OK(t, l.Reset(Position{10, 2}, hard(2, 0, 10)))
+	must.OK(t, l.Append(nil, entries(11, 12, 2, 5), true))
 	gap := append(entries(13, 13, 2, 5), entries(15, 15, 2, 5)...)
 	for name, ents := range map[string][]*raftpb.Entry{
 		"after a gap": entries(14, 14, 2, 5), "with a gap": gap,
@@ -181,8 +175,8 @@ func TestWrongEntriesChangeNothing(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	must(t, l.Append(nil, entries(12, 13, 3, 5), true))
-	must(t, l.Close())
+	must.OK(t, l.Append(nil, entries(12, 13, 3, 5), true))
+	must.OK(t, l.Close())
 	_, rec := open(t, fs, Options{})
 	wantSummary(t, rec, "after 10/2: 11/2 12/3 13/3 hard 2,0,10")
 }
@@ -191,15 +185,15 @@ func TestReset(t *testing.T) {
 	fs := newFS(t)
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
 	for i := uint64(1); i <= 20; i++ {
-		must(t, l.Append(hard(1, 1, 5), entries(i, i, 1, 2000), true))
+		must.OK(t, l.Append(hard(1, 1, 5), entries(i, i, 1, 2000), true))
 	}
-	must(t, l.Reset(Position{500, 3}, hard(3, 0, 500)))
+	must.OK(t, l.Reset(Position{500, 3}, hard(3, 0, 500)))
 	_, rec := open(t, fs.Crash(nil), Options{})
 	wantSummary(t, rec, "after 500/3: hard 3,0,500")
-	must(t, l.Append(nil, entries(501, 501, 3, 10), true))
-	must(t, l.Reset(Position{400, 4}, nil)) // a new leader's snapshot may lie before an uncommitted tail
-	must(t, l.Append(nil, entries(401, 402, 4, 10), true))
-	must(t, l.Release(400))
+	must.OK(t, l.Append(nil, entries(501, 501, 3, 10), true))
+	must.OK(t, l.Reset(Position{400, 4}, nil)) // a new leader's snapshot may lie before an uncommitted tail
+	must.OK(t, l.Append(nil, entries(401, 402, 4, 10), true))
+	must.OK(t, l.Release(400))
 	_, rec = open(t, fs.Crash(nil), Options{})
 	wantSummary(t, rec, "after 400/4: 401/4 402/4 hard 3,0,500")
 	if rec.Segments != 1 {
@@ -215,17 +209,17 @@ func TestReleaseKeepsWhatIsNeeded(t *testing.T) {
 	var i uint64
 	for l.current.seq < 2 {
 		i++
-		must(t, l.Append(nil, entries(i, i, 1, 1000), true))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), true))
 	}
 	start := l.current.start.Index
-	must(t, l.Append(nil, entries(start-4, start+3, 2, 10), true))
-	must(t, l.Release(start-1))
+	must.OK(t, l.Append(nil, entries(start-4, start+3, 2, 10), true))
+	must.OK(t, l.Release(start-1))
 	disk := fs.Kill()
 	_, rec := open(t, disk, Options{})
 	if rec.Start.Index != 0 || len(rec.Entries) != int(start)+3 || rec.Entries[start-5].GetTerm() != 2 || rec.Entries[start-6].GetTerm() != 1 {
 		t.Fatalf("recovered %s", summary(t, rec))
 	}
-	must(t, l.Release(start))
+	must.OK(t, l.Release(start))
 	_, rec = open(t, fs.Kill(), Options{})
 	if rec.Segments != 1 || rec.Start != (Position{start - 4, 2}) || len(rec.Entries) != 7 {
 		t.Fatalf("recovered %s", summary(t, rec))
@@ -240,9 +234,9 @@ func TestReleaseBeforeSync(t *testing.T) {
 	var i uint64
 	for l.current.seq < 2 {
 		i++
-		must(t, l.Append(nil, entries(i, i, 1, 1000), false))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), false))
 	}
-	must(t, l.Release(i-1))
+	must.OK(t, l.Release(i-1))
 	_, rec := open(t, fs.Crash(nil), Options{})
 	if rec.Segments != 1 || rec.Start != (Position{i - 1, 1}) {
 		t.Fatalf("recovered %s from %d segments", summary(t, rec), rec.Segments)
@@ -252,9 +246,9 @@ func TestReleaseBeforeSync(t *testing.T) {
 func TestLargeAppend(t *testing.T) {
 	fs := newFS(t)
 	l := create(t, fs, Options{SegmentBytes: minSegmentBytes})
-	must(t, l.Append(nil, entries(1, 1, 1, 100), true))
-	must(t, l.Append(nil, entries(2, 3, 1, 100_000), true))
-	must(t, l.Append(nil, entries(4, 4, 1, 100), true))
+	must.OK(t, l.Append(nil, entries(1, 1, 1, 100), true))
+	must.OK(t, l.Append(nil, entries(2, 3, 1, 100_000), true))
+	must.OK(t, l.Append(nil, entries(4, 4, 1, 100), true))
 	_, rec := open(t, fs.Crash(nil), Options{})
 	wantSummary(t, rec, "after 0/0: 1/1 2/1 3/1 4/1 hard 0,0,0")
 }
@@ -270,19 +264,19 @@ func TestSegmentsGrow(t *testing.T) {
 		want = min(alignUp(want, pageSize), alignUp(full, pageSize))
 		for l.current.seq < seq {
 			i++
-			must(t, l.Append(nil, entries(i, i, 1, 10_000), true))
+			must.OK(t, l.Append(nil, entries(i, i, 1, 10_000), true))
 		}
 		if info, err := fs.Stat(l.path(seq)); err != nil || info.Size != want {
 			t.Errorf("segment %d has %d bytes, want %d (%v)", seq, info.Size, want, err)
 		}
-		must(t, l.Release(i-1))
+		must.OK(t, l.Release(i-1))
 		if seq%2 == 0 {
-			must(t, l.Close())
+			must.OK(t, l.Close())
 			l, _ = open(t, fs, Options{SegmentBytes: full})
 		}
 		want *= growth
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 }
 
 func TestUnsafeNoSync(t *testing.T) {
@@ -291,10 +285,10 @@ func TestUnsafeNoSync(t *testing.T) {
 	opts := Options{SegmentBytes: minSegmentBytes, UnsafeNoSync: true}
 	l := create(t, vfs.WithFaults(fs, plan), opts)
 	for i := uint64(1); i <= 30; i++ {
-		must(t, l.Append(nil, entries(i, i, 1, 1000), true))
+		must.OK(t, l.Append(nil, entries(i, i, 1, 1000), true))
 	}
-	must(t, l.Release(20))
-	must(t, l.Close())
+	must.OK(t, l.Release(20))
+	must.OK(t, l.Close())
 	l, _ = open(t, vfs.WithFaults(fs.Kill(), plan), opts)
 	if flushes() != 0 {
 		t.Fatalf("%d flushes", flushes())
@@ -313,7 +307,7 @@ func TestNoLogAndSecondCreate(t *testing.T) {
 	if _, err := Create(fs, testDir, testMeta, Options{}); !errors.Is(err, ErrInUse) {
 		t.Errorf("creating an open log: %v", err)
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 	if _, err := Create(fs, testDir, testMeta, Options{}); !errors.Is(err, ErrExists) {
 		t.Errorf("creating a log again: %v", err)
 	}
@@ -323,16 +317,16 @@ func TestNoLogAndSecondCreate(t *testing.T) {
 func TestOpenTakesLittleMemory(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Create(vfs.OS(), dir, Metadata{MemberID: 1, ClusterID: 2}, Options{})
-	must(t, err)
-	must(t, l.Append(nil, entries(1, 100, 1, 1000), true))
-	must(t, l.Close())
+	must.OK(t, err)
+	must.OK(t, l.Append(nil, entries(1, 100, 1, 1000), true))
+	must.OK(t, l.Close())
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	l, rec, err := Open(vfs.OS(), dir, Options{})
-	must(t, err)
+	must.OK(t, err)
 	runtime.ReadMemStats(&after)
 	if took := after.TotalAlloc - before.TotalAlloc; took > defaultSegmentBytes/10 || len(rec.Entries) != 100 {
 		t.Errorf("%d bytes for %d entries", took, len(rec.Entries))
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 }

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -257,20 +258,20 @@ func TestPowerCutEverywhere(t *testing.T) {
 		}
 	}})
 	l, err := Create(vfs.WithFaults(base, plan), testDir, testMeta, Options{SegmentBytes: minSegmentBytes})
-	must(t, err)
+	must.OK(t, err)
 	m := &machine{log: l}
 	for i := uint64(1); i <= 60; i++ {
 		appended.Store(i)
-		must(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, 900), i%3 == 0))
+		must.OK(t, l.Append(hard(1, 1, i-1), entries(i, i, 1, 900), i%3 == 0))
 		if i%3 == 0 {
 			acked.Store(i)
 		}
 		m.settle()
 		if i%10 == 0 {
-			must(t, l.Release(acked.Load()))
+			must.OK(t, l.Release(acked.Load()))
 		}
 	}
-	must(t, l.Close())
+	must.OK(t, l.Close())
 	if checked < 300 {
 		t.Fatalf("only %d power cuts were tried", checked)
 	}

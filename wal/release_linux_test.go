@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -52,7 +53,7 @@ func (d *slowDisk) Free(string) (int64, error) {
 // deletedFiles returns the deleted files of dir that this process has open.
 func deletedFiles(t *testing.T, dir string) []string {
 	links, err := filepath.Glob("/proc/self/fd/*")
-	must(t, err)
+	must.OK(t, err)
 	return slices.DeleteFunc(links, func(link string) bool {
 		to, _ := os.Readlink(link)
 		return !strings.HasPrefix(to, dir) || !strings.HasSuffix(to, "(deleted)")
@@ -62,10 +63,10 @@ func deletedFiles(t *testing.T, dir string) []string {
 // A segment returns its space in pieces once its removal is durable, and all of it before the release ends.
 func TestReleaseFreesInPieces(t *testing.T) {
 	probe, err := os.Create(filepath.Join(t.TempDir(), "probe"))
-	must(t, err)
+	must.OK(t, err)
 	defer probe.Close()
 	var st unix.Stat_t
-	must(t, errors.Join(os.Remove(probe.Name()), unix.Fstat(int(probe.Fd()), &st)))
+	must.OK(t, errors.Join(os.Remove(probe.Name()), unix.Fstat(int(probe.Fd()), &st)))
 	if _, err := unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil || st.Nlink != 0 {
 		t.Skip("the temporary directory does not tell whether a deleted file is in use:", err)
 	}
@@ -87,14 +88,14 @@ func TestReleaseFreesInPieces(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := &slowDisk{FS: vfs.OS(), piece: x.piece}
 				l, err := Create(disk, dir, Metadata{}, Options{SegmentBytes: minSegmentBytes})
-				must(t, err)
+				must.OK(t, err)
 				defer l.Close()
 				for i, size := range []int{17 << 20, 17 << 20, 1 << 20} { // each gets a segment of its own
-					must(t, l.Append(hard(1, 0, uint64(i)), []*raftpb.Entry{entry(uint64(i+1), 1, size)}, true))
+					must.OK(t, l.Append(hard(1, 0, uint64(i)), []*raftpb.Entry{entry(uint64(i+1), 1, size)}, true))
 				}
-				must(t, l.Release(0)) // the first segment, which is empty
+				must.OK(t, l.Release(0)) // the first segment, which is empty
 				if x.held {
-					must(t, l.ReleaseHolding(2, 1))
+					must.OK(t, l.ReleaseHolding(2, 1))
 				}
 				synctest.Wait()
 				disk.steps, disk.syncErr = []string{}, x.syncErr

@@ -3,17 +3,19 @@ package wal
 import (
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestOnlyShortRecordsFillZones(t *testing.T) {
 	var written int
 	l := create(t, newFS(t), Options{OnWrite: func(bytes int, _ time.Duration) { written = bytes }})
-	defer func() { must(t, l.Close()) }()
+	defer func() { must.OK(t, l.Close()) }()
 	index := uint64(0)
 	// zeros appends an entry, and reports whether more than its blocks were written.
 	zeros := func(size int) bool {
 		index++
-		must(t, l.Append(nil, entries(index, index, 1, size), true))
+		must.OK(t, l.Append(nil, entries(index, index, 1, size), true))
 		return written > size+size/100+2*pageSize
 	}
 	for range 30 { // through several segments

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -15,33 +16,27 @@ import (
 // damagedDB returns a store that was opened with its saved index. The row of the key "k10" is in a damaged leaf that
 // nothing has checked yet.
 func damagedDB(t *testing.T) *db {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	path := filepath.Join(t.TempDir(), "db")
 	d := &db{}
 	d.openStore(t, path)
 	for i := range 50 {
 		d.txn(op{key: fmt.Sprint("k", i), value: strings.Repeat("v", 500)})
 	}
-	must(d.backend.Commit(backend.Position{Index: 1, Term: 1}, true))
+	must.OK(t, d.backend.Commit(backend.Position{Index: 1, Term: 1}, true))
 	image := d.store.IndexToSave(1)
-	must(image.Write(t.Context()))
+	must.OK(t, image.Write(t.Context()))
 	image.Mark()
-	must(d.backend.Commit(backend.Position{Index: 2, Term: 1}, true))
-	must(d.backend.InstallIndex())
-	must(d.backend.Close())
+	must.OK(t, d.backend.Commit(backend.Position{Index: 2, Term: 1}, true))
+	must.OK(t, d.backend.InstallIndex())
+	must.OK(t, d.backend.Close())
 
 	data, err := os.ReadFile(path)
-	must(err)
-	must(os.WriteFile(path, bytes.ReplaceAll(data, []byte("\x0a\x03k10"), []byte("\x0f\x03k10")), 0o600))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("\x0a\x03k10"), []byte("\x0f\x03k10")), 0o600))
 	d.backend, err = backend.Open(path, backend.Options{CheckRow: mvcc.CheckRow})
-	must(err)
+	must.OK(t, err)
 	d.store, err = mvcc.Open(d.backend, mvcc.Options{})
-	must(err)
+	must.OK(t, err)
 	d.hub = New(d.store, Options{})
 	t.Cleanup(d.close)
 	return d

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -36,12 +37,10 @@ func open(t *testing.T, c *client.Client, prefix string, opts ...cache.Option) *
 	return k
 }
 
-var must = testnode.Must
-
 func put(t testing.TB, ctx context.Context, c *client.Client, key, value string) int64 {
 	t.Helper()
 	r, err := c.Put(ctx, key, value)
-	must(t, err)
+	must.OK(t, err)
 	return r.Header.Revision
 }
 
@@ -65,10 +64,10 @@ func TestReadsLikeTheCluster(t *testing.T) {
 		switch r.IntN(5) {
 		case 0:
 			_, err := c.Delete(ctx, name(), client.WithRange(name()))
-			must(t, err)
+			must.OK(t, err)
 		case 1:
 			_, err := c.Txn(ctx).Then(client.OpPut("p/a", "x"), client.OpPut(name(), "y"), client.OpDelete("p/b")).Commit()
-			must(t, err)
+			must.OK(t, err)
 		case 2:
 			put(t, ctx, c, "q", "beside")
 		default:
@@ -81,9 +80,9 @@ func TestReadsLikeTheCluster(t *testing.T) {
 				opts = append(opts, o)
 			}
 			got, err := k.Get(ctx, key, keys...)
-			must(t, err)
+			must.OK(t, err)
 			want, err := c.Get(ctx, key, opts...)
-			must(t, err)
+			must.OK(t, err)
 			if text(got.Pairs) != text(want.Kvs) || got.Revision != want.Header.Revision {
 				t.Fatalf("%q: %s at %d, want %s at %d", key, text(got.Pairs), got.Revision, text(want.Kvs), want.Header.Revision)
 			}
@@ -94,15 +93,15 @@ func TestReadsLikeTheCluster(t *testing.T) {
 func TestPresent(t *testing.T) {
 	ctx, n := start(t)
 	k := open(t, n.Client(), "p/")
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	rev := put(t, ctx, n.Client(), "p/a", "1")
-	must(t, k.WaitForRevision(ctx, rev))
+	must.OK(t, k.WaitForRevision(ctx, rev))
 	r, err := k.Present(ctx, "p/", client.WithPrefix())
 	if err != nil || len(r.Pairs) != 1 || r.Revision < rev {
 		t.Errorf("%+v %v", r, err)
 	}
 	// The cache also reaches a revision without changes below the prefix.
-	must(t, k.WaitForRevision(ctx, put(t, ctx, n.Client(), "elsewhere", "")))
+	must.OK(t, k.WaitForRevision(ctx, put(t, ctx, n.Client(), "elsewhere", "")))
 	short, cancel := context.WithCancelCause(ctx)
 	cancel(errs.ErrStopped)
 	if err := k.WaitForRevision(short, 1<<40); !errors.Is(err, errs.ErrStopped) {
@@ -146,7 +145,7 @@ func TestWatchersLikeTheCluster(t *testing.T) {
 	c := n.Client()
 	first := put(t, ctx, c, "p/0", "before")
 	k := open(t, c, "p/")
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	spans := []struct {
 		key  string
 		keys []client.KeysOption
@@ -156,7 +155,7 @@ func TestWatchersLikeTheCluster(t *testing.T) {
 	watch := func(rev int64) {
 		for _, s := range spans {
 			w, err := k.Watch(rev, s.key, s.keys...)
-			must(t, err)
+			must.OK(t, err)
 			opts := []client.WatchOption{client.WithRev(rev)}
 			for _, o := range s.keys {
 				opts = append(opts, o)
@@ -198,7 +197,7 @@ func TestWatchersLikeTheCluster(t *testing.T) {
 		key := fmt.Sprintf("p/%d", i%7)
 		if i%5 == 4 {
 			_, err := c.Delete(ctx, key)
-			must(t, err)
+			must.OK(t, err)
 		} else {
 			put(t, ctx, c, key, fmt.Sprint(i))
 		}
@@ -207,7 +206,7 @@ func TestWatchersLikeTheCluster(t *testing.T) {
 		}
 	}
 	_, err := c.Txn(ctx).Then(client.OpPut("p/3", "last"), client.OpPut("p/2", "last"), client.OpPut("p/6", "last")).Commit()
-	must(t, err)
+	must.OK(t, err)
 	wg.Wait()
 }
 
@@ -217,16 +216,16 @@ func TestWatchBeforeReady(t *testing.T) {
 	ctx, n := start(t)
 	line := &cutter{ClientConnInterface: n.Conn(), alive: map[context.Context]context.CancelFunc{}, hold: make(chan struct{})}
 	c, err := client.NewFromConn(line)
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close() //nolint:errcheck // always returns nil
 	put(t, ctx, n.Client(), "p/a", "before")
 	k := open(t, c, "p/")
 	w, err := k.Watch(0, "p/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	close(line.hold) // only now can the cache read
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	for _, v := range []string{"1", "2"} {
-		must(t, k.WaitForRevision(ctx, put(t, ctx, n.Client(), "p/a", v)))
+		must.OK(t, k.WaitForRevision(ctx, put(t, ctx, n.Client(), "p/a", v)))
 	}
 	for _, v := range []string{"1", "2"} {
 		if ch, err := w.Next(ctx); err != nil || string(ch.Events[0].Kv.Value) != v {
@@ -243,9 +242,9 @@ func TestGetBesideOtherWatches(t *testing.T) {
 	far := c.Watch(ctx, "x", client.WithRev(1<<40), client.WithCreatedNotify())
 	defer far.Close()
 	_, err := far.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	k := open(t, c, "p/")
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	put(t, ctx, c, "elsewhere", "")
 	if _, err := k.Get(ctx, "p/a"); err != nil {
 		t.Error(err)
@@ -267,19 +266,19 @@ func TestHistory(t *testing.T) {
 	c := n.Client()
 	old := put(t, ctx, c, "p/a", "0")
 	k := open(t, c, "p/", cache.History(3))
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	w, err := k.Watch(old, "p/a")
-	must(t, err)
+	must.OK(t, err)
 	_, err = w.Next(ctx)
 	compacted(t, "before the cache", err)
 	slow, err := k.Watch(0, "p/a")
-	must(t, err)
+	must.OK(t, err)
 	idle, err := k.Watch(0, "p/z")
-	must(t, err)
+	must.OK(t, err)
 	var last int64
 	for i := range 5 {
 		last = put(t, ctx, c, "p/a", fmt.Sprint(i))
-		must(t, k.WaitForRevision(ctx, last))
+		must.OK(t, k.WaitForRevision(ctx, last))
 		short, cancel := context.WithCancel(ctx)
 		cancel()
 		if _, err := idle.Next(short); !errors.Is(err, context.Canceled) {
@@ -289,7 +288,7 @@ func TestHistory(t *testing.T) {
 	_, err = slow.Next(ctx)
 	compacted(t, "slow", err)
 	w, err = k.Watch(last-2, "p/a")
-	must(t, err)
+	must.OK(t, err)
 	for i := range 3 {
 		ch, err := w.Next(ctx)
 		if err != nil || ch.Revision != last-2+int64(i) {
@@ -348,36 +347,36 @@ func TestGap(t *testing.T) {
 	ctx, n := start(t)
 	line := &cutter{ClientConnInterface: n.Conn(), alive: map[context.Context]context.CancelFunc{}}
 	c, err := client.NewFromConn(line)
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	defer line.cut(true)
 	k := open(t, c, "p/")
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	w, err := k.Watch(0, "p/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	put(t, ctx, n.Client(), "p/a", "1")
 	put(t, ctx, n.Client(), "p/b", "1")
 	if _, err := w.Next(ctx); err != nil {
 		t.Fatal(err)
 	}
 	_, err = w.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	line.cut(true)
 	_, err = n.Client().Delete(ctx, "p/a")
-	must(t, err)
+	must.OK(t, err)
 	last := put(t, ctx, n.Client(), "p/c", "1")
 	_, err = n.Client().Compact(ctx, last)
-	must(t, err)
+	must.OK(t, err)
 	line.cut(false)
 	r, err := k.Get(ctx, "p/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	if len(r.Pairs) != 2 || string(r.Pairs[1].Key) != "p/c" {
 		t.Errorf("after the gap: %s", text(r.Pairs))
 	}
 	_, err = w.Next(ctx)
 	compacted(t, "watcher across the gap", err)
 	w, err = k.Watch(r.Revision+1, "p/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	put(t, ctx, n.Client(), "p/d", "1")
 	if ch, err := w.Next(ctx); err != nil || string(ch.Events[0].Kv.Key) != "p/d" {
 		t.Errorf("%+v %v", ch, err)
@@ -387,9 +386,9 @@ func TestGap(t *testing.T) {
 func TestClose(t *testing.T) {
 	ctx, n := start(t)
 	k := cache.New(n.Client(), "p/")
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	w, err := k.Watch(0, "p/a")
-	must(t, err)
+	must.OK(t, err)
 	done := make(chan error)
 	go func() { _, err := w.Next(ctx); done <- err }()
 	k.Close()
@@ -401,10 +400,10 @@ func TestClose(t *testing.T) {
 		}
 	}
 	c, err := client.NewFromConn(n.Conn())
-	must(t, err)
+	must.OK(t, err)
 	k = cache.New(c, "p/")
-	must(t, k.WaitReady(ctx))
-	must(t, c.Close())
+	must.OK(t, k.WaitReady(ctx))
+	must.OK(t, c.Close())
 	if err := k.WaitForRevision(ctx, 1<<40); !errors.Is(err, client.ErrClosed) {
 		t.Errorf("the client was closed: %v", err)
 	}
@@ -416,9 +415,9 @@ func TestSingleKey(t *testing.T) {
 	c := n.Client()
 	put(t, ctx, c, "k1", "longer")
 	k := open(t, c, "k", cache.SingleKey(), cache.History(1))
-	must(t, k.WaitReady(ctx))
+	must.OK(t, k.WaitReady(ctx))
 	w, err := k.Watch(0, "k")
-	must(t, err)
+	must.OK(t, err)
 	put(t, ctx, c, "k", "v")
 	put(t, ctx, c, "k2", "would replace the history")
 	if r, err := k.Get(ctx, "k"); err != nil || len(r.Pairs) != 1 {

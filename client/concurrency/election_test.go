@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -22,8 +23,8 @@ func TestElection(t *testing.T) {
 	_, err := e1.Leader(ctx)
 	wantIs(t, "leader", err, concurrency.ErrNoLeader)
 	wantIs(t, "proclaim", e1.Proclaim(ctx, "x"), concurrency.ErrNotLeader)
-	must(t, e1.Resign(ctx))
-	must(t, e1.Campaign(ctx, "one"))
+	must.OK(t, e1.Resign(ctx))
+	must.OK(t, e1.Campaign(ctx, "one"))
 	won := make(chan error, 1)
 	go func() { won <- e2.Campaign(ctx, "two") }()
 	count(t, c, "e/", 2)
@@ -40,17 +41,17 @@ func TestElection(t *testing.T) {
 	}
 	leads(e1, s1, "one")
 	wantIs(t, "proclaim of a candidate", e2.Proclaim(ctx, "x"), concurrency.ErrNotLeader)
-	must(t, e1.Proclaim(ctx, "one more"))
+	must.OK(t, e1.Proclaim(ctx, "one more"))
 	leads(e1, s1, "one more")
-	must(t, e1.Campaign(ctx, "again"))
+	must.OK(t, e1.Campaign(ctx, "again"))
 	leads(e1, s1, "again")
-	must(t, e1.Resign(ctx))
-	must(t, <-won)
+	must.OK(t, e1.Resign(ctx))
+	must.OK(t, <-won)
 	leads(e2, s2, "two")
 	led, done := e2.WhileLeader(ctx)
 	defer done()
 	_, err = c.Revoke(ctx, s2.Lease())
-	must(t, err)
+	must.OK(t, err)
 	<-led.Done()
 	wantIs(t, "leadership", context.Cause(led), concurrency.ErrSessionExpired)
 	if text := context.Cause(led).Error(); strings.Contains(text, "mutex") {
@@ -69,9 +70,9 @@ func TestCampaignAfterLoss(t *testing.T) {
 	lose := func() {
 		t.Helper()
 		_, err := c.Delete(ctx, e.Key())
-		must(t, err)
+		must.OK(t, err)
 	}
-	must(t, e.Campaign(ctx, "one"))
+	must.OK(t, e.Campaign(ctx, "one"))
 	lose()
 	err := e.Proclaim(ctx, "x")
 	wantIs(t, "proclaim after the loss", err, concurrency.ErrNotLeader)
@@ -79,15 +80,15 @@ func TestCampaignAfterLoss(t *testing.T) {
 	if errors.Is(err, concurrency.ErrSessionExpired) {
 		t.Errorf("the session lives, and the error is %v", err)
 	}
-	must(t, e.Campaign(ctx, "two"))
+	must.OK(t, e.Campaign(ctx, "two"))
 	token := e.FencingToken()
 	lose()
-	must(t, other.Campaign(ctx, "other"))
+	must.OK(t, other.Campaign(ctx, "other"))
 	won := make(chan error, 1)
 	go func() { won <- e.Campaign(ctx, "three") }()
 	count(t, c, "e/", 2)
-	must(t, other.Resign(ctx))
-	must(t, <-won)
+	must.OK(t, other.Resign(ctx))
+	must.OK(t, <-won)
 	if l, err := other.Leader(ctx); err != nil || l.Value != "three" || l.Token != e.FencingToken() || l.Token <= token {
 		t.Errorf("%+v %v leads after token %d", l, err, token)
 	}
@@ -98,7 +99,7 @@ func TestResumeElection(t *testing.T) {
 	ctx := testnode.Context(t)
 	before := session(t, c)
 	e := concurrency.NewElection(before, "e")
-	must(t, e.Campaign(ctx, "v"))
+	must.OK(t, e.Campaign(ctx, "v"))
 	token := e.FencingToken()
 	before.Orphan()
 
@@ -110,12 +111,12 @@ func TestResumeElection(t *testing.T) {
 	_, err = concurrency.ResumeElection(ctx, after, "none", 0)
 	wantIs(t, "no leader", err, concurrency.ErrNoLeader)
 	r, err := concurrency.ResumeElection(ctx, after, "e", token)
-	must(t, err)
-	must(t, r.Proclaim(ctx, "w"))
+	must.OK(t, err)
+	must.OK(t, r.Proclaim(ctx, "w"))
 	if l, err := r.Leader(ctx); err != nil || l.Token != token || l.Value != "w" {
 		t.Errorf("leader %+v %v", l, err)
 	}
-	must(t, r.Resign(ctx))
+	must.OK(t, r.Resign(ctx))
 	count(t, c, "e/", 0)
 }
 
@@ -132,38 +133,38 @@ func TestObserve(t *testing.T) {
 	}
 	next(concurrency.Vacant, "")
 	_, err := c.Put(ctx, "ea/no candidate", "x") // a name with the same beginning
-	must(t, err)
+	must.OK(t, err)
 	s := session(t, c)
 	e := concurrency.NewElection(s, "e")
-	must(t, e.Campaign(ctx, "a"))
+	must.OK(t, e.Campaign(ctx, "a"))
 	next(concurrency.Elected, "a")
-	must(t, e.Proclaim(ctx, "b"))
-	must(t, e.Proclaim(ctx, "c"))
+	must.OK(t, e.Proclaim(ctx, "b"))
+	must.OK(t, e.Proclaim(ctx, "c"))
 	next(concurrency.Proclaimed, "b")
 	next(concurrency.Proclaimed, "c")
-	must(t, e.Resign(ctx))
-	must(t, e.Campaign(ctx, "d"))
+	must.OK(t, e.Resign(ctx))
+	must.OK(t, e.Campaign(ctx, "d"))
 	next(concurrency.Vacant, "")
 	next(concurrency.Elected, "d")
 
 	// The observer misses only what was compacted, and does not report the same state again.
-	must(t, e.Resign(ctx))
-	must(t, e.Campaign(ctx, "compacted"))
-	must(t, e.Proclaim(ctx, "e"))
+	must.OK(t, e.Resign(ctx))
+	must.OK(t, e.Campaign(ctx, "compacted"))
+	must.OK(t, e.Proclaim(ctx, "e"))
 	compact := func() {
 		r, err := c.Put(ctx, "x", "")
-		must(t, err)
+		must.OK(t, err)
 		_, err = c.Compact(ctx, r.Header.Revision)
-		must(t, err)
+		must.OK(t, err)
 	}
 	compact()
-	must(t, e.Proclaim(ctx, "f"))
-	must(t, s.Close())
+	must.OK(t, e.Proclaim(ctx, "f"))
+	must.OK(t, s.Close())
 	next(concurrency.Elected, "e")
 	next(concurrency.Proclaimed, "f")
 	next(concurrency.Vacant, "")
 	compact()
-	must(t, concurrency.NewElection(session(t, c), "e").Campaign(ctx, "g"))
+	must.OK(t, concurrency.NewElection(session(t, c), "e").Campaign(ctx, "g"))
 	next(concurrency.Elected, "g")
 	end()
 	_, err = o.Next()
@@ -176,7 +177,7 @@ func TestObserversSeeHistory(t *testing.T) {
 	c := n.Client()
 	ctx := testnode.Context(t)
 	begin, err := c.Get(ctx, "x")
-	must(t, err)
+	must.OK(t, err)
 	var observers, wg sync.WaitGroup
 	watching, end := context.WithCancel(ctx)
 	defer end()
@@ -185,7 +186,7 @@ func TestObserversSeeHistory(t *testing.T) {
 	for i := range seen {
 		o := concurrency.Observe(watching, fresh(t, n.Conn()), "e")
 		first, err := o.Next()
-		must(t, err)
+		must.OK(t, err)
 		seen[i] = append(seen[i], first)
 		observers.Go(func() {
 			for l, err := range o.All() {
@@ -220,7 +221,7 @@ func TestObserversSeeHistory(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	must(t, concurrency.NewElection(session(t, c), "e").Campaign(ctx, "last"))
+	must.OK(t, concurrency.NewElection(session(t, c), "e").Campaign(ctx, "last"))
 	for range seen {
 		<-saw
 	}
@@ -240,12 +241,12 @@ func replay(t *testing.T, c *client.Client, prefix string, from int64) (all []co
 	keys := map[string]*kvpb.KeyValue{}
 	var now *kvpb.KeyValue
 	last, err := c.Get(ctx, prefix, client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	w := c.Watch(ctx, prefix, client.WithPrefix(), client.WithRev(from))
 	defer w.Close()
 	for rev := int64(0); rev < last.Kvs[0].ModRevision; {
 		r, err := w.Next(ctx)
-		must(t, err)
+		must.OK(t, err)
 		for _, e := range r.Events {
 			rev = e.Kv.ModRevision
 			if e.Type == kvpb.Event_DELETE {

@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -51,7 +52,7 @@ func TestLateUnlock(t *testing.T) {
 	}()
 	conn.hold.Store(false)
 	l.Lock()
-	must(t, conn.ClientConnInterface.Invoke(testnode.Context(t), services.KV_Txn_FullMethodName, conn.kept.Load(), new(rpcpb.TxnResponse)))
+	must.OK(t, conn.ClientConnInterface.Invoke(testnode.Context(t), services.KV_Txn_FullMethodName, conn.kept.Load(), new(rpcpb.TxnResponse)))
 	wantIs(t, "beside the holder", concurrency.NewMutex(session(t, n.Client()), "m").TryLock(testnode.Context(t)), concurrency.ErrLocked)
 }
 
@@ -84,20 +85,20 @@ func TestLateSemaphoreRequests(t *testing.T) {
 	}
 	for range 2 {
 		conn.hold.Store(true)
-		must(t, m.Lock(ctx))
+		must.OK(t, m.Lock(ctx))
 		arrive()
-		must(t, m.Unlock(ctx))
+		must.OK(t, m.Unlock(ctx))
 		arrive()
 		count(t, n.Client(), "m/", 0)
 	}
 
 	holder := concurrency.NewMutex(session(t, n.Client()), "m")
-	must(t, holder.Lock(ctx))
+	must.OK(t, holder.Lock(ctx))
 	conn.hold.Store(true)
 	if err := m.TryLock(ctx); err == nil {
 		t.Fatal("it got the lock beside a holder")
 	}
-	must(t, holder.Unlock(ctx))
+	must.OK(t, holder.Unlock(ctx))
 	arrive()
 	count(t, n.Client(), "m/", 0)
 }
@@ -107,10 +108,10 @@ func TestSemaphoreOfNegativeLease(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	_, err := c.Grant(ctx, 60, client.WithLeaseID(-5))
-	must(t, err)
+	must.OK(t, err)
 	m := concurrency.NewSemaphore(session(t, c, concurrency.WithLease(-5)), "m", 2)
-	must(t, m.Lock(ctx))
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Lock(ctx))
+	must.OK(t, m.Unlock(ctx))
 	count(t, c, "m/", 0)
 }
 
@@ -137,14 +138,14 @@ func TestNarrowPermission(t *testing.T) {
 	ctx := testnode.Context(t)
 	f := &flaky{ClientConnInterface: &narrow{n.Conn(), "m/"}}
 	m := concurrency.NewMutex(session(t, fresh(t, f)), "m")
-	must(t, m.Lock(ctx))
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Lock(ctx))
+	must.OK(t, m.Unlock(ctx))
 	f.mu.Lock()
 	f.lose = []string{txnMethod, txnMethod}
 	f.mu.Unlock()
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	other := concurrency.NewMutex(session(t, n.Client()), "m")
 	wantIs(t, "beside the holder", other.TryLock(ctx), concurrency.ErrLocked)
-	must(t, m.Unlock(ctx))
-	must(t, other.TryLock(ctx))
+	must.OK(t, m.Unlock(ctx))
+	must.OK(t, other.TryLock(ctx))
 }

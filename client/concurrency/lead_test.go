@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -33,7 +34,7 @@ func TestLead(t *testing.T) {
 		token = l.Token
 		holds := func() bool {
 			r, err := c.Txn(ctx).If(concurrency.Holds(led)).Commit()
-			must(t, err)
+			must.OK(t, err)
 			return r.Succeeded
 		}
 		if !holds() {
@@ -43,7 +44,7 @@ func TestLead(t *testing.T) {
 			return done
 		}
 		_, err = c.Delete(ctx, l.Key)
-		must(t, err)
+		must.OK(t, err)
 		<-led.Done()
 		if holds() {
 			t.Error("the leadership is lost, and the condition is true")
@@ -68,7 +69,7 @@ func TestLeadEndsWithoutServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		conn := testconn.New(t, testnode.Start(t).Conn(), 1, testconn.Faults{})
 		c, err := client.NewFromConn(conn)
-		must(t, err)
+		must.OK(t, err)
 		defer c.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
@@ -93,13 +94,13 @@ func TestLeadFails(t *testing.T) {
 	f.refuse.Store(true)
 	wantIs(t, "refused", concurrency.Lead(ctx, c, "e", "", never), errs.ErrPermissionDenied)
 	f.refuse.Store(false)
-	must(t, concurrency.NewMutex(session(t, c), "e").Lock(ctx))
+	must.OK(t, concurrency.NewMutex(session(t, c), "e").Lock(ctx))
 	failed := make(chan error)
 	go func() { failed <- concurrency.WithLock(ctx, c, "e", never) }()
 	count(t, c, "e/", 2)
 	cancel(errs.ErrStopped)
 	wantIs(t, "end of the context", <-failed, errs.ErrStopped)
-	must(t, c.Close())
+	must.OK(t, c.Close())
 	wantIs(t, "closed client", concurrency.Lead(testnode.Context(t), c, "e", "", never), client.ErrClosed)
 }
 
@@ -124,7 +125,7 @@ func TestTakeover(t *testing.T) {
 		time.Sleep(time.Minute)
 		conn.Cut()
 		cut := time.Now()
-		must(t, concurrency.Lead(ctx, n.Client(), "e", "b", func(context.Context) error {
+		must.OK(t, concurrency.Lead(ctx, n.Client(), "e", "b", func(context.Context) error {
 			if took := time.Since(cut); took < 6*time.Second || took > 11*time.Second {
 				t.Errorf("another one leads after %v", took)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -33,15 +34,15 @@ func TestSemaphoreMemberStops(t *testing.T) {
 	ctx := testnode.Context(t)
 	c := nodes[1].Client()
 	holder := concurrency.NewSemaphore(session(t, c), "m", 1)
-	must(t, holder.Lock(ctx))
+	must.OK(t, holder.Lock(ctx))
 	conn := &moving{ClientConnInterface: nodes[1].Conn(), first: nodes[0].Conn()}
 	m := concurrency.NewSemaphore(session(t, fresh(t, conn)), "m", 1)
 	got := make(chan error, 1)
 	go func() { got <- m.Lock(ctx) }()
 	count(t, c, "m/", 2)
 	conn.left.Store(true)
-	must(t, nodes[0].Close())
-	must(t, holder.Unlock(ctx))
-	must(t, <-got)
+	must.OK(t, nodes[0].Close())
+	must.OK(t, holder.Unlock(ctx))
+	must.OK(t, <-got)
 	count(t, c, "m/", 1)
 }

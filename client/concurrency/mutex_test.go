@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -29,19 +30,19 @@ func TestMutex(t *testing.T) {
 	a, b := concurrency.NewMutex(session(t, c), "m"), concurrency.NewMutex(session(t, c), "m")
 	owns := func(m *concurrency.Mutex) bool {
 		r, err := c.Txn(ctx).If(m.IsOwner()).Then(client.OpGet("x")).Commit()
-		must(t, err)
+		must.OK(t, err)
 		return r.Succeeded
 	}
 	if owns(a) || a.FencingToken() != 0 {
 		t.Error("a lock that was never taken is held")
 	}
 	wantIs(t, "unlock before lock", a.Unlock(ctx), concurrency.ErrNotHeld)
-	must(t, a.Lock(ctx))
+	must.OK(t, a.Lock(ctx))
 	if !owns(a) || owns(b) {
 		t.Error("IsOwner does not tell who holds the lock")
 	}
 	rev, err := c.Get(ctx, "m", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	if rev.Count != 1 || string(rev.Kvs[0].Key) != a.Key() || rev.Kvs[0].CreateRevision != a.FencingToken() {
 		t.Errorf("keys %v, want %s with token %d", rev.Kvs, a.Key(), a.FencingToken())
 	}
@@ -51,15 +52,15 @@ func TestMutex(t *testing.T) {
 		t.Error("a try in vain wrote something")
 	}
 	first := a.FencingToken()
-	must(t, a.Unlock(ctx))
+	must.OK(t, a.Unlock(ctx))
 	if owns(a) || a.FencingToken() != 0 {
 		t.Error("the lock is held after Unlock")
 	}
-	must(t, b.TryLock(ctx))
+	must.OK(t, b.TryLock(ctx))
 	if b.FencingToken() <= first {
 		t.Errorf("token %d after %d", b.FencingToken(), first)
 	}
-	must(t, b.Unlock(ctx))
+	must.OK(t, b.Unlock(ctx))
 	wantIs(t, "second unlock", b.Unlock(ctx), concurrency.ErrNotHeld)
 	count(t, c, "m", 0)
 }
@@ -68,9 +69,9 @@ func TestMutex(t *testing.T) {
 func TestNames(t *testing.T) {
 	c := testnode.Start(t).Client()
 	s := session(t, c)
-	must(t, concurrency.NewMutex(s, "a").Lock(testnode.Context(t)))
-	must(t, concurrency.NewMutex(session(t, c), "ab").TryLock(testnode.Context(t)))
-	must(t, concurrency.NewMutex(session(t, c), "").TryLock(testnode.Context(t)))
+	must.OK(t, concurrency.NewMutex(s, "a").Lock(testnode.Context(t)))
+	must.OK(t, concurrency.NewMutex(session(t, c), "ab").TryLock(testnode.Context(t)))
+	must.OK(t, concurrency.NewMutex(session(t, c), "").TryLock(testnode.Context(t)))
 }
 
 func TestOneSessionTwice(t *testing.T) {
@@ -78,18 +79,18 @@ func TestOneSessionTwice(t *testing.T) {
 	ctx := testnode.Context(t)
 	s := session(t, c)
 	a, b := concurrency.NewMutex(s, "m"), concurrency.NewMutex(s, "m")
-	must(t, a.Lock(ctx))
+	must.OK(t, a.Lock(ctx))
 	wantIs(t, "the same again", a.Lock(ctx), concurrency.ErrInUse)
 	wantIs(t, "another of the name", b.Lock(ctx), concurrency.ErrInUse)
 	wantIs(t, "try", b.TryLock(ctx), concurrency.ErrInUse)
 	wantIs(t, "election of the name", concurrency.NewElection(s, "m").Campaign(ctx, "x"), concurrency.ErrInUse)
 	wantIs(t, "unlock of the other", b.Unlock(ctx), concurrency.ErrNotHeld)
-	must(t, a.Unlock(ctx))
-	must(t, b.Lock(ctx))
+	must.OK(t, a.Unlock(ctx))
+	must.OK(t, b.Lock(ctx))
 
 	// An owner key that this session has not written belongs to another user of the lease.
 	_, err := c.Put(ctx, fmt.Sprintf("other/%x", int64(s.Lease())), "", client.WithLease(s.Lease()))
-	must(t, err)
+	must.OK(t, err)
 	wantIs(t, "lease used elsewhere", concurrency.NewMutex(s, "other").Lock(ctx), concurrency.ErrInUse)
 }
 
@@ -97,7 +98,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	first := concurrency.NewMutex(session(t, c), "m")
-	must(t, first.Lock(ctx))
+	must.OK(t, first.Lock(ctx))
 	const n = 12
 	var wg sync.WaitGroup
 	order := make(chan int, n)
@@ -115,7 +116,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 		})
 		count(t, c, "m/", int64(i+2))
 	}
-	must(t, first.Unlock(ctx))
+	must.OK(t, first.Unlock(ctx))
 	wg.Wait()
 	for want := range n {
 		if got := <-order; got != want {
@@ -129,7 +130,7 @@ func TestWaiterFails(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	holder := concurrency.NewMutex(session(t, c), "m")
-	must(t, holder.Lock(ctx))
+	must.OK(t, holder.Lock(ctx))
 	for _, kase := range []struct {
 		name string
 		end  func(s *concurrency.Session, cancel context.CancelCauseFunc)
@@ -137,13 +138,13 @@ func TestWaiterFails(t *testing.T) {
 	}{
 		{"revoked", func(s *concurrency.Session, _ context.CancelCauseFunc) {
 			_, err := c.Revoke(ctx, s.Lease())
-			must(t, err)
+			must.OK(t, err)
 		}, concurrency.ErrSessionExpired},
 		{"deleted", func(s *concurrency.Session, _ context.CancelCauseFunc) {
 			_, err := c.Delete(ctx, concurrency.NewMutex(s, "m").Key())
-			must(t, err)
+			must.OK(t, err)
 		}, concurrency.ErrLost},
-		{"closed", func(s *concurrency.Session, _ context.CancelCauseFunc) { must(t, s.Close()) }, concurrency.ErrSessionClosed},
+		{"closed", func(s *concurrency.Session, _ context.CancelCauseFunc) { must.OK(t, s.Close()) }, concurrency.ErrSessionClosed},
 		{"orphaned", func(s *concurrency.Session, _ context.CancelCauseFunc) { s.Orphan() }, concurrency.ErrSessionClosed},
 		{"cancelled", func(_ *concurrency.Session, cancel context.CancelCauseFunc) { cancel(nil) }, context.Canceled},
 		{"cause", func(_ *concurrency.Session, cancel context.CancelCauseFunc) { cancel(errs.ErrStopped) }, errs.ErrStopped},
@@ -160,7 +161,7 @@ func TestWaiterFails(t *testing.T) {
 			count(t, c, "m/", 1) // the waiter has deleted its key
 		})
 	}
-	must(t, holder.Unlock(ctx))
+	must.OK(t, holder.Unlock(ctx))
 }
 
 // If a waiter in the middle of the queue gives up, the next one still waits for the holder.
@@ -169,26 +170,26 @@ func TestMiddleOfQueueLeaves(t *testing.T) {
 	ctx := testnode.Context(t)
 	a, b, d := session(t, c), session(t, c), session(t, c)
 	ma, md := concurrency.NewMutex(a, "m"), concurrency.NewMutex(d, "m")
-	must(t, ma.Lock(ctx))
+	must.OK(t, ma.Lock(ctx))
 	second, third := make(chan error, 1), make(chan error, 1)
 	go func() { second <- concurrency.NewMutex(b, "m").Lock(ctx) }()
 	count(t, c, "m/", 2)
 	go func() { third <- md.Lock(ctx) }()
 	count(t, c, "m/", 3)
 	_, err := c.Revoke(ctx, b.Lease())
-	must(t, err)
+	must.OK(t, err)
 	wantIs(t, "second", <-second, concurrency.ErrSessionExpired)
 	// The third session reads the queue again now. After one more revision, it must still wait.
 	r, err := c.Txn(ctx).If(ma.IsOwner()).Then(client.OpPut("x", "")).Commit()
-	must(t, err)
+	must.OK(t, err)
 	select {
 	case err := <-third:
 		t.Fatalf("the third passed the holder (%v) at revision %d", err, r.Header.Revision)
 	default:
 	}
 	token := ma.FencingToken()
-	must(t, ma.Unlock(ctx))
-	must(t, <-third)
+	must.OK(t, ma.Unlock(ctx))
+	must.OK(t, <-third)
 	if md.FencingToken() <= token {
 		t.Errorf("token %d after %d", md.FencingToken(), token)
 	}
@@ -289,7 +290,7 @@ func TestLocker(t *testing.T) {
 		t.Errorf("counted %d", n)
 	}
 	s := session(t, c)
-	must(t, s.Close())
+	must.OK(t, s.Close())
 	defer func() {
 		err, _ := recover().(error)
 		wantIs(t, "panic", err, concurrency.ErrSessionClosed)
@@ -311,7 +312,7 @@ func TestLockerRecovers(t *testing.T) {
 	wantIs(t, "unlock before lock", unlock(), concurrency.ErrNotHeld)
 	l.Lock()
 	_, err := c.Delete(testnode.Context(t), "m/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	wantIs(t, "unlock of a lost lock", unlock(), concurrency.ErrNotHeld)
 	locked := make(chan struct{})
 	go func() { l.Lock(); close(locked) }()
@@ -326,7 +327,7 @@ func TestLockerRecovers(t *testing.T) {
 	wantIs(t, "unlock that is refused", unlock(), errs.ErrPermissionDenied)
 	f.refuse.Store(false)
 	l.Lock()
-	must(t, unlock())
+	must.OK(t, unlock())
 	count(t, c, "m/", 0)
 }
 
@@ -338,12 +339,12 @@ func TestWhileHeld(t *testing.T) {
 	none, done := m.WhileHeld(ctx)
 	wantIs(t, "not held", context.Cause(none), concurrency.ErrNotHeld)
 	done()
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	held, done := m.WhileHeld(ctx)
 	defer done()
-	must(t, held.Err())
+	must.OK(t, held.Err())
 	_, err := c.Delete(ctx, m.Key())
-	must(t, err)
+	must.OK(t, err)
 	<-held.Done()
 	wantIs(t, "cause", context.Cause(held), concurrency.ErrLost)
 	if s.Err() != nil {
@@ -351,10 +352,10 @@ func TestWhileHeld(t *testing.T) {
 	}
 	wantIs(t, "lock before unlock", m.Lock(ctx), concurrency.ErrInUse)
 	wantIs(t, "unlock", m.Unlock(ctx), concurrency.ErrNotHeld)
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	given, done2 := m.WhileHeld(ctx)
 	defer done2()
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Unlock(ctx))
 	<-given.Done()
 }
 
@@ -366,17 +367,17 @@ func TestRepeatedUnlock(t *testing.T) {
 	f, c := over(t, n)
 	s := session(t, c)
 	m := concurrency.NewMutex(s, "m")
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	later := concurrency.NewMutex(session(t, n.Client(), concurrency.WithLease(s.Lease())), "m")
 	f.mu.Lock()
-	f.lose, f.after = []string{txnMethod}, func() { must(t, later.Lock(ctx)) }
+	f.lose, f.after = []string{txnMethod}, func() { must.OK(t, later.Lock(ctx)) }
 	f.mu.Unlock()
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Unlock(ctx))
 	if later.Key() != m.Key() {
 		t.Fatal("the later lock has another key, so this test shows nothing")
 	}
 	r, err := n.Client().Txn(ctx).If(later.IsOwner()).Commit()
-	must(t, err)
+	must.OK(t, err)
 	if !r.Succeeded {
 		t.Error("the repeated Unlock deleted a later lock")
 	}
@@ -392,9 +393,9 @@ func TestRepeatedLock(t *testing.T) {
 	f.mu.Lock()
 	f.lose = []string{txnMethod, txnMethod}
 	f.mu.Unlock()
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	count(t, c, "m/", 1)
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Unlock(ctx))
 
 	// The context ends before the response arrives. The key is deleted, and the session can lock
 	// again.
@@ -406,7 +407,7 @@ func TestRepeatedLock(t *testing.T) {
 		t.Error("locked though the context ended")
 	}
 	count(t, c, "m/", 0)
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 }
 
 // A session that cannot renew its lease ends before another session gets its lock.
@@ -417,8 +418,8 @@ func TestSessionCutOff(t *testing.T) {
 	f.mute.Store(true)
 	s := session(t, c, concurrency.WithTTL(time.Second))
 	m := concurrency.NewMutex(s, "m")
-	must(t, m.Lock(ctx))
-	must(t, concurrency.NewMutex(session(t, n.Client()), "m").Lock(ctx))
+	must.OK(t, m.Lock(ctx))
+	must.OK(t, concurrency.NewMutex(session(t, n.Client()), "m").Lock(ctx))
 	select {
 	case <-s.Done():
 		wantIs(t, "session", s.Err(), concurrency.ErrSessionExpired)

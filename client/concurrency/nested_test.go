@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -17,15 +18,15 @@ import (
 func other(t *testing.T, c *client.Client, prefix string) {
 	t.Helper()
 	ctx := testnode.Context(t)
-	must(t, concurrency.NewMutex(session(t, c), prefix+"a").Lock(ctx))
-	must(t, concurrency.NewElection(session(t, c), prefix+"b").Campaign(ctx, "other"))
+	must.OK(t, concurrency.NewMutex(session(t, c), prefix+"a").Lock(ctx))
+	must.OK(t, concurrency.NewElection(session(t, c), prefix+"b").Campaign(ctx, "other"))
 	var puts []client.Op
 	lease := session(t, c).Lease()
 	for i := range 120 {
 		puts = append(puts, client.OpPut(fmt.Sprintf("%s%d/%x", prefix, i, int64(lease)), "", client.WithLease(lease)))
 	}
 	_, err := c.Txn(ctx).Then(puts...).Commit()
-	must(t, err)
+	must.OK(t, err)
 }
 
 // Locks whose names are prefixes of each other do not affect each other.
@@ -36,7 +37,7 @@ func testNestedNames(t *testing.T) {
 	ctx := testnode.Context(t)
 	holder := session(t, c)
 	held := concurrency.NewMutex(holder, "m")
-	must(t, held.Lock(ctx))
+	must.OK(t, held.Lock(ctx))
 	other(t, c, "m/")
 	m, rw := concurrency.NewMutex(session(t, c), "m"), concurrency.NewRWMutex(session(t, c), "m")
 	wantIs(t, "try beside the holder", m.TryLock(ctx), concurrency.ErrLocked)
@@ -47,19 +48,19 @@ func testNestedNames(t *testing.T) {
 	if len(locked) > 0 {
 		t.Fatalf("locked beside the holder: %v", <-locked)
 	}
-	must(t, held.Unlock(ctx))
-	must(t, <-locked)
-	must(t, m.Unlock(ctx))
-	must(t, m.TryLock(ctx))
-	must(t, m.Unlock(ctx))
-	must(t, rw.RLock(ctx))
-	must(t, concurrency.NewRWMutex(session(t, c), "m").TryRLock(ctx))
+	must.OK(t, held.Unlock(ctx))
+	must.OK(t, <-locked)
+	must.OK(t, m.Unlock(ctx))
+	must.OK(t, m.TryLock(ctx))
+	must.OK(t, m.Unlock(ctx))
+	must.OK(t, rw.RLock(ctx))
+	must.OK(t, concurrency.NewRWMutex(session(t, c), "m").TryRLock(ctx))
 	wantIs(t, "write beside readers", m.TryLock(ctx), concurrency.ErrLocked)
 
 	// Keys that do not belong to another queue count, whoever has written them.
 	for _, key := range []string{"n/their-own", "o/their/own", fmt.Sprintf("p/x/%x", int64(holder.Lease()))} {
 		_, err := c.Put(ctx, key, "")
-		must(t, err)
+		must.OK(t, err)
 		wantIs(t, key, concurrency.NewMutex(session(t, c), key[:1]).TryLock(ctx), concurrency.ErrLocked)
 	}
 }
@@ -80,12 +81,12 @@ func TestNestedElections(t *testing.T) {
 	e := concurrency.NewElection(session(t, c), "e")
 	_, err := e.Leader(ctx)
 	wantIs(t, "leader", err, concurrency.ErrNoLeader)
-	must(t, e.Campaign(ctx, "me"))
+	must.OK(t, e.Campaign(ctx, "me"))
 	see(concurrency.Elected, "me")
 	if l, err := e.Leader(ctx); err != nil || l.Value != "me" {
 		t.Errorf("leader %+v %v", l, err)
 	}
-	must(t, e.Resign(ctx))
+	must.OK(t, e.Resign(ctx))
 	see(concurrency.Vacant, "")
 }
 
@@ -94,8 +95,8 @@ func TestTryReadBesideDelay(t *testing.T) {
 	n := testnode.Start(t)
 	ctx := testnode.Context(t)
 	l, err := n.Client().Grant(ctx, 60)
-	must(t, err)
+	must.OK(t, err)
 	_, err = services.NewLockClient(n.Conn()).Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: l.ID, Shared: true, LockDelayMs: 1000})
-	must(t, err)
-	must(t, concurrency.NewRWMutex(session(t, n.Client()), "m").TryRLock(ctx))
+	must.OK(t, err)
+	must.OK(t, concurrency.NewRWMutex(session(t, n.Client()), "m").TryRLock(ctx))
 }

@@ -17,18 +17,17 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }
 
-var must = testnode.Must
-
 // session returns a session that ends with the test.
 func session(t testing.TB, c *client.Client, opts ...concurrency.SessionOption) *concurrency.Session {
 	t.Helper()
 	s, err := concurrency.NewSession(testnode.Context(t), c, opts...)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(s.Orphan)
 	return s
 }
@@ -39,7 +38,7 @@ func count(t testing.TB, c *client.Client, prefix string, n int64) {
 	ctx := testnode.Context(t)
 	for {
 		r, err := c.Get(ctx, prefix, client.WithPrefix(), client.WithCountOnly())
-		must(t, err)
+		must.OK(t, err)
 		if r.Count == n {
 			return
 		}
@@ -108,7 +107,7 @@ func over(t testing.TB, n *embed.Node) (*flaky, *client.Client) {
 func fresh(t testing.TB, conn grpc.ClientConnInterface) *client.Client {
 	t.Helper()
 	c, err := client.NewFromConn(conn)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }

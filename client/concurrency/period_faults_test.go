@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
 	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
@@ -99,7 +100,7 @@ func (h *jobHosts) strike(r jobRun, fault string) (counts bool) {
 	case "short pause": // it ends before the session notices
 		h.cluster.Expire("j")
 		resp, err := h.admin.Txn(h.t.Context()).If(concurrency.Holds(r.ctx)).Then(client.OpPut("result", "")).Commit()
-		if must(h.t, err); resp.Succeeded {
+		if must.OK(h.t, err); resp.Succeeded {
 			h.t.Error("the fence admits a run that has lost its lock")
 		}
 	case "clock ahead", "clock behind":
@@ -134,9 +135,9 @@ func (h *jobHosts) minute(fault string) {
 		}
 	}
 	resp, err := h.admin.Get(h.t.Context(), "j.last-run")
-	must(h.t, err)
+	must.OK(h.t, err)
 	last, err := period.Parse(resp.Kvs[0].Value)
-	must(h.t, err)
+	must.OK(h.t, err)
 	if len(counted) != 1 || last.Token != counted[0] || last.State != period.Succeeded || last.Start.Sub(begin).Abs() > 35*time.Second {
 		h.t.Fatalf("fault %q at %v: the runs %v count, and the record is %+v", fault, begin, counted, last)
 	}

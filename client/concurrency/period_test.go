@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/embed/coorddtest"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func succeed(context.Context) error { return nil }
@@ -67,7 +68,7 @@ func TestOncePerRecordsTheEnd(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				_, err := concurrency.OncePer(ctx, c, "j", time.Hour, func(context.Context) error { event(f, c, stop); return nil })
-				must(t, err)
+				must.OK(t, err)
 				wantRun(t, c, time.Hour, false, succeed)
 			})
 		})
@@ -145,7 +146,7 @@ func TestEveryRefusesBadNames(t *testing.T) {
 		defer cancel()
 		c := coorddtest.Start(t, 1).Client()
 		_, err := concurrency.OncePer(ctx, c, "backup/full", time.Hour, succeed)
-		must(t, err)
+		must.OK(t, err)
 		for name, want := range map[string]string{"backup": "backup/full.last-run", "j/": "slash"} {
 			if err := concurrency.Every(ctx, c, name, time.Hour, succeed); !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want an error with %q", name, err, want)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -37,13 +38,13 @@ func TestFailedLockInAFullPrefixIsReleased(t *testing.T) {
 	node, ctx := testnode.Start(t), testnode.Context(t)
 	testnode.AwaitLeaseLevel(t, node.Client())
 	_, err := node.Client().SetQuota(ctx, "locks/", client.QuotaLimits{Keys: 1})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	locking, giveUp := context.WithCancel(ctx)
 	c, err := client.NewFromConn(&losing{ClientConnInterface: node.Conn(), lose: giveUp})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	s, err := concurrency.NewSession(ctx, c)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer s.Close()
 	m := concurrency.NewMutex(s, "locks/m")
 	if m.Lock(locking) == nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -82,7 +83,7 @@ func testLateRequests(t *testing.T, seed uint64) {
 		}
 	}
 	for _, p := range parties {
-		must(t, p.s.Err()) // if a session had ended, the test would show nothing
+		must.OK(t, p.s.Err()) // if a session had ended, the test would show nothing
 	}
 }
 

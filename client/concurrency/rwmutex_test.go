@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -15,8 +16,8 @@ func TestRWMutex(t *testing.T) {
 	ctx := testnode.Context(t)
 	r1, r2, w := concurrency.NewRWMutex(session(t, c), "m"), concurrency.NewRWMutex(session(t, c), "m"), concurrency.NewRWMutex(session(t, c), "m")
 	plain := concurrency.NewMutex(session(t, c), "m")
-	must(t, r1.RLock(ctx))
-	must(t, r2.RLock(ctx)) // both readers hold the lock
+	must.OK(t, r1.RLock(ctx))
+	must.OK(t, r2.RLock(ctx)) // both readers hold the lock
 	wantIs(t, "write beside readers", w.TryLock(ctx), concurrency.ErrLocked)
 	wantIs(t, "mutex beside readers", plain.TryLock(ctx), concurrency.ErrLocked)
 	wantIs(t, "write while reading", r1.Lock(ctx), concurrency.ErrInUse)
@@ -26,27 +27,27 @@ func TestRWMutex(t *testing.T) {
 	late := concurrency.NewRWMutex(session(t, c), "m")
 	// Otherwise writers would starve.
 	wantIs(t, "reader behind a writer", late.TryRLock(ctx), concurrency.ErrLocked)
-	must(t, r1.RUnlock(ctx))
-	must(t, r2.RUnlock(ctx))
-	must(t, <-locked)
+	must.OK(t, r1.RUnlock(ctx))
+	must.OK(t, r2.RUnlock(ctx))
+	must.OK(t, <-locked)
 	wantIs(t, "read while writing", w.RLock(ctx), concurrency.ErrInUse)
 	read := make(chan error, 1)
 	go func() { read <- late.RLock(ctx) }()
 	count(t, c, "m/", 2)
-	must(t, w.Unlock(ctx))
-	must(t, <-read)
+	must.OK(t, w.Unlock(ctx))
+	must.OK(t, <-read)
 	if late.Reader().FencingToken() == 0 || late.Writer().FencingToken() != 0 {
 		t.Error("tokens do not tell who reads")
 	}
-	must(t, late.RUnlock(ctx))
+	must.OK(t, late.RUnlock(ctx))
 
-	must(t, plain.Lock(ctx))
+	must.OK(t, plain.Lock(ctx))
 	wantIs(t, "reader beside a mutex", late.TryRLock(ctx), concurrency.ErrLocked)
-	must(t, plain.Unlock(ctx))
-	must(t, late.TryRLock(ctx))
-	must(t, late.RUnlock(ctx))
-	must(t, late.TryLock(ctx))
-	must(t, late.Unlock(ctx))
+	must.OK(t, plain.Unlock(ctx))
+	must.OK(t, late.TryRLock(ctx))
+	must.OK(t, late.RUnlock(ctx))
+	must.OK(t, late.TryLock(ctx))
+	must.OK(t, late.Unlock(ctx))
 	count(t, c, "m", 0)
 }
 
@@ -96,9 +97,9 @@ func TestReaderLeftBehind(t *testing.T) {
 	s := session(t, c)
 	m := concurrency.NewRWMutex(s, "m")
 	_, err := c.Put(ctx, m.Reader().Key(), "\x00coordd-lock shared", client.WithLease(s.Lease()))
-	must(t, err)
+	must.OK(t, err)
 	other := concurrency.NewRWMutex(session(t, n.Client()), "m")
-	must(t, other.RLock(ctx)) // does not wait for the leftover
+	must.OK(t, other.RLock(ctx)) // does not wait for the leftover
 
 	heir := concurrency.NewRWMutex(session(t, c, concurrency.WithLease(s.Lease())), "m")
 	f.mu.Lock()
@@ -108,9 +109,9 @@ func TestReaderLeftBehind(t *testing.T) {
 	locked := make(chan error, 1)
 	go func() { locked <- heir.Lock(ctx) }()
 	count(t, c, "m/", 2)
-	must(t, other.RUnlock(ctx))
-	must(t, <-locked)
-	must(t, heir.Unlock(ctx))
+	must.OK(t, other.RUnlock(ctx))
+	must.OK(t, <-locked)
+	must.OK(t, heir.Unlock(ctx))
 }
 
 // More readers than fit into a page wait for the writer before them, and not for each other.
@@ -119,7 +120,7 @@ func TestManyReaders(t *testing.T) {
 	ctx := testnode.Context(t)
 	c := n.Client()
 	w := concurrency.NewMutex(session(t, c), "m")
-	must(t, w.Lock(ctx))
+	must.OK(t, w.Lock(ctx))
 	const many = 130
 	var wg sync.WaitGroup
 	for range many {
@@ -132,8 +133,8 @@ func TestManyReaders(t *testing.T) {
 	}
 	count(t, c, "m/", many+1)
 	wantIs(t, "try", w.Lock(ctx), concurrency.ErrInUse)
-	must(t, w.Unlock(ctx))
+	must.OK(t, w.Unlock(ctx))
 	wg.Wait()
 	count(t, c, "m/", many)
-	must(t, concurrency.NewRWMutex(session(t, c), "m").TryRLock(ctx))
+	must.OK(t, concurrency.NewRWMutex(session(t, c), "m").TryRLock(ctx))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -26,8 +27,8 @@ func TestSemaphore(t *testing.T) {
 		return concurrency.NewSemaphore(session(t, c), "m", 2)
 	}
 	a, b, d := two(), two(), two()
-	must(t, a.Lock(ctx))
-	must(t, b.TryLock(ctx))
+	must.OK(t, a.Lock(ctx))
+	must.OK(t, b.TryLock(ctx))
 	wantIs(t, "a third", d.TryLock(ctx), concurrency.ErrLocked)
 	wantIs(t, "a plain lock", concurrency.NewMutex(session(t, c), "m").TryLock(ctx), concurrency.ErrLocked)
 	wantIs(t, "twice", a.Lock(ctx), concurrency.ErrInUse)
@@ -35,7 +36,7 @@ func TestSemaphore(t *testing.T) {
 	wantIs(t, "another limit", other.Lock(ctx), concurrency.ErrMixedLimits)
 	count(t, c, "m/", 2)
 	r, err := c.Txn(ctx).If(a.IsOwner(), b.IsOwner()).Commit()
-	must(t, err)
+	must.OK(t, err)
 	if !r.Succeeded || a.FencingToken() >= b.FencingToken() {
 		t.Errorf("tokens %d and %d, owners %v", a.FencingToken(), b.FencingToken(), r.Succeeded)
 	}
@@ -43,25 +44,25 @@ func TestSemaphore(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- d.Lock(ctx) }()
 	count(t, c, "m/", 3)
-	must(t, a.Unlock(ctx))
-	must(t, <-done)
+	must.OK(t, a.Unlock(ctx))
+	must.OK(t, <-done)
 	wantIs(t, "second unlock", a.Unlock(ctx), concurrency.ErrNotHeld)
 
 	held, stop := d.WhileHeld(ctx)
 	defer stop()
 	_, err = c.Delete(ctx, d.Key())
-	must(t, err)
+	must.OK(t, err)
 	<-held.Done()
 	wantIs(t, "cause", context.Cause(held), concurrency.ErrLost)
 	wantIs(t, "unlock of a lost lock", d.Unlock(ctx), concurrency.ErrNotHeld)
-	must(t, d.TryLock(ctx))
+	must.OK(t, d.TryLock(ctx))
 }
 
 // A waiter fails as soon as its session or its context ends, and deletes its key.
 func TestSemaphoreWaiterFails(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
-	must(t, concurrency.NewSemaphore(session(t, c), "m", 1).Lock(ctx))
+	must.OK(t, concurrency.NewSemaphore(session(t, c), "m", 1).Lock(ctx))
 	for _, kase := range []struct {
 		name string
 		end  func(s *concurrency.Session, cancel context.CancelCauseFunc)
@@ -69,11 +70,11 @@ func TestSemaphoreWaiterFails(t *testing.T) {
 	}{
 		{"revoked", func(s *concurrency.Session, _ context.CancelCauseFunc) {
 			_, err := c.Revoke(ctx, s.Lease())
-			must(t, err)
+			must.OK(t, err)
 		}, concurrency.ErrSessionExpired},
 		{"deleted", func(s *concurrency.Session, _ context.CancelCauseFunc) {
 			_, err := c.Delete(ctx, concurrency.NewMutex(s, "m").Key())
-			must(t, err)
+			must.OK(t, err)
 		}, concurrency.ErrLost},
 		{"orphaned", func(s *concurrency.Session, _ context.CancelCauseFunc) { s.Orphan() }, concurrency.ErrSessionClosed},
 		{"cancelled", func(_ *concurrency.Session, cancel context.CancelCauseFunc) { cancel(nil) }, context.Canceled},
@@ -93,7 +94,7 @@ func TestSemaphoreWaiterFails(t *testing.T) {
 	}
 	s := session(t, c)
 	_, err := c.Revoke(ctx, s.Lease())
-	must(t, err)
+	must.OK(t, err)
 	wantIs(t, "lock without a lease", concurrency.NewSemaphore(s, "n", 1).Lock(ctx), concurrency.ErrSessionExpired)
 }
 
@@ -107,22 +108,22 @@ func testLockDelay(t *testing.T) {
 	first := concurrency.NewSemaphore(session(t, c), "m", 1, concurrency.WithLockDelay(delay))
 	next := concurrency.NewMutex(session(t, c), "m")
 	took := func(end func()) time.Duration {
-		must(t, first.Lock(ctx))
+		must.OK(t, first.Lock(ctx))
 		done := make(chan error, 1)
 		go func() { done <- next.Lock(ctx) }()
 		count(t, c, "m/", 3) // including the guard
 		begin := time.Now()
 		end()
-		must(t, <-done)
-		must(t, next.Unlock(ctx))
+		must.OK(t, <-done)
+		must.OK(t, next.Unlock(ctx))
 		return time.Since(begin)
 	}
-	if d := took(func() { must(t, first.Unlock(ctx)) }); d > time.Second {
+	if d := took(func() { must.OK(t, first.Unlock(ctx)) }); d > time.Second {
 		t.Errorf("given back, it is free after %v", d)
 	}
 	lose := func() {
 		_, err := c.Delete(ctx, first.Key())
-		must(t, err)
+		must.OK(t, err)
 	}
 	if d := took(lose); d < delay || d > delay+5*time.Second {
 		t.Errorf("lost, it is free after %v", d)
@@ -141,9 +142,9 @@ func TestRepeatedSemaphore(t *testing.T) {
 		f.mu.Unlock()
 	}
 	lose(nil)
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 	count(t, c, "m/", 2)
-	must(t, m.Unlock(ctx))
+	must.OK(t, m.Unlock(ctx))
 	count(t, c, "m/", 0)
 
 	// The context ends before the response arrives. The key and the guard are deleted.
@@ -151,7 +152,7 @@ func TestRepeatedSemaphore(t *testing.T) {
 	lose(cancel)
 	wantIs(t, "lock", m.Lock(short), context.Canceled)
 	count(t, c, "m/", 0)
-	must(t, m.Lock(ctx))
+	must.OK(t, m.Lock(ctx))
 }
 
 // etcd is a connection to a server whose Lock service only knows the name and the lease.
@@ -199,10 +200,10 @@ func TestSemaphoreAfterLeftover(t *testing.T) {
 	}()
 	f.refuse.Store(false)
 	m := concurrency.NewSemaphore(s, "m", 2)
-	must(t, m.Lock(ctx))
-	must(t, concurrency.NewSemaphore(session(t, c), "m", 2).TryLock(ctx))
+	must.OK(t, m.Lock(ctx))
+	must.OK(t, concurrency.NewSemaphore(session(t, c), "m", 2).TryLock(ctx))
 	r, err := c.Get(ctx, m.Key(), client.WithCountOnly())
-	must(t, err)
+	must.OK(t, err)
 	if r.Count != 1 {
 		t.Errorf("%d keys", r.Count)
 	}
@@ -240,12 +241,12 @@ func TestSemaphoreKeepsPlace(t *testing.T) {
 	defer end()
 	b := broken{n.Conn(), make(chan struct{}), ends}
 	holder, m := concurrency.NewSemaphore(session(t, c), "m", 1), concurrency.NewSemaphore(session(t, fresh(t, b)), "m", 1)
-	must(t, holder.Lock(ctx))
+	must.OK(t, holder.Lock(ctx))
 	got, behind := make(chan error, 1), make(chan error, 1)
 	go func() { got <- m.Lock(ctx) }()
 	count(t, c, "m/", 2)
 	place, err := c.Get(ctx, m.Key())
-	must(t, err)
+	must.OK(t, err)
 	go func() { behind <- concurrency.NewSemaphore(session(t, c), "m", 1).Lock(ctx) }()
 	count(t, c, "m/", 3)
 
@@ -253,13 +254,13 @@ func TestSemaphoreKeepsPlace(t *testing.T) {
 	w := c.Watch(ctx, m.Key(), client.WithRev(place.Header.Revision+1))
 	defer w.Close()
 	_, err = w.Next(ctx) // the second request uses the existing key
-	must(t, err)
+	must.OK(t, err)
 	end()
-	must(t, holder.Unlock(ctx))
-	must(t, <-got)
+	must.OK(t, holder.Unlock(ctx))
+	must.OK(t, <-got)
 	if m.FencingToken() != place.Kvs[0].CreateRevision {
 		t.Errorf("token %d, want that of the first request, %d", m.FencingToken(), place.Kvs[0].CreateRevision)
 	}
-	must(t, m.Unlock(ctx))
-	must(t, <-behind)
+	must.OK(t, m.Unlock(ctx))
+	must.OK(t, <-behind)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -22,21 +23,21 @@ func TestSession(t *testing.T) {
 	if r, err := c.TimeToLive(ctx, s.Lease()); err != nil || r.GrantedTTL != 2 {
 		t.Errorf("lease %v %v", r, err)
 	}
-	must(t, s.Close())
+	must.OK(t, s.Close())
 	<-s.Done()
 	<-s.Context().Done()
 	wantIs(t, "session", s.Err(), concurrency.ErrSessionClosed)
 	if r, err := c.TimeToLive(ctx, s.Lease()); err != nil || r.TTL != -1 {
 		t.Errorf("after Close the lease is %v %v", r, err)
 	}
-	must(t, s.Close())
+	must.OK(t, s.Close())
 }
 
 func TestSessionOrphan(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	s := session(t, c)
-	must(t, concurrency.NewMutex(s, "m").Lock(ctx))
+	must.OK(t, concurrency.NewMutex(s, "m").Lock(ctx))
 	s.Orphan()
 	<-s.Done()
 	wantIs(t, "try of another", concurrency.NewMutex(session(t, c), "m").TryLock(ctx), concurrency.ErrLocked)
@@ -44,9 +45,9 @@ func TestSessionOrphan(t *testing.T) {
 	// Another process uses the lease, and so holds the lock.
 	heir := session(t, c, concurrency.WithLease(s.Lease()))
 	m := concurrency.NewMutex(heir, "m")
-	must(t, m.Lock(ctx))
-	must(t, m.Unlock(ctx))
-	must(t, heir.Close())
+	must.OK(t, m.Lock(ctx))
+	must.OK(t, m.Unlock(ctx))
+	must.OK(t, heir.Close())
 	_, err := concurrency.NewSession(ctx, c, concurrency.WithLease(s.Lease()))
 	wantIs(t, "lease that is gone", err, errs.ErrLeaseNotFound)
 }
@@ -63,17 +64,17 @@ func TestSessionEnds(t *testing.T) {
 
 	s = session(t, c, concurrency.WithTTL(time.Second))
 	_, err := c.Revoke(testnode.Context(t), s.Lease())
-	must(t, err)
+	must.OK(t, err)
 	<-s.Done()
 	wantIs(t, "session", s.Err(), concurrency.ErrSessionExpired)
-	must(t, s.Close())
+	must.OK(t, s.Close())
 }
 
 func TestSessionOfClosedClient(t *testing.T) {
 	n := testnode.Start(t)
 	c := fresh(t, n.Conn())
 	s := session(t, c)
-	must(t, c.Close())
+	must.OK(t, c.Close())
 	<-s.Done()
 	wantIs(t, "session", s.Err(), client.ErrClosed)
 }
@@ -86,7 +87,7 @@ func TestSessionCloseCutOff(t *testing.T) {
 			f.mute.Store(true)
 			start := time.Now()
 			s, err := concurrency.NewSession(context.Background(), c, concurrency.WithTTL(time.Minute))
-			must(t, err)
+			must.OK(t, err)
 			f.cut.Store(true)
 			<-time.After(wait)
 			wantIs(t, "close", s.Close(), context.DeadlineExceeded)

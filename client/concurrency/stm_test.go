@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -39,7 +40,7 @@ func TestBank(t *testing.T) {
 			key := func(i int) string { return fmt.Sprintf("%s/%02d", name, i) }
 			for i := range accounts {
 				_, err := n.Client().Put(ctx, key(i), "100")
-				must(t, err)
+				must.OK(t, err)
 			}
 			var wg sync.WaitGroup
 			for i := range clients {
@@ -82,7 +83,7 @@ func TestBank(t *testing.T) {
 			wg.Wait()
 			total := 0
 			resp, err := n.Client().Get(ctx, name+"/", client.WithPrefix())
-			must(t, err)
+			must.OK(t, err)
 			for _, kv := range resp.Kvs {
 				total += num(string(kv.Value))
 			}
@@ -105,7 +106,7 @@ func between(t *testing.T, c *client.Client, level concurrency.Isolation, f func
 		}
 		return nil
 	}, concurrency.WithIsolation(level))
-	must(t, err)
+	must.OK(t, err)
 	return r
 }
 
@@ -113,12 +114,12 @@ func between(t *testing.T, c *client.Client, level concurrency.Isolation, f func
 func TestLostUpdate(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
-	put := func(v string) { _, err := c.Put(ctx, "k", v); must(t, err) }
+	put := func(v string) { _, err := c.Put(ctx, "k", v); must.OK(t, err) }
 	add := func(tx *concurrency.Tx) { tx.Put("k", strconv.Itoa(num(tx.Get("k"))+1)) }
 	want := func(v string, attempts, got int) {
 		t.Helper()
 		r, err := c.Get(ctx, "k")
-		must(t, err)
+		must.OK(t, err)
 		if string(r.Kvs[0].Value) != v || attempts != got {
 			t.Errorf("value %s after %d attempts, want %s after %d", r.Kvs[0].Value, got, v, attempts)
 		}
@@ -140,14 +141,14 @@ func TestSnapshotReads(t *testing.T) {
 	ctx := testnode.Context(t)
 	for level := concurrency.SerializableSnapshot; level <= concurrency.ReadCommitted; level++ {
 		_, err := c.Txn(ctx).Then(client.OpPut("a", "1"), client.OpPut("b", "1")).Commit()
-		must(t, err)
+		must.OK(t, err)
 		torn, runs := false, 0
 		_, err = concurrency.Transact(ctx, c, func(tx *concurrency.Tx) error {
 			runs++
 			a := tx.Get("a")
 			if runs == 1 {
 				_, err := c.Txn(ctx).Then(client.OpPut("a", "2"), client.OpPut("b", "2")).Commit()
-				must(t, err)
+				must.OK(t, err)
 			}
 			b := tx.Get("b")
 			torn = torn || a != b
@@ -156,7 +157,7 @@ func TestSnapshotReads(t *testing.T) {
 			}
 			return nil
 		}, concurrency.WithIsolation(level))
-		must(t, err)
+		must.OK(t, err)
 		snapshot := level == concurrency.SerializableSnapshot || level == concurrency.Serializable
 		if torn == snapshot {
 			t.Errorf("level %d: saw two revisions: %v", level, torn)
@@ -173,7 +174,7 @@ func TestWriteSkew(t *testing.T) {
 	ctx := testnode.Context(t)
 	for name, level := range checked {
 		_, err := c.Txn(ctx).Then(client.OpPut("a", "1"), client.OpPut("b", "1")).Commit()
-		must(t, err)
+		must.OK(t, err)
 		leave := func(mine, others string) func(tx *concurrency.Tx) {
 			return func(tx *concurrency.Tx) { // one of the two keys must remain
 				if tx.Get(mine) == "1" && tx.Get(others) == "1" {
@@ -183,7 +184,7 @@ func TestWriteSkew(t *testing.T) {
 		}
 		between(t, c, level, leave("a", "b"), func() { between(t, c, level, leave("b", "a"), func() {}) })
 		a, err := c.Get(ctx, "a")
-		must(t, err)
+		must.OK(t, err)
 		if string(a.Kvs[0].Value) != "1" {
 			t.Errorf("%s: both left", name)
 		}
@@ -195,8 +196,8 @@ func TestWriteSkew(t *testing.T) {
 func TestRangeConflicts(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
-	put := func(k string) func() { return func() { _, err := c.Put(ctx, k, "x"); must(t, err) } }
-	del := func(k string) func() { return func() { _, err := c.Delete(ctx, k); must(t, err) } }
+	put := func(k string) func() { return func() { _, err := c.Put(ctx, k, "x"); must.OK(t, err) } }
+	del := func(k string) func() { return func() { _, err := c.Delete(ctx, k); must.OK(t, err) } }
 	sum := func(tx *concurrency.Tx) { tx.Put("sum", fmt.Sprint(len(tx.Range("r/", client.WithPrefix())))) }
 	for _, level := range checked {
 		put("r/1")()
@@ -222,7 +223,7 @@ func TestBlindWrite(t *testing.T) {
 	ctx := testnode.Context(t)
 	for level, attempts := range map[concurrency.Isolation]int{concurrency.SerializableSnapshot: 2, concurrency.Serializable: 1} {
 		r := between(t, c, level, func(tx *concurrency.Tx) { tx.Get("read"); tx.Put("blind", "1") },
-			func() { _, err := c.Put(ctx, "blind", "2"); must(t, err) })
+			func() { _, err := c.Put(ctx, "blind", "2"); must.OK(t, err) })
 		if r.Attempts != attempts {
 			t.Errorf("level %d: %d attempts, want %d", level, r.Attempts, attempts)
 		}
@@ -234,7 +235,7 @@ func TestOwnWrites(t *testing.T) {
 	c := testnode.Start(t).Client()
 	ctx := testnode.Context(t)
 	_, err := c.Txn(ctx).Then(client.OpPut("r/1", "1"), client.OpPut("r/2", "2"), client.OpPut("s", "0")).Commit()
-	must(t, err)
+	must.OK(t, err)
 	done, err := concurrency.Transact(ctx, c, func(tx *concurrency.Tx) error {
 		tx.Put("r/3", "3")
 		tx.Put("r/1", "one")
@@ -261,9 +262,9 @@ func TestOwnWrites(t *testing.T) {
 		}
 		return nil
 	})
-	must(t, err)
+	must.OK(t, err)
 	r, err := c.Get(ctx, "r/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	if r.Count != 2 || r.Kvs[0].ModRevision != done.Revision || string(r.Kvs[1].Key) != "r/3" {
 		t.Errorf("stored %v at %d", r.Kvs, done.Revision)
 	}
@@ -322,21 +323,21 @@ func TestCompactedSnapshot(t *testing.T) {
 	ctx := testnode.Context(t)
 	for i := range 3 {
 		_, err := c.Put(ctx, "a", fmt.Sprint(i))
-		must(t, err)
+		must.OK(t, err)
 	}
 	runs := 0
 	_, err := concurrency.Transact(ctx, c, func(tx *concurrency.Tx) error {
 		tx.Get("a")
 		if runs++; runs == 1 {
 			r, err := c.Put(ctx, "b", "1")
-			must(t, err)
+			must.OK(t, err)
 			_, err = c.Compact(ctx, r.Header.Revision)
-			must(t, err)
+			must.OK(t, err)
 		}
 		tx.Put("c", tx.Get("b"))
 		return nil
 	})
-	must(t, err)
+	must.OK(t, err)
 	if r, err := c.Get(ctx, "c"); err != nil || string(r.Kvs[0].Value) != "1" || runs != 2 {
 		t.Errorf("%v %v after %d runs", r, err, runs)
 	}

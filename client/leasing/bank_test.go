@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const (
@@ -49,7 +50,7 @@ func TestBank(t *testing.T) {
 	run(t, func(w *world) {
 		for i := range accounts {
 			_, err := w.plain.Put(w.ctx, account(i), strconv.Itoa(opening))
-			must(w, err)
+			must.OK(w, err)
 		}
 		var conns []*conn
 		var wg sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A holder that is cut off never returns a value that was overwritten, and recovers.
@@ -20,7 +21,7 @@ func TestCutOff(t *testing.T) {
 		a, cc := w.party(leasing.WithTTL(8*time.Second), leasing.WithRest(time.Second))
 		b, _ := w.party()
 		_, err := w.plain.Put(w.ctx, "k", "old")
-		must(w, err)
+		must.OK(w, err)
 		w.hold(a, "k")
 		cc.cut()
 		w.want(a, "k", "old") // others cannot have changed it
@@ -62,18 +63,18 @@ func TestDead(t *testing.T) {
 		cc := &conn{ClientConnInterface: w.node.Conn(), calls: map[string]int{}, open: make(chan struct{})}
 		close(cc.open)
 		c, err := client.NewFromConn(cc)
-		must(w, err)
+		must.OK(w, err)
 		a, err := leasing.New(w.ctx, c, prefix)
-		must(w, err)
+		must.OK(w, err)
 		b, _ := w.party()
 		w.hold(a, "k")
-		must(w, c.Close())
+		must.OK(w, c.Close())
 		synctest.Wait()
 		if _, err := a.Get(w.ctx, "k"); !errors.Is(err, client.ErrClosed) {
 			t.Errorf("%v, want client.ErrClosed", err)
 		}
 		_, err = b.Put(w.ctx, "k", "v")
-		must(w, err)
+		must.OK(w, err)
 		a.Close()
 		a.Close()
 	})
@@ -85,9 +86,9 @@ func TestRevoked(t *testing.T) {
 		kv, _ := w.party(leasing.WithRest(0))
 		w.hold(kv, "k")
 		leases, err := w.plain.Leases(w.ctx)
-		must(w, err)
+		must.OK(w, err)
 		_, err = w.plain.Revoke(w.ctx, client.LeaseID(leases.Leases[0].ID))
-		must(w, err)
+		must.OK(w, err)
 		synctest.Wait()
 		if kv.Holds("k") {
 			t.Error("held without a leasing key")
@@ -136,7 +137,7 @@ func TestWriteUnderWay(t *testing.T) {
 	run(t, func(w *world) {
 		a, cc := w.party()
 		_, err := w.plain.Put(w.ctx, "k", "old")
-		must(w, err)
+		must.OK(w, err)
 		w.hold(a, "k")
 		write := puts("k", "new")
 		cc.fates(func(method string, req any) fate {
@@ -152,7 +153,7 @@ func TestWriteUnderWay(t *testing.T) {
 		}()
 		synctest.Wait()
 		r, err := w.plain.Get(w.ctx, "k")
-		must(w, err)
+		must.OK(w, err)
 		if string(r.Kvs[0].Value) != "new" {
 			t.Fatal("not written")
 		}
@@ -162,7 +163,7 @@ func TestWriteUnderWay(t *testing.T) {
 			t.Errorf("read %v %v, although others have seen what came after", r, err)
 		}
 		cc.heal()
-		must(w, <-written)
+		must.OK(w, <-written)
 		w.want(a, "k", "new")
 		if !a.Holds("k") {
 			t.Error("given up")
@@ -190,11 +191,11 @@ func TestReplyOvertaken(t *testing.T) {
 		synctest.Wait()
 		cc.delays(nil)
 		_, err := a.Put(w.ctx, "k", "2")
-		must(w, err)
+		must.OK(w, err)
 		if len(first) > 0 {
 			t.Fatal("not overtaken")
 		}
-		must(w, <-first)
+		must.OK(w, <-first)
 		cc.counted(get)
 		w.want(a, "k", "2")
 		if cc.counted(get) != 0 {
@@ -221,7 +222,7 @@ func TestUnknownWrite(t *testing.T) {
 				}
 				w.want(a, "k", map[fate]string{lost: "unknown", late: ""}[f])
 				_, err := b.Put(w.ctx, "k", "known")
-				must(w, err)
+				must.OK(w, err)
 				w.hold(a, "k")
 				cc.arrive()
 				w.want(a, "k", "known")
@@ -245,7 +246,7 @@ func TestUnknownTake(t *testing.T) {
 				cc.arrive()
 				start := time.Now()
 				_, err := b.Put(w.ctx, "k", "v")
-				must(w, err)
+				must.OK(w, err)
 				if took := time.Since(start); took > time.Second {
 					t.Errorf("a writer waited for %v", took)
 				}
@@ -273,7 +274,7 @@ func TestUnknownGiveUp(t *testing.T) {
 			return done
 		})
 		_, err := b.Put(w.ctx, "k", "v")
-		must(w, err)
+		must.OK(w, err)
 		w.hold(b, "k")
 		cc.arrive()
 		if synctest.Wait(); n != 3 || !b.Holds("k") || w.leasingKeys() != 1 {
@@ -298,7 +299,7 @@ func TestUnknownAsk(t *testing.T) {
 			return done
 		})
 		_, err := b.Delete(w.ctx, "k", client.WithPrefix())
-		must(w, err)
+		must.OK(w, err)
 		if asks != 1 {
 			t.Error("nothing was lost")
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -25,7 +26,7 @@ func TestFromMemory(t *testing.T) {
 		kv, cc := w.party()
 		for _, v := range []string{"1", "2"} {
 			_, err := w.plain.Put(w.ctx, "there", v)
-			must(w, err)
+			must.OK(w, err)
 		}
 		w.hold(kv, "there")
 		w.hold(kv, "missing")
@@ -36,9 +37,9 @@ func TestFromMemory(t *testing.T) {
 				{client.WithSort(client.SortByValue, client.SortDescend)},
 			} {
 				got, err := kv.Get(w.ctx, key, opts...)
-				must(w, err)
+				must.OK(w, err)
 				want, err := w.plain.Get(w.ctx, key, opts...)
-				must(w, err)
+				must.OK(w, err)
 				want.Header.RaftTerm = got.Header.RaftTerm
 				if !proto.Equal(got, want) {
 					w.Errorf("%s %d: %v, want %v", key, i, got, want)
@@ -50,9 +51,9 @@ func TestFromMemory(t *testing.T) {
 		}
 		for _, o := range []client.GetOption{client.WithRev(2), client.WithPrefix(), client.WithModRevBetween(3, 0), client.WithCreateRevBetween(0, 1)} {
 			got, err := kv.Get(w.ctx, "there", o)
-			must(w, err)
+			must.OK(w, err)
 			want, err := w.plain.Get(w.ctx, "there", o)
-			must(w, err)
+			must.OK(w, err)
 			if n := cc.counted(get); n != 1 || !proto.Equal(got, want) {
 				w.Errorf("%v, want %v; the server was asked %d times", got, want, n)
 			}
@@ -82,7 +83,7 @@ func TestTxnFromMemory(t *testing.T) {
 		kv, cc := w.party()
 		for range 2 {
 			_, err := w.plain.Put(w.ctx, "a", "2")
-			must(w, err)
+			must.OK(w, err)
 		}
 		w.hold(kv, "a")
 		w.hold(kv, "b")
@@ -91,12 +92,12 @@ func TestTxnFromMemory(t *testing.T) {
 		for _, c := range conditions() {
 			cc.counted(txn)
 			got, err := kv.Txn(w.ctx).If(client.KeyExists("a"), c).Then(then...).Else(otherwise...).Commit()
-			must(w, err)
+			must.OK(w, err)
 			if n := cc.counted(txn); n != 0 {
 				w.Fatalf("the server was asked %d times", n)
 			}
 			want, err := w.plain.Txn(w.ctx).If(client.KeyExists("a"), c).Then(then...).Else(otherwise...).Commit()
-			must(w, err)
+			must.OK(w, err)
 			if text(got) != text(want) {
 				w.Errorf("%v: %s, want %s", client.OpTxn([]client.Cmp{c}, nil, nil).Request(), text(got), text(want))
 			}
@@ -110,13 +111,13 @@ func TestTxnFromMemory(t *testing.T) {
 			kv.Txn(w.ctx).If(client.KeyMissing("b")).Then(client.OpPut("b", "")),
 		} {
 			r, err := tx.Commit()
-			must(w, err)
+			must.OK(w, err)
 			if n := cc.counted(txn); n != 1 || !r.Succeeded || len(r.Responses) == 0 {
 				w.Errorf("%d: asked %d times: %v", i, n, r)
 			}
 		}
 		r, err := kv.Txn(w.ctx).If(client.KeyMissing("b")).Then(client.OpPut("b", "x")).Else(client.OpGet("b")).Commit()
-		must(w, err)
+		must.OK(w, err)
 		if n := cc.counted(txn); n != 0 || r.Succeeded || len(r.Responses[0].GetResponseRange().Kvs) != 1 {
 			w.Errorf("a condition that does not hold: asked %d times: %v", n, r)
 		}
@@ -146,7 +147,7 @@ func TestLikeAClient(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		kv, _ := w.party(leasing.WithMaxKeys(3), leasing.WithRest(time.Second))
 		l, err := w.plain.Grant(w.ctx, 3600)
-		must(w, err)
+		must.OK(w, err)
 		key := func() string { return string("abcde"[rnd.IntN(5)]) }
 		ops := func() []client.Op {
 			k := key()
@@ -171,12 +172,12 @@ func TestLikeAClient(t *testing.T) {
 			case 3:
 				time.Sleep(time.Duration(rnd.IntN(2000)) * time.Millisecond)
 			}
-			must(w, err)
+			must.OK(w, err)
 			for _, k := range []string{"a", "b", "c", "d", "e"} {
 				got, err := kv.Get(w.ctx, k)
-				must(w, err)
+				must.OK(w, err)
 				want, err := w.plain.Get(w.ctx, k)
-				must(w, err)
+				must.OK(w, err)
 				if fmt.Sprint(got.Kvs, got.Count) != fmt.Sprint(want.Kvs, want.Count) {
 					w.Fatalf("step %d: %v, want %v", i, got, want)
 				}
@@ -197,7 +198,7 @@ func TestHandOver(t *testing.T) {
 		w.want(b, "k", "")
 		cc.counted(txn)
 		_, err := b.Put(w.ctx, "k", "1")
-		must(w, err)
+		must.OK(w, err)
 		if n := cc.counted(txn); n != 2 {
 			t.Errorf("a write that had to ask took %d transactions, want 2", n)
 		}
@@ -215,7 +216,7 @@ func TestHandOver(t *testing.T) {
 			t.Error("not taken")
 		}
 		_, err = b.Put(w.ctx, "k", "2") // its own key
-		must(w, err)
+		must.OK(w, err)
 		w.want(b, "k", "2")
 		w.want(a, "k", "2")
 		if !b.Holds("k") {
@@ -244,15 +245,15 @@ func TestDeleteRange(t *testing.T) {
 		for i := range 130 {
 			key := fmt.Sprintf("k%03d", i)
 			_, err := w.plain.Put(w.ctx, key, "v")
-			must(w, err)
+			must.OK(w, err)
 			w.hold([]*leasing.KV{a, b}[i%2], key)
 		}
 		_, err := w.plain.Put(w.ctx, "z", "v")
-		must(w, err)
+		must.OK(w, err)
 		w.hold(a, "z")
 		w.hold(a, "k9") // does not exist, and is in the range
 		r, err := b.Delete(w.ctx, "k", client.WithRange("m"), client.WithPrevKV())
-		must(w, err)
+		must.OK(w, err)
 		if r.Deleted != 130 || len(r.PrevKvs) != 130 {
 			t.Errorf("%d deleted, %d returned", r.Deleted, len(r.PrevKvs))
 		}
@@ -265,12 +266,12 @@ func TestDeleteRange(t *testing.T) {
 		}
 		// The range contains the leasing key of z, but not z.
 		r, err = b.Delete(w.ctx, "k", client.WithRange("n"))
-		must(w, err)
+		must.OK(w, err)
 		if r.Deleted != 1 || w.leasingKeys() != 1 || !a.Holds("z") {
 			t.Errorf("%d deleted, %d leasing keys", r.Deleted, w.leasingKeys())
 		}
 		r, err = b.Delete(w.ctx, "", client.WithPrefix())
-		must(w, err)
+		must.OK(w, err)
 		if r.Deleted != 1 || w.leasingKeys() != 0 {
 			t.Errorf("%d deleted, %d leasing keys", r.Deleted, w.leasingKeys())
 		}
@@ -315,7 +316,7 @@ func TestLargeTxn(t *testing.T) {
 		// Write keys that the KV holds, keys that another one holds, and keys without a holder.
 		for i, kv := range []*leasing.KV{a, b, a} {
 			r, err := kv.Txn(w.ctx).Then(ops...).Commit()
-			must(w, err)
+			must.OK(w, err)
 			if len(r.Responses) != most || !r.Succeeded {
 				t.Errorf("%d: %d responses", i, len(r.Responses))
 			}
@@ -335,10 +336,10 @@ func TestKeyOnALease(t *testing.T) {
 	run(t, func(w *world) {
 		kv, _ := w.party(leasing.WithRest(0))
 		l, err := w.plain.Grant(w.ctx, 3)
-		must(w, err)
+		must.OK(w, err)
 		w.hold(kv, "k")
 		_, err = kv.Put(w.ctx, "k", "1", client.WithLease(client.LeaseID(l.ID)))
-		must(w, err)
+		must.OK(w, err)
 		w.want(kv, "k", "1")
 		synctest.Wait()
 		if kv.Holds("k") || w.leasingKeys() != 0 {
@@ -380,9 +381,9 @@ func BenchmarkGet(b *testing.B) {
 	c := testnode.Start(b).Client()
 	ctx := context.Background()
 	_, err := c.Put(ctx, "k", "value")
-	must(b, err)
+	must.OK(b, err)
 	kv, err := leasing.New(ctx, c, prefix)
-	must(b, err)
+	must.OK(b, err)
 	defer kv.Close()
 	for name, s := range map[string]store{"held": of(kv), "plain": {get: c.Get}} {
 		b.Run(name, func(b *testing.B) {

@@ -22,6 +22,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -324,9 +325,9 @@ func (w *world) trouble(ctx context.Context, rnd *rand.Rand, conns []*conn, kvs 
 		case 3:
 			old := kvs[i].Load()
 			c, err := client.NewFromConn(conns[i])
-			must(w, err)
+			must.OK(w, err)
 			kv, err := leasing.New(w.ctx, c, prefix, leasing.WithTTL(4*time.Second), leasing.WithRest(200*time.Millisecond))
-			must(w, err)
+			must.OK(w, err)
 			kvs[i].Store(kv)
 			old.Close()
 			w.Cleanup(func() { kv.Close(); _ = c.Close() })

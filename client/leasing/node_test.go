@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -27,8 +28,6 @@ const (
 	txn    = "/etcdserverpb.KV/Txn"
 	get    = "/etcdserverpb.KV/Range"
 )
-
-var must = testnode.Must
 
 // world is a member with its clients, in virtual time.
 type world struct {
@@ -57,10 +56,10 @@ func (w *world) party(opts ...leasing.Option) (*leasing.KV, *conn) {
 	cc := &conn{ClientConnInterface: w.node.Conn(), calls: map[string]int{}, open: make(chan struct{})}
 	close(cc.open)
 	c, err := client.NewFromConn(cc)
-	must(w, err)
+	must.OK(w, err)
 	w.Cleanup(func() { _ = c.Close() })
 	kv, err := leasing.New(w.ctx, c, prefix, opts...)
-	must(w, err)
+	must.OK(w, err)
 	w.Cleanup(func() { cc.heal(); kv.Close() })
 	return kv, cc
 }
@@ -69,7 +68,7 @@ func (w *world) party(opts ...leasing.Option) (*leasing.KV, *conn) {
 func (w *world) value(kv *leasing.KV, key string) string {
 	w.Helper()
 	r, err := kv.Get(w.ctx, key)
-	must(w, err)
+	must.OK(w, err)
 	if len(r.Kvs) == 0 {
 		return ""
 	}
@@ -97,7 +96,7 @@ func (w *world) hold(kv *leasing.KV, key string) {
 func (w *world) leasingKeys() int64 {
 	w.Helper()
 	r, err := w.plain.Get(w.ctx, prefix, client.WithPrefix(), client.WithCountOnly())
-	must(w, err)
+	must.OK(w, err)
 	return r.Count
 }
 

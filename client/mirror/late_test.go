@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // holding is a connection that answers the first attempt of each transaction with an error, and
@@ -65,13 +66,13 @@ func TestLateRequests(t *testing.T) {
 			p := newPair(t)
 			conn := &holding{ClientConnInterface: p.to.Conn(), seen: map[string]bool{}}
 			to, err := client.NewFromConn(conn)
-			must(t, err)
+			must.OK(t, err)
 			defer to.Close() //nolint:errcheck // always returns nil
 			m := mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.Progress(key))
 			check := func(when string) {
 				t.Helper()
 				for range 2 { // the second time, the first may have made a condition true again
-					must(t, conn.deliver(p.ctx))
+					must.OK(t, conn.deliver(p.ctx))
 				}
 				if got, want := p.read(t, p.to, "s/"), p.read(t, p.from, "s/"); !maps.Equal(got, want) {
 					t.Errorf("%s: late requests changed the copy to %v, want %v", when, got, want)
@@ -124,7 +125,7 @@ func TestLateRequestDuringStart(t *testing.T) {
 	to, err := client.NewFromConn(&overtaken{ClientConnInterface: p.to.Conn(), first: func() {
 		p.put(t, p.to, "note="+p.read(t, p.to, "note")[""])
 	}})
-	must(t, err)
+	must.OK(t, err)
 	defer to.Close() //nolint:errcheck // always returns nil
 	p.put(t, p.from, "s/a=2")
 	p.run(t, mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.Progress("note")), "s/", "s/")

@@ -24,12 +24,11 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }
-
-var must = testnode.Must
 
 // pair is a source and a cluster for the copy.
 type pair struct {
@@ -48,14 +47,14 @@ func (p *pair) put(t testing.TB, n *embed.Node, kvs ...string) {
 	for _, kv := range kvs {
 		k, v, _ := strings.Cut(kv, "=")
 		_, err := n.Client().Put(p.ctx, k, v)
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
 func (p *pair) del(t testing.TB, n *embed.Node, key string, opts ...client.DeleteOption) {
 	t.Helper()
 	_, err := n.Client().Delete(p.ctx, key, opts...)
-	must(t, err)
+	must.OK(t, err)
 }
 
 // watch collects the events of the copy from now on.
@@ -63,7 +62,7 @@ func (p *pair) watch(t testing.TB, key string, opts ...client.WatchOption) *clie
 	t.Helper()
 	w := p.to.Client().Watch(p.ctx, key, append(opts, client.WithCreatedNotify())...)
 	_, err := w.Next(p.ctx)
-	must(t, err)
+	must.OK(t, err)
 	return w
 }
 
@@ -71,7 +70,7 @@ func (p *pair) watch(t testing.TB, key string, opts ...client.WatchOption) *clie
 func (p *pair) read(t testing.TB, n *embed.Node, prefix string) map[string]string {
 	t.Helper()
 	r, err := n.Client().Get(p.ctx, prefix, client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	m := map[string]string{}
 	for _, kv := range r.Kvs {
 		m[strings.TrimPrefix(string(kv.Key), prefix)] = string(kv.Value)
@@ -115,14 +114,14 @@ func TestMirror(t *testing.T) {
 	p.put(t, p.from, "src/a=1", "src/b=2", "srcx=no", "other=no")
 	p.put(t, p.to, "dst/b=2", "dst/c=too much", "dsty=stays", "dst.=stays")
 	before, err := p.to.Client().Get(p.ctx, "dst/b")
-	must(t, err)
+	must.OK(t, err)
 	m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("src/"), mirror.Into("dst/"))
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
 	p.equal(t, "src/", "dst/")
 	after, err := p.to.Client().Get(p.ctx, "dst/b")
-	must(t, err)
+	must.OK(t, err)
 	if after.Kvs[0].ModRevision != before.Kvs[0].ModRevision {
 		t.Error("what was right was written again")
 	}
@@ -132,12 +131,12 @@ func TestMirror(t *testing.T) {
 
 	// A lease ends.
 	l, err := p.from.Client().Grant(p.ctx, 60)
-	must(t, err)
+	must.OK(t, err)
 	_, err = p.from.Client().Put(p.ctx, "src/leased", "x", client.WithLease(client.LeaseID(l.ID)))
-	must(t, err)
+	must.OK(t, err)
 	p.equal(t, "src/", "dst/")
 	_, err = p.from.Client().Revoke(p.ctx, client.LeaseID(l.ID))
-	must(t, err)
+	must.OK(t, err)
 	p.equal(t, "src/", "dst/")
 	if err := m.Run(p.ctx); err == nil {
 		t.Error("two runs at once")
@@ -176,7 +175,7 @@ func TestResume(t *testing.T) {
 					defer w.Close()
 					for {
 						_, err := w.Next(p.ctx)
-						must(t, err)
+						must.OK(t, err)
 						got := p.read(t, p.to, "dst/")
 						delete(got, "note")
 						if maps.Equal(got, want) {
@@ -192,9 +191,9 @@ func TestResume(t *testing.T) {
 				p.put(t, p.from, "src/c=2", "src/d=2")
 				if compacted {
 					r, err := p.from.Client().Get(p.ctx, "x")
-					must(t, err)
+					must.OK(t, err)
 					_, err = p.from.Client().Compact(p.ctx, r.Header.Revision)
-					must(t, err)
+					must.OK(t, err)
 				}
 				m := mirrored()
 				equal(m)
@@ -221,10 +220,10 @@ func TestKeepExtra(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
 	_, err := w.Next(p.ctx)
-	must(t, err)
+	must.OK(t, err)
 	p.del(t, p.from, "s/a") // deletes that the mirror receives are applied
 	_, err = w.Next(p.ctx)
-	must(t, err)
+	must.OK(t, err)
 	cancel()
 	<-ended
 	if got := p.read(t, p.to, "d/"); !maps.Equal(got, map[string]string{"extra": "stays"}) {
@@ -248,7 +247,7 @@ func TestMissed(t *testing.T) {
 		go func() { ended <- m.Run(ctx) }()
 		p.put(t, p.from, "s/"+last+"=")
 		_, err := w.Next(p.ctx)
-		must(t, err)
+		must.OK(t, err)
 		cancel()
 		<-ended
 		return m.Stats().Revision
@@ -262,9 +261,9 @@ func TestMissed(t *testing.T) {
 	}
 	p.del(t, p.from, "s/b")
 	r, err := p.from.Client().Put(p.ctx, "x", "")
-	must(t, err)
+	must.OK(t, err)
 	_, err = p.from.Client().Compact(p.ctx, r.Header.Revision)
-	must(t, err)
+	must.OK(t, err)
 	run("3", "note")
 	select {
 	case since := <-missed:
@@ -287,7 +286,7 @@ func TestFrom(t *testing.T) {
 	p := newPair(t)
 	p.put(t, p.from, "s/a=1")
 	r, err := p.from.Client().Put(p.ctx, "s/b", "1")
-	must(t, err)
+	must.OK(t, err)
 	m := mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/"), mirror.From(r.Header.Revision))
 	w := p.watch(t, "s/b")
 	defer w.Close()
@@ -295,7 +294,7 @@ func TestFrom(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
 	_, err = w.Next(p.ctx)
-	must(t, err)
+	must.OK(t, err)
 	cancel()
 	<-ended
 	if got := p.read(t, p.to, ""); !maps.Equal(got, map[string]string{"s/b": "1"}) || m.Stats().Compared != 0 {
@@ -313,7 +312,7 @@ func TestAtomic(t *testing.T) {
 			ops = append(ops, client.OpPut(fmt.Sprintf("k%02d", i), fmt.Sprint(v)))
 		}
 		_, err := p.from.Client().Txn(p.ctx).Then(ops...).Commit()
-		must(t, err)
+		must.OK(t, err)
 	}
 	write(8, 0)
 	ctx, cancel := context.WithCancel(p.ctx)
@@ -327,7 +326,7 @@ func TestAtomic(t *testing.T) {
 	last := map[string]string{}
 	for last["k00"] != "5" {
 		r, err := w.Next(p.ctx)
-		must(t, err)
+		must.OK(t, err)
 		for i, e := range r.Events {
 			last[string(e.Kv.Key)] = string(e.Kv.Value)
 			if i+1 < len(r.Events) && r.Events[i+1].Kv.ModRevision == e.Kv.ModRevision {
@@ -343,7 +342,7 @@ func TestAtomic(t *testing.T) {
 	write(30, 6)
 	for len(last) < 30 {
 		r, err := w.Next(p.ctx)
-		must(t, err)
+		must.OK(t, err)
 		for _, e := range r.Events {
 			last[string(e.Kv.Key)] = string(e.Kv.Value)
 		}
@@ -380,7 +379,7 @@ func TestLostReplies(t *testing.T) {
 	for _, key := range []string{"", "note"} {
 		p := newPair(t)
 		to, err := client.NewFromConn(&losing{ClientConnInterface: p.to.Conn()})
-		must(t, err)
+		must.OK(t, err)
 		m := mirror.New(p.from.Client(), to, mirror.Keys("s/"), mirror.Progress(key), mirror.MaxOps(3))
 		p.put(t, p.from, "s/a=1", "s/b=1", "s/c=1", "s/d=1", "s/e=1")
 		ctx, cancel := context.WithCancel(p.ctx)
@@ -394,7 +393,7 @@ func TestLostReplies(t *testing.T) {
 		p.equal(t, "s/", "s/")
 		cancel()
 		<-ended
-		must(t, to.Close())
+		must.OK(t, to.Close())
 	}
 }
 
@@ -434,7 +433,7 @@ func TestCompactedWhileComparing(t *testing.T) {
 				}
 			}
 			c, err := client.NewFromConn(conn)
-			must(t, err)
+			must.OK(t, err)
 			defer c.Close() //nolint:errcheck // always returns nil
 			clients[side] = c
 			m := mirror.New(clients["source"], clients["copy"], mirror.Keys("s/"))
@@ -465,7 +464,7 @@ func TestLargeRequests(t *testing.T) {
 	one := func(size int) []client.Op { return []client.Op{client.OpPut("s/one", strings.Repeat("x", size))} }
 	limit := largest(one)
 	_, err := p.from.Client().Txn(p.ctx).Then(one(limit - 100)...).Commit()
-	must(t, err)
+	must.OK(t, err)
 	largest(func(size int) []client.Op {
 		return []client.Op{client.OpPut("s/a", strings.Repeat("x", size/2)), client.OpPut("s/b", strings.Repeat("x", size/2)), client.OpDelete("s/c")}
 	})
@@ -486,7 +485,7 @@ func TestLargeRequests(t *testing.T) {
 		p.del(t, p.to, "", client.WithPrefix())
 	}
 	_, err = p.from.Client().Txn(p.ctx).Then(one(limit)...).Commit()
-	must(t, err)
+	must.OK(t, err)
 	err = mirror.New(p.from.Client(), p.to.Client(), mirror.Keys("s/")).Run(p.ctx)
 	if !errors.Is(err, errs.ErrRequestTooLarge) || !strings.Contains(err.Error(), `"s/one"`) {
 		t.Errorf("without any room: %v", err)
@@ -510,7 +509,7 @@ func TestSuperseded(t *testing.T) {
 	defer w.Close()
 	go func() { second <- mirrored().Run(ctx) }()
 	_, err := w.Next(p.ctx) // the second mirror has replaced the record of the first
-	must(t, err)
+	must.OK(t, err)
 	if p.read(t, p.to, "note")[""] == note {
 		t.Fatal("the note is the same")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/mirror"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Without a record, nothing but copied keys is ever written to the cluster of the copy.
@@ -35,7 +36,7 @@ func TestWithoutRecord(t *testing.T) {
 	p.put(t, p.to, "end=")
 	for {
 		r, err := w.Next(p.ctx)
-		must(t, err)
+		must.OK(t, err)
 		for _, e := range r.Events {
 			if key := string(e.Kv.Key); key == "end" {
 				return
@@ -52,7 +53,7 @@ func TestWithoutRecordLateRequests(t *testing.T) {
 	p := newPair(t)
 	conn := &holding{ClientConnInterface: p.to.Conn(), seen: map[string]bool{}}
 	to, err := client.NewFromConn(conn)
-	must(t, err)
+	must.OK(t, err)
 	defer to.Close() //nolint:errcheck // always returns nil
 	ctx, cancel := context.WithCancel(p.ctx)
 	ended := make(chan error, 1)
@@ -66,7 +67,7 @@ func TestWithoutRecordLateRequests(t *testing.T) {
 	} {
 		change()
 		p.equal(t, "s/", "s/")
-		must(t, conn.deliver(p.ctx))
+		must.OK(t, conn.deliver(p.ctx))
 		if got, want := p.read(t, p.to, "s/"), p.read(t, p.from, "s/"); !maps.Equal(got, want) {
 			t.Errorf("late requests changed the copy to %v, want %v", got, want)
 		}
@@ -76,7 +77,7 @@ func TestWithoutRecordLateRequests(t *testing.T) {
 	}
 	cancel()
 	<-ended
-	must(t, conn.deliver(p.ctx)) // also the request that deletes the record
+	must.OK(t, conn.deliver(p.ctx)) // also the request that deletes the record
 	if left := p.read(t, p.to, "\x00mirror/"); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}

@@ -20,12 +20,11 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/namespace"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }
-
-var must = testnode.Must
 
 // both runs a test for each of the two ways to create a client in a namespace. The test also gets a
 // client without a namespace.
@@ -42,7 +41,7 @@ func both(t *testing.T, prefix string, test func(t *testing.T, ctx context.Conte
 				dial := n.Dialer()
 				in, err = client.New([]string{"node:1"}, namespace.Option(prefix), client.WithGRPC(grpc.WithContextDialer(dial)))
 			}
-			must(t, err)
+			must.OK(t, err)
 			defer in.Close()
 			test(t, ctx, in, n.Client())
 		})
@@ -52,7 +51,7 @@ func both(t *testing.T, prefix string, test func(t *testing.T, ctx context.Conte
 func keys(t testing.TB, ctx context.Context, c *client.Client, key string, opts ...client.GetOption) string {
 	t.Helper()
 	r, err := c.Get(ctx, key, opts...)
-	must(t, err)
+	must.OK(t, err)
 	var list []string
 	for _, kv := range r.Kvs {
 		list = append(list, string(kv.Key)+"="+string(kv.Value))
@@ -71,13 +70,13 @@ func TestNamespace(t *testing.T) {
 	both(t, "app/", func(t *testing.T, ctx context.Context, in, all *client.Client) {
 		for _, k := range []string{"app", "app.", "app0", "zoo", "k"} { // outside of the namespace
 			_, err := all.Put(ctx, k, "out")
-			must(t, err)
+			must.OK(t, err)
 		}
 		w := in.Watch(ctx, "", client.WithPrefix(), client.WithPrevKV(), client.WithRev(1))
 		defer w.Close()
 		for _, k := range []string{"a", "b", "c"} {
 			_, err := in.Put(ctx, k, k+k)
-			must(t, err)
+			must.OK(t, err)
 		}
 		want(t, "stored", keys(t, ctx, all, "app/", client.WithPrefix()), "app/a=aa app/b=bb app/c=cc")
 		want(t, "one", keys(t, ctx, in, "b"), "b=bb")
@@ -87,26 +86,26 @@ func TestNamespace(t *testing.T) {
 		want(t, "from the first", keys(t, ctx, in, "", client.WithFromKey()), "a=aa b=bb c=cc")
 		want(t, "range", keys(t, ctx, in, "a", client.WithRange("c")), "a=aa b=bb")
 		scan, err := in.Scan(ctx, "", client.WithPrefix())
-		must(t, err)
+		must.OK(t, err)
 		scanned := ""
 		for kv, err := range scan.All() {
-			must(t, err)
+			must.OK(t, err)
 			scanned += string(kv.Key)
 		}
 		want(t, "scan", scanned, "abc")
 
 		put, err := in.Put(ctx, "a", "2", client.WithPrevKV())
-		must(t, err)
+		must.OK(t, err)
 		want(t, "before put", string(put.PrevKv.Key), "a")
 		del, err := in.Delete(ctx, "b", client.WithFromKey(), client.WithPrevKV())
-		must(t, err)
+		must.OK(t, err)
 		want(t, "deleted", fmt.Sprint(del.Deleted, string(del.PrevKvs[1].Key)), "2c")
 		want(t, "rest", keys(t, ctx, all, "", client.WithPrefix()), "app=out app.=out app/a=2 app0=out k=out zoo=out")
 
 		var seen []string
 		for len(seen) < 6 {
 			r, err := w.Next(ctx)
-			must(t, err)
+			must.OK(t, err)
 			for _, e := range r.Events {
 				seen = append(seen, string(e.Kv.Key)+string(e.PrevKv.GetKey()))
 			}
@@ -122,16 +121,16 @@ func TestNamespace(t *testing.T) {
 func TestTransactions(t *testing.T) {
 	both(t, "app/", func(t *testing.T, ctx context.Context, in, all *client.Client) {
 		_, err := all.Put(ctx, "a", "out")
-		must(t, err)
+		must.OK(t, err)
 		_, err = in.Put(ctx, "z", "0")
-		must(t, err)
+		must.OK(t, err)
 		r, err := in.Txn(ctx).If(client.KeyMissing("a"), client.CreateRevision("a", client.WithRange("y")).Equal(0),
 			client.Value("b", client.WithFromKey()).Equal("0")).Then(
 			client.OpPut("a", "1"), client.OpGet("", client.WithPrefix()),
 			client.OpTxn([]client.Cmp{client.KeyMissing("a")}, []client.Op{client.OpPut("b", "2"), client.OpGet("b"),
 				client.OpDelete("y", client.WithFromKey(), client.WithPrevKV())}, nil),
 		).Commit()
-		must(t, err)
+		must.OK(t, err)
 		if !r.Succeeded || !r.Responses[2].GetResponseTxn().GetSucceeded() {
 			t.Fatalf("conditions saw keys outside: %v", r)
 		}
@@ -146,28 +145,28 @@ func TestTransactions(t *testing.T) {
 func TestLeases(t *testing.T) {
 	both(t, "app/", func(t *testing.T, ctx context.Context, in, all *client.Client) {
 		l, err := in.Grant(ctx, 60)
-		must(t, err)
+		must.OK(t, err)
 		id := client.LeaseID(l.ID)
 		for _, c := range []*client.Client{in, all} {
 			_, err := c.Put(ctx, "k", "v", client.WithLease(id))
-			must(t, err)
+			must.OK(t, err)
 		}
 		r, err := in.TimeToLive(ctx, id, client.WithAttachedKeys())
-		must(t, err)
+		must.OK(t, err)
 		want(t, "keys of the lease", fmt.Sprintf("%s", r.Keys), "[k]")
 
 		// Packages that use the client stay in the namespace, too.
 		s, err := concurrency.NewSession(ctx, in)
-		must(t, err)
+		must.OK(t, err)
 		defer s.Close()
 		for _, m := range []interface {
 			Lock(context.Context) error
 			Unlock(context.Context) error
 			Key() string
 		}{concurrency.NewMutex(s, "m"), concurrency.NewSemaphore(s, "m", 1)} {
-			must(t, m.Lock(ctx))
+			must.OK(t, m.Lock(ctx))
 			want(t, "lock", keys(t, ctx, all, "", client.WithPrefix()), "app/k=v app/"+m.Key()+"= k=v")
-			must(t, m.Unlock(ctx))
+			must.OK(t, m.Unlock(ctx))
 			want(t, "after the lock", keys(t, ctx, all, "", client.WithPrefix()), "app/k=v k=v")
 		}
 	})
@@ -191,7 +190,7 @@ func TestLikeOwnStore(t *testing.T) {
 	around := map[string]string{}
 	for _, k := range []string{"a", "a\xff", "b", "p", "p.", "p0", "o\xff\xff", "q", "\xfe", "\x00"} {
 		_, err := all.Put(ctx, k, "out")
-		must(t, err)
+		must.OK(t, err)
 		around[k] = "out"
 	}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -201,15 +200,15 @@ func TestLikeOwnStore(t *testing.T) {
 			conn = namespace.Conn(namespace.Conn(n.Conn(), "p/"), "q/")
 		}
 		in, err := client.NewFromConn(conn)
-		must(t, err)
+		must.OK(t, err)
 		defer in.Close()
 		defer func() {
 			_, err := in.Delete(ctx, "", client.WithPrefix())
-			must(t, err)
+			must.OK(t, err)
 			_, err = own.Client().Delete(ctx, "", client.WithPrefix())
-			must(t, err)
+			must.OK(t, err)
 			r, err := all.Get(ctx, "", client.WithPrefix())
-			must(t, err)
+			must.OK(t, err)
 			rest := map[string]string{}
 			for _, kv := range r.Kvs {
 				rest[string(kv.Key)] = string(kv.Value)
@@ -228,10 +227,10 @@ func TestLikeOwnStore(t *testing.T) {
 				switch which {
 				case 0:
 					_, err := c.Put(ctx, k, e)
-					must(t, err)
+					must.OK(t, err)
 				case 1:
 					r, err := c.Delete(ctx, k, span)
-					must(t, err)
+					must.OK(t, err)
 					got[i] = fmt.Sprint(r.Deleted)
 				}
 				got[i] += keys(t, ctx, c, k, span) + "|" + keys(t, ctx, c, "", client.WithPrefix())

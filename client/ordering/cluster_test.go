@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/ordering"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -92,7 +93,7 @@ func TestLaggingMember(t *testing.T) {
 		lagging := names[2]
 		violated := make(chan *ordering.Violation, 1)
 		plain, err := client.New(names[:2], dial)
-		must(t, err)
+		must.OK(t, err)
 		defer plain.Close()
 		ordered, err := client.New(names[:2], dial, ordering.Option(ordering.OnViolation(func(_ context.Context, v *ordering.Violation) bool {
 			select {
@@ -101,23 +102,23 @@ func TestLaggingMember(t *testing.T) {
 			}
 			return true
 		})))
-		must(t, err)
+		must.OK(t, err)
 		defer ordered.Close()
 		_, err = ordered.Put(ctx, "k", "old")
-		must(t, err)
+		must.OK(t, err)
 		_, err = nodes[lagging].Client().Get(ctx, "k") // wait until the member has that revision
-		must(t, err)
+		must.OK(t, err)
 
 		links.cutOff(lagging)
 		_, err = ordered.Put(ctx, "k", "new")
-		must(t, err)
-		must(t, plain.SetEndpoints(lagging))
+		must.OK(t, err)
+		must.OK(t, plain.SetEndpoints(lagging))
 		r, err := plain.Get(ctx, "k", client.WithSerializable())
-		must(t, err)
+		must.OK(t, err)
 		if string(r.Kvs[0].Value) != "old" {
 			t.Fatalf("a member that is cut off has %s", r.Kvs)
 		}
-		must(t, ordered.SetEndpoints(lagging))
+		must.OK(t, ordered.SetEndpoints(lagging))
 		read := make(chan string, 1)
 		go func() {
 			r, err := ordered.Get(ctx, "k", client.WithSerializable())

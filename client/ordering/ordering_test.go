@@ -15,12 +15,11 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/ordering"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }
-
-var must = testnode.Must
 
 // pair is two independent stores that look like two members to a client. One of them is behind for
 // as long as the test wants.
@@ -43,7 +42,7 @@ func newPair(t *testing.T) *pair {
 func (p *pair) put(t testing.TB, to *embed.Node, n int) {
 	for i := range n {
 		_, err := to.Client().Put(p.ctx, "k", fmt.Sprint(i))
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
@@ -55,7 +54,7 @@ func (p *pair) client(t testing.TB, opts ...client.Option) *client.Client {
 		}
 		return p.behind.Dialer()(ctx, address)
 	}))...)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -104,10 +103,10 @@ func TestWithout(t *testing.T) {
 	for name, k := range kinds {
 		c := p.client(t)
 		before, err := k.read(p.ctx, c)
-		must(t, err)
-		must(t, c.SetEndpoints("behind"))
+		must.OK(t, err)
+		must.OK(t, c.SetEndpoints("behind"))
 		after, err := k.read(p.ctx, c)
-		must(t, err)
+		must.OK(t, err)
 		if after >= before {
 			t.Errorf("%s: revision %d after %d", name, after, before)
 		}
@@ -123,16 +122,16 @@ func TestMove(t *testing.T) {
 		var told []*ordering.Violation
 		c = p.client(t, ordering.Option(ordering.OnViolation(func(_ context.Context, v *ordering.Violation) bool {
 			told = append(told, v)
-			must(t, c.SetEndpoints("ahead"))
+			must.OK(t, c.SetEndpoints("ahead"))
 			return true
 		})))
 		before, err := k.read(p.ctx, c)
-		must(t, err)
+		must.OK(t, err)
 		behind, err := p.behind.Client().Get(p.ctx, "k")
-		must(t, err)
-		must(t, c.SetEndpoints("behind"))
+		must.OK(t, err)
+		must.OK(t, c.SetEndpoints("behind"))
 		after, err := k.read(p.ctx, c)
-		must(t, err)
+		must.OK(t, err)
 		if after < before {
 			t.Errorf("%s: revision %d after %d", name, after, before)
 		}
@@ -149,11 +148,11 @@ func TestNext(t *testing.T) {
 	for name, k := range kinds {
 		c := p.client(t, ordering.Option())
 		last, err := k.read(p.ctx, c)
-		must(t, err)
-		must(t, c.SetEndpoints("behind", "ahead"))
+		must.OK(t, err)
+		must.OK(t, c.SetEndpoints("behind", "ahead"))
 		for range 10 {
 			rev, err := k.read(p.ctx, c)
-			must(t, err)
+			must.OK(t, err)
 			if rev < last {
 				t.Errorf("%s: revision %d after %d", name, rev, last)
 			}
@@ -201,8 +200,8 @@ func TestSeen(t *testing.T) {
 			told := new(record)
 			c := p.client(t, ordering.Option(ordering.OnViolation(told.end)))
 			seen, err := see(c)
-			must(t, err)
-			must(t, c.SetEndpoints("behind"))
+			must.OK(t, err)
+			must.OK(t, c.SetEndpoints("behind"))
 			_, err = k.read(p.ctx, c)
 			var v *ordering.Violation
 			if !errors.Is(err, ordering.ErrStale) || !errors.As(err, &v) || v.Seen != seen || len(told.list) != 1 || told.list[0] != v {
@@ -212,7 +211,7 @@ func TestSeen(t *testing.T) {
 				t.Errorf("a read of the past after %s: %v %v", name, r, err)
 			}
 			now, err := p.behind.Client().Get(p.ctx, "k")
-			must(t, err)
+			must.OK(t, err)
 			p.put(t, p.behind, int(seen-now.Header.Revision))
 			if rev, err := k.read(p.ctx, c); err != nil || rev != seen {
 				t.Errorf("%s after %s, the member having caught up: %d %v, want %d", kind, name, rev, err, seen)
@@ -233,8 +232,8 @@ func TestAttempts(t *testing.T) {
 		return true
 	})))
 	_, err := c.Get(p.ctx, "k")
-	must(t, err)
-	must(t, c.SetEndpoints("behind"))
+	must.OK(t, err)
+	must.OK(t, c.SetEndpoints("behind"))
 	_, err = c.Get(p.ctx, "k")
 	var v *ordering.Violation
 	if !errors.Is(err, ordering.ErrStale) || !errors.As(err, &v) || told != 3 {

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -61,14 +62,14 @@ func (w *world) start() {
 	cfg.BcryptCost, cfg.Logger = 4, zap.NewNop()
 	var err error
 	w.node, err = embed.Start(w.ctx, cfg)
-	must(w.t, err)
-	must(w.t, w.node.WaitReady(w.ctx))
+	must.OK(w.t, err)
+	must.OK(w.t, w.node.WaitReady(w.ctx))
 }
 
 // check fails the test if a call has failed.
 func (w *world) check(_ any, err error) {
 	w.t.Helper()
-	must(w.t, err)
+	must.OK(w.t, err)
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
@@ -76,7 +77,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	t.Cleanup(cancel)
 	w := &world{t: t, ctx: ctx, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), model: map[string]int{}}
 	w.start()
-	t.Cleanup(func() { must(t, w.node.Close()) })
+	t.Cleanup(func() { must.OK(t, w.node.Close()) })
 	w.dial.Store(w.node)
 	users := w.node.Client().Users()
 	for _, name := range []string{"root", "app"} {
@@ -96,8 +97,8 @@ func newWorld(t *testing.T, seed uint64) *world {
 			}
 			return nil, errors.New("cut off")
 		}))
-	must(t, err)
-	t.Cleanup(func() { must(t, w.user.Close()) })
+	must.OK(t, err)
+	t.Cleanup(func() { must.OK(t, w.user.Close()) })
 	w.value, w.m = typed.NewValue(w.user, valueKey, initial), typed.NewMap[int](w.user, prefix)
 	return w
 }
@@ -145,14 +146,14 @@ func (w *world) writeTyped() map[string]int {
 	}
 	switch kind := w.random.IntN(3); {
 	case kind == 0 && inMap:
-		must(w.t, w.m.Delete(w.ctx, name))
+		must.OK(w.t, w.m.Delete(w.ctx, name))
 		if now = missing; w.model[key] == missing {
 			return nil
 		}
 	case kind == 1 && inMap:
-		must(w.t, w.m.Put(w.ctx, name, now))
+		must.OK(w.t, w.m.Put(w.ctx, name, now))
 	case kind == 1:
-		must(w.t, w.value.Put(w.ctx, now))
+		must.OK(w.t, w.value.Put(w.ctx, now))
 	default:
 		var err error
 		if inMap {
@@ -244,7 +245,7 @@ func (w *world) watch() {
 func (w *world) outage(compact bool) {
 	synctest.Wait()
 	w.dial.Store(nil)
-	must(w.t, w.node.Close())
+	must.OK(w.t, w.node.Close())
 	w.start()
 	before, net := maps.Clone(w.model), map[string]int{}
 	var writes []map[string]int
@@ -254,7 +255,7 @@ func (w *world) outage(compact bool) {
 	}
 	if compact {
 		r, err := w.node.Client().Put(w.ctx, "other", "")
-		must(w.t, err)
+		must.OK(w.t, err)
 		w.check(w.node.Client().Compact(w.ctx, r.Header.Revision))
 		maps.DeleteFunc(net, func(key string, state int) bool { return state == missing && before[key] == missing })
 		writes = []map[string]int{net}

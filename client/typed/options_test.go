@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client/typed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 type backend struct {
@@ -70,7 +71,7 @@ func TestDefaults(t *testing.T) {
 		`{"ByName":{"b":{}}}`:                     func(s *settings) { s.ByName = map[string]backend{"b": {}} },
 	} {
 		_, err := c.Put(ctx, "k", stored)
-		must(t, err)
+		must.OK(t, err)
 		want := defaults()
 		change(&want)
 		for range 2 {
@@ -82,7 +83,7 @@ func TestDefaults(t *testing.T) {
 			clear(got.List)
 		}
 		_, err = v.Update(ctx, func(s *settings) error { *s = settings{}; return nil })
-		must(t, err)
+		must.OK(t, err)
 		if got, err := v.Get(ctx); err != nil || !reflect.DeepEqual(got, settings{}) {
 			t.Errorf("%s: zeros were written, and %+v, %v was read", stored, got, err)
 		}
@@ -115,14 +116,14 @@ func TestUpdateKeepsUnknownFields(t *testing.T) {
 		{list, list, func(s *settings) { s.List[0].Host = "c" }},
 	} {
 		_, err := c.Put(ctx, "k", x.stored)
-		must(t, err)
+		must.OK(t, err)
 		if _, err = v.Update(ctx, func(s *settings) error { x.change(s); return nil }); x.want == x.stored {
 			wantText(t, err, `"List[].N"`)
 		} else {
-			must(t, err)
+			must.OK(t, err)
 		}
 		r, err := c.Get(ctx, "k")
-		must(t, err)
+		must.OK(t, err)
 		if got := string(r.Kvs[0].Value); got != x.want {
 			t.Errorf("%s became %s, want %s", x.stored, got, x.want)
 		}
@@ -135,7 +136,7 @@ func TestUnknownFieldsAreReportedOnce(t *testing.T) {
 	plain := typed.NewValue(c, "k", defaults())
 	v := plain.WithDefaults().WithUnknownKept(func(err error) { reports = append(reports, err) })
 	_, err := c.Put(ctx, "k", `{"Stpe":2,"List":[{},{"Prot":1}],"ByName":{"a":{"X":1}}}`)
-	must(t, err)
+	must.OK(t, err)
 	for range 2 {
 		if s, err := v.Get(ctx); err != nil || s.Step != 1 || len(reports) != 1 {
 			t.Fatalf("got %+v, %v, and the reports %v", s, err, reports)
@@ -145,9 +146,9 @@ func TestUnknownFieldsAreReportedOnce(t *testing.T) {
 	if s, err := plain.Get(ctx); err != nil || s.Step != 0 {
 		t.Errorf("without options: got %+v, %v", s, err)
 	}
-	must(t, v.Put(ctx, defaults()))
+	must.OK(t, v.Put(ctx, defaults()))
 	_, err = v.WithUnknownRefused().Get(ctx)
-	must(t, err)
+	must.OK(t, err)
 }
 
 func TestWatchContinuesAfterRefusedValues(t *testing.T) {
@@ -162,17 +163,17 @@ func TestWatchContinuesAfterRefusedValues(t *testing.T) {
 		`{"List":[` + strings.Repeat(`{"X":1},`, 12) + `{}]}`: "and 2 more",
 	} {
 		_, err := c.Put(ctx, "k", stored)
-		must(t, err)
+		must.OK(t, err)
 		_, err = next()
 		if wantText(t, err, want); !errors.As(err, new(*typed.DecodeError)) {
 			t.Errorf("%s: %v is no DecodeError", stored, err)
 		}
 	}
 	wantIs(t, v.Put(ctx, settings{}), errStep)
-	must(t, v.Put(ctx, settings{Step: 1}))
+	must.OK(t, v.Put(ctx, settings{Step: 1}))
 	_, err = v.Update(ctx, func(s *settings) error { s.Step--; return nil })
 	wantIs(t, err, errStep)
-	must(t, v.Put(ctx, settings{Step: 2}))
+	must.OK(t, v.Put(ctx, settings{Step: 2}))
 	for _, want := range []int{1, 2} {
 		if s, err := next(); err != nil || s.Step != want {
 			t.Errorf("got %+v, %v, want the step %d", s, err, want)
@@ -183,7 +184,7 @@ func TestWatchContinuesAfterRefusedValues(t *testing.T) {
 func TestOptionsNeedKnownFields(t *testing.T) {
 	ctx, c := start(t)
 	v := typed.NewValue(c, "k", time.Time{})
-	must(t, v.WithValidation(func(time.Time) error { return nil }).Put(ctx, time.Now()))
+	must.OK(t, v.WithValidation(func(time.Time) error { return nil }).Put(ctx, time.Now()))
 	for _, err := range v.WithDefaults().Watch(ctx) {
 		wantText(t, err, "decodes itself")
 	}
@@ -210,7 +211,7 @@ func TestNamesMatchAsInPackageJSON(t *testing.T) {
 	for _, name := range strings.Fields("Both Tagged Other deep Left Right - Dash Odd o'dd \u212aind") {
 		stored := `{"` + name + `":1}`
 		_, err := c.Put(ctx, "k", stored)
-		must(t, err)
+		must.OK(t, err)
 		d := json.NewDecoder(strings.NewReader(stored))
 		d.DisallowUnknownFields()
 		_, err = typed.NewValue(c, "k", all{}).WithUnknownRefused().Get(ctx)

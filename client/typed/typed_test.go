@@ -16,12 +16,11 @@ import (
 	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/typed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testnode.ForExamples(m, &endpoints)) }
-
-var must = testnode.Must
 
 func start(t *testing.T) (context.Context, *client.Client) {
 	return testnode.Context(t), testnode.Start(t).Client()
@@ -77,15 +76,15 @@ func TestUpdateWithLease(t *testing.T) {
 	ctx, c := start(t)
 	m := typed.NewMap[int](c, "m/")
 	granted, err := c.Grant(ctx, 3600)
-	must(t, err)
+	must.OK(t, err)
 	lease := client.LeaseID(granted.ID)
-	must(t, m.Put(ctx, "k", 7, client.WithLease(lease)))
+	must.OK(t, m.Put(ctx, "k", 7, client.WithLease(lease)))
 	_, err = m.Update(ctx, "k", increment)
-	must(t, err)
+	must.OK(t, err)
 	n, err := m.Update(ctx, "k", func(n *int) error {
 		if *n == 8 {
 			_, err := c.Revoke(ctx, lease)
-			must(t, err)
+			must.OK(t, err)
 		}
 		return increment(n)
 	})
@@ -98,7 +97,7 @@ func TestUpdateWritesNothing(t *testing.T) {
 	ctx, c := start(t)
 	v := typed.NewValue(c, "n", 0)
 	var lost client.Cmp
-	must(t, concurrency.WithLock(ctx, c, "lock", func(ctx context.Context) error {
+	must.OK(t, concurrency.WithLock(ctx, c, "lock", func(ctx context.Context) error {
 		lost = concurrency.Holds(ctx)
 		_, err := v.Update(ctx, increment, lost)
 		return err
@@ -148,7 +147,7 @@ func TestWatchEnds(t *testing.T) {
 		want error
 	}{
 		{canceled, func() { cancel(enough) }, enough},
-		{ctx, func() { must(t, c.Close()) }, client.ErrClosed},
+		{ctx, func() { must.OK(t, c.Close()) }, client.ErrClosed},
 	} {
 		var results []error
 		for _, err := range typed.NewMap[int](c, "m/").Watch(end.ctx) {
@@ -167,13 +166,13 @@ func TestSlowLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := start(t)
 		m := typed.NewMap[int](c, "m/")
-		must(t, errors.Join(m.Put(ctx, "stays", 0), m.Put(ctx, "goes", 0)))
+		must.OK(t, errors.Join(m.Put(ctx, "stays", 0), m.Put(ctx, "goes", 0)))
 		next := pull(t, m.Watch(ctx))
 		_, err := next()
-		must(t, err)
-		must(t, m.Delete(ctx, "goes"))
+		must.OK(t, err)
+		must.OK(t, m.Delete(ctx, "goes"))
 		for i := range cache.DefaultHistory {
-			must(t, m.Put(ctx, "busy", i+1))
+			must.OK(t, m.Put(ctx, "busy", i+1))
 		}
 		synctest.Wait()
 		got, err := next()

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestCommandNamesProgram(t *testing.T) {
@@ -38,7 +38,7 @@ func TestVolumesOfOtherImages(t *testing.T) {
 	} {
 		root := t.TempDir()
 		for _, dir := range append(strings.Fields(c.exist), c.wd) {
-			testnode.Must(t, os.MkdirAll(root+dir, 0o700))
+			must.OK(t, os.MkdirAll(root+dir, 0o700))
 		}
 		t.Chdir(root + c.wd)
 		cfg := &embed.Config{Name: embed.DefaultName, Dir: c.dir}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 )
@@ -59,7 +60,7 @@ func clusterWithSecret(t *testing.T) (member, asRoot string) {
 
 func TestClusterWithSecret(t *testing.T) {
 	member, _ := clusterWithSecret(t)
-	testnode.Must(t, savePlan("plain", "plain/"+planFile, plan{Size: 1, BasePort: testport.Reserve(t, 2)}))
+	must.OK(t, savePlan("plain", "plain/"+planFile, plan{Size: 1, BasePort: testport.Reserve(t, 2)}))
 	for line, want := range map[string]string{
 		"get greeting --credentials shop" + member + patiently: "permission denied",
 
@@ -101,12 +102,12 @@ func TestGatewayWithCredentials(t *testing.T) {
 	succeeds(t, "put /shop/a 1 --credentials shop --endpoints "+address+patiently)
 
 	files, err := (&gatewayFlags{credentials: "gateway"}).probeTLS()
-	testnode.Must(t, err)
+	must.OK(t, err)
 	probe, err := client.New([]string{address}, client.WithTLSFiles(files))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer probe.Close()
 	_, err = probe.MemberList(testnode.Context(t))
-	testnode.Must(t, err)
+	must.OK(t, err)
 }
 
 // The proxy lends no rights, and serves at each step of a change of the secret.
@@ -119,11 +120,11 @@ func TestGRPCProxyWithCredentials(t *testing.T) {
 	address := testport.Address(t)
 	serving(t, "grpc-proxy start --credentials proxy --listen-addr "+address+member, "ready to proxy")
 	c, err := client.New([]string{address}, client.WithCredentialsDir("shop"), client.WithCredentials("web", "pw"))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	for range 4 { // fills the cache
 		_, err := c.Get(testnode.Context(t), "/shop/a", client.WithSerializable())
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	get := "get /shop/a --consistency s --cacert ca.pem --endpoints " + address + patiently
 	copyFile(t, "proxy/ca.pem", "ca.pem")
@@ -131,7 +132,7 @@ func TestGRPCProxyWithCredentials(t *testing.T) {
 	failsWith(t, get+" --user other:pw", "permission denied")
 
 	old, err := secret.Open("s", nil)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	for _, step := range []string{"secret add s", renew + asRoot, "secret remove s " + old.Set().IDs()[0], renew + asRoot} {
 		succeeds(t, step)
 		succeeds(t, get+" --user web:pw")
@@ -146,15 +147,15 @@ func TestGRPCProxyChecksRenewedCredentials(t *testing.T) {
 	succeeds(t, "credentials proxy --proxy 127.0.0.1 --out proxy"+asRoot)
 	o := &grpcProxyFlags{credentials: "proxy", maxReceive: 1 << 20}
 	o.cfg.Endpoints = strings.Fields(member)[1:]
-	testnode.Must(t, o.readCredentials())
+	must.OK(t, o.readCredentials())
 	opts, err := o.options()
-	testnode.Must(t, err)
+	must.OK(t, err)
 	copyFile(t, "shop/cert.pem", "proxy/cert.pem")
 	copyFile(t, "shop/key.pem", "proxy/key.pem")
 	once := client.DefaultRetryPolicy()
 	once.MaxAttempts = 1
 	c, err := client.New(o.cfg.Endpoints, append(opts, client.WithRetry(once))...)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	if _, err := c.Get(testnode.Context(t), "/shop/a"); !strings.Contains(fmt.Sprint(err), "whose rights every client") {
 		t.Errorf("a call without a login: %v", err)
@@ -164,6 +165,6 @@ func TestGRPCProxyChecksRenewedCredentials(t *testing.T) {
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
 	content, err := os.ReadFile(from)
-	testnode.Must(t, err)
-	testnode.Must(t, os.WriteFile(to, content, 0o600))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(to, content, 0o600))
 }

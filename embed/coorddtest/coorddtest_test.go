@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 )
 
@@ -27,13 +28,13 @@ func virtual(t *testing.T, f func(*testing.T)) {
 func put(t *testing.T, c *client.Client, key string, opts ...client.PutOption) {
 	t.Helper()
 	_, err := c.Put(testbed.Context(t), key, "v", opts...)
-	testbed.Must(t, err)
+	must.OK(t, err)
 }
 
 func exists(t *testing.T, c *client.Client, key string) bool {
 	t.Helper()
 	r, err := c.Get(testbed.Context(t), key)
-	testbed.Must(t, err)
+	must.OK(t, err)
 	return r.Count > 0
 }
 
@@ -109,7 +110,7 @@ func TestExpire(t *testing.T) {
 		second := testbed.Await(t, waiter)
 
 		session, err := concurrency.NewSession(t.Context(), c)
-		testbed.Must(t, err)
+		must.OK(t, err)
 		put(t, c, "k", client.WithLease(session.Lease()))
 		if cluster.Expire("k"); exists(t, c, "k") {
 			t.Error("the key has outlived its session")

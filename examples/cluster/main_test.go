@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/typed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testport"
 )
@@ -54,11 +55,11 @@ type service struct {
 
 func (s *service) start(name string) {
 	r, w, err := os.Pipe()
-	testbed.Must(s.t, err)
+	must.OK(s.t, err)
 	defer w.Close()
 	cmd := exec.CommandContext(s.t.Context(), os.Args[0], name)
 	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, append(os.Environ(), asProgram+"="+s.list), w
-	testbed.Must(s.t, cmd.Start())
+	must.OK(s.t, cmd.Start())
 	s.processes[name] = cmd
 	s.t.Cleanup(func() { _ = cmd.Wait() }) // the context has ended
 	go func() {
@@ -104,14 +105,14 @@ func TestCluster(t *testing.T) {
 		s.start(name)
 	}
 	ctx, c := testbed.Context(t), connect(t, clients["a"], clients["b"], clients["c"])
-	testbed.Must(t, typed.NewValue(c, "config", settings{}).Put(ctx, settings{Step: 10}))
+	must.OK(t, typed.NewValue(c, "config", settings{}).Put(ctx, settings{Step: 10}))
 	first := s.await(func(r report) bool { return r.step == 10 })
 
-	testbed.Must(t, s.processes[first.name].Process.Signal(syscall.SIGTERM))
-	testbed.Must(t, s.processes[first.name].Wait())
+	must.OK(t, s.processes[first.name].Process.Signal(syscall.SIGTERM))
+	must.OK(t, s.processes[first.name].Wait())
 	// The process has released the job, so the next one does not wait for a lease.
 	queue, err := c.Get(ctx, "job/", client.WithPrefix())
-	testbed.Must(t, err)
+	must.OK(t, err)
 	for _, kv := range queue.Kvs {
 		if string(kv.Value) == first.name {
 			t.Errorf("%s has stopped, and its key %s still exists", first.name, kv.Key)
@@ -121,7 +122,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("%+v follows %+v", next, first)
 	}
 
-	testbed.Must(t, os.RemoveAll(filepath.Join(s.dir, first.name+".etcd")))
+	must.OK(t, os.RemoveAll(filepath.Join(s.dir, first.name+".etcd")))
 	s.start(first.name)
 	total, err := typed.NewValue(connect(t, clients[first.name]), "total", 0).Get(testbed.Context(t))
 	if err != nil || total <= first.total {
@@ -131,14 +132,14 @@ func TestCluster(t *testing.T) {
 
 func connect(t *testing.T, endpoints ...string) *client.Client {
 	c, err := client.New(endpoints)
-	testbed.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() }) // returns nil
 	return c
 }
 
 func TestExampleIsShort(t *testing.T) {
 	text, err := os.ReadFile("main.go")
-	testbed.Must(t, err)
+	must.OK(t, err)
 	if lines := strings.Count(string(text), "\n"); lines >= 80 {
 		t.Errorf("the example has %d lines, want fewer than 80", lines)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/recipe"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -13,8 +14,8 @@ import (
 func TestJobs(t *testing.T) {
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	q := recipe.NewJobQueue(c, "jobs")
-	testnode.Must(t, q.Add(ctx, "one"))
-	testnode.Must(t, q.Add(ctx, "two"))
+	must.OK(t, q.Add(ctx, "one"))
+	must.OK(t, q.Add(ctx, "two"))
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	done := make(chan error, 1)
@@ -22,7 +23,7 @@ func TestJobs(t *testing.T) {
 	w := c.Watch(ctx, "results/", client.WithPrefix(), client.WithRev(1))
 	for _, want := range []string{"results/one", "results/two"} {
 		r, err := w.Next(ctx)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if got := string(r.Events[0].Kv.Key); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -22,7 +23,7 @@ func TestFollow(t *testing.T) {
 		{"config/color": "red", "config/size": "7"},
 		{"config/size": "7"},
 	}
-	testnode.Must(t, change[0]())
+	must.OK(t, change[0]())
 	enough := errors.New("enough")
 	ctx, stop := context.WithCancelCause(ctx)
 	step := 0
@@ -34,7 +35,7 @@ func TestFollow(t *testing.T) {
 			stop(enough)
 			return
 		}
-		testnode.Must(t, change[step]())
+		must.OK(t, change[step]())
 	})
 	if !errors.Is(err, enough) {
 		t.Errorf("follow returned %v", err)

@@ -96,7 +96,8 @@ func namesRule(t *Tree, report func(Finding)) {
 			report(Finding{f.path, 0, "names", "file " + f.path, namesWhy, namesDo})
 		}
 		for _, id := range declared(f.syntax) {
-			if hasForbiddenWord(id.Name) && !(f.test && id.Name == "Helper") { // test doubles of testing.TB have this method
+			ofTesting := id.Name == "Helper" && (f.test || f.dir == "internal/test/must") // a method of testing.TB
+			if hasForbiddenWord(id.Name) && !ofTesting {
 				report(Finding{f.path, t.line(id.Pos()), "names", "the name " + id.Name, namesWhy, namesDo})
 			}
 		}

@@ -3,6 +3,8 @@ package backend
 import (
 	"bytes"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Commits of an unchecked file write lists of free pages. They must neither pile up behind an image, nor fill the disk.
@@ -13,8 +15,8 @@ func TestUncheckedFileTakesNoSpace(t *testing.T) {
 		t.Fatal("the saved index was not used")
 	}
 	image, err := b.Image()
-	must(t, err)
-	if must(t, image.Close()); !b.Checked() {
+	must.OK(t, err)
+	if must.OK(t, image.Close()); !b.Checked() {
 		t.Error("an image of an unchecked file was open")
 	}
 	o := quick()
@@ -38,11 +40,11 @@ func TestFreelistsBehindViewAreBounded(t *testing.T) {
 				gone = append(gone, RowID{Revision: rev(main)})
 			}
 		}
-		must(t, advance(b))
+		must.OK(t, advance(b))
 		b.DeleteRows(gone)
-		must(t, advance(b))
+		must.OK(t, advance(b))
 		saveIndex(t, b, "index")
-		must(t, b.Close())
+		must.OK(t, b.Close())
 
 		b = open(t, path, quick())
 		before, _ := b.Size()
@@ -52,7 +54,7 @@ func TestFreelistsBehindViewAreBounded(t *testing.T) {
 				defer v.Release()
 			}
 			b.AppendRow(rev(2*rows+main), false, []byte("small"))
-			must(t, advance(b))
+			must.OK(t, advance(b))
 		}
 		if after, _ := b.Size(); after-before > minPile+minPile/32 || b.Checked() != viewed {
 			t.Errorf("with a view: %t; small commits have added %d bytes; checked: %t", viewed, after-before, b.Checked())

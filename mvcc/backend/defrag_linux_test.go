@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 var defragMB = flag.Int("defrag-mb", 800, "size of the rows for BenchmarkDefragment, in MB")
@@ -28,7 +30,7 @@ func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
 		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) }) // as a compaction does
 		b.DeleteRows(removed)
 		removed, pending = nil, 0
-		must(t, b.Commit(Position{Index: uint64(last)}, true))
+		must.OK(t, b.Commit(Position{Index: uint64(last)}, true))
 	}
 	add := func() {
 		last++
@@ -55,9 +57,9 @@ func scatter(t testing.TB, b *Backend, total, size int) (last int64) {
 // dropCache removes the file of b from the page cache.
 func dropCache(t testing.TB, b *Backend) {
 	db, tx, err := b.beginRead()
-	must(t, err)
+	must.OK(t, err)
 	defer db.end(tx)
-	must(t, errors.Join(db.file.Sync(), unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED),
+	must.OK(t, errors.Join(db.file.Sync(), unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED),
 		unix.Fadvise(int(db.file.Fd()), 0, 0, unix.FADV_DONTNEED)))
 }
 
@@ -67,14 +69,14 @@ func TestLookahead(t *testing.T) {
 		b := open(t, newPath(t), Options{NoSync: true})
 		scatter(t, b, 8<<20, size)
 		db, tx, err := b.beginRead()
-		must(t, err)
+		must.OK(t, err)
 		c, bucket := txChecker(db, tx), tx.Bucket([]byte(BucketKey.String()))
 		f := finder{root: uint64(bucket.Root())}
 		f.height, err = c.height(f.root)
-		must(t, err)
+		must.OK(t, err)
 		var a lookahead
 		steps, read := 0, copyStep
-		must(t, bucket.ForEach(func(k, v []byte) error {
+		must.OK(t, bucket.ForEach(func(k, v []byte) error {
 			if read >= copyStep {
 				a.advance(&c, f.root, k)
 				steps, read = steps+1, 0
@@ -108,7 +110,7 @@ func BenchmarkDefragment(t *testing.B) {
 			path := newPath(t)
 			b := open(t, path, Options{NoSync: true})
 			last := scatter(t, b, *defragMB*1e6, size)
-			must(t, b.Close())
+			must.OK(t, b.Close())
 			figures := map[string][]float64{}
 			for range 3 {
 				for unit, value := range defragmentCold(t, path, last, size) {
@@ -129,7 +131,7 @@ func defragmentCold(t *testing.B, path string, last int64, size int) map[string]
 	b := open(t, path, Options{})
 	dropCache(t, b)
 	begin := time.Now()
-	must(t, exec.Command("sh", "-c", `cp --reflink=never "$0" "$0.cp" && sync "$0.cp"`, path).Run())
+	must.OK(t, exec.Command("sh", "-c", `cp --reflink=never "$0" "$0.cp" && sync "$0.cp"`, path).Run())
 	copying := time.Since(begin)
 	dropCache(t, b)
 	total, _ := b.Size()
@@ -142,17 +144,17 @@ func defragmentCold(t *testing.B, path string, last int64, size int) map[string]
 	for closed := (<-chan struct{})(nil); ; {
 		select {
 		case err := <-done:
-			must(t, err)
+			must.OK(t, err)
 			took, closed = time.Since(begin), b.Replaced()
 		case now := <-time.After(20 * time.Millisecond):
 			last++
 			b.AppendRow(rev(last), false, make([]byte, size))
-			must(t, b.Commit(Position{Index: uint64(last)}, true))
+			must.OK(t, b.Commit(Position{Index: uint64(last)}, true))
 			var m runtime.MemStats
 			runtime.ReadMemStats(&m)
 			longest, heap = max(longest, time.Since(now)), max(heap, m.HeapInuse)
 		case <-closed:
-			must(t, errors.Join(b.Close(), os.Rename(path+".cp", path)))
+			must.OK(t, errors.Join(b.Close(), os.Rename(path+".cp", path)))
 			return map[string]float64{
 				"file-MB": float64(total) / 1e6, "s": took.Seconds(), "x-cp": took.Seconds() / copying.Seconds(),
 				"heap-MB": float64(heap) / 1e6, "longest-commit-ms": float64(longest.Milliseconds()),

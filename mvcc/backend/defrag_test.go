@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -306,23 +307,23 @@ func TestDefragmentBesideCompactionOnFullDisk(t *testing.T) {
 				doomed = append(doomed, RowID{Revision: rev(i + 1)})
 			}
 		}
-		must(t, b.Commit(Position{Index: 1}, true))
+		must.OK(t, b.Commit(Position{Index: 1}, true))
 		c, err := b.newCopy()
-		must(t, err)
+		must.OK(t, err)
 		b.defrag.log.Store(c.log)
 		_, err = b.copyStep(c, math.MaxInt)
-		must(t, err)
+		must.OK(t, err)
 		half := len(doomed) / 2
 		for _, compaction := range [][]RowID{doomed[half:], doomed[:half]} {
 			b.DeleteRows(compaction)
-			must(t, advance(b))
+			must.OK(t, advance(b))
 		}
 		_, used := b.Size()
 		free = vfs.Reserve(used) + 1<<20
 		if _, err := b.copyStep(c, math.MaxInt); errors.Is(err, syscall.ENOSPC) != (every == 2) {
 			t.Errorf("a step that removes %d rows: %v", len(doomed), err)
 		}
-		must(t, c.to.Close())
+		must.OK(t, c.to.Close())
 	}
 }
 
@@ -350,13 +351,13 @@ func TestCommitAfterDefragmentOnFullDisk(t *testing.T) {
 		},
 	})
 	reader := b.View()
-	must(t, b.Defragment(t.Context()))
+	must.OK(t, b.Defragment(t.Context()))
 	full.Store(true)
 	b.AppendRow(rev(1), false, make([]byte, 1000))
-	must(t, b.Commit(Position{Index: 1}, true)) // it fits, so it does not wait
+	must.OK(t, b.Commit(Position{Index: 1}, true)) // it fits, so it does not wait
 	time.AfterFunc(100*time.Millisecond, reader.Release)
 	b.AppendRow(rev(2), false, make([]byte, 3<<20))
-	must(t, b.Commit(Position{Index: 2}, true))
+	must.OK(t, b.Commit(Position{Index: 2}, true))
 }
 
 // A reader of the replaced file may itself wait for a commit, so the commit does not wait for ever.
@@ -370,11 +371,11 @@ func TestWaitForReplacedFileIsBounded(t *testing.T) {
 		})
 		reader := b.View()
 		defer reader.Release()
-		must(t, b.Defragment(t.Context()))
+		must.OK(t, b.Defragment(t.Context()))
 		free.Store(2 << 20)
 		b.AppendRow(rev(1), false, make([]byte, 3<<20))
 		begin := time.Now()
-		must(t, b.Commit(Position{Index: 1}, true))
+		must.OK(t, b.Commit(Position{Index: 1}, true))
 		if took := time.Since(begin); took < readerPatience || took > readerPatience+time.Second || logs.Len() != 1 {
 			t.Errorf("the commit took %v, and logged %v", took, logs.All())
 		}
@@ -442,7 +443,7 @@ func TestDefragmentInSteps(t *testing.T) {
 		t.Errorf("after an error of the hook: %v", err)
 	}
 	steps, reached := 0, int64(0)
-	must(t, b.DefragmentWith(t.Context(), Sweep{
+	must.OK(t, b.DefragmentWith(t.Context(), Sweep{
 		Progress: func(done, _ int64) { reached = done },
 		Pace: func(int) error {
 			for _, c := range both {
@@ -469,15 +470,15 @@ func TestRemovalsWaitForTheCopy(t *testing.T) {
 	for i := range int64(rows) {
 		b.AppendRow(rev(i+2), false, make([]byte, 10_000))
 	}
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	removed := int64(0)
-	must(t, b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error {
+	must.OK(t, b.DefragmentWith(t.Context(), Sweep{Pace: func(int) error {
 		if b.Removable() <= 0 || b.Copying() < (removed+1)*copyStep/2 {
 			t.Errorf("after step %d: %d rows are removable, %d bytes copied", removed, b.Removable(), b.Copying())
 		}
 		b.DeleteRows([]RowID{{Revision: rev(3*removed + 2)}})
 		removed++
-		if must(t, advance(b)); b.Removable() != 0 {
+		if must.OK(t, advance(b)); b.Removable() != 0 {
 			t.Errorf("%d more rows are removable before the next step", b.Removable())
 		}
 		return nil

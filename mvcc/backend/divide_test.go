@@ -3,6 +3,8 @@ package backend
 import (
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // The removal of every other row rewrites all pages. With little space, the file grows by less than that space, and
@@ -60,10 +62,10 @@ func TestRemovalOfLargeRows(t *testing.T) {
 			doomed = append(doomed, RowID{Revision: rev(i + 1)})
 		}
 	}
-	must(t, b.Commit(Position{Index: 1}, true))
+	must.OK(t, b.Commit(Position{Index: 1}, true))
 	before, _ := b.Size()
 	b.DeleteRows(doomed)
-	must(t, b.Commit(Position{Index: 2}, true))
+	must.OK(t, b.Commit(Position{Index: 2}, true))
 	if after, used := b.Size(); after-before > maxCopied*5/4 || used > before*4/5 {
 		t.Errorf("the file has grown from %d to %d bytes, of which %d are used", before, after, used)
 	}
@@ -86,10 +88,10 @@ func TestFullRemovalsAreDue(t *testing.T) {
 		b.AppendRow(rev(i+1), false, []byte("row"))
 		doomed = append(doomed, RowID{Revision: rev(i + 1)})
 	}
-	must(t, b.Commit(Position{Index: 1}, true))
+	must.OK(t, b.Commit(Position{Index: 1}, true))
 	for i, part := range [][]RowID{doomed[:1], doomed[1:]} {
 		b.DeleteRows(part)
-		must(t, b.CommitIfDue(Position{Index: 2}))
+		must.OK(t, b.CommitIfDue(Position{Index: 2}))
 		if waits := b.Removing() > 0; waits != (i == 0) {
 			t.Errorf("after part %d, %d removals wait", i+1, b.Removing())
 		}
@@ -103,7 +105,7 @@ func TestRemovalsAfterPause(t *testing.T) {
 	commit := func(removes bool, want int) {
 		t.Helper()
 		index++
-		must(t, b.Commit(Position{Index: index}, true))
+		must.OK(t, b.Commit(Position{Index: index}, true))
 		if took := b.TakeRemovalTime(); b.Removable() != want || took > 0 != removes {
 			t.Errorf("after commit %d, %d rows are removable, want %d; removals took %v", index, b.Removable(), want, took)
 		}

@@ -4,15 +4,17 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // checkFile calls checkAtOpen for the file at path. prepare may change the options.
 func checkFile(t *testing.T, path string, flags int, prepare func(f *os.File, o *Options)) error {
 	f, err := os.OpenFile(path, flags, 0)
-	must(t, err)
+	must.OK(t, err)
 	defer f.Close()
 	info, err := f.Stat()
-	must(t, err)
+	must.OK(t, err)
 	b := &Backend{path: path, o: quick().withDefaults()}
 	defer b.dropUnchecked()
 	b.o.NoSync, b.o.FreeSpace = false, func(string) (int64, error) { return 1 << 40, nil }
@@ -29,7 +31,7 @@ func TestOpenReportsFailedSync(t *testing.T) {
 	if !errors.Is(err, errSync) || errors.Is(err, errDamaged) {
 		t.Errorf("with a saved index: %v", err)
 	}
-	must(t, os.Remove(IndexPath(path))) // it was not refused
+	must.OK(t, os.Remove(IndexPath(path))) // it was not refused
 
 	err = checkFile(t, path, os.O_RDWR, func(f *os.File, o *Options) {
 		o.FreeSpace = func(string) (int64, error) { return 1 << 40, f.Close() }

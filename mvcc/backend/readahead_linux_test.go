@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Opening a file of large values reads a small part of it.
@@ -42,16 +44,16 @@ func TestOpenSkipsLeaves(t *testing.T) {
 	for _, size := range []int{1000, 15_000} {
 		path := savedFile(t, int64(16<<20/size), func(int64) int { return size })
 		f, err := os.Open(path)
-		must(t, err)
+		must.OK(t, err)
 		defer f.Close()
-		must(t, f.Sync())
+		must.OK(t, f.Sync())
 		if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil || cached(t, f) > 0.001 {
 			t.Skip("the system keeps the file in memory")
 		}
 		b := open(t, path, quick())
 		total, _ := b.Size()
 		info, err := f.Stat()
-		must(t, err)
+		must.OK(t, err)
 		if part := cached(t, f) * float64(info.Size()) / float64(total); part > 0.05 {
 			t.Errorf("values of %d bytes: %.0f %% of the data was read", size, 100*part)
 		}

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // estimate returns the sum of the estimates for removing some rows.
 func estimate(t *testing.T, b *Backend, rows []RowID) (sum removal) {
 	db := b.db.Load()
-	must(t, db.View(func(tx *bbolt.Tx) error {
+	must.OK(t, db.View(func(tx *bbolt.Tx) error {
 		c := txPages(db, tx)
 		for r := range c.removals(uint64(tx.Bucket([]byte(BucketKey.String())).Root()), rows) {
 			sum = removal{rows: sum.rows + r.rows, size: sum.size + r.size, copies: sum.copies + r.copies}
@@ -32,7 +34,7 @@ func TestRemovalEstimate(t *testing.T) {
 			doomed := slices.DeleteFunc(ids, func(RowID) bool { return rng.IntN(100) >= percent })
 			want, before := estimate(t, b, doomed), b.db.Load().Stats().TxStats
 			b.DeleteRows(doomed)
-			must(t, advance(b))
+			must.OK(t, advance(b))
 			after := b.db.Load().Stats().TxStats
 			wrote, slack := after.GetPageAlloc()-before.GetPageAlloc(), int64(32*b.db.Load().pageSize)
 			if wrote > want.copies*3/2+slack || want.copies > 8*wrote || want.size != int64(len(doomed)*(size+1)) {
@@ -56,7 +58,7 @@ func TestRemovalBesideLargeLeaf(t *testing.T) {
 		}
 		b.AppendRow(rev(10*(i+1)), false, make([]byte, size))
 	}
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	rows := func(mains ...int64) (ids []RowID) {
 		for _, main := range mains {
 			ids = append(ids, RowID{Revision: rev(main)})

@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // The file that a defragmentation has replaced returns its space in pieces, after its last reader. It stays whole
 // if the rename may not be durable.
 func TestReplacedFileIsFreedInPieces(t *testing.T) {
 	probe, err := os.Create(newPath(t))
-	must(t, err)
+	must.OK(t, err)
 	defer probe.Close()
 	if _, err := unix.FcntlInt(probe.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		t.Skip("the temporary directory has no leases:", err)
@@ -39,9 +41,9 @@ func TestReplacedFileIsFreedInPieces(t *testing.T) {
 		for i := range int64(32) {
 			b.AppendRow(rev(i+1), false, make([]byte, 1<<20))
 		}
-		must(t, b.Commit(Position{Index: 1}, true))
+		must.OK(t, b.Commit(Position{Index: 1}, true))
 		reader, err := b.Snapshot()
-		must(t, err)
+		must.OK(t, err)
 		defragmenting.Store(true)
 		if err := b.Defragment(t.Context()); !errors.Is(err, fault) {
 			t.Fatalf("%v, want %v", err, fault)
@@ -50,7 +52,7 @@ func TestReplacedFileIsFreedInPieces(t *testing.T) {
 			t.Errorf("a snapshot of the old file: %d bytes, %v", n, err)
 		}
 		pieces.Store(0)
-		must(t, reader.Close())
+		must.OK(t, reader.Close())
 		<-b.Replaced()
 		if n := pieces.Load(); fault == nil && n < 4 || fault != nil && n > 0 {
 			t.Errorf("%d pieces after %v", n, fault)

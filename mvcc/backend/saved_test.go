@@ -16,6 +16,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // quick returns options with which Open uses a saved index. A row that begins with '!' cannot be read.
@@ -28,13 +30,6 @@ func quick() Options {
 	}}
 }
 
-func must(t rapid.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // advance commits at the next position.
 func advance(b *Backend) error {
 	return b.Commit(Position{Index: b.Position().Index + 1, Term: 1}, true)
@@ -44,10 +39,10 @@ func advance(b *Backend) error {
 func saveIndex(t rapid.TB, b *Backend, text string) {
 	t.Helper()
 	mark, err := b.WriteIndex(context.Background(), func(w io.Writer) error { _, err := io.WriteString(w, text); return err })
-	must(t, err)
+	must.OK(t, err)
 	b.MarkIndex(mark)
-	must(t, b.Commit(b.Position(), true))
-	must(t, b.InstallIndex())
+	must.OK(t, b.Commit(b.Position(), true))
+	must.OK(t, b.InstallIndex())
 }
 
 // savedText returns the saved index.
@@ -67,9 +62,9 @@ func savedFile(t testing.TB, n int64, size func(main int64) int) string {
 	for main := int64(2); main < n+2; main++ {
 		b.AppendRow(rev(main), false, fmt.Appendf(nil, "<%d>%*s", main, size(main), ""))
 	}
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	saveIndex(t, b, "index")
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	return path
 }
 
@@ -98,13 +93,13 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 					b.DeleteRows(ids[i : i+1])
 				}
 			case 4:
-				must(r, b.Check(t.Context(), nil))
+				must.OK(r, b.Check(t.Context(), nil))
 				saveIndex(r, b, "index")
 			case 5:
-				must(r, b.Defragment(t.Context()))
+				must.OK(r, b.Defragment(t.Context()))
 			default:
 				want := contents(t, b.View())
-				must(r, b.Close())
+				must.OK(r, b.Close())
 				b = open(t, path, quick())
 				if !b.Checked() {
 					skipped++
@@ -114,11 +109,11 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 					expect(t, contents(t, b.View()), want...)
 				}
 			}
-			must(r, advance(b))
+			must.OK(r, advance(b))
 		}
 		s, err := b.Snapshot()
-		must(r, err)
-		must(r, errors.Join(s.Verify(t.Context(), nil), s.Close()))
+		must.OK(r, err)
+		must.OK(r, errors.Join(s.Verify(t.Context(), nil), s.Close()))
 	})
 	if skipped == 0 {
 		t.Fatal("no Open has skipped leaves")
@@ -129,7 +124,7 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 func sameFreePages(t *testing.T, b *Backend) {
 	t.Helper()
 	lost := 0
-	must(t, b.db.Load().View(func(tx *bbolt.Tx) (bad error) {
+	must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) (bad error) {
 		for err := range tx.Check() {
 			if lost++; !strings.Contains(err.Error(), "unreachable unfreed") {
 				bad = err
@@ -155,9 +150,9 @@ func TestDamageWithSavedIndex(t *testing.T) {
 		return int(main % 400)
 	})
 	good, err := os.ReadFile(source)
-	must(t, err)
+	must.OK(t, err)
 	index, err := os.ReadFile(source + indexSuffix)
-	must(t, err)
+	must.OK(t, err)
 	b := open(t, source, Options{NoSync: true})
 	total, _ := b.Size()
 	good = good[:total]
@@ -173,7 +168,7 @@ func TestDamageWithSavedIndex(t *testing.T) {
 		case 2:
 			clear(page)
 		}
-		must(r, errors.Join(os.WriteFile(path, data, 0o600), os.WriteFile(path+indexSuffix, index, 0o600)))
+		must.OK(r, errors.Join(os.WriteFile(path, data, 0o600), os.WriteFile(path+indexSuffix, index, 0o600)))
 		broken := checkData(data) != nil
 		b, err := Open(path, quick())
 		if err == nil {
@@ -189,14 +184,14 @@ func TestDamageWithSavedIndex(t *testing.T) {
 			_ = advance(b)
 			if err = b.Check(t.Context(), nil); err != nil {
 				late++
-				must(r, named(b.Err(), path))
+				must.OK(r, named(b.Err(), path))
 			}
-			must(r, b.Close())
+			must.OK(r, b.Close())
 		}
 		if broken {
-			must(r, named(err, path))
+			must.OK(r, named(err, path))
 			_, err = Open(path, quick())
-			must(r, named(err, path))
+			must.OK(r, named(err, path))
 		}
 	})
 	if late == 0 {
@@ -255,14 +250,14 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 		for _, damage := range []string{"header", "row"} {
 			path := savedFile(t, 1000, func(int64) int { return 1000 })
 			data, err := os.ReadFile(path)
-			must(t, err)
+			must.OK(t, err)
 			at := bytes.Index(data, []byte("<500>"))
 			page := at / os.Getpagesize()
 			if damage == "header" {
 				at = page * os.Getpagesize()
 			}
 			data[at] ^= '<' ^ '!'
-			must(t, os.WriteFile(path, data, 0o600))
+			must.OK(t, os.WriteFile(path, data, 0o600))
 			b := open(t, path, quick())
 			if err := use(b); err == nil || !strings.Contains(err.Error(), fmt.Sprint("page ", page)) {
 				t.Errorf("%s, %s: %v", name, damage, err)
@@ -279,21 +274,21 @@ func TestSaveFindsDamage(t *testing.T) {
 	path := savedFile(t, 1000, func(int64) int { return 1000 })
 	b := open(t, path, quick())
 	page := b.unchecked.Load().rows.list[0].id // each survey reads the first leaf
-	must(t, b.Check(t.Context(), nil))
+	must.OK(t, b.Check(t.Context(), nil))
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	must(t, err)
+	must.OK(t, err)
 	_, err = f.WriteAt(make([]byte, 8), int64(page)*int64(os.Getpagesize()))
-	must(t, errors.Join(err, f.Close()))
+	must.OK(t, errors.Join(err, f.Close()))
 
 	_, err = b.WriteIndex(t.Context(), func(io.Writer) error { return nil })
-	must(t, named(err, path))
-	must(t, named(b.Err(), path))
-	must(t, b.Close())
+	must.OK(t, named(err, path))
+	must.OK(t, named(b.Err(), path))
+	must.OK(t, b.Close())
 	if _, err := os.Stat(path + indexSuffix); err == nil {
 		t.Error("the saved index is kept")
 	}
 	_, err = Open(path, quick())
-	must(t, named(err, path))
+	must.OK(t, named(err, path))
 }
 
 // Readers, commits and two checks use the skipped leaves at the same time.
@@ -319,7 +314,7 @@ func TestUseDuringCheck(t *testing.T) {
 	}
 	for i := range int64(20) {
 		b.AppendRow(rev(rows+2+i), false, make([]byte, 3000))
-		must(t, advance(b))
+		must.OK(t, advance(b))
 	}
 	if wg.Wait(); !b.Checked() || len(contents(t, b.View())) != rows+20 {
 		t.Error("the check has not ended, or rows are missing")
@@ -331,21 +326,21 @@ func TestPowerCutWhileOpenWrites(t *testing.T) {
 	path := savedFile(t, 300, func(int64) int { return 2000 })
 	read := func() []byte {
 		data, err := os.ReadFile(path)
-		must(t, err)
+		must.OK(t, err)
 		return data
 	}
 	for range 3 { // the first time, the file has no freelist
 		before := read()
 		b := open(t, path, quick())
 		after, want := read(), contents(t, b.View())
-		must(t, b.Close())
+		must.OK(t, b.Close())
 		metas := 2 * os.Getpagesize()
 		if bytes.Equal(before[:metas], after[:metas]) {
 			t.Fatal("Open has written nothing")
 		}
 		for _, cut := range []int{0, pageHeader + 40, metas/2 + pageHeader + 40, metas} {
 			other := newPath(t)
-			must(t, os.WriteFile(other, slices.Concat(after[:cut], before[cut:metas], after[metas:]), 0o600))
+			must.OK(t, os.WriteFile(other, slices.Concat(after[:cut], before[cut:metas], after[metas:]), 0o600))
 			expect(t, contents(t, open(t, other, Options{NoSync: true}).View()), want...)
 		}
 	}
@@ -379,7 +374,7 @@ func TestSavedIndexOfAnotherFile(t *testing.T) {
 		"empty": func(path string) error { return os.Truncate(path+indexSuffix, 0) },
 	} {
 		path := savedFile(t, 100, func(int64) int { return 500 })
-		must(t, f(path))
+		must.OK(t, f(path))
 		b := open(t, path, quick())
 		if text, err := savedText(b); err == nil || !b.Checked() {
 			t.Errorf("%s: the index %q is used", name, text)
@@ -395,17 +390,17 @@ func TestMarkStays(t *testing.T) {
 	path := savedFile(t, 100, func(int64) int { return 500 })
 	b := open(t, path, quick())
 	before, err := b.Hash(t.Context())
-	must(t, err)
+	must.OK(t, err)
 	saveIndex(t, b, "second")
 	if after, err := b.Hash(t.Context()); err != nil || after != before {
 		t.Errorf("hash %x before and %x after: %v", before, after, err)
 	}
-	if must(t, b.Defragment(t.Context())); b.HasIndex() {
+	if must.OK(t, b.Defragment(t.Context())); b.HasIndex() {
 		t.Error("the leaf sizes count after a defragmentation")
 	}
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	b = open(t, path, Options{NoSync: true})
-	must(t, errors.Join(advance(b), b.Close()))
+	must.OK(t, errors.Join(advance(b), b.Close()))
 	if text, err := savedText(open(t, path, quick())); text != "second" || err != nil {
 		t.Errorf("index %q: %v", text, err)
 	}

@@ -9,18 +9,20 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // evict removes the file of b from the page cache. b may be closed.
 func evict(t *testing.T, b *Backend) *os.File {
 	if db, tx, err := b.beginRead(); err == nil {
-		must(t, unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED))
+		must.OK(t, unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED))
 		db.end(tx)
 	}
 	f, err := os.Open(b.Path())
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = f.Close() })
-	must(t, f.Sync())
+	must.OK(t, f.Sync())
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil || cached(t, f) > 0.01 {
 		t.Skip("the system keeps the file in memory")
 	}
@@ -35,7 +37,7 @@ func TestColdSweepsTakeFewFaults(t *testing.T) {
 	cold := func(name string, work func() error) {
 		evict(t, b)
 		var before, after unix.Rusage
-		must(t, errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before), work(), unix.Getrusage(unix.RUSAGE_SELF, &after)))
+		must.OK(t, errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before), work(), unix.Getrusage(unix.RUSAGE_SELF, &after)))
 		if faults, pages := int64(after.Majflt-before.Majflt), used/int64(os.Getpagesize()); faults > pages/8 {
 			t.Errorf("%s has waited for %d of %d pages", name, faults, pages)
 		}
@@ -44,12 +46,12 @@ func TestColdSweepsTakeFewFaults(t *testing.T) {
 	cold("Hash", func() error { _, err := b.Hash(t.Context()); return err })
 	cold("WriteTo", func() error {
 		s, err := b.Snapshot()
-		must(t, err)
+		must.OK(t, err)
 		s.VerifyOnWrite(t.Context(), Sweep{}, refuse)
 		_, err = s.WriteTo(io.Discard)
 		return errors.Join(err, s.Close())
 	})
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	cold("Open by another member", func() error { return open(t, b.Path(), Options{NoSync: true, Member: 2}).Close() })
 }
 
@@ -59,11 +61,11 @@ func TestColdLargeLeafTakesFewFaults(t *testing.T) {
 	row := make([]byte, maxPiece+pieceSize)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(row) // a file system cannot compress it
 	b.AppendRow(rev(2), false, row)
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	evict(t, b)
 	var before, after unix.Rusage
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
-	must(t, errors.Join(verified(t, b), unix.Getrusage(unix.RUSAGE_SELF, &after)))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	must.OK(t, errors.Join(verified(t, b), unix.Getrusage(unix.RUSAGE_SELF, &after)))
 	if faults, pages := int(after.Majflt-before.Majflt), len(row)/os.Getpagesize(); faults > pages/8 {
 		t.Errorf("Verify has waited for %d of %d pages", faults, pages)
 	}
@@ -74,16 +76,16 @@ func TestRemovalsAreFetched(t *testing.T) {
 	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 20_000 })
 	evict(t, b)
 	var before, after unix.Rusage
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
 	db, tx, err := b.beginRead()
-	must(t, err)
+	must.OK(t, err)
 	defer db.end(tx)
 	c := txChecker(db, tx)
 	n := c.removalFetcher(uint64(tx.Bucket([]byte(BucketKey.String())).Root()))(ids)
 	if n*20_000 < maxAhead*block/2 || n*20_000 > maxAhead*block*9/8 {
 		t.Fatalf("%d of %d rows were fetched", n, len(ids))
 	}
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
 	if after.Inblock == 0 {
 		t.Skip("the system does not count what is read")
 	}
@@ -98,9 +100,9 @@ func TestColdSaveReadsLittle(t *testing.T) {
 	b, _ := scattered(t, newRand(t), size, func() int { return 10_000 })
 	evict(t, b)
 	var before, after unix.Rusage
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
 	saveIndex(t, b, "index")
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
 	if after.Inblock == before.Inblock || os.Getpagesize() > block {
 		t.Skip("the system does not count what is read, or reads large pages")
 	}
@@ -114,7 +116,7 @@ func TestOpenTablesOnly(t *testing.T) {
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 4<<20, mixed(rng))
 	want, lease := b.Position(), int64(b.state.Load().file.tx.Bucket([]byte(BucketLease.String())).Root())
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	f := evict(t, b)
 	o := Options{ReadOnly: true, TablesOnly: true}
 	c := open(t, b.Path(), o)
@@ -122,11 +124,11 @@ func TestOpenTablesOnly(t *testing.T) {
 		t.Errorf("position %+v, lease found: %t; %.0f %% of the file was read", c.Position(), ok, 100*cached(t, f))
 	}
 	w, err := os.OpenFile(b.Path(), os.O_WRONLY, 0)
-	must(t, err)
+	must.OK(t, err)
 	_, err = w.WriteAt(make([]byte, 8), lease*int64(os.Getpagesize()))
-	must(t, errors.Join(err, w.Close()))
+	must.OK(t, errors.Join(err, w.Close()))
 	_, err = Open(b.Path(), o)
-	must(t, named(err, b.Path()))
+	must.OK(t, named(err, b.Path()))
 }
 
 // After a fetch, a reader of some rows hardly waits for the disk.
@@ -141,13 +143,13 @@ func TestFetchedRowsTakeFewFaults(t *testing.T) {
 	defer v.Release()
 	v.Fetch(rows)
 	var before, after unix.Rusage
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
 	read := 0
 	for _, id := range rows[2:] {
 		row, _ := v.Row(id)
 		read += len(bytes.Clone(row))
 	}
-	must(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
+	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
 	if faults, pages := int(after.Majflt-before.Majflt), read/os.Getpagesize(); pages == 0 || faults > pages/8 {
 		t.Errorf("the reader has waited for %d of %d pages", faults, pages)
 	}
@@ -171,17 +173,17 @@ func TestSaveReadsFewLeaves(t *testing.T) {
 			t.Errorf("after %s, %.0f %% of the file was read", after, 100*cached(t, f))
 		}
 	}
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	b.DeleteRows(gaps)
-	must(t, errors.Join(advance(b), b.Close()))
+	must.OK(t, errors.Join(advance(b), b.Close()))
 	b = open(t, b.Path(), quick())
 	save("a start")
 
 	for main := range int64(6000) { // the free pages of the last step must not matter
 		b.AppendRow(rev(main+3000), false, make([]byte, 10_000))
 	}
-	must(t, errors.Join(advance(b), b.Defragment(t.Context())))
+	must.OK(t, errors.Join(advance(b), b.Defragment(t.Context())))
 	save("a defragmentation")
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	sameFreePages(t, open(t, b.Path(), quick()))
 }

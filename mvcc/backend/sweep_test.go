@@ -16,6 +16,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -38,7 +39,7 @@ func scattered(t testing.TB, rng *rand.Rand, size int, value func() int) (b *Bac
 			b.AppendRow(id.Revision, id.Tombstone, row)
 			ids, sizes[id], total = append(ids, id), len(row), total+len(row)
 		}
-		if must(t, advance(b)); round == 2 {
+		if must.OK(t, advance(b)); round == 2 {
 			break
 		}
 		var kept []RowID
@@ -53,7 +54,7 @@ func scattered(t testing.TB, rng *rand.Rand, size int, value func() int) (b *Bac
 			}
 		}
 		ids = kept
-		must(t, errors.Join(advance(b), advance(b))) // the second commit releases the pages
+		must.OK(t, errors.Join(advance(b), advance(b))) // the second commit releases the pages
 	}
 	return b, ids
 }
@@ -148,7 +149,7 @@ func TestSweepAgainstModel(t *testing.T) {
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 600<<10, mixed(rng))
 	good := imageOf(t, b)
-	must(t, compareWithModel(t, good))
+	must.OK(t, compareWithModel(t, good))
 	refused := 0
 	for range 500 {
 		data := bytes.Clone(good)
@@ -171,8 +172,8 @@ func FuzzSweep(f *testing.F) {
 // written returns what an image writes if it is verified meanwhile.
 func written(t *testing.T, b *Backend, hooks Sweep, judge func(error) error) ([]byte, error) {
 	s, err := b.Snapshot()
-	must(t, err)
-	defer func() { must(t, s.Close()) }()
+	must.OK(t, err)
+	defer func() { must.OK(t, s.Close()) }()
 	s.VerifyOnWrite(t.Context(), hooks, judge)
 	var out bytes.Buffer
 	out.Grow(int(s.Size()))
@@ -190,15 +191,15 @@ func TestVerifyOnWrite(t *testing.T) {
 	rng := newRand(t)
 	b, _ := scattered(t, rng, 2<<20, mixed(rng))
 	var good bytes.Buffer
-	must(t, b.db.Load().View(func(tx *bbolt.Tx) error { _, err := tx.WriteTo(&good); return err }))
+	must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) error { _, err := tx.WriteTo(&good); return err }))
 	got, err := written(t, b, Sweep{}, refuse)
 	if err != nil || !bytes.Equal(got, good.Bytes()) || !bytes.Equal(imageOf(t, b), got) {
 		t.Fatalf("the image differs from that of bbolt: %v", err)
 	}
 	want, _, err := walked(got)
-	must(t, err)
+	must.OK(t, err)
 	f, err := os.OpenFile(b.Path(), os.O_WRONLY, 0)
-	must(t, err)
+	must.OK(t, err)
 	defer f.Close()
 	root := int(b.state.Load().file.tx.Cursor().Bucket().Root())
 	refused := 0
@@ -210,7 +211,7 @@ func TestVerifyOnWrite(t *testing.T) {
 		data := slices.Concat(good.Bytes()[:at], page, good.Bytes()[at+len(page):])
 		sum, _, damage := walked(data)
 		_, err := f.WriteAt(page, int64(at))
-		must(t, err)
+		must.OK(t, err)
 		got, err := written(t, b, Sweep{}, refuse)
 		if damage != nil || sum != want {
 			refused++
@@ -222,7 +223,7 @@ func TestVerifyOnWrite(t *testing.T) {
 			t.Fatalf("offset %d: accepted damage is not written as it is: %v", at, err)
 		}
 		_, err = f.WriteAt(good.Bytes()[at:][:len(page)], int64(at))
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
@@ -239,9 +240,9 @@ func TestSweepBesideCommits(t *testing.T) {
 		return advance(b)
 	}}, refuse)
 	path := newPath(t)
-	must(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
+	must.OK(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
 	c := open(t, path, Options{ReadOnly: true, ReadValues: true})
-	must(t, verified(t, c))
+	must.OK(t, verified(t, c))
 	expect(t, contents(t, c.View()), want...)
 }
 
@@ -264,13 +265,13 @@ func TestSweepHooks(t *testing.T) {
 	}
 
 	s, err := b.Snapshot()
-	must(t, err)
-	defer func() { must(t, s.Close()) }()
+	must.OK(t, err)
+	defer func() { must.OK(t, s.Close()) }()
 	stop := errors.New("stop")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	closed, to := io.Pipe()
-	must(t, closed.CloseWithError(stop))
+	must.OK(t, closed.CloseWithError(stop))
 	for name, err := range map[string]error{
 		"pace":    s.VerifyWith(t.Context(), Sweep{Pace: func(int) error { return stop }}),
 		"writer":  s.VerifyWith(t.Context(), Sweep{To: to}),
@@ -303,9 +304,9 @@ func TestSweepReadsPieces(t *testing.T) {
 	rng := newRand(t)
 	b, ids := scattered(t, rng, 12<<20, mixed(rng))
 	b.AppendRow(rev(ids[len(ids)-1].Main+1), false, make([]byte, maxPiece+1))
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	db, tx, err := b.beginRead()
-	must(t, err)
+	must.OK(t, err)
 	defer db.end(tx)
 	run := func(file *recorded) error {
 		s := newSweep(t.Context(), txChecker(db, tx), Sweep{To: io.Discard})
@@ -315,7 +316,7 @@ func TestSweepReadsPieces(t *testing.T) {
 	var before, after runtime.MemStats
 	file := &recorded{ReaderAt: db.file}
 	runtime.ReadMemStats(&before)
-	must(t, run(file))
+	must.OK(t, run(file))
 	runtime.ReadMemStats(&after)
 	if file.back > 0 || file.end != tx.Size() || file.reads > 2*int(tx.Size()/pieceSize+1) || file.largest > pieceSize {
 		t.Errorf("%d bytes were read in this way: %+v", tx.Size(), file)
@@ -348,10 +349,10 @@ func TestSweepOfUnreadablePages(t *testing.T) {
 	rng := newRand(t)
 	b, ids := scattered(t, rng, 600<<10, mixed(rng))
 	b.DeleteRows(ids[len(ids)/3 : len(ids)/2])
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	data := imageOf(t, b)
 	sum, used, err := walked(data)
-	must(t, err)
+	must.OK(t, err)
 	for name, way := range sweepWays {
 		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(id uint64) bool { return id >= 2 && !used.has(id) }}
 		s := newSweep(t.Context(), checker{data: data, from: file, size: uint64(len(data))}, Sweep{})
@@ -367,7 +368,7 @@ func TestSweepOfUnreadablePages(t *testing.T) {
 	for _, to := range []io.Writer{nil, io.Discard} {
 		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(uint64) bool { return false }}
 		s := newSweep(t.Context(), checker{from: file, size: uint64(len(data))}, Sweep{To: to})
-		must(t, s.walk())
+		must.OK(t, s.walk())
 		leaf := s.leaves.next(s.unused/2, s.unused)
 		s.piece, file.bad = 20<<10, func(id uint64) bool { return id == leaf }
 		if err := s.readLeaves(); !errors.Is(err, errDamaged) {
@@ -382,7 +383,7 @@ func TestHashesOfScatteredLeaves(t *testing.T) {
 	for _, size := range []int{1, 3000, 100 << 10, 3 << 20} {
 		b, ids := scattered(t, rng, size, mixed(rng))
 		want := crc32.New(castagnoli)
-		must(t, b.db.Load().View(func(tx *bbolt.Tx) error {
+		must.OK(t, b.db.Load().View(func(tx *bbolt.Tx) error {
 			return tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
 				want.Write(name)
 				return bucket.ForEach(func(k, v []byte) error { want.Write(slices.Concat(k, v)); return nil })
@@ -399,7 +400,7 @@ func TestHashesOfScatteredLeaves(t *testing.T) {
 		for _, last := range []int64{0, ids[0].Main, ids[rng.IntN(len(ids))].Main, end - 1, end} {
 			counts := func(id RowID, _ []byte) (bool, error) { return id.Main%3 != 0 || id.Main == end, nil }
 			want := uint32(7)
-			must(t, v.Scan(Revision{}, rev(last), func(id RowID, row []byte) bool {
+			must.OK(t, v.Scan(Revision{}, rev(last), func(id RowID, row []byte) bool {
 				if ok, _ := counts(id, row); ok {
 					key := EncodeRowKey(id)
 					want = crc32.Update(want, castagnoli, slices.Concat(key.Bytes(), row))
@@ -421,7 +422,7 @@ func TestOpenSweepsOnce(t *testing.T) {
 	data := imageOf(t, b)
 	for _, free := range []int64{0, 1 << 40} {
 		path := newPath(t)
-		must(t, os.WriteFile(path, data, 0o600))
+		must.OK(t, os.WriteFile(path, data, 0o600))
 		var got []RowID
 		c := open(t, path, Options{
 			NoSync: true, Member: 2, FreeSpace: func(string) (int64, error) { return free, nil },
@@ -435,8 +436,8 @@ func TestOpenSweepsOnce(t *testing.T) {
 			t.Errorf("%d of %d rows were passed on, and the checksum is %x instead of %x", len(got), len(ids), c.sum, b.sum)
 		}
 		c.AppendRow(rev(1<<30), false, make([]byte, 1<<20))
-		must(t, errors.Join(advance(c), verified(t, c)))
-		must(t, c.db.Load().View(func(tx *bbolt.Tx) (bad error) {
+		must.OK(t, errors.Join(advance(c), verified(t, c)))
+		must.OK(t, c.db.Load().View(func(tx *bbolt.Tx) (bad error) {
 			for bad = range tx.Check() {
 			}
 			return bad

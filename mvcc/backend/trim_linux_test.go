@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // tight returns options for a disk with the given free space. It skips the test if the file system has no holes.
 func tight(t *testing.T, free *atomic.Int64) Options {
 	f, err := os.Create(filepath.Join(t.TempDir(), "probe"))
-	must(t, err)
+	must.OK(t, err)
 	if err := errors.Join(punchHole(f, 0, 1), f.Close()); err != nil {
 		t.Skipf("the file system has no holes: %v", err)
 	}
@@ -34,21 +36,21 @@ func TestTrim(t *testing.T) {
 			gone = append(gone, RowID{Revision: rev(main)})
 		}
 	}
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	all, reader := contents(t, b.View()), b.View()
 	b.DeleteRows(gone)
-	must(t, advance(b))
+	must.OK(t, advance(b))
 	want := contents(t, b.View())
 
 	free.Store(0)
-	must(t, b.Trim(t.Context()))
+	must.OK(t, b.Trim(t.Context()))
 	expect(t, contents(t, reader), all...)
 	free.Store(ampleSpace)
-	if must(t, b.Trim(t.Context())); b.Holes() > 0 {
+	if must.OK(t, b.Trim(t.Context())); b.Holes() > 0 {
 		t.Errorf("%d bytes of holes on a disk with space", b.Holes())
 	}
 	free.Store(0)
-	must(t, advance(b)) // trims by itself
+	must.OK(t, advance(b)) // trims by itself
 	if total, used := b.Size(); b.Holes() < (total-used)*9/10 {
 		t.Errorf("%d of %d free bytes are holes", b.Holes(), total-used)
 	}
@@ -79,23 +81,23 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 					b.DeleteRows(ids[i : i+1])
 				}
 			case 3:
-				must(r, b.Check(t.Context(), nil))
+				must.OK(r, b.Check(t.Context(), nil))
 				saveIndex(r, b, "index")
-				must(r, b.Close())
+				must.OK(r, b.Close())
 				b = open(t, path, o)
 			}
-			must(r, advance(b))
+			must.OK(r, advance(b))
 			if rapid.Bool().Draw(r, "trim") {
 				free.Store(0)
-				must(r, b.Trim(t.Context()))
+				must.OK(r, b.Trim(t.Context()))
 				free.Store(1 << 40)
 				trimmed += int(min(b.Holes(), 1))
 			}
 		}
-		must(r, advance(b))
+		must.OK(r, advance(b))
 		s, err := b.Snapshot()
-		must(r, err)
-		must(r, errors.Join(s.Verify(t.Context(), nil), s.Close(), b.Close())) // compares the rows with their checksum
+		must.OK(r, err)
+		must.OK(r, errors.Join(s.Verify(t.Context(), nil), s.Close(), b.Close())) // compares the rows with their checksum
 		b = open(t, path, Options{NoSync: true})
 	})
 	if trimmed == 0 {

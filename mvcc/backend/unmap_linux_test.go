@@ -6,17 +6,19 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // After adviseDone, munmap finds no page in the map, and the contents are unchanged.
 func TestAdviseDone(t *testing.T) {
 	path, want := newPath(t), bytes.Repeat([]byte("x"), unmapStep+5000)
-	must(t, os.WriteFile(path, want, 0o600))
+	must.OK(t, os.WriteFile(path, want, 0o600))
 	f, err := os.Open(path)
-	must(t, err)
+	must.OK(t, err)
 	defer f.Close()
 	data, unmap, err := mapFile(f, int64(len(want)))
-	must(t, err)
+	must.OK(t, err)
 	defer unmap()
 	resident := func() (kB int) {
 		maps, _ := os.ReadFile("/proc/self/smaps")

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // quick returns a file whose durable writes are asynchronous, and its name. It skips the test if
@@ -17,7 +19,7 @@ func quick(t *testing.T) (*osFile, string) {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "f")
 	made, err := OS().Create(name)
-	must(t, err)
+	must.OK(t, err)
 	f := made.(*osFile)
 	t.Cleanup(func() { _ = f.Close() })
 	writeSync(t, f, 0, block('0'))
@@ -77,7 +79,7 @@ func TestCloseIsQuick(t *testing.T) {
 	for range 10 {
 		f, _ := quick(t)
 		begin := time.Now()
-		must(t, f.Close())
+		must.OK(t, f.Close())
 		best = min(best, time.Since(begin))
 	}
 	if best > 10*time.Millisecond {
@@ -91,9 +93,9 @@ func TestUnknownFileSystem(t *testing.T) {
 	if err != nil {
 		t.Skip(err)
 	}
-	defer func() { must(t, os.RemoveAll(dir)) }()
+	defer func() { must.OK(t, os.RemoveAll(dir)) }()
 	made, err := OS().Create(filepath.Join(dir, "f"))
-	must(t, err)
+	must.OK(t, err)
 	f := made.(*osFile)
 	writeSync(t, f, 0, block('a'))
 	if f.direct.file != nil {
@@ -102,7 +104,7 @@ func TestUnknownFileSystem(t *testing.T) {
 	if got := content(t, OS(), f.Name()); got != string(block('a')) {
 		t.Error("the file has another content")
 	}
-	must(t, f.Close())
+	must.OK(t, f.Close())
 }
 
 // An error of the disk is returned as it is. Only errors after which nothing was written match
@@ -117,12 +119,12 @@ func TestAsyncErrors(t *testing.T) {
 		t.Errorf("after it, %d bytes: %v", n, err)
 	}
 	reader, err := os.Open(f.Name())
-	must(t, err)
+	must.OK(t, err)
 	defer func() { _ = reader.Close() }()
 	if _, err := a.writeAt(reader, block('a'), 0); !errors.Is(err, errAsync) || !errors.Is(err, unix.EBADF) {
 		t.Errorf("a file open for reading: %v", err)
 	}
-	must(t, reader.Close())
+	must.OK(t, reader.Close())
 	if _, err := a.writeAt(reader, block('a'), 0); !errors.Is(err, errAsync) {
 		t.Errorf("a closed file: %v", err)
 	}
@@ -162,7 +164,7 @@ func TestAsyncTogether(t *testing.T) {
 		})
 	}
 	<-half
-	must(t, f.Close())
+	must.OK(t, f.Close())
 	all.Wait()
 	got := content(t, OS(), name)
 	for w, blocks := range written {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // WriteSync of whole blocks uses the second handle, if the file system supports that and there are
@@ -12,7 +14,7 @@ import (
 func TestDirect(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	made, err := OS().Create(name)
-	must(t, err)
+	must.OK(t, err)
 	f := made.(*osFile)
 	write(t, f, 0, "x")
 	writeSync(t, f, 0, block('a'))
@@ -26,7 +28,7 @@ func TestDirect(t *testing.T) {
 	if f.direct.file == nil {
 		t.Skip("this file system cannot do it")
 	}
-	must(t, f.direct.file.Close())
+	must.OK(t, f.direct.file.Close())
 	writeSync(t, f, 0, block('c'))
 	if f.direct.file != nil {
 		t.Error("kept a handle that fails")
@@ -35,7 +37,7 @@ func TestDirect(t *testing.T) {
 	if got := content(t, OS(), name); got != string(block('c'))+string(block('d')) {
 		t.Error("the file has another content")
 	}
-	must(t, f.Close())
+	must.OK(t, f.Close())
 }
 
 // Direct writes are used only where asynchronous O_DSYNC writes are durable with every kernel.

@@ -11,14 +11,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-)
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/coordd/coordd/internal/test/must"
+)
 
 func write(t testing.TB, f File, off int64, s string) {
 	t.Helper()
@@ -35,24 +30,24 @@ func content(t testing.TB, fsys FS, name string) string {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "-"
 	}
-	must(t, err)
+	must.OK(t, err)
 	size, err := f.Size()
-	must(t, err)
+	must.OK(t, err)
 	b := make([]byte, size)
 	if n, err := f.ReadAt(b, 0); n != len(b) {
 		t.Fatal(err)
 	}
-	must(t, f.Close())
+	must.OK(t, f.Close())
 	return string(b)
 }
 
 func file(t testing.TB, fsys FS, name, s string, sync bool) File {
 	t.Helper()
 	f, err := fsys.Create(name)
-	must(t, err)
+	must.OK(t, err)
 	write(t, f, 0, s)
 	if sync {
-		must(t, f.Sync())
+		must.OK(t, f.Sync())
 	}
 	return f
 }
@@ -71,8 +66,8 @@ func testContract(t *testing.T, fsys FS, dir string) {
 	if _, err := fsys.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("stat of nothing: %v", err)
 	}
-	must(t, fsys.MkdirAll(dir))
-	must(t, fsys.MkdirAll(dir))
+	must.OK(t, fsys.MkdirAll(dir))
+	must.OK(t, fsys.MkdirAll(dir))
 	if info, err := fsys.Stat(dir); err != nil || !info.Dir || info.Size != 0 {
 		t.Fatalf("stat of a directory: %+v, %v", info, err)
 	}
@@ -89,9 +84,9 @@ func testContract(t *testing.T, fsys FS, dir string) {
 	if got := content(t, fsys, p("one")); got != "hello\x00\x00\x00x" {
 		t.Fatalf("content is %q", got)
 	}
-	must(t, f.Truncate(4))
-	must(t, f.Preallocate(2)) // does not shorten the file
-	must(t, f.Preallocate(6))
+	must.OK(t, f.Truncate(4))
+	must.OK(t, f.Preallocate(2)) // does not shorten the file
+	must.OK(t, f.Preallocate(6))
 	if got := content(t, fsys, p("one")); got != "hell\x00\x00" {
 		t.Fatalf("content is %q", got)
 	}
@@ -102,30 +97,30 @@ func testContract(t *testing.T, fsys FS, dir string) {
 	if n, err := f.ReadAt(nil, 0); n != 0 || err != nil {
 		t.Fatalf("read of nothing: %d, %v", n, err)
 	}
-	must(t, fsys.Rename(p("one"), p("two")))
-	must(t, file(t, fsys, p("three"), "3", true).Close())
-	must(t, fsys.Rename(p("three"), p("two"))) // replaces the file
-	must(t, fsys.SyncDir(dir))
+	must.OK(t, fsys.Rename(p("one"), p("two")))
+	must.OK(t, file(t, fsys, p("three"), "3", true).Close())
+	must.OK(t, fsys.Rename(p("three"), p("two"))) // replaces the file
+	must.OK(t, fsys.SyncDir(dir))
 	if got, err := fsys.List(dir); err != nil || strings.Join(got, " ") != "two" {
 		t.Fatalf("list: %v, %v", got, err)
 	}
 	write(t, f, 0, "still usable")
-	must(t, f.Close())
+	must.OK(t, f.Close())
 	if info, err := fsys.Stat(p("two")); err != nil || info != (Info{Size: 1}) {
 		t.Fatalf("stat: %+v, %v", info, err)
 	}
-	must(t, fsys.Remove(p("two")))
+	must.OK(t, fsys.Remove(p("two")))
 	if got := content(t, fsys, p("two")); got != "-" {
 		t.Fatalf("removed file has %q", got)
 	}
 	ro := file(t, fsys, p("ro"), "r", false)
-	must(t, ro.Close())
+	must.OK(t, ro.Close())
 	ro, err := fsys.Open(p("ro"))
-	must(t, err)
+	must.OK(t, err)
 	if _, err := ro.WriteAt([]byte("w"), 0); err == nil {
 		t.Error("wrote to a file opened for reading")
 	}
-	must(t, ro.Close())
+	must.OK(t, ro.Close())
 	if err := ro.Sync(); err == nil {
 		t.Error("used a closed file")
 	}
@@ -134,14 +129,14 @@ func testContract(t *testing.T, fsys FS, dir string) {
 
 func testLock(t *testing.T, fsys FS, name string) {
 	lock, err := fsys.Lock(name)
-	must(t, err)
+	must.OK(t, err)
 	if _, err := fsys.Lock(name); !errors.Is(err, ErrLocked) {
 		t.Errorf("locked twice: %v", err)
 	}
-	must(t, lock.Close())
+	must.OK(t, lock.Close())
 	lock, err = fsys.Lock(name)
-	must(t, err)
-	must(t, lock.Close())
+	must.OK(t, err)
+	must.OK(t, lock.Close())
 }
 
 func second[T any](_ T, err error) error { return err }
@@ -149,15 +144,15 @@ func second[T any](_ T, err error) error { return err }
 // Without a random source, a power cut keeps what was synced, and nothing else.
 func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	m := NewMem()
-	must(t, m.MkdirAll("d/sub"))
-	must(t, m.SyncDir("."))
+	must.OK(t, m.MkdirAll("d/sub"))
+	must.OK(t, m.SyncDir("."))
 	f := file(t, m, "d/f", "synced", true)
-	must(t, m.SyncDir("d"))
+	must.OK(t, m.SyncDir("d"))
 	write(t, f, 0, "SYN")
 	write(t, f, 6, " and more")
 	file(t, m, "d/new", "new", true)
 	file(t, m, "d/sub/deep", "deep", true)
-	must(t, m.Rename("d/f", "d/g"))
+	must.OK(t, m.Rename("d/f", "d/g"))
 	c := m.Crash(nil)
 	for name, want := range map[string]string{"d/f": "synced", "d/g": "-", "d/new": "-", "d/sub/deep": "-"} {
 		if got := content(t, c, name); got != want {
@@ -174,8 +169,8 @@ func TestCrashKeepsWhatWasSynced(t *testing.T) {
 	if got := content(t, k.Crash(nil), "d/f"); got != "synced" {
 		t.Errorf("after kill and power cut: %q", got)
 	}
-	must(t, f.Sync())
-	must(t, m.SyncDir("d"))
+	must.OK(t, f.Sync())
+	must.OK(t, m.SyncDir("d"))
 	if got := content(t, m.Crash(nil), "d/g"); got != "SYNced and more" {
 		t.Errorf("after sync: %q", got)
 	}
@@ -189,11 +184,11 @@ func TestCrashChoices(t *testing.T) {
 	m := NewMem()
 	sector := func(c string) string { return strings.Repeat(c, SectorSize) }
 	f := file(t, m, "f", sector("a")+sector("a"), true)
-	must(t, m.SyncDir("."))
+	must.OK(t, m.SyncDir("."))
 	write(t, f, SectorSize/2, sector("b")) // half of each sector
 	write(t, f, SectorSize, sector("c"))
-	must(t, f.Truncate(3*SectorSize))
-	must(t, m.Rename("f", "g"))
+	must.OK(t, f.Truncate(3*SectorSize))
+	must.OK(t, m.Rename("f", "g"))
 	file(t, m, "h", "", false)
 	half := SectorSize / 2
 	first := map[string]bool{sector("a"): true, sector("a")[:half] + sector("b")[:half]: true}
@@ -236,7 +231,7 @@ func TestFaults(t *testing.T) {
 
 	hits := plan.Add(Fault{Op: OpSync, Path: "log.*", After: 1, Times: 2, Err: syscall.EIO})
 	for i, want := range []error{nil, syscall.EIO, syscall.EIO, nil} {
-		must(t, other.Sync())
+		must.OK(t, other.Sync())
 		if err := f.Sync(); !errors.Is(err, want) {
 			t.Errorf("sync %d: %v, want %v", i, err, want)
 		}

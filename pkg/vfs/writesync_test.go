@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"path/filepath"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // block returns an aligned block of one letter.
@@ -24,13 +26,13 @@ func TestWriteSync(t *testing.T) {
 	for name, fsys := range map[string]FS{"os": OS(), "mem": NewMem(), "faults": WithFaults(NewMem(), &Plan{})} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, fsys.MkdirAll(dir))
+			must.OK(t, fsys.MkdirAll(dir))
 			was, now := filepath.Join(dir, "was"), filepath.Join(dir, "now")
 			f, err := fsys.Create(was)
-			must(t, err)
-			must(t, f.Preallocate(3*blockSize))
+			must.OK(t, err)
+			must.OK(t, f.Preallocate(3*blockSize))
 			writeSync(t, f, blockSize, block('b'))
-			must(t, fsys.Rename(was, now))
+			must.OK(t, fsys.Rename(was, now))
 			writeSync(t, f, 0, block('a'))
 			write(t, f, blockSize+1, "not quick")
 			writeSync(t, f, 2*blockSize+1, []byte("nor this"))
@@ -48,9 +50,9 @@ func TestWriteSync(t *testing.T) {
 			if got := content(t, fsys, now); got != string(want) {
 				t.Fatal("the file has another content")
 			}
-			must(t, fsys.Remove(now))
+			must.OK(t, fsys.Remove(now))
 			writeSync(t, f, 0, block('x'))
-			must(t, f.Close())
+			must.OK(t, f.Close())
 			if _, err := f.WriteSync(block('y'), 0); err == nil {
 				t.Error("wrote to a closed file")
 			}
@@ -62,14 +64,14 @@ func TestWriteSync(t *testing.T) {
 func TestWriteSyncOfReader(t *testing.T) {
 	for name, fsys := range map[string]FS{"os": OS(), "mem": NewMem()} {
 		dir := t.TempDir()
-		must(t, fsys.MkdirAll(dir))
-		must(t, file(t, fsys, filepath.Join(dir, "f"), "r", true).Close())
+		must.OK(t, fsys.MkdirAll(dir))
+		must.OK(t, file(t, fsys, filepath.Join(dir, "f"), "r", true).Close())
 		f, err := fsys.Open(filepath.Join(dir, "f"))
-		must(t, err)
+		must.OK(t, err)
 		if _, err := f.WriteSync(block('w'), 0); err == nil {
 			t.Errorf("%s: wrote to a file opened for reading", name)
 		}
-		must(t, f.Close())
+		must.OK(t, f.Close())
 	}
 }
 
@@ -77,7 +79,7 @@ func TestWriteSyncOfReader(t *testing.T) {
 func TestWriteSyncSurvivesCrash(t *testing.T) {
 	m := NewMem()
 	f := file(t, m, "/f", "before", false)
-	must(t, m.SyncDir("/"))
+	must.OK(t, m.SyncDir("/"))
 	writeSync(t, f, blockSize, block('x'))
 	write(t, f, 0, "behind")
 	if got := content(t, m.Crash(nil), "/f"); got[:6] != "before" || got[blockSize:] != string(block('x')) {

@@ -12,24 +12,18 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/proxy/tcp"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // listen returns a listener on a free port, or on the given address.
 func listen(t *testing.T, address string) net.Listener {
 	t.Helper()
 	ln, err := net.Listen("tcp", address)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln
 }
@@ -54,7 +48,7 @@ func member(ln net.Listener, name string) {
 func start(t *testing.T, cfg tcp.Config) (address string, closeIt func(context.Context)) {
 	t.Helper()
 	f, err := tcp.New(cfg)
-	must(t, err)
+	must.OK(t, err)
 	ln := listen(t, "127.0.0.1:0")
 	served := make(chan error, 1)
 	go func() { served <- f.Serve(ln) }()
@@ -62,7 +56,7 @@ func start(t *testing.T, cfg tcp.Config) (address string, closeIt func(context.C
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		f.Close(ctx)
-		must(t, <-served)
+		must.OK(t, <-served)
 	})
 	return ln.Addr().String(), f.Close
 }
@@ -72,9 +66,9 @@ func start(t *testing.T, cfg tcp.Config) (address string, closeIt func(context.C
 func dial(t *testing.T, address string) (conn net.Conn, name string, err error) {
 	t.Helper()
 	conn, err = net.Dial("tcp", address)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	must.OK(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	buf := make([]byte, 1)
 	_, err = io.ReadFull(conn, buf)
 	return conn, string(buf), err
@@ -86,14 +80,14 @@ func TestTurns(t *testing.T) {
 	go member(a, "a")
 	go member(c, "c")
 	down := b.Addr().String() // nobody else uses ports of this address
-	must(t, b.Close())
+	must.OK(t, b.Close())
 	address, _ := start(t, tcp.Config{
 		Targets: []string{a.Addr().String(), down, c.Addr().String()}, CheckInterval: 10 * time.Millisecond,
 	})
 	count := map[string]int{}
 	for range 12 {
 		_, name, err := dial(t, address)
-		must(t, err)
+		must.OK(t, err)
 		count[name]++
 	}
 	if count["a"] < 5 || count["c"] < 5 {
@@ -103,14 +97,14 @@ func TestTurns(t *testing.T) {
 	for name := ""; name != "b"; {
 		var err error
 		_, name, err = dial(t, address)
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
 // The client of a cluster that is down is disconnected, and can connect when new members are found.
 func TestFind(t *testing.T) {
 	gone := listen(t, testport.Address(t))
-	must(t, gone.Close())
+	must.OK(t, gone.Close())
 	a := listen(t, "127.0.0.1:0")
 	go member(a, "a")
 	found := make(chan []string)
@@ -145,10 +139,10 @@ func TestHalfClosed(t *testing.T) {
 	go member(a, "a")
 	address, _ := start(t, tcp.Config{Targets: []string{a.Addr().String()}})
 	conn, _, err := dial(t, address)
-	must(t, err)
+	must.OK(t, err)
 	_, err = io.WriteString(conn, "question")
-	must(t, err)
-	must(t, conn.(*net.TCPConn).CloseWrite())
+	must.OK(t, err)
+	must.OK(t, conn.(*net.TCPConn).CloseWrite())
 	if rest, err := io.ReadAll(conn); err != nil || string(rest) != "question" {
 		t.Errorf("%q, %v", rest, err)
 	}
@@ -161,7 +155,7 @@ func TestClose(t *testing.T) {
 	for _, pause := range []time.Duration{time.Millisecond, time.Hour} {
 		address, closeIt := start(t, tcp.Config{Targets: []string{a.Addr().String()}, Pause: pause})
 		conn, _, err := dial(t, address)
-		must(t, err)
+		must.OK(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		closed := make(chan struct{})
@@ -178,9 +172,9 @@ func TestClose(t *testing.T) {
 		}
 		if pause == time.Hour {
 			_, err := conn.Write([]byte("x"))
-			must(t, err)
+			must.OK(t, err)
 			_, err = io.ReadFull(conn, make([]byte, 1))
-			must(t, err)
+			must.OK(t, err)
 			cancel()
 		}
 		<-closed

@@ -8,7 +8,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestFind(t *testing.T) {
@@ -16,11 +16,11 @@ func TestFind(t *testing.T) {
 		m := one(t)
 		put := func(key []byte, lease int64) {
 			_, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: key, Lease: lease})
-			testbed.Must(t, err)
+			must.OK(t, err)
 		}
 		find := func(prefix, from string, limit int64) *coorddpb.FoundLocks {
 			r, err := m.Find(bg(t), &coorddpb.ListLocksRequest{Name: []byte(prefix), From: []byte(from), Limit: limit}, m.node.LeasedKeys())
-			testbed.Must(t, err)
+			must.OK(t, err)
 			return r.Found
 		}
 		a, b := m.lease(3600), m.lease(3600)
@@ -62,10 +62,10 @@ func TestListEntries(t *testing.T) {
 			for _, value := range values {
 				lease := m.lease(3600)
 				_, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: keyOf([]byte(name), lease), Value: value, Lease: lease})
-				testbed.Must(t, err)
+				must.OK(t, err)
 			}
 			r, err := m.List(bg(t), &coorddpb.ListLocksRequest{Name: []byte(name), MaxHolders: 1})
-			testbed.Must(t, err)
+			must.OK(t, err)
 			return r
 		}
 		two := mode{limit: 2}.value()

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	levels "github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server"
@@ -57,7 +58,7 @@ func clusterWith(t testing.TB, n int, tune func(*server.Config)) []*member {
 		}
 		tune(&cfg)
 		node, err := server.Open(t.Context(), cfg)
-		testbed.Must(t, err)
+		must.OK(t, err)
 		m := &member{New(Options{Store: node, Leases: node.Leases(), Hub: node.Hub()}), t, node, at.Name, bed, metrics}
 		members = append(members, m)
 		t.Cleanup(m.close)
@@ -105,7 +106,7 @@ func bg(t testing.TB) context.Context { return testbed.Context(t) }
 func (m *member) snapshots() (count float64) {
 	m.t.Helper()
 	families, err := m.metrics.Gather()
-	testbed.Must(m.t, err)
+	must.OK(m.t, err)
 	for _, f := range families {
 		if f.GetName() == "etcd_network_snapshot_receive_success" {
 			for _, series := range f.GetMetric() {

@@ -7,7 +7,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Each holder costs a read of an earlier revision. Those beyond the bound are listed without one.
@@ -17,12 +17,12 @@ func TestHeldRevisionsAreBounded(t *testing.T) {
 		name := []byte("job")
 		for range maxPastQueues + 5 {
 			_, err := m.Lock(bg(t), Connection{}, &lockpb.LockRequest{Name: name, Lease: m.lease(3600), Shared: true})
-			testbed.Must(t, err)
+			must.OK(t, err)
 		}
 		_, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: []byte("other")})
-		testbed.Must(t, err)
+		must.OK(t, err)
 		r, err := m.List(bg(t), &coorddpb.ListLocksRequest{Name: name, Since: true})
-		testbed.Must(t, err)
+		must.OK(t, err)
 		if len(r.Holders) != maxPastQueues+5 {
 			t.Fatalf("%d holders", len(r.Holders))
 		}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Of more queues than it reads, Queues has the longest. Other keys with a lease do not count.
@@ -15,7 +15,7 @@ func TestQueuesAreBounded(t *testing.T) {
 		m := one(t)
 		put := func(key []byte, lease int64) {
 			_, err := m.node.Put(bg(t), &rpcpb.PutRequest{Key: key, Lease: lease})
-			testbed.Must(t, err)
+			must.OK(t, err)
 		}
 		for n := range 3 {
 			lease := m.lease(3600)

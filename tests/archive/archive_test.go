@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -43,19 +44,19 @@ func TestReturnsByItself(t *testing.T) {
 	c := joined(t, flags...)
 	start := func() {
 		for _, m := range c.Members {
-			must(t, m.Start())
+			must.OK(t, m.Start())
 		}
 	}
 	var revision int64
 	for life, want := range []string{"", "0", "1"} {
-		must(t, os.RemoveAll(dir+".away"))
+		must.OK(t, os.RemoveAll(dir+".away"))
 		_ = os.Rename(dir, dir+".away") // it is missing at first
 		start()
 		awaitLog(t, "does not exist", c.Members...)
-		must(t, os.MkdirAll(dir+".away", 0o700))
-		must(t, os.Rename(dir+".away", dir))
+		must.OK(t, os.MkdirAll(dir+".away", 0o700))
+		must.OK(t, os.Rename(dir+".away", dir))
 		for _, m := range c.Members {
-			must(t, m.WaitReady(patience))
+			must.OK(t, m.WaitReady(patience))
 		}
 		native := c.Native(t)
 		if got, now := value(t, native, "life"); got != want || now <= revision {
@@ -140,7 +141,7 @@ func TestRestoreThreeMembers(t *testing.T) {
 	put(t, native, "app/a", "bad")
 	last := put(t, native, "app/b", "bad")
 	_, err := native.Compact(limited(t), last)
-	must(t, err)
+	must.OK(t, err)
 	awaitArchived(t, c)
 
 	revert := []string{"revert", "app/", "--prefix", "--from-backup", dir, "--at", at, "--endpoints", c.Members[0].ClientURL}
@@ -194,14 +195,14 @@ func TestCopyForksTheArchive(t *testing.T) {
 	put(t, native, "k", "common")
 	awaitArchived(t, c)
 	m.Stop()
-	must(t, os.CopyFS(m.Dir+".copy", os.DirFS(m.Dir)))
+	must.OK(t, os.CopyFS(m.Dir+".copy", os.DirFS(m.Dir)))
 	c.Start(t)
 	put(t, native, "k", "original")
 	awaitArchived(t, c)
 	wipe(t, m)
 	original := list(t, dir).Periods[0].Position
 
-	must(t, os.Rename(m.Dir+".copy", m.Dir))
+	must.OK(t, os.Rename(m.Dir+".copy", m.Dir))
 	c.Start(t)
 	for range 5 {
 		put(t, native, "k", "copy")
@@ -233,9 +234,9 @@ func TestDamagedObject(t *testing.T) {
 	put(t, native, "k", "2")
 	c.Members[0].Stop() // archives that
 	logs, err := filepath.Glob(dir + "/*/log/*")
-	must(t, err)
+	must.OK(t, err)
 	newest := logs[len(logs)-1]
-	must(t, os.Truncate(newest, 100))
+	must.OK(t, os.Truncate(newest, 100))
 	to := filepath.Join(t.TempDir(), "data")
 	refused(t, newest+" is damaged", "backup", "verify", dir)
 	refused(t, newest+" is damaged", "backup", "restore", dir, "--data-dir", to)
@@ -255,8 +256,8 @@ func TestEarlierSnapshotReplacesADamagedOne(t *testing.T) {
 	awaitLog(t, "wrote a snapshot", m)
 	m.Kill()
 	bases, err := filepath.Glob(dir + "/*/base/*")
-	must(t, err)
-	must(t, os.Truncate(bases[1], 100))
+	must.OK(t, err)
+	must.OK(t, os.Truncate(bases[1], 100))
 	refused(t, bases[1]+" is damaged", "backup", "verify", dir, "--latest", "--identity-file", identity)
 	out := run(t, nil, "backup", "restore", dir, "--identity-file", identity, "--data-dir", t.TempDir())
 	if !strings.Contains(out, bases[1]+" is damaged") || !strings.Contains(out, fmt.Sprint("up to revision ", last)) {

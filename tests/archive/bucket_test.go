@@ -11,32 +11,33 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/archive/remote"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestLockedBucketWithBreakingDownloads(t *testing.T) {
 	t.Parallel()
 	b, ctx := newBucket(t), limited(t)
-	must(t, b.admin.MakeBucket(ctx, "locked", minio.MakeBucketOptions{ObjectLocking: true}))
-	must(t, b.admin.SetObjectLockConfig(ctx, "locked", new(minio.Compliance), new(uint(1)), new(minio.Days)))
+	must.OK(t, b.admin.MakeBucket(ctx, "locked", minio.MakeBucketOptions{ObjectLocking: true}))
+	must.OK(t, b.admin.SetObjectLockConfig(ctx, "locked", new(minio.Compliance), new(uint(1)), new(minio.Days)))
 	a, err := archive.Access{URL: strings.Replace(b.url, "backups", "locked", 1)}.Open(remote.Driver{})
-	must(t, err)
+	must.OK(t, err)
 
 	b.cut.Store(5 << 20)
 	for _, size := range []uint64{100, 20 << 20} { // in one request, and in parts
 		data, base := make([]byte, size), archive.Base{At: archive.Position{Origin: 1, Index: size, Print: 1}}
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 		for range 2 {
-			must(t, a.WriteBase(ctx, base, int64(size), bytes.NewReader(data)))
+			must.OK(t, a.WriteBase(ctx, base, int64(size), bytes.NewReader(data)))
 		}
 		if bases, err := a.Bases(ctx, 1); err != nil || len(bases) != 1 {
 			t.Errorf("got the bases %v, %v", bases, err)
 		}
 		var got bytes.Buffer
-		must(t, a.ReadBase(ctx, base, func(int64) (io.Writer, error) { return &got, nil }))
+		must.OK(t, a.ReadBase(ctx, base, func(int64) (io.Writer, error) { return &got, nil }))
 		if !bytes.Equal(got.Bytes(), data) {
 			t.Errorf("the %d bytes differ", size)
 		}
-		must(t, a.Remove(ctx, base.Name()))
+		must.OK(t, a.Remove(ctx, base.Name()))
 		if err := a.ReadBase(ctx, base, nil); !archive.Vanished(err) {
 			t.Errorf("behind a delete marker: got %v", err)
 		}

@@ -17,6 +17,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -25,15 +26,15 @@ import (
 
 func writeCertificate(t *testing.T, server *httptest.Server) string {
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	must.OK(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	return file
 }
 
 func newIdentity(t *testing.T) (file, recipient string) {
 	identity, err := age.GenerateX25519Identity()
 	file = filepath.Join(t.TempDir(), "identity.txt")
-	must(t, err)
-	must(t, os.WriteFile(file, []byte(identity.String()+"\n"), 0o600))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(file, []byte(identity.String()+"\n"), 0o600))
 	return file, identity.Recipient().String()
 }
 
@@ -46,7 +47,7 @@ type state struct {
 
 func asRoot(t *testing.T, endpoints ...string) *clientv3.Client {
 	c, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Username: "root", Password: "pw", DialTimeout: patience, Logger: zap.NewNop()})
-	must(t, err)
+	must.OK(t, err)
 	return c
 }
 
@@ -142,7 +143,7 @@ func live(t *testing.T, c *cluster.Cluster, rng *rand.Rand) (states []state) {
 			}
 			return fmt.Errorf("no leader")
 		})
-		must(t, errors.Join(root.Close(), reader.Close()))
+		must.OK(t, errors.Join(root.Close(), reader.Close()))
 		fault(leader)
 		c.Start(t)
 	}
@@ -220,7 +221,7 @@ func randomHistory(t *testing.T, url string, writing, reading []string) {
 func value(t *testing.T, c *client.Client, key string) (string, int64) {
 	t.Helper()
 	r, err := c.Get(limited(t), key)
-	must(t, err)
+	must.OK(t, err)
 	if len(r.Kvs) == 0 {
 		return "", r.Header.Revision
 	}
@@ -230,6 +231,6 @@ func value(t *testing.T, c *client.Client, key string) (string, int64) {
 func put(t *testing.T, c *client.Client, key, value string) int64 {
 	t.Helper()
 	r, err := c.Put(limited(t), key, value)
-	must(t, err)
+	must.OK(t, err)
 	return r.Header.Revision
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -44,13 +45,6 @@ func TestMain(m *testing.M) {
 	cluster.Main(m)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func limited(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience+*outage)
 	t.Cleanup(cancel)
@@ -68,7 +62,7 @@ func run(t *testing.T, result any, args ...string) string {
 		t.Fatalf("coordd %q: code %d\n%s%s", args, r.Code, r.Stdout, r.Stderr)
 	}
 	if result != nil {
-		must(t, json.Unmarshal([]byte(r.Stdout), result))
+		must.OK(t, json.Unmarshal([]byte(r.Stdout), result))
 	}
 	return r.Stdout + r.Stderr
 }
@@ -142,7 +136,7 @@ func wipe(t *testing.T, members ...*cluster.Member) {
 		m.Kill()
 	}
 	for _, m := range members {
-		must(t, os.RemoveAll(m.Dir))
+		must.OK(t, os.RemoveAll(m.Dir))
 	}
 }
 
@@ -172,11 +166,11 @@ func seaweedPorts(t *testing.T, n int) (ports []int) {
 		if errors.Is(err, os.ErrExist) {
 			continue
 		}
-		must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() {
 			sockets, _ := filepath.Glob(pattern)
 			for _, path := range append(sockets, claim) {
-				must(t, os.Remove(path))
+				must.OK(t, os.Remove(path))
 			}
 		})
 		ports = append(ports, port)
@@ -189,7 +183,7 @@ func newBucket(t *testing.T) *bucket {
 		t.Skip("needs SeaweedFS; make interop runs it")
 	}
 	weed, dir, ports := testprog.SeaweedFS(t), t.TempDir(), seaweedPorts(t, 8)
-	must(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
+	must.OK(t, os.WriteFile(filepath.Join(dir, "s3.json"), fmt.Appendf(nil,
 		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, accessKey, secretKey), 0o600))
 	cmd := exec.Command(weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3", "-s3.config=s3.json",
 		"-s3.port.iceberg=0", "-volume.max=50", "-master.volumeSizeLimitMB=1024", "-volume.minFreeSpace=100MiB",
@@ -198,13 +192,13 @@ func newBucket(t *testing.T) *bucket {
 		cmd.Args = append(cmd.Args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
 	}
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 
 	target, transport := &url.URL{Scheme: "http", Host: fmt.Sprint("127.0.0.1:", ports[0])}, &http.Transport{}
 	t.Cleanup(transport.CloseIdleConnections)
 	admin, err := minio.New(target.Host, &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Transport: transport, MaxRetries: 1})
-	must(t, err)
+	must.OK(t, err)
 	cluster.Eventually(t, patience, func() error {
 		_ = admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) // may exist from the last attempt
 		_, err := admin.PutObject(t.Context(), "backups", "ready", strings.NewReader("yes"), 3, minio.PutObjectOptions{})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -17,14 +18,14 @@ func gauge(t *testing.T, m *cluster.Member, name string) float64 {
 
 func startAll(t *testing.T, members ...*cluster.Member) {
 	for _, m := range members {
-		must(t, m.Start())
+		must.OK(t, m.Start())
 	}
 }
 
 // mount makes a path lead to a directory or a file.
 func mount(t *testing.T, target, path string) {
-	must(t, os.Symlink(target, path+".new"))
-	must(t, os.Rename(path+".new", path))
+	must.OK(t, os.Symlink(target, path+".new"))
+	must.OK(t, os.Rename(path+".new", path))
 }
 
 // mounted returns three members that each reach dir by a path of their own.
@@ -183,7 +184,7 @@ func TestCopyUnderWay(t *testing.T) {
 	awaitArchived(t, c)
 	m.Stop()
 	early := t.TempDir()
-	must(t, os.CopyFS(early, os.DirFS(dir)))
+	must.OK(t, os.CopyFS(early, os.DirFS(dir)))
 	c.Start(t)
 	put(t, native, "k", "new")
 	awaitArchived(t, c)

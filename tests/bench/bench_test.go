@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	testcluster "github.com/coordd/coordd/tests/cluster"
 )
 
@@ -24,17 +25,10 @@ func TestMain(m *testing.M) {
 	os.Exit(testcluster.RunTests(m))
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	check(t, err)
+	must.OK(t, err)
 	return string(text)
 }
 
@@ -57,7 +51,7 @@ func bench(ctx context.Context, t *testing.T, args ...string) (out string, resul
 		t.Errorf("the run has left %v", left)
 	}
 	if err == nil {
-		check(t, json.Unmarshal([]byte(read(t, file)), &results))
+		must.OK(t, json.Unmarshal([]byte(read(t, file)), &results))
 	}
 	return b.String(), results, err
 }
@@ -66,10 +60,10 @@ func TestRatesAndPage(t *testing.T) {
 	t.Setenv("COORDD_TEST_PROGRAMS", t.TempDir())
 	program, dir := testcluster.Program(t), t.TempDir()
 	page := filepath.Join(dir, "page.md")
-	check(t, os.WriteFile(page, []byte("above\n"+beginMark+"stale\n"+endMark+"below\n"), 0o600))
+	must.OK(t, os.WriteFile(page, []byte("above\n"+beginMark+"stale\n"+endMark+"below\n"), 0o600))
 	out, results, err := bench(t.Context(), t, "-systems", program+":coordd,"+program+",floor,etcd,0000000",
 		"-workloads", "put-1,lock", "-members", "1", "-page", page)
-	check(t, err)
+	must.OK(t, err)
 	contains(t, out, "etcd is left out", ".ci/programs", "0000000 is left out", "git fetch")
 	if len(results) != 5 { // floor has no locks
 		t.Errorf("got the trials %v", results)
@@ -87,7 +81,7 @@ func TestRatesAndPage(t *testing.T) {
 	var plot struct {
 		Bars []struct{} `xml:"g>rect"`
 	}
-	check(t, xml.Unmarshal([]byte(read(t, filepath.Join(dir, "page.svg"))), &plot))
+	must.OK(t, xml.Unmarshal([]byte(read(t, filepath.Join(dir, "page.svg"))), &plot))
 	if len(plot.Bars) != len(results) {
 		t.Errorf("the plot has %d bars for %d trials", len(plot.Bars), len(results))
 	}
@@ -95,7 +89,7 @@ func TestRatesAndPage(t *testing.T) {
 
 func TestFaults(t *testing.T) {
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t)+":coordd", "-workloads", "restart,failover,kills", "-kills", "1")
-	check(t, err)
+	must.OK(t, err)
 	restart, failover, kills := results[0].Figures, results[1].Figures, results[2].Figures
 	if restart[duration] <= 0 || failover[pause] <= 0 || kills[ackedPuts] == 0 || kills[deficit] != 0 || kills[surplus] > kills[unknownPuts] {
 		t.Errorf("got %v", results)
@@ -106,7 +100,7 @@ func TestFaults(t *testing.T) {
 func script(t *testing.T, commands string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "server")
-	check(t, os.WriteFile(file, []byte("#!/bin/sh\n"+commands+"\n"), 0o700))
+	must.OK(t, os.WriteFile(file, []byte("#!/bin/sh\n"+commands+"\n"), 0o700))
 	return file
 }
 
@@ -158,7 +152,7 @@ func TestBadFlags(t *testing.T) {
 
 func TestMakeBenchHasItsPageAndWorkloads(t *testing.T) {
 	o, err := parse([]string{"-page", "../../docs/performance.md"}, io.Discard)
-	check(t, err)
+	must.OK(t, err)
 	selected := map[string]bool{}
 	for _, w := range o.workloads {
 		selected[w.name] = true

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	testcluster "github.com/coordd/coordd/tests/cluster"
 )
 
@@ -23,7 +24,7 @@ func TestKubeRates(t *testing.T) {
 	t.Parallel()
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-members", "1", "-time", "200ms",
 		"-workloads", "kube,kube-max,kube-busy,kube-light", "-nodes", "20", "-max-nodes", "24")
-	check(t, err)
+	must.OK(t, err)
 	for _, r := range results {
 		f := r.Figures
 		nodes, climbed := f[mostNodes]
@@ -47,13 +48,13 @@ func TestKubeSteps(t *testing.T) {
 			logs, apart := t.TempDir(), map[string]string{"kube-join": t.TempDir()}[name]
 			_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-workloads", name, "-logs", logs,
 				"-apart", apart, "-time", "100ms", "-mb", "1", "-puts", "50", "-outage", "50ms", "-limit", "2m")
-			check(t, err)
+			must.OK(t, err)
 			f := results[0].Figures
 			if f[figure] <= 0 || f[snapshots] < 1 || f[failedSteps] != 0 || f[missedEvents] != 0 {
 				t.Errorf("got %v", f)
 			}
 			files, err := filepath.Glob(filepath.Join(logs, "*"))
-			check(t, err)
+			must.OK(t, err)
 			kept := ""
 			for _, file := range files {
 				kept += read(t, file)
@@ -68,7 +69,7 @@ func TestKubeSteps(t *testing.T) {
 
 func TestAllLeavesOutKube(t *testing.T) {
 	all, err := selectWorkloads([]string{"all", "kube-day"}, 3)
-	check(t, err)
+	must.OK(t, err)
 	for _, w := range workloads {
 		selected := slices.ContainsFunc(all, func(s workload) bool { return s.name == w.name })
 		if selected != (w.name == "kube-day" || !strings.HasPrefix(w.name, "kube")) {
@@ -139,10 +140,10 @@ func TestValuesCompressLikePods(t *testing.T) {
 	value := objectValue(podBytes, time.Hour)
 	var b bytes.Buffer
 	w, err := flate.NewWriter(&b, flate.DefaultCompression)
-	check(t, err)
+	must.OK(t, err)
 	_, err = io.WriteString(w, value)
-	check(t, err)
-	check(t, w.Close())
+	must.OK(t, err)
+	must.OK(t, w.Close())
 	if len(value) != podBytes || timeOf([]byte(value)) != time.Hour || b.Len() < 2600 || b.Len() > 3700 {
 		t.Errorf("%d bytes compress to %d", len(value), b.Len())
 	}

@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -80,13 +80,13 @@ func examplesUseCredentials(t *testing.T) {
 // etcdWithCredentials returns etcd's client with a folder of credentials.
 func etcdWithCredentials(t *testing.T, dir, endpoint string) *clientv3.Client {
 	cert, err := tls.LoadX509KeyPair(dir+"/cert.pem", dir+"/key.pem")
-	testbed.Must(t, err)
+	must.OK(t, err)
 	ca, err := os.ReadFile(dir + "/ca.pem")
-	testbed.Must(t, err)
+	must.OK(t, err)
 	config := &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM(ca)
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: config, Logger: zap.NewNop()})
-	testbed.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() }) // the test is over
 	return c
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 )
 
@@ -29,7 +30,7 @@ func Embed(t testing.TB, size int) *Embedded {
 		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
 		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(members)
 		node, err := embed.Start(t.Context(), cfg)
-		testbed.Must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() {
 			if err := node.Close(); err != nil {
 				t.Errorf("cannot close %s: %v", cfg.Name, err)
@@ -40,7 +41,7 @@ func Embed(t testing.TB, size int) *Embedded {
 	ctx, cancel := context.WithTimeout(t.Context(), StartLimit)
 	defer cancel()
 	for _, n := range e.Nodes {
-		testbed.Must(t, n.WaitReady(ctx))
+		must.OK(t, n.WaitReady(ctx))
 	}
 	return e
 }

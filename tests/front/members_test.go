@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -21,12 +22,12 @@ import (
 func TestMonitors(t *testing.T) {
 	t.Parallel()
 	notDir := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(notDir, nil, 0o600))
+	must.OK(t, os.WriteFile(notDir, nil, 0o600))
 	m := cluster.New(t, 1, "--grpc-keepalive-min-time", "1ms", "--backup-dir", notDir+"/backups").Members[0]
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	for _, path := range []string{"/health", "/livez", "/readyz", "/version", "/metrics"} {
 		r, err := http.Head(m.ClientURL + path)
-		if must(t, err); r.StatusCode != http.StatusOK {
+		if must.OK(t, err); r.StatusCode != http.StatusOK {
 			t.Errorf("HEAD %s: %s", path, r.Status)
 		}
 	}
@@ -39,29 +40,29 @@ func TestMonitors(t *testing.T) {
 
 	// A client without a call may ping.
 	conn, err := net.Dial("tcp", strings.TrimPrefix(m.ClientURL, "http://"))
-	must(t, err)
+	must.OK(t, err)
 	defer conn.Close()
-	must(t, conn.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, conn.SetDeadline(time.Now().Add(patience)))
 	_, err = conn.Write([]byte(http2.ClientPreface))
 	frames := http2.NewFramer(conn, conn)
-	must(t, err)
-	must(t, frames.WriteSettings())
+	must.OK(t, err)
+	must.OK(t, frames.WriteSettings())
 	var block strings.Builder
 	for _, field := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", "/etcdserverpb.Maintenance/Status"}, {":authority", "m"}, {"content-type", "application/grpc"}} {
 		fmt.Fprintf(&block, "\x00%c%s%c%s", len(field[0]), field[0], len(field[1]), field[1])
 	}
-	must(t, frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte(block.String()), EndHeaders: true}))
-	must(t, frames.WriteData(1, true, make([]byte, 5)))
+	must.OK(t, frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte(block.String()), EndHeaders: true}))
+	must.OK(t, frames.WriteData(1, true, make([]byte, 5)))
 	for pings := 0; pings < 8; {
 		f, err := frames.ReadFrame()
-		must(t, err)
+		must.OK(t, err)
 		if away, ok := f.(*http2.GoAwayFrame); ok {
 			t.Fatalf("after %d pings: %s", pings, away.DebugData())
 		}
 		if h := f.Header(); (h.Type == http2.FramePing || h.Type == http2.FrameHeaders) && h.Flags&1 != 0 { // an answer, or the end of the call
 			<-time.After(200 * time.Millisecond)
 			pings++
-			must(t, frames.WritePing(false, [8]byte{}))
+			must.OK(t, frames.WritePing(false, [8]byte{}))
 		}
 	}
 }
@@ -70,7 +71,7 @@ func TestMonitors(t *testing.T) {
 func TestLogLinesAndRemoval(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/migration.md")
-	must(t, err)
+	must.OK(t, err)
 	_, section, _ := strings.Cut(string(page), "### Lines in the log")
 	section, _, _ = strings.Cut(section, "###")
 	lines := regexp.MustCompile("(?m)^\\| `(.*?)` \\|").FindAllStringSubmatch(section, -1)
@@ -91,25 +92,25 @@ func TestLogLinesAndRemoval(t *testing.T) {
 	await(m, 1)
 
 	c.Kill()
-	must(t, os.Rename(m.Dir, m.Dir+".old"))
+	must.OK(t, os.Rename(m.Dir, m.Dir+".old"))
 	for _, m := range c.Members {
-		must(t, os.RemoveAll(m.Dir))
+		must.OK(t, os.RemoveAll(m.Dir))
 		m.Use(cluster.Program(t), "--initial-cluster-token", "new")
 	}
 	c.Start(t)
 	_, err = c.Native(t).Put(limited(t), "k", "v")
-	must(t, err)
+	must.OK(t, err)
 	status, err := c.Native(t).Status(limited(t), m.ClientURL)
-	must(t, err)
+	must.OK(t, err)
 	m.Kill()
-	must(t, os.Rename(m.Dir, m.Dir+".new"))
-	must(t, os.Rename(m.Dir+".old", m.Dir))
-	must(t, m.Start())
+	must.OK(t, os.Rename(m.Dir, m.Dir+".new"))
+	must.OK(t, os.Rename(m.Dir+".old", m.Dir))
+	must.OK(t, m.Start())
 	await(m, 3)
 
 	m.Kill()
-	must(t, os.RemoveAll(m.Dir))
-	must(t, os.Rename(m.Dir+".new", m.Dir))
+	must.OK(t, os.RemoveAll(m.Dir))
+	must.OK(t, os.Rename(m.Dir+".new", m.Dir))
 	m.Restart(t)
 	id := fmt.Sprintf("%x", status.Header.MemberId)
 	has := func() bool { return strings.Contains(fmt.Sprint(c.Members[0].Metrics(t)), id) }

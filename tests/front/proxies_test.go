@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
@@ -24,13 +25,6 @@ import (
 const patience = 2 * time.Minute
 
 func TestMain(m *testing.M) { cluster.Main(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func limited(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
@@ -42,12 +36,12 @@ func limited(t *testing.T) context.Context {
 // path.
 func example(t *testing.T, name string, c *cluster.Cluster, edits ...string) string {
 	text, err := os.ReadFile("../../examples/proxies/" + name)
-	must(t, err)
+	must.OK(t, err)
 	for i, m := range c.Members {
 		edits = append(edits, fmt.Sprintf("10.0.0.%d:2379", i+1), strings.TrimPrefix(m.ClientURL, "http://"))
 	}
 	path := filepath.Join(t.TempDir(), name)
-	must(t, os.WriteFile(path, []byte(strings.NewReplacer(edits...).Replace(string(text))), 0o600))
+	must.OK(t, os.WriteFile(path, []byte(strings.NewReplacer(edits...).Replace(string(text))), 0o600))
 	return path
 }
 
@@ -55,7 +49,7 @@ func launch(t *testing.T, program string, args ...string) {
 	var log strings.Builder
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	t.Cleanup(func() {
 		if _, _ = cmd.Process.Kill(), cmd.Wait(); t.Failed() {
 			t.Logf("%s:\n%s", program, cluster.Tail(log.String(), 20))
@@ -71,7 +65,7 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 	}
 	ctx := limited(t)
 	native, err := client.New([]string{url}, options...)
-	must(t, err)
+	must.OK(t, err)
 	defer native.Close()
 	put := func(value string) {
 		cluster.Eventually(t, patience, func() error { _, err := native.Put(ctx, "a", value); return err })
@@ -82,9 +76,9 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 	transport := &http.Transport{TLSClientConfig: config}
 	defer transport.CloseIdleConnections()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v3/watch", strings.NewReader(`{"create_request":{"key":"Yg=="}}`))
-	must(t, err)
+	must.OK(t, err)
 	response, err := transport.RoundTrip(request)
-	must(t, err)
+	must.OK(t, err)
 	defer response.Body.Close()
 	lines := bufio.NewReader(response.Body)
 	for _, want := range []string{`"created":true`, `"events"`} {
@@ -92,7 +86,7 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 			t.Fatalf("the watch over HTTP has %q, want %s: %v", line, want, err)
 		}
 		_, err = native.Put(ctx, "b", "v")
-		must(t, err)
+		must.OK(t, err)
 	}
 
 	watcher := native.Watch(ctx, "a", client.WithRev(3))
@@ -101,7 +95,7 @@ func use(t *testing.T, c *cluster.Cluster, url string, config *tls.Config) {
 		put(m.Name)
 		for seen := false; !seen; {
 			r, err := watcher.Next(ctx)
-			must(t, err)
+			must.OK(t, err)
 			for _, e := range r.Events {
 				seen = seen || string(e.Kv.Value) == m.Name
 			}
@@ -116,13 +110,13 @@ func TestNginx(t *testing.T) {
 	pair, address := ca.Issue(dir, "proxy", "127.0.0.1"), fmt.Sprint("127.0.0.1:", cluster.FreePorts(t, 1)[0])
 	included := example(t, "nginx.conf", c, "listen 2379", "listen "+address,
 		"/etc/coordd/proxy.crt", pair.CertFile, "/etc/coordd/proxy.key", pair.KeyFile, "/etc/coordd/ca.crt", ca.File)
-	must(t, os.WriteFile(dir+"/main.conf", []byte(`daemon off; master_process off; pid pid; events {} http { access_log off;
+	must.OK(t, os.WriteFile(dir+"/main.conf", []byte(`daemon off; master_process off; pid pid; events {} http { access_log off;
 		client_body_temp_path t1; proxy_temp_path t2; fastcgi_temp_path t3; uwsgi_temp_path t4; scgi_temp_path t5; include `+included+"; }"), 0o600))
 	launch(t, nginx, "-p", dir, "-c", "main.conf", "-e", "stderr")
 	certificate, err := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
-	must(t, err)
+	must.OK(t, err)
 	authority, err := os.ReadFile(ca.File)
-	must(t, err)
+	must.OK(t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{certificate}}
 	config.RootCAs.AppendCertsFromPEM(authority)
 	use(t, c, "https://"+address, config)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -33,13 +34,6 @@ const (
 trap 'echo "failed: $BASH_COMMAND"' ERR
 `
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // onHost runs a script with arguments in the root of the repository.
 func onHost(t *testing.T, script string, args ...string) {
@@ -89,7 +83,7 @@ func boot(t *testing.T) *machine {
 		"-drive", "file="+cache+"/disk,format=raw,if=virtio,cache=unsafe,snapshot=on", "-drive", "file="+files(t)+",format=raw,if=virtio,readonly=on",
 		"-serial", "file:"+console, "-serial", "unix:"+socket+",server=on,wait=on")
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), "TMPDIR="+t.TempDir()), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if text, _ := os.ReadFile(console); t.Failed() {
@@ -106,7 +100,7 @@ func boot(t *testing.T) *machine {
 // result returns the output up to the next line of the agent, and the exit code in that line.
 func (m *machine) result(t *testing.T) (out string, code int) {
 	t.Helper()
-	must(t, m.port.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, m.port.SetDeadline(time.Now().Add(patience)))
 	for {
 		line, err := m.in.ReadString('\n')
 		if err != nil {
@@ -121,9 +115,9 @@ func (m *machine) result(t *testing.T) (out string, code int) {
 
 func (m *machine) send(t *testing.T, script string) {
 	t.Helper()
-	must(t, m.port.SetDeadline(time.Now().Add(patience)))
+	must.OK(t, m.port.SetDeadline(time.Now().Add(patience)))
 	_, err := fmt.Fprintln(m.port, base64.StdEncoding.EncodeToString([]byte(prelude+script)))
-	must(t, err)
+	must.OK(t, err)
 }
 
 // run runs a script as root. It must succeed, and print each of the wanted texts.
@@ -156,7 +150,7 @@ func (m *machine) reboot(t *testing.T) {
 func manual(t *testing.T, page, text string) string {
 	t.Helper()
 	all, err := os.ReadFile(filepath.Join(root, "docs", page))
-	if must(t, err); !strings.Contains(string(all), text) {
+	if must.OK(t, err); !strings.Contains(string(all), text) {
 		t.Fatalf("%s no longer has %q", page, text)
 	}
 	return text + "\n"
@@ -166,7 +160,7 @@ func manual(t *testing.T, page, text string) string {
 func block(t *testing.T, page, text string) string {
 	t.Helper()
 	all, err := os.ReadFile(filepath.Join(root, "docs", page))
-	must(t, err)
+	must.OK(t, err)
 	for i, part := range strings.Split(string(all), "```") {
 		if _, code, _ := strings.Cut(part, "\n"); i%2 == 1 && strings.Contains(code, text) {
 			return strings.TrimRight(code, " ")

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/internal/test/testprog"
@@ -78,7 +79,7 @@ func launch(t *testing.T, program string, args ...string) {
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Env = []string{} // the test may run in a pod, whose cluster must stay unknown
-	check(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended
 		_ = cmd.Wait()         // reports the signal
@@ -116,7 +117,7 @@ func (k *kubernetes) call(method, path, body string, result any) error {
 // must is like call, but fails the test after an error.
 func (k *kubernetes) must(t *testing.T, method, path, body string, result any) {
 	t.Helper()
-	check(t, k.call(method, path, body, result))
+	must.OK(t, k.call(method, path, body, result))
 }
 
 // insist repeats call until it succeeds.
@@ -176,21 +177,14 @@ type secret struct {
 	Data map[string][]byte `json:"data"`
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func read(t *testing.T, path string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	must.OK(t, err)
 	return text
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	check(t, os.WriteFile(path, []byte(text), 0o600))
+	must.OK(t, os.WriteFile(path, []byte(text), 0o600))
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -79,18 +80,18 @@ func (s *site) checkSecurity() {
 		})
 	}
 	cert, err := s.secretValue("store-clients-tls", "tls.crt") // which users copy to their applications
-	check(s.t, err)
+	must.OK(s.t, err)
 	key, err := s.secretValue("store-clients-tls", "tls.key")
-	check(s.t, err)
+	must.OK(s.t, err)
 	pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
-	check(s.t, err)
+	must.OK(s.t, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AppendCertsFromPEM(read(s.t, s.ca.File))
 	// shows connects to a port of store-0 with a name that the certificate there must have.
 	shows := func(port int, name string) *x509.Certificate {
 		config.ServerName = name
 		conn, err := tls.Dial("tcp", s.address("store-0", port), config)
-		check(s.t, err)
+		must.OK(s.t, err)
 		defer conn.Close()
 		if port == 2380 {
 			if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
@@ -104,7 +105,7 @@ func (s *site) checkSecurity() {
 	for port, secret := range map[int]string{2379: "store-clients-tls", 2380: "store-peers-tls"} {
 		renewed := s.issue(secret, shows(port, member).DNSNames...)
 		_, err := s.exec("store-0", "version") // brings the volumes up to date
-		check(s.t, err)
+		must.OK(s.t, err)
 		if got := shows(port, member).SerialNumber; got.Cmp(renewed.Serial) != 0 {
 			s.t.Errorf("port %d has the certificate %v, want %v", port, got, renewed.Serial)
 		}
@@ -162,7 +163,7 @@ func backups(s *site) {
 	s.run(install...)
 	first := s.serves(3)
 	dir, err := s.claimDir("backups-store-0")
-	check(s.t, err)
+	must.OK(s.t, err)
 	before, _ := filepath.Glob(dir + "/*.db")
 	cluster.Eventually(s.t, patience, func() error {
 		files, _ := filepath.Glob(dir + "/*.db")

@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -48,7 +49,7 @@ func helm(t *testing.T, args ...string) ([]byte, error) {
 func render(t *testing.T, release string, args ...string) map[string]any {
 	t.Helper()
 	out, err := helm(t, append([]string{"template", release, chart, image}, args...)...)
-	check(t, err)
+	must.OK(t, err)
 	objects := map[string]any{}
 	for d := yaml.NewDecoder(bytes.NewReader(out)); ; {
 		var o any
@@ -82,7 +83,7 @@ func at(value any, steps ...any) any {
 func TestLint(t *testing.T) {
 	for _, values := range [][]string{nil, {image, everything, "--set-file=monitoring.rules=" + rules}, {image, "--set=offline.args={version}"}} {
 		_, err := helm(t, append([]string{"lint", "--strict", chart}, values...)...)
-		check(t, err)
+		must.OK(t, err)
 	}
 }
 
@@ -133,7 +134,7 @@ func TestTextStaysText(t *testing.T) {
 		"data":       map[string]any{"quotaBytes": 8 << 30, "storageClass": "off"},
 		"compaction": map[string]any{"mode": "revision", "retention": 10_000_000},
 	})
-	check(t, err)
+	must.OK(t, err)
 	file := filepath.Join(t.TempDir(), "values.json")
 	write(t, file, string(values))
 	objects := render(t, "true", "--namespace=123", "--values", file, "--set=auth.enabled=true")
@@ -281,7 +282,7 @@ tests:
 func TestAlerts(t *testing.T) {
 	objects := render(t, "store", everything, "--set-file=monitoring.rules="+rules)
 	var want any
-	check(t, yaml.Unmarshal(read(t, rules), &want))
+	must.OK(t, yaml.Unmarshal(read(t, rules), &want))
 	if got := at(objects["PrometheusRule/store-general"], "spec"); !reflect.DeepEqual(got, want) {
 		t.Errorf("the chart has changed the rules: %v", got)
 	}
@@ -292,7 +293,7 @@ func TestAlerts(t *testing.T) {
 	promtool := testprog.Debian(t, "promtool", "prometheus")
 	dir := t.TempDir()
 	own, err := yaml.Marshal(at(objects["PrometheusRule/store"], "spec"))
-	check(t, err)
+	must.OK(t, err)
 	write(t, dir+"/rules.yml", string(own))
 	write(t, dir+"/test.yml", strings.ReplaceAll(podAlerts, "JOB", job))
 	if r := cluster.RunCommand(t, patience, promtool, "test", "rules", dir+"/test.yml"); r.Code != 0 {

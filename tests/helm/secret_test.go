@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -40,13 +41,13 @@ func withSecret(s *site) {
 	s.run("coordd credentials shop --prefix /shop/ --out shop/ --secret-file cluster.secret") // needs the new secret on all members
 	dir := filepath.Join(s.home, "shop")
 	shop, err := transport.TLSOptions{TrustedCAFile: dir + "/ca.pem", CertFile: dir + "/cert.pem", KeyFile: dir + "/key.pem"}.Client()
-	check(s.t, err)
+	must.OK(s.t, err)
 	for _, name := range []string{"store", "store.secret.svc", "store.secret.svc.cluster.local", "store-0.store-members.secret.svc"} {
 		conn, err := net.Dial("tcp", s.address("store-0", 2379))
-		check(s.t, err)
+		must.OK(s.t, err)
 		_, err = shop.Handshake(s.t.Context(), conn, name)
 		conn.Close()
-		check(s.t, err)
+		must.OK(s.t, err)
 	}
 
 	s.run("kubectl exec -it store-2 -- coordd get greeting --endpoints https://store-2.store-members.secret.svc:2379")

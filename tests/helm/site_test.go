@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/internal/test/testprog"
@@ -44,7 +45,7 @@ func newSite(t *testing.T, k *kubernetes, namespace string) *site {
 "pod-security.kubernetes.io/enforce":"restricted","pod-security.kubernetes.io/warn":"restricted"}}}`, namespace), nil)
 	for _, dir := range []string{"examples", "docs"} {
 		target, err := filepath.Abs(filepath.Join(root, dir))
-		check(t, errors.Join(err, os.Symlink(target, filepath.Join(s.home, dir))))
+		must.OK(t, errors.Join(err, os.Symlink(target, filepath.Join(s.home, dir))))
 	}
 	write(t, filepath.Join(s.home, "password"), password)
 	// Changes of members wait for five election timeouts.
@@ -151,7 +152,7 @@ func (s *site) issue(name string, hosts ...string) testcert.Pair {
 // store creates or replaces a Secret.
 func (s *site) store(name string, data map[string][]byte) {
 	body, err := json.Marshal(map[string]any{"metadata": map[string]string{"name": name}, "data": data})
-	check(s.t, err)
+	must.OK(s.t, err)
 	if s.call(http.MethodPost, s.path("secrets"), string(body), nil) != nil {
 		s.must(s.t, http.MethodPut, s.path("secrets/"+name), string(body), nil)
 	}

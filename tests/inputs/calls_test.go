@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -154,13 +155,13 @@ type side struct {
 func newSide(t *testing.T, server, etcdctl string) side {
 	m := cluster.NewMember(t, "m", "--unsafe-no-fsync", "--bcrypt-cost=4")
 	m.Use(server)
-	must(t, m.Start())
-	must(t, m.WaitReady(limit))
+	must.OK(t, m.Start())
+	must.OK(t, m.WaitReady(limit))
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	_, err = c.RoleAdd(t.Context(), "r")
-	must(t, err)
+	must.OK(t, err)
 	return side{etcdctl, m.ClientURL[strings.LastIndex(m.ClientURL, ":")+1:], c}
 }
 
@@ -193,18 +194,18 @@ func (s side) run(t *testing.T, c call) (out, failure string) {
 // begin at the same key, because etcd would store the next grant of it twice. See docs/migration.md.
 func (s side) state(t *testing.T) string {
 	keys, err := s.client.Get(t.Context(), "", clientv3.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	users, err := s.client.UserList(t.Context())
-	must(t, err)
+	must.OK(t, err)
 	role, err := s.client.RoleGet(t.Context(), "r")
-	must(t, err)
+	must.OK(t, err)
 	slices.SortFunc(role.Perm, func(a, b *authpb.Permission) int {
 		return cmp.Or(bytes.Compare(a.Key, b.Key), bytes.Compare(a.RangeEnd, b.RangeEnd))
 	})
 	for i, p := range role.Perm {
 		if i > 0 && bytes.Equal(p.Key, role.Perm[i-1].Key) {
 			_, err := s.client.RoleRevokePermission(t.Context(), "r", string(p.Key), string(p.RangeEnd))
-			must(t, err)
+			must.OK(t, err)
 		}
 	}
 	return fmt.Sprintln(keys.Header.Revision, keys.Kvs, users.Users, role.Perm)
@@ -212,7 +213,7 @@ func (s side) state(t *testing.T) string {
 
 func TestCalls(t *testing.T) {
 	d, link := newDice(t), filepath.Join(t.TempDir(), "etcdctl")
-	must(t, os.Symlink(cluster.Program(t), link))
+	must.OK(t, os.Symlink(cluster.Program(t), link))
 	etcd := newSide(t, testprog.Etcd(t, "3.7", "etcd"), testprog.Etcd(t, "3.7", "etcdctl"))
 	coordd := newSide(t, cluster.Program(t), link)
 	calls, accepted := 150**rounds, 0

@@ -19,17 +19,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // trial is one input with real ports and files. etcd and coordd get it one after the other.
 type trial struct {
@@ -53,7 +47,7 @@ func newTrial(t *testing.T, s settings, in input) trial {
 	x := trial{in, s, r.Replace("http://127.0.0.1:$C"), nil}
 	if strings.HasPrefix(s["listen-client-urls"].(string), "https") {
 		cert, err := tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile)
-		must(t, err)
+		must.OK(t, err)
 		x.url, x.tls = r.Replace("https://127.0.0.1:$C"), &tls.Config{Certificates: []tls.Certificate{cert}, InsecureSkipVerify: true}
 	}
 	return x
@@ -64,26 +58,26 @@ func newTrial(t *testing.T, s settings, in input) trial {
 func (x trial) start(t *testing.T, program string) (*cluster.Member, error) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	must(t, os.WriteFile("c.yaml", []byte(x.file), 0o600))
+	must.OK(t, os.WriteFile("c.yaml", []byte(x.file), 0o600))
 	m := cluster.NewMember(t, filepath.Base(program))
 	m.Use(program)
 	m.Launch = func(cmd *exec.Cmd) (func(), error) {
 		cmd.Args, cmd.Env, cmd.Dir = append(cmd.Args[:1], x.args...), append(cmd.Env, x.env...), dir
 		return func() {}, nil
 	}
-	must(t, m.Start())
+	must.OK(t, m.Start())
 	return m, m.WaitReady(limit)
 }
 
 // effects returns what clients and operators see of the running server.
 func (x trial) effects(t *testing.T) map[string]string {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{x.url}, TLS: x.tls, Logger: zap.NewNop()})
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	list, err := c.MemberList(ctx)
-	must(t, err)
+	must.OK(t, err)
 	m := list.Members[0]
 	seen := map[string]string{"member": fmt.Sprintln(list.Header.ClusterId, m.ID, m.Name, m.PeerURLs, slices.Sorted(slices.Values(m.ClientURLs)))}
 	for _, n := range []int{5, 129} {
@@ -139,9 +133,9 @@ func (x trial) compareLogged(t *testing.T, log string) {
 	var logged map[string]any
 	d := json.NewDecoder(strings.NewReader(regexp.MustCompile(`{.*"starting an etcd server".*`).FindString(log)))
 	d.UseNumber()
-	must(t, d.Decode(&logged))
+	must.OK(t, d.Decode(&logged))
 	l, err := embed.Load(x.args, x.env)
-	must(t, err)
+	must.OK(t, err)
 	c := l.Config
 	ours := map[string]any{
 		"heartbeat-interval": c.Heartbeat, "election-timeout": c.ElectionTimeout, "pre-vote": c.PreVote,
@@ -174,7 +168,7 @@ func (x trial) compare(t *testing.T, etcd string) {
 	x.compareLogged(t, theirs.Log())
 	theirs.Kill()
 	_, err = x.start(t, cluster.Program(t))
-	must(t, err)
+	must.OK(t, err)
 	got := x.effects(t)
 	for name := range want {
 		if got[name] != want[name] {
@@ -208,7 +202,7 @@ func TestServers(t *testing.T) {
 // etcd starts with these settings. coordd must name the flag, and the documentation must have the reason.
 func TestRefused(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/migration.md")
-	must(t, err)
+	must.OK(t, err)
 	d, etcd := newDice(t), testprog.Etcd(t, "3.7", "etcd")
 	for _, c := range []struct {
 		flag  string
@@ -232,7 +226,7 @@ func TestRefused(t *testing.T) {
 			for try := 0; try < 20 && err != nil && strings.Contains(err.Error(), "v3compactor"); try++ {
 				theirs, err = x.start(t, etcd)
 			}
-			must(t, err)
+			must.OK(t, err)
 			theirs.Kill()
 			if _, err := x.start(t, cluster.Program(t)); err == nil || !strings.Contains(err.Error(), "--"+c.flag) {
 				t.Errorf("%v\ngot %v", x.input, err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestArchive(t *testing.T) {
@@ -16,7 +17,7 @@ func TestArchive(t *testing.T) {
 	check := command("sh", "-ec", documented(t, "sha256sum")+" --strict")
 	check.Dir = filepath.Dir(archive)
 	files, err := os.ReadDir(check.Dir)
-	must(t, err)
+	must.OK(t, err)
 	if checked := output(t, check); strings.Count(checked, ": OK\n") != 6 || len(files) != 7 {
 		t.Errorf("want an archive, two packages, two images, a list of dependencies, and their checksums; got %v and\n%s", files, checked)
 	}

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v2"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/tests/cluster"
@@ -48,7 +49,7 @@ func openLayout(t *testing.T, archive string) (string, descriptor) {
 	dir := t.TempDir()
 	output(t, command("tar", "-xf", archive, "-C", dir))
 	var index struct{ Manifests []descriptor }
-	must(t, json.Unmarshal([]byte(read(t, dir, "index.json")), &index))
+	must.OK(t, json.Unmarshal([]byte(read(t, dir, "index.json")), &index))
 	if len(index.Manifests) != 1 || index.Manifests[0].Annotations["io.containerd.image.name"] != "localhost/coordd:"+embed.Version {
 		t.Fatalf("%s contains %+v", archive, index)
 	}
@@ -73,10 +74,10 @@ func openImage(t *testing.T) image {
 		Config descriptor
 		Layers []descriptor
 	}
-	must(t, json.Unmarshal(blob(t, dir, top), &m))
+	must.OK(t, json.Unmarshal(blob(t, dir, top), &m))
 	blob(t, dir, m.Layers[0])
 	i := image{layer: filepath.Join(dir, m.Layers[0].path())}
-	must(t, json.Unmarshal(blob(t, dir, m.Config), &i))
+	must.OK(t, json.Unmarshal(blob(t, dir, m.Config), &i))
 	want := fmt.Sprintf(`[{"Config":%q,"RepoTags":["localhost/coordd:%s"],"Layers":[%q]}]`, m.Config.path(), embed.Version, m.Layers[0].path())
 	if got := read(t, dir, "manifest.json"); got != want {
 		t.Errorf("manifest.json is\n%s\nwant\n%s", got, want)
@@ -84,7 +85,7 @@ func openImage(t *testing.T) image {
 
 	dir, all := openLayout(t, strings.TrimSuffix(archive, "_"+runtime.GOARCH+".image.tar")+".image.tar")
 	var index struct{ Manifests []descriptor }
-	must(t, json.Unmarshal(blob(t, dir, all), &index))
+	must.OK(t, json.Unmarshal(blob(t, dir, all), &index))
 	if own := index.Manifests[0]; own.Digest != top.Digest || own.Platform.OS != "linux" || own.Platform.Architecture != runtime.GOARCH {
 		t.Errorf("the index has %+v instead of %+v", own, top)
 	}
@@ -103,8 +104,8 @@ func (i image) unpack(t *testing.T, user string) container {
 	t.Helper()
 	c := container{image: i, dir: t.TempDir()}
 	_, err := fmt.Sscanf(user, "%d:%d", &c.uid, &c.gid)
-	must(t, err)
-	must(t, os.Chmod(c.dir, 0o755))
+	must.OK(t, err)
+	must.OK(t, os.Chmod(c.dir, 0o755))
 	output(t, command("tar", "-xpf", i.layer, "--numeric-owner", "-C", c.dir))
 	return c
 }
@@ -135,7 +136,7 @@ type composed struct {
 
 func readCompose(t *testing.T, name string) map[string]composed {
 	var file struct{ Services map[string]composed }
-	must(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose", name)), &file))
+	must.OK(t, yaml.Unmarshal([]byte(read(t, root, "examples/compose", name)), &file))
 	return file.Services
 }
 
@@ -208,8 +209,8 @@ func TestImageAsEtcd(t *testing.T) {
 	var c container
 	for i := range 3 {
 		c = img.unpack(t, img.Config.User)
-		must(t, os.Mkdir(filepath.Join(c.dir, "var/lib/etcd"), 0o700))
-		must(t, os.Mkdir(filepath.Join(c.dir, "pki"), 0o700))
+		must.OK(t, os.Mkdir(filepath.Join(c.dir, "var/lib/etcd"), 0o700))
+		must.OK(t, os.Mkdir(filepath.Join(c.dir, "pki"), 0o700))
 		ca.Issue(filepath.Join(c.dir, "pki"), "member", "127.0.0.1")
 		ca.Trust(filepath.Join(c.dir, "pki/ca.pem"))
 		start(t, c.command(strings.Fields("etcd "+fmt.Sprintf(kubeadmFlags, fmt.Sprint("m", i), a.clients[i], a.peers[i], testport.Address(t), members))...))

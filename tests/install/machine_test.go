@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // machine is a mount namespace with a copy-on-write view of this system. It has its own /run, so
@@ -42,9 +44,9 @@ func newMachine(t *testing.T) machine {
 	var stderr bytes.Buffer
 	holder.Stderr = &stderr
 	stdin, err := holder.StdinPipe()
-	must(t, err)
+	must.OK(t, err)
 	stdout, err := holder.StdoutPipe()
-	must(t, err)
+	must.OK(t, err)
 	if err := holder.Start(); err != nil {
 		missing(t, "the test needs a mount namespace: %v", err)
 	}
@@ -60,7 +62,7 @@ func (m machine) path(name string) string { return filepath.Join("/proc", m.pid,
 
 func (m machine) write(name, text string, mode os.FileMode) {
 	m.t.Helper()
-	must(m.t, os.WriteFile(m.path(name), []byte(text), mode))
+	must.OK(m.t, os.WriteFile(m.path(name), []byte(text), mode))
 }
 
 func (m machine) has(name string) bool {
@@ -102,7 +104,7 @@ func (m machine) confine(u unit) {
 	for key, parent := range map[string]string{"StateDirectory": "/var/lib", "LogsDirectory": "/var/log"} {
 		for _, name := range u.words(key) {
 			dir := filepath.Join(parent, name)
-			must(m.t, os.Mkdir(m.path(dir), 0o700))
+			must.OK(m.t, os.Mkdir(m.path(dir), 0o700))
 			m.mount("--bind", m.t.TempDir(), filepath.Join(m.dir, dir))
 			output(m.t, m.command("chown", u["User"][0]+":"+u["Group"][0], dir))
 		}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const (
@@ -90,21 +91,14 @@ func try(cmd *exec.Cmd) (string, error) {
 func output(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := try(cmd)
-	must(t, err)
+	must.OK(t, err)
 	return out
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func read(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
-	must(t, err)
+	must.OK(t, err)
 	return string(text)
 }
 
@@ -133,7 +127,7 @@ func once(script string) func(*testing.T) string {
 	return func(t *testing.T) string {
 		t.Helper()
 		out, err := run()
-		must(t, err)
+		must.OK(t, err)
 		return strings.TrimSpace(out)
 	}
 }

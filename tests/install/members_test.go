@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -25,10 +26,10 @@ type process struct {
 func start(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	must(t, err)
+	must.OK(t, err)
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	p := &process{cmd, log.Name(), sync.OnceValue(cmd.Wait)}
 	t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), p.wait() // it may have ended
@@ -54,7 +55,7 @@ func (p *process) await(t *testing.T, text string) (all string) {
 // stop ends the process like a supervisor.
 func (p *process) stop(t *testing.T) {
 	t.Helper()
-	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	must.OK(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	_ = p.wait() // a member dies by the signal
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -32,7 +33,7 @@ func prepared(t *testing.T, ending string) (m machine, file string) {
 	m, file = newMachine(t), "/run/"+filepath.Base(result(t, ending))
 	m.write(file, read(t, result(t, ending)), 0o644)
 	m.write("/usr/bin/systemctl", "#!/bin/sh\necho \"$@\" >>/run/systemctl\n", 0o755)
-	must(t, os.MkdirAll(m.path("/run/systemd/system"), 0o755))
+	must.OK(t, os.MkdirAll(m.path("/run/systemd/system"), 0o755))
 	return m, file
 }
 
@@ -41,7 +42,7 @@ func installed(t *testing.T) (machine, unit) {
 	t.Helper()
 	needsRoot(t, "apt", "dpkg", "setpriv", "systemd-analyze", "strace")
 	m, file := prepared(t, ".deb")
-	must(t, os.Symlink(file, m.path("/run/coordd.deb")))
+	must.OK(t, os.Symlink(file, m.path("/run/coordd.deb")))
 	// Without sources, apt downloads nothing. Hooks of this system, such as needrestart, must not run.
 	m.write("/etc/apt/apt.conf.d/zz-test", `Dir::Etc::SourceList "/dev/null"; Dir::Etc::SourceParts "/run/systemd/system";
 #clear DPkg::Pre-Invoke;
@@ -175,7 +176,7 @@ func TestPackageCluster(t *testing.T) {
 		return err
 	})
 	loaded, err := embed.Load(nil, member.cmd.Env)
-	must(t, err)
+	must.OK(t, err)
 	if c := loaded.Config; c.AutoCompactionRetention != "1h" || c.Name != "m3" {
 		t.Errorf("the member has the retention %q and the name %q", c.AutoCompactionRetention, c.Name)
 	}
@@ -205,7 +206,7 @@ func TestPackageCluster(t *testing.T) {
 func expectReady(t *testing.T, cmd *exec.Cmd, unique string) (await func()) {
 	address := &net.UnixAddr{Net: "unixgram", Name: "@coordd-notify-" + unique}
 	socket, err := net.ListenUnixgram(address.Net, address)
-	must(t, err)
+	must.OK(t, err)
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+address.Name)
 	ready := make(chan error, 1)
 	go func() { // ends with the socket

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // TestGoInstall uses the module at its usual path, for which git reads a local repository. Other modules
@@ -42,7 +44,7 @@ func TestGoInstall(t *testing.T) {
 
 	t.Run("embedding", func(t *testing.T) {
 		dir := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(read(t, root, "examples/store/main.go")), 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(read(t, root, "examples/store/main.go")), 0o600))
 		output(t, goIn(dir, "mod", "init", "example.com/store"))
 		output(t, goIn(dir, "get", module+"/embed@latest"))
 		if got := output(t, goIn(dir, "run", ".", "data")); got != "hello\n" {

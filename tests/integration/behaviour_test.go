@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -63,7 +64,7 @@ func key(t *testing.T, name string) string { return t.Name() + "/" + name }
 func catchUp(t *testing.T, s testCluster) {
 	t.Helper()
 	for i := range s.Size() {
-		must(s.Etcd(t, i).Get(limited(t), "k"))(t)
+		must.Get(s.Etcd(t, i).Get(limited(t), "k"))(t)
 	}
 }
 
@@ -73,15 +74,4 @@ func limited(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// must returns the value, and fails the test if there is an error.
-func must[T any](v T, err error) func(t testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -65,7 +66,7 @@ func TestFloodOfConnections(t *testing.T) {
 			t.Errorf("%s ended: %s", m.Name, cluster.Tail(m.Log(), 3))
 		}
 	}
-	limits := string(must(os.ReadFile(fmt.Sprintf("/proc/%d/limits", flooded.Pid())))(t))
+	limits := string(must.Get(os.ReadFile(fmt.Sprintf("/proc/%d/limits", flooded.Pid())))(t))
 	if _, line, _ := strings.Cut(limits, "Max open files"); strings.Fields(line)[0] == soft {
 		t.Error("the soft limit was not raised")
 	}

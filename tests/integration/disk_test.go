@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -76,12 +77,12 @@ func TestFullDisk(t *testing.T) {
 	awaitHealth(t, m, `"false"`, dir, "is full: make room")
 	remount(t, dir, 0, "size=400m")
 	awaitHealth(t, m, `"true"`)
-	got := must(memberClient(t, m).Get(limited(t), "full/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
+	got := must.Get(memberClient(t, m).Get(limited(t), "full/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	// The last write may exist although it was not acknowledged.
 	if len(got.Kvs) < acked || len(got.Kvs) > acked+1 || acked == 0 {
 		t.Errorf("%d writes were acknowledged, but %d exist", acked, len(got.Kvs))
 	}
-	must(memberClient(t, m).Put(limited(t), "after", "1"))(t)
+	must.Get(memberClient(t, m).Put(limited(t), "after", "1"))(t)
 	if err := m.Crashed(); err != nil {
 		t.Error(err)
 	}
@@ -138,13 +139,13 @@ func TestReadOnlyDisk(t *testing.T) {
 	checkStartFails(t, m.Args(), dir, "read-only file system", "--data-dir")
 	remount(t, dir, 0, "")
 	m.Restart(t)
-	must(memberClient(t, m).Put(limited(t), "k", "v"))(t)
+	must.Get(memberClient(t, m).Put(limited(t), "k", "v"))(t)
 	m.Stop()
 	remount(t, dir, syscall.MS_RDONLY, "")
 	checkStartFails(t, m.Args(), dir, "read-only file system")
 	remount(t, dir, 0, "")
 	m.Restart(t)
-	if got := must(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
 		t.Error("a key was lost")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
@@ -118,7 +119,7 @@ func TestKillAfterEachWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Restart(t)
-		got := must(memberClient(t, m).Get(limited(t), "\x00", clientv3.WithFromKey()))(t)
+		got := must.Get(memberClient(t, m).Get(limited(t), "\x00", clientv3.WithFromKey()))(t)
 		if len(got.Kvs) != i+1 || got.Header.Revision != put.Header.Revision {
 			t.Fatalf("after %d writes up to revision %d there are %d keys at revision %d", i+1, put.Header.Revision, len(got.Kvs), got.Header.Revision)
 		}
@@ -139,7 +140,7 @@ func TestWatchOverRestarts(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, 3, shortTimeouts...)
 	ctx := limited(t)
-	first := must(c.Etcd(t).Put(ctx, "w/start", ""))(t).Header.Revision + 1
+	first := must.Get(c.Etcd(t).Put(ctx, "w/start", ""))(t).Header.Revision + 1
 	etcd := c.Etcd(t).Watch(ctx, "w/", clientv3.WithPrefix(), clientv3.WithRev(first))
 	native := c.Native(t).Watch(ctx, "w/", client.WithPrefix(), client.WithRev(first))
 	defer native.Close()
@@ -158,7 +159,7 @@ func TestWatchOverRestarts(t *testing.T) {
 	w.await(t, 4)
 	stop()
 	busy.Wait()
-	all := must(c.Etcd(t).Get(ctx, "w/", clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortAscend)))(t).Kvs[1:]
+	all := must.Get(c.Etcd(t).Get(ctx, "w/", clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortAscend)))(t).Kvs[1:]
 	if len(all) < len(w.acked) {
 		t.Fatalf("%d writes were acknowledged, but %d exist", len(w.acked), len(all))
 	}
@@ -175,7 +176,7 @@ func TestWatchOverRestarts(t *testing.T) {
 		}
 	}
 	for n := 0; n < len(all); {
-		for _, e := range must(native.Next(ctx))(t).Events {
+		for _, e := range must.Get(native.Next(ctx))(t).Events {
 			if !right(n, e.Kv.Key, e.Kv.ModRevision) {
 				t.Fatalf("package client: event %d is %v, but the keys are %v", n, e, all)
 			}
@@ -195,13 +196,13 @@ func TestKeepAliveOverKill(t *testing.T) {
 	ctx := limited(t)
 	etcd, native := c.Etcd(t), c.Native(t)
 	const ttl = 4
-	a, b, left := must(etcd.Grant(ctx, ttl))(t), must(etcd.Grant(ctx, ttl))(t), must(etcd.Grant(ctx, ttl))(t)
+	a, b, left := must.Get(etcd.Grant(ctx, ttl))(t), must.Get(etcd.Grant(ctx, ttl))(t), must.Get(etcd.Grant(ctx, ttl))(t)
 	for name, id := range map[string]clientv3.LeaseID{"a": a.ID, "b": b.ID, "left": left.ID} {
-		must(etcd.Put(ctx, "l/"+name, "", clientv3.WithLease(id)))(t)
+		must.Get(etcd.Put(ctx, "l/"+name, "", clientv3.WithLease(id)))(t)
 	}
 	kept, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := must(etcd.KeepAlive(kept, a.ID))(t)
+	answers := must.Get(etcd.KeepAlive(kept, a.ID))(t)
 	keeper := native.KeepAlive(ctx, client.LeaseID(b.ID))
 	defer keeper.Close()
 	for end, kills := time.Now().Add(3*ttl*time.Second), 0; time.Now().Before(end); {
@@ -221,13 +222,13 @@ func TestKeepAliveOverKill(t *testing.T) {
 		case <-time.After(time.Until(end)):
 		}
 	}
-	if got := must(etcd.Get(ctx, "l/", clientv3.WithPrefix()))(t); len(got.Kvs) != 2 || string(got.Kvs[0].Key) != "l/a" || string(got.Kvs[1].Key) != "l/b" {
+	if got := must.Get(etcd.Get(ctx, "l/", clientv3.WithPrefix()))(t); len(got.Kvs) != 2 || string(got.Kvs[0].Key) != "l/a" || string(got.Kvs[1].Key) != "l/b" {
 		t.Errorf("unexpected keys: %v", got.Kvs)
 	}
 	cancel()
 	keeper.Close()
 	cluster.Eventually(t, 3*ttl*time.Second, func() error {
-		if got := must(etcd.Get(ctx, "l/", clientv3.WithPrefix()))(t); len(got.Kvs) > 0 {
+		if got := must.Get(etcd.Get(ctx, "l/", clientv3.WithPrefix()))(t); len(got.Kvs) > 0 {
 			return fmt.Errorf("remaining keys: %v", got.Kvs)
 		}
 		return nil
@@ -248,9 +249,9 @@ func TestHeldLeaderRevokesNothing(t *testing.T) {
 		}
 	}
 	cl := c.Etcd(t, others...)
-	lease := must(cl.Grant(ctx, 4))(t)
-	must(cl.Put(ctx, "k", "v", clientv3.WithLease(lease.ID)))(t)
-	answers := must(cl.KeepAlive(ctx, lease.ID))(t)
+	lease := must.Get(cl.Grant(ctx, 4))(t)
+	must.Get(cl.Put(ctx, "k", "v", clientv3.WithLease(lease.ID)))(t)
+	answers := must.Get(cl.KeepAlive(ctx, lease.ID))(t)
 	old.Pause()
 	begin := time.Now()
 	for time.Since(begin) < 8*time.Second { // twice the TTL
@@ -264,7 +265,7 @@ func TestHeldLeaderRevokesNothing(t *testing.T) {
 			t.Fatalf("the lease was lost after the leader continued: %v", r)
 		}
 	}
-	if got := must(c.Etcd(t).Get(ctx, "k"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(c.Etcd(t).Get(ctx, "k"))(t); len(got.Kvs) != 1 {
 		t.Error("the key of the lease was deleted")
 	}
 }
@@ -277,12 +278,12 @@ func TestNegativeLeaseOverRestart(t *testing.T) {
 	granted, err := c.Native(t).Grant(limited(t), 600, nativeLeaseID(-5))
 	usable := err == nil
 	if usable {
-		must(c.Native(t).Put(limited(t), "k", "v", client.WithLease(client.LeaseID(granted.ID))))(t)
+		must.Get(c.Native(t).Put(limited(t), "k", "v", client.WithLease(client.LeaseID(granted.ID))))(t)
 	}
 	c.Kill()
 	c.Start(t)
 	for i := range c.Members {
-		r := must(c.Etcd(t, i).TimeToLive(limited(t), -5))(t)
+		r := must.Get(c.Etcd(t, i).TimeToLive(limited(t), -5))(t)
 		if (r.TTL > 0) != usable {
 			t.Errorf("member %d returns %v after the restart; granted before: %v", i, r, usable)
 		}
@@ -337,9 +338,9 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		for before := releases(); releases() < before+3; {
 			write(100)
 		}
-		must(cl.Delete(ctx, fmt.Sprintf("s/%d/1", round), clientv3.WithPrefix()))(t)
-		rev := must(cl.Get(ctx, "s/"))(t).Header.Revision
-		must(cl.Compact(ctx, rev-500))(t)
+		must.Get(cl.Delete(ctx, fmt.Sprintf("s/%d/1", round), clientv3.WithPrefix()))(t)
+		rev := must.Get(cl.Get(ctx, "s/"))(t).Header.Revision
+		must.Get(cl.Compact(ctx, rev-500))(t)
 		victim.Resume()
 		if !victim.Running() {
 			victim.Restart(t)
@@ -352,7 +353,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			return nil
 		})
 		own := (&cluster.Cluster{Members: []*cluster.Member{victim}}).Etcd(t)
-		if got := must(own.Get(ctx, "s/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count == 0 {
+		if got := must.Get(own.Get(ctx, "s/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count == 0 {
 			t.Errorf("round %d: %s has no keys", round, victim.Name)
 		}
 	}
@@ -368,12 +369,12 @@ func TestNoMajority(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, 3, shortTimeouts...)
 	ctx := limited(t)
-	must(c.Etcd(t).Put(ctx, "k", "v"))(t)
+	must.Get(c.Etcd(t).Put(ctx, "k", "v"))(t)
 	c.SameHash(t, 20*time.Second)
 	c.Members[1].Kill()
 	c.Members[2].Kill()
 	alone := c.Etcd(t, 0)
-	if got := must(alone.Get(ctx, "k", clientv3.WithSerializable()))(t); len(got.Kvs) != 1 {
+	if got := must.Get(alone.Get(ctx, "k", clientv3.WithSerializable()))(t); len(got.Kvs) != 1 {
 		t.Errorf("a serializable read returned %v", got)
 	}
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -420,7 +421,7 @@ func TestKillWhileFounding(t *testing.T) {
 		}
 		m.Kill()
 		m.Restart(t)
-		must(memberClient(t, m).Put(limited(t), "k", "v"))(t)
+		must.Get(memberClient(t, m).Put(limited(t), "k", "v"))(t)
 		m.Kill()
 	}
 }

@@ -10,36 +10,38 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func putGetDelete(t *testing.T, s testCluster) {
 	c, ctx, k := s.Etcd(t), limited(t), key(t, "k")
-	if got := must(c.Get(ctx, k))(t); len(got.Kvs) != 0 || got.Count != 0 {
+	if got := must.Get(c.Get(ctx, k))(t); len(got.Kvs) != 0 || got.Count != 0 {
 		t.Fatalf("before the first put, Get returned %v", got)
 	}
-	first := must(c.Put(ctx, k, "one", clientv3.WithPrevKV()))(t)
-	second := must(c.Put(ctx, k, "two", clientv3.WithPrevKV()))(t)
+	first := must.Get(c.Put(ctx, k, "one", clientv3.WithPrevKV()))(t)
+	second := must.Get(c.Put(ctx, k, "two", clientv3.WithPrevKV()))(t)
 	if first.PrevKv != nil || string(second.PrevKv.Value) != "one" || second.Header.Revision != first.Header.Revision+1 {
 		t.Errorf("puts: %v, %v", first, second)
 	}
 	// A linearizable read must see it on every member at once.
 	for i := range s.Size() {
-		got := must(s.Etcd(t, i).Get(ctx, k))(t)
+		got := must.Get(s.Etcd(t, i).Get(ctx, k))(t)
 		if len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "two" || got.Kvs[0].Version != 2 ||
 			got.Kvs[0].CreateRevision != first.Header.Revision || got.Kvs[0].ModRevision != second.Header.Revision {
 			t.Errorf("member %d: %v", i, got)
 		}
 	}
-	if got := must(c.Get(ctx, k, clientv3.WithRev(first.Header.Revision)))(t); string(got.Kvs[0].Value) != "one" {
+	if got := must.Get(c.Get(ctx, k, clientv3.WithRev(first.Header.Revision)))(t); string(got.Kvs[0].Value) != "one" {
 		t.Errorf("wrong value at the first revision: %v", got)
 	}
 	if _, err := c.Get(ctx, k, clientv3.WithRev(second.Header.Revision+1000)); !errors.Is(err, rpctypes.ErrFutureRev) {
 		t.Errorf("error for a future revision: %v", err)
 	}
-	if got := must(c.Delete(ctx, k, clientv3.WithPrevKV()))(t); got.Deleted != 1 || string(got.PrevKvs[0].Value) != "two" {
+	if got := must.Get(c.Delete(ctx, k, clientv3.WithPrevKV()))(t); got.Deleted != 1 || string(got.PrevKvs[0].Value) != "two" {
 		t.Errorf("wrong answer to the first delete: %v", got)
 	}
-	if got := must(c.Delete(ctx, k))(t); got.Deleted != 0 || got.Header.Revision != second.Header.Revision+1 {
+	if got := must.Get(c.Delete(ctx, k))(t); got.Deleted != 0 || got.Header.Revision != second.Header.Revision+1 {
 		t.Errorf("wrong answer to the second delete: %v", got)
 	}
 	if _, err := c.Put(ctx, "", "x"); !errors.Is(err, rpctypes.ErrEmptyKey) {
@@ -53,7 +55,7 @@ func putGetDelete(t *testing.T, s testCluster) {
 func txn(t *testing.T, s testCluster) {
 	c, ctx, k := s.Etcd(t), limited(t), key(t, "k")
 	create := func(v string) *clientv3.TxnResponse {
-		return must(c.Txn(ctx).If(clientv3.Compare(clientv3.Version(k), "=", 0)).
+		return must.Get(c.Txn(ctx).If(clientv3.Compare(clientv3.Version(k), "=", 0)).
 			Then(clientv3.OpPut(k, v), clientv3.OpGet(k)).Else(clientv3.OpGet(k)).Commit())(t)
 	}
 	first, second := create("one"), create("two")
@@ -63,7 +65,7 @@ func txn(t *testing.T, s testCluster) {
 	if second.Succeeded || string(second.Responses[0].GetResponseRange().Kvs[0].Value) != "one" || second.Header.Revision != first.Header.Revision {
 		t.Errorf("wrong answer to the second create: %v", second)
 	}
-	nested := must(c.Txn(ctx).If(clientv3.Compare(clientv3.Value(k), "=", "one")).Then(
+	nested := must.Get(c.Txn(ctx).If(clientv3.Compare(clientv3.Value(k), "=", "one")).Then(
 		clientv3.OpTxn([]clientv3.Cmp{clientv3.Compare(clientv3.ModRevision(k), "=", first.Header.Revision)},
 			[]clientv3.Op{clientv3.OpPut(k, "nested")}, nil),
 		clientv3.OpDelete(key(t, "none")),
@@ -86,7 +88,7 @@ func txn(t *testing.T, s testCluster) {
 	} {
 		// A read makes the transaction linearizable. Without one it is answered from the state of
 		// one member.
-		if got := must(c.Txn(ctx).If(x.cmp).Then(clientv3.OpGet(k)).Else(clientv3.OpGet(k)).Commit())(t); got.Succeeded != x.want {
+		if got := must.Get(c.Txn(ctx).If(x.cmp).Then(clientv3.OpGet(k)).Else(clientv3.OpGet(k)).Commit())(t); got.Succeeded != x.want {
 			t.Errorf("%v: %v", x.cmp, got.Succeeded)
 		}
 	}
@@ -97,7 +99,7 @@ func txn(t *testing.T, s testCluster) {
 	if _, err := c.Txn(ctx).Then(many...).Commit(); !errors.Is(err, rpctypes.ErrTooManyOps) {
 		t.Errorf("error for 129 operations: %v", err)
 	}
-	must(c.Txn(ctx).Then(many[:128]...).Commit())(t)
+	must.Get(c.Txn(ctx).Then(many[:128]...).Commit())(t)
 }
 
 // cancelledReads cancels large reads, which must have no other effect.
@@ -109,7 +111,7 @@ func cancelledReads(t *testing.T, s testCluster) {
 		for n := range 100 {
 			ops = append(ops, clientv3.OpPut(key(t, fmt.Sprintf("%05d", i+n)), value))
 		}
-		must(c.Txn(ctx).Then(ops...).Commit())(t)
+		must.Get(c.Txn(ctx).Then(ops...).Commit())(t)
 	}
 	full := clientv3.OpGet(key(t, ""), clientv3.WithPrefix(), clientv3.WithSerializable())
 	cut := 0
@@ -127,7 +129,7 @@ func cancelledReads(t *testing.T, s testCluster) {
 	if cut == 0 {
 		t.Error("no read was cancelled")
 	}
-	if got := must(c.Get(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != 5000 {
+	if got := must.Get(c.Get(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != 5000 {
 		t.Errorf("there are %d keys afterwards, want 5000", got.Count)
 	}
 }
@@ -142,11 +144,11 @@ func streams(t *testing.T, s testCluster) {
 		for n := range 100 {
 			ops = append(ops, clientv3.OpPut(key(t, fmt.Sprintf("%05d", i+n)), value))
 		}
-		must(c.Txn(ctx).Then(ops...).Commit())(t)
+		must.Get(c.Txn(ctx).Then(ops...).Commit())(t)
 	}
-	want := must(c.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t)
+	want := must.Get(c.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t)
 	chunks, n, last := 0, 0, int64(0)
-	for chunk := range must(c.GetStream(ctx, key(t, ""), clientv3.WithPrefix()))(t) {
+	for chunk := range must.Get(c.GetStream(ctx, key(t, ""), clientv3.WithPrefix()))(t) {
 		if err := chunk.Err(); err != nil {
 			t.Fatal(err)
 		}
@@ -167,15 +169,15 @@ func streams(t *testing.T, s testCluster) {
 	if n != 3000 || chunks < 2 || last != want.Header.Revision {
 		t.Errorf("%d pairs in %d chunks at revision %d, want revision %d", n, chunks, last, want.Header.Revision)
 	}
-	whole, err := clientv3.GetStreamToGetResponse(must(c.GetStream(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithLimit(700)))(t))
+	whole, err := clientv3.GetStreamToGetResponse(must.Get(c.GetStream(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithLimit(700)))(t))
 	if err != nil || len(whole.Kvs) != 700 || !whole.More || whole.Count != 3000 {
 		t.Errorf("with a limit of 700: error %v, %d pairs", err, len(whole.Kvs))
 	}
-	if _, err := clientv3.GetStreamToGetResponse(must(c.GetStream(ctx, key(t, ""), clientv3.WithRev(last+1000)))(t)); !errors.Is(err, rpctypes.ErrFutureRev) {
+	if _, err := clientv3.GetStreamToGetResponse(must.Get(c.GetStream(ctx, key(t, ""), clientv3.WithRev(last+1000)))(t)); !errors.Is(err, rpctypes.ErrFutureRev) {
 		t.Errorf("error for a future revision: %v", err)
 	}
 	// Package client reads the same stream.
-	scan := must(s.Native(t).Scan(ctx, key(t, ""), nativePrefix))(t)
+	scan := must.Get(s.Native(t).Scan(ctx, key(t, ""), nativePrefix))(t)
 	n = 0
 	for kv, err := range scan.All() {
 		if err != nil || string(kv.Key) != string(want.Kvs[n].Key) {
@@ -191,15 +193,15 @@ func streams(t *testing.T, s testCluster) {
 // memberCalls checks the status and list of members, the alarms, and a transfer of leadership.
 func memberCalls(t *testing.T, s testCluster) {
 	c, ctx := s.Etcd(t), limited(t)
-	must(c.Put(ctx, key(t, "k"), "v"))(t)
-	members := must(c.MemberList(ctx))(t).Members
+	must.Get(c.Put(ctx, key(t, "k"), "v"))(t)
+	members := must.Get(c.MemberList(ctx))(t).Members
 	if len(members) != s.Size() {
 		t.Fatalf("%d members", len(members))
 	}
 	var leader uint64
 	var leads string
 	for _, url := range s.Endpoints() {
-		st := must(c.Status(ctx, url))(t)
+		st := must.Get(c.Status(ctx, url))(t)
 		if !strings.HasPrefix(st.Version, "3.") || st.Leader == 0 || st.RaftIndex == 0 || st.DbSize == 0 || st.IsLearner {
 			t.Errorf("status of %s: %v", url, st)
 		}
@@ -210,14 +212,14 @@ func memberCalls(t *testing.T, s testCluster) {
 	for _, m := range members {
 		if m.ID != leader {
 			alone := singleEndpoint(t, s, leads)
-			must(alone.MoveLeader(ctx, m.ID))(t)
-			if st := must(c.Status(ctx, leads))(t); st.Leader != m.ID {
+			must.Get(alone.MoveLeader(ctx, m.ID))(t)
+			if st := must.Get(c.Status(ctx, leads))(t); st.Leader != m.ID {
 				t.Errorf("after the transfer the leader is %x, want %x", st.Leader, m.ID)
 			}
 			break
 		}
 	}
-	if alarms := must(c.AlarmList(ctx))(t); len(alarms.Alarms) != 0 {
+	if alarms := must.Get(c.AlarmList(ctx))(t); len(alarms.Alarms) != 0 {
 		t.Errorf("alarms: %v", alarms)
 	}
 }
@@ -236,12 +238,12 @@ func singleEndpoint(t *testing.T, s testCluster, url string) *clientv3.Client {
 
 func compaction(t *testing.T, s testCluster) {
 	c, ctx, k := s.Etcd(t), limited(t), key(t, "k")
-	old := must(c.Put(ctx, k, "1"))(t).Header.Revision
-	must(c.Put(ctx, k, "2"))(t)
-	must(c.Put(ctx, k, "3"))(t)
-	del := must(c.Delete(ctx, k))(t).Header.Revision
-	after := must(c.Put(ctx, k, "4"))(t).Header.Revision
-	must(c.Compact(ctx, del, clientv3.WithCompactPhysical()))(t)
+	old := must.Get(c.Put(ctx, k, "1"))(t).Header.Revision
+	must.Get(c.Put(ctx, k, "2"))(t)
+	must.Get(c.Put(ctx, k, "3"))(t)
+	del := must.Get(c.Delete(ctx, k))(t).Header.Revision
+	after := must.Get(c.Put(ctx, k, "4"))(t).Header.Revision
+	must.Get(c.Compact(ctx, del, clientv3.WithCompactPhysical()))(t)
 	if _, err := c.Get(ctx, k, clientv3.WithRev(old)); !errors.Is(err, rpctypes.ErrCompacted) {
 		t.Errorf("error for a read below the compacted revision: %v", err)
 	}
@@ -265,7 +267,7 @@ func compaction(t *testing.T, s testCluster) {
 	}
 	hash := map[uint32]bool{}
 	for _, url := range s.Endpoints() {
-		h := must(c.HashKV(ctx, url, after))(t)
+		h := must.Get(c.HashKV(ctx, url, after))(t)
 		hash[h.Hash] = true
 		if h.CompactRevision != del {
 			t.Errorf("%s is compacted at %d", url, h.CompactRevision)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -15,17 +16,17 @@ import (
 func leases(t *testing.T, s testCluster) {
 	ctx, c := limited(t), s.Etcd(t)
 	asked := time.Now()
-	short := must(c.Grant(ctx, 2))(t)
-	put := must(c.Put(ctx, key(t, "k"), "v", clientv3.WithLease(short.ID)))(t)
+	short := must.Get(c.Grant(ctx, 2))(t)
+	put := must.Get(c.Put(ctx, key(t, "k"), "v", clientv3.WithLease(short.ID)))(t)
 	ch := c.Watch(ctx, key(t, "k"), clientv3.WithRev(put.Header.Revision+1))
-	if r := must(c.TimeToLive(ctx, short.ID, clientv3.WithAttachedKeys()))(t); r.GrantedTTL != short.TTL || len(r.Keys) != 1 || string(r.Keys[0]) != key(t, "k") {
+	if r := must.Get(c.TimeToLive(ctx, short.ID, clientv3.WithAttachedKeys()))(t); r.GrantedTTL != short.TTL || len(r.Keys) != 1 || string(r.Keys[0]) != key(t, "k") {
 		t.Errorf("wrong answer of TimeToLive: %v", r)
 	}
 	e := collect(t, ch, 1)[0]
 	if took, least := time.Since(asked), time.Duration(short.TTL)*time.Second; e.Type != clientv3.EventTypeDelete || took < least || took > least+5*time.Second {
 		t.Errorf("a lease of %v ended after %v with %v", least, took, e)
 	}
-	if r := must(c.TimeToLive(ctx, short.ID))(t); r.TTL != -1 {
+	if r := must.Get(c.TimeToLive(ctx, short.ID))(t); r.TTL != -1 {
 		t.Errorf("an expired lease has a remaining TTL of %d s", r.TTL)
 	}
 	if _, err := c.Put(ctx, key(t, "k"), "v", clientv3.WithLease(short.ID)); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
@@ -34,12 +35,12 @@ func leases(t *testing.T, s testCluster) {
 	if _, err := c.KeepAliveOnce(ctx, short.ID); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
 		t.Errorf("error for renewing an expired lease: %v", err)
 	}
-	long := must(c.Grant(ctx, 600))(t)
-	must(c.Put(ctx, key(t, "a"), "", clientv3.WithLease(long.ID)))(t)
-	must(c.Put(ctx, key(t, "b"), "", clientv3.WithLease(long.ID)))(t)
-	must(c.Put(ctx, key(t, "b"), ""))(t) // detaches the key from the lease
-	must(c.Revoke(ctx, long.ID))(t)
-	if got := must(c.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 1 || string(got.Kvs[0].Key) != key(t, "b") {
+	long := must.Get(c.Grant(ctx, 600))(t)
+	must.Get(c.Put(ctx, key(t, "a"), "", clientv3.WithLease(long.ID)))(t)
+	must.Get(c.Put(ctx, key(t, "b"), "", clientv3.WithLease(long.ID)))(t)
+	must.Get(c.Put(ctx, key(t, "b"), ""))(t) // detaches the key from the lease
+	must.Get(c.Revoke(ctx, long.ID))(t)
+	if got := must.Get(c.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 1 || string(got.Kvs[0].Key) != key(t, "b") {
 		t.Errorf("keys after the revoke: %v", got.Kvs)
 	}
 	if _, err := c.Revoke(ctx, long.ID); !errors.Is(err, rpctypes.ErrLeaseNotFound) {
@@ -95,13 +96,13 @@ func negativeLease(t *testing.T, s testCluster) {
 	}
 	for i := range s.Size() {
 		c := s.Etcd(t, i)
-		if r := must(c.TimeToLive(ctx, clientv3.LeaseID(granted.ID)))(t); r.TTL <= 0 {
+		if r := must.Get(c.TimeToLive(ctx, clientv3.LeaseID(granted.ID)))(t); r.TTL <= 0 {
 			t.Errorf("member %d: %v", i, r)
 		}
-		must(c.Put(ctx, key(t, fmt.Sprint(i)), "", clientv3.WithLease(clientv3.LeaseID(granted.ID))))(t)
+		must.Get(c.Put(ctx, key(t, fmt.Sprint(i)), "", clientv3.WithLease(clientv3.LeaseID(granted.ID))))(t)
 	}
-	must(s.Etcd(t).Revoke(ctx, clientv3.LeaseID(granted.ID)))(t)
-	if got := must(s.Etcd(t).Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 0 {
+	must.Get(s.Etcd(t).Revoke(ctx, clientv3.LeaseID(granted.ID)))(t)
+	if got := must.Get(s.Etcd(t).Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 0 {
 		t.Errorf("keys after the revoke: %v", got.Kvs)
 	}
 }
@@ -109,10 +110,10 @@ func negativeLease(t *testing.T, s testCluster) {
 // leaseAge checks that transfers of leadership neither extend nor shorten a lease.
 func leaseAge(t *testing.T, s testCluster) {
 	ctx, c := limited(t), s.Etcd(t)
-	lease := must(c.Grant(ctx, 100))(t)
+	lease := must.Get(c.Grant(ctx, 100))(t)
 	begin := time.Now()
 	cluster.Eventually(t, 20*time.Second, func() error { // wait until the lease has aged
-		if r := must(c.TimeToLive(ctx, lease.ID))(t); r.TTL > 96 {
+		if r := must.Get(c.TimeToLive(ctx, lease.ID))(t); r.TTL > 96 {
 			return fmt.Errorf("%d s left", r.TTL)
 		}
 		return nil
@@ -122,7 +123,7 @@ func leaseAge(t *testing.T, s testCluster) {
 	}
 	age := time.Since(begin)
 	for i := range s.Size() {
-		r := must(s.Etcd(t, i).TimeToLive(ctx, lease.ID))(t)
+		r := must.Get(s.Etcd(t, i).TimeToLive(ctx, lease.ID))(t)
 		// A planned transfer writes the remaining TTL to the log, so little time is added. The time
 		// of the elections does not count.
 		if left := time.Duration(r.TTL) * time.Second; left > 98*time.Second || left < 100*time.Second-age-2*time.Second {

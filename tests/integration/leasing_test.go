@@ -10,6 +10,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/leasing"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -27,36 +28,36 @@ func TestLeasings(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end()
-	ours := must(leasing.New(ctx, native, prefix, leasing.WithRest(0)))(t)
+	ours := must.Get(leasing.New(ctx, native, prefix, leasing.WithRest(0)))(t)
 	defer ours.Close()
 
-	must(theirs.Get(ctx, "a"))(t)
-	must(ours.Get(ctx, "b"))(t)
+	must.Get(theirs.Get(ctx, "a"))(t)
+	must.Get(ours.Get(ctx, "b"))(t)
 	for _, k := range []string{"a", "b"} {
-		if r := must(native.Get(ctx, prefix+k))(t); r.Count != 1 {
+		if r := must.Get(native.Get(ctx, prefix+k))(t); r.Count != 1 {
 			t.Errorf("%s has no owner", k)
 		}
 	}
-	if must(ours.Get(ctx, "a"))(t); ours.Holds("a") || !ours.Holds("b") {
+	if must.Get(ours.Get(ctx, "a"))(t); ours.Holds("a") || !ours.Holds("b") {
 		t.Error("package client must own b, but not a")
 	}
 	for i := range 5 { // each client writes the key that the other one owns
 		mine, yours := fmt.Sprint("ours ", i), fmt.Sprint("theirs ", i)
-		must(ours.Put(ctx, "a", mine))(t)
-		if r := must(theirs.Get(ctx, "a"))(t); string(r.Kvs[0].Value) != mine {
+		must.Get(ours.Put(ctx, "a", mine))(t)
+		if r := must.Get(theirs.Get(ctx, "a"))(t); string(r.Kvs[0].Value) != mine {
 			t.Errorf("etcd's client reads %v, want %s", r.Kvs, mine)
 		}
-		must(ours.Get(ctx, "b"))(t)
-		must(theirs.Put(ctx, "b", yours))(t)
-		if r := must(ours.Get(ctx, "b"))(t); string(r.Kvs[0].Value) != yours {
+		must.Get(ours.Get(ctx, "b"))(t)
+		must.Get(theirs.Put(ctx, "b", yours))(t)
+		if r := must.Get(ours.Get(ctx, "b"))(t); string(r.Kvs[0].Value) != yours {
 			t.Errorf("package client reads %v, want %s", r.Kvs, yours)
 		}
 	}
-	must(theirs.Get(ctx, "a"))(t)
-	if r := must(ours.Delete(ctx, "a", client.WithRange("c")))(t); r.Deleted != 2 {
+	must.Get(theirs.Get(ctx, "a"))(t)
+	if r := must.Get(ours.Delete(ctx, "a", client.WithRange("c")))(t); r.Deleted != 2 {
 		t.Errorf("deleted %d, want 2", r.Deleted)
 	}
-	if r := must(theirs.Get(ctx, "a"))(t); r.Count != 0 {
+	if r := must.Get(theirs.Get(ctx, "a"))(t); r.Count != 0 {
 		t.Errorf("etcd's client reads %v, want nothing", r.Kvs)
 	}
 	count(t, ctx, ours, theirs)
@@ -107,7 +108,7 @@ func count(t *testing.T, ctx context.Context, ours *leasing.KV, theirs clientv3.
 		})
 	}
 	wg.Wait()
-	if r := must(ours.Get(ctx, "n"))(t); string(r.Kvs[0].Value) != strconv.Itoa(2*each) {
+	if r := must.Get(ours.Get(ctx, "n"))(t); string(r.Kvs[0].Value) != strconv.Itoa(2*each) {
 		t.Errorf("the counter is %s, want %d", r.Kvs[0].Value, 2*each)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -28,22 +29,22 @@ func bothClients(t *testing.T, s testCluster) {
 	k := key(t, "k")
 	w := native.Watch(ctx, key(t, ""), client.WithPrefix(), client.WithCreatedNotify())
 	defer w.Close()
-	if r := must(w.Next(ctx))(t); !r.Created {
+	if r := must.Get(w.Next(ctx))(t); !r.Created {
 		t.Errorf("the first response of the watch is %v", r)
 	}
-	put := must(etcd.Put(ctx, k, "from etcd"))(t)
-	if r := must(w.Next(ctx))(t); len(r.Events) != 1 || string(r.Events[0].Kv.Value) != "from etcd" || r.Revision != put.Header.Revision {
+	put := must.Get(etcd.Put(ctx, k, "from etcd"))(t)
+	if r := must.Get(w.Next(ctx))(t); len(r.Events) != 1 || string(r.Events[0].Kv.Value) != "from etcd" || r.Revision != put.Header.Revision {
 		t.Errorf("the watch of package client received %v", r)
 	}
-	if got := must(native.Get(ctx, k))(t); string(got.Kvs[0].Value) != "from etcd" {
+	if got := must.Get(native.Get(ctx, k))(t); string(got.Kvs[0].Value) != "from etcd" {
 		t.Errorf("package client reads %v", got.Kvs)
 	}
-	swap := must(native.Txn(ctx).If(client.ModRevision(k).Equal(put.Header.Revision)).
+	swap := must.Get(native.Txn(ctx).If(client.ModRevision(k).Equal(put.Header.Revision)).
 		Then(client.OpPut(k, "from native"), client.OpGet(k)).Commit())(t)
 	if !swap.Succeeded {
 		t.Errorf("wrong answer to the transaction of package client: %v", swap)
 	}
-	if got := must(etcd.Get(ctx, k))(t); string(got.Kvs[0].Value) != "from native" || got.Kvs[0].ModRevision != swap.Header.Revision {
+	if got := must.Get(etcd.Get(ctx, k))(t); string(got.Kvs[0].Value) != "from native" || got.Kvs[0].ModRevision != swap.Header.Revision {
 		t.Errorf("etcd's client reads %v", got.Kvs)
 	}
 	_, err := native.Get(ctx, k, client.WithRev(swap.Header.Revision+1000))
@@ -51,7 +52,7 @@ func bothClients(t *testing.T, s testCluster) {
 	if !errors.Is(err, errs.ErrFutureRev) || !errors.Is(err2, rpctypes.ErrFutureRev) {
 		t.Errorf("errors for a future revision: %v and %v", err, err2)
 	}
-	if got := must(native.Delete(ctx, key(t, ""), client.WithPrefix()))(t); got.Deleted != 1 {
+	if got := must.Get(native.Delete(ctx, key(t, ""), client.WithPrefix()))(t); got.Deleted != 1 {
 		t.Errorf("wrong answer to the delete of package client: %v", got)
 	}
 }
@@ -60,15 +61,15 @@ func bothClients(t *testing.T, s testCluster) {
 // it alive.
 func bothKeepAlive(t *testing.T, s testCluster) {
 	ctx, etcd, native := limited(t), s.Etcd(t), s.Native(t)
-	a := must(etcd.Grant(ctx, 4))(t)
-	b := must(native.Grant(ctx, 4))(t)
+	a := must.Get(etcd.Grant(ctx, 4))(t)
+	b := must.Get(native.Grant(ctx, 4))(t)
 	keeper := native.KeepAlive(ctx, client.LeaseID(a.ID))
 	defer keeper.Close()
 	kept, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := must(etcd.KeepAlive(kept, clientv3.LeaseID(b.ID)))(t)
-	must(native.Put(ctx, key(t, "a"), "", client.WithLease(client.LeaseID(a.ID))))(t)
-	must(etcd.Put(ctx, key(t, "b"), "", clientv3.WithLease(clientv3.LeaseID(b.ID))))(t)
+	answers := must.Get(etcd.KeepAlive(kept, clientv3.LeaseID(b.ID)))(t)
+	must.Get(native.Put(ctx, key(t, "a"), "", client.WithLease(client.LeaseID(a.ID))))(t)
+	must.Get(etcd.Put(ctx, key(t, "b"), "", clientv3.WithLease(clientv3.LeaseID(b.ID))))(t)
 	for end := time.Now().Add(2 * time.Duration(max(a.TTL, b.TTL)) * time.Second); time.Now().Before(end); {
 		select {
 		case r, ok := <-answers:
@@ -80,7 +81,7 @@ func bothKeepAlive(t *testing.T, s testCluster) {
 		case <-time.After(time.Until(end)):
 		}
 	}
-	if got := must(etcd.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 2 {
+	if got := must.Get(etcd.Get(ctx, key(t, ""), clientv3.WithPrefix()))(t); len(got.Kvs) != 2 {
 		t.Errorf("keys of the leases that are kept alive: %v", got.Kvs)
 	}
 	ch := etcd.Watch(ctx, key(t, ""), clientv3.WithPrefix(), clientv3.WithCreatedNotify())
@@ -129,8 +130,8 @@ func locks(t *testing.T, s testCluster) {
 
 func elections(t *testing.T, s testCluster) {
 	ctx := limited(t)
-	first := must(concurrency.NewSession(s.Etcd(t, 0), concurrency.WithTTL(30)))(t)
-	second := must(concurrency.NewSession(s.Etcd(t, 1), concurrency.WithTTL(30)))(t)
+	first := must.Get(concurrency.NewSession(s.Etcd(t, 0), concurrency.WithTTL(30)))(t)
+	second := must.Get(concurrency.NewSession(s.Etcd(t, 1), concurrency.WithTTL(30)))(t)
 	defer second.Close()
 	e1, e2 := concurrency.NewElection(first, key(t, "e")), concurrency.NewElection(second, key(t, "e"))
 	if _, err := e1.Leader(ctx); !errors.Is(err, concurrency.ErrElectionNoLeader) {
@@ -155,7 +156,7 @@ func elections(t *testing.T, s testCluster) {
 	if err := <-won; err != nil {
 		t.Fatal(err)
 	}
-	if r := must(e2.Leader(ctx))(t); string(r.Kvs[0].Value) != "two" {
+	if r := must.Get(e2.Leader(ctx))(t); string(r.Kvs[0].Value) != "two" {
 		t.Errorf("the leader is %v, want the second candidate", r)
 	}
 	if err := e2.Resign(ctx); err != nil {
@@ -170,7 +171,7 @@ func stm(t *testing.T, s testCluster) {
 	for _, level := range []concurrency.Isolation{concurrency.SerializableSnapshot, concurrency.Serializable, concurrency.RepeatableReads} {
 		name := func(i int) string { return key(t, fmt.Sprintf("%d/%d", level, i)) }
 		for i := range 3 {
-			must(s.Etcd(t).Put(ctx, name(i), "100"))(t)
+			must.Get(s.Etcd(t).Put(ctx, name(i), "100"))(t)
 		}
 		if level == concurrency.RepeatableReads { // all its reads are serializable
 			catchUp(t, s)
@@ -200,7 +201,7 @@ func stm(t *testing.T, s testCluster) {
 		wait.Wait()
 		sum := 0
 		for i := range 3 {
-			sum += must(strconv.Atoi(string(must(s.Etcd(t).Get(ctx, name(i)))(t).Kvs[0].Value)))(t)
+			sum += must.Get(strconv.Atoi(string(must.Get(s.Etcd(t).Get(ctx, name(i)))(t).Kvs[0].Value)))(t)
 		}
 		if sum != 300 {
 			t.Errorf("isolation %d: the sum is %d, want 300", level, sum)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -41,9 +42,9 @@ func TestRenewedCertificates(t *testing.T) {
 	want("", 3)
 
 	other := ca.Issue(t.TempDir(), "other", "127.0.0.1") // only a server refuses it, after the handshake
-	must(0, os.Rename(other.CertFile, pair.CertFile))(t)
+	must.Get(0, os.Rename(other.CertFile, pair.CertFile))(t)
 	want("tls-files-invalid", 2)
-	must(0, os.Rename(other.KeyFile, pair.KeyFile))(t)
+	must.Get(0, os.Rename(other.KeyFile, pair.KeyFile))(t)
 	want("tls-fails", 0)
 
 	ca.Issue(dir, "member", "127.0.0.1")

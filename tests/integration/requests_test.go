@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -51,9 +52,9 @@ func newTarget(t *testing.T) *target {
 	m := cluster.NewMember(t, "m")
 	m.Restart(t)
 	x := &target{member: m, etcd: memberClient(t, m)}
-	x.conn = must(grpc.NewClient(strings.TrimPrefix(m.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	x.conn = must.Get(grpc.NewClient(strings.TrimPrefix(m.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	t.Cleanup(func() { _ = x.conn.Close() })
-	x.rev = must(x.etcd.Put(limited(t), "canary", "alive"))(t).Header.Revision
+	x.rev = must.Get(x.etcd.Put(limited(t), "canary", "alive"))(t).Header.Revision
 	return x
 }
 
@@ -78,7 +79,7 @@ func (x *target) check(t *testing.T) {
 
 func encode(t *testing.T, m proto.Message) []byte {
 	t.Helper()
-	return must(proto.Marshal(m))(t)
+	return must.Get(proto.Marshal(m))(t)
 }
 
 // TestUnknownFields checks that unknown fields of requests are ignored.
@@ -92,7 +93,7 @@ func TestUnknownFields(t *testing.T) {
 	request = protowire.AppendString(request, "from the future")
 	request = protowire.AppendTag(request, 1001, protowire.Fixed64Type)
 	request = protowire.AppendFixed64(request, 7)
-	answer := must(x.call(limited(t), "/etcdserverpb.KV/Put", request))(t)
+	answer := must.Get(x.call(limited(t), "/etcdserverpb.KV/Put", request))(t)
 	var put pb.PutResponse
 	if err := proto.Unmarshal(answer, &put); err != nil || put.Header.Revision != x.rev+1 {
 		t.Errorf("the answer to a put with unknown fields is %v, %v", &put, err)
@@ -103,7 +104,7 @@ func TestUnknownFields(t *testing.T) {
 	var txn []byte // one operation in the success branch: a range with an unknown field
 	op := protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), nested)
 	txn = protowire.AppendBytes(protowire.AppendTag(txn, 2, protowire.BytesType), op)
-	answer = must(x.call(limited(t), "/etcdserverpb.KV/Txn", txn))(t)
+	answer = must.Get(x.call(limited(t), "/etcdserverpb.KV/Txn", txn))(t)
 	var got pb.TxnResponse
 	if err := proto.Unmarshal(answer, &got); err != nil || string(got.Responses[0].GetResponseRange().Kvs[0].Value) != "v" {
 		t.Errorf("the answer to a transaction with unknown fields is %v, %v", &got, err)
@@ -247,10 +248,10 @@ func nestedTxn(depth int) []byte {
 func TestOversizedRequests(t *testing.T) {
 	t.Parallel()
 	x := newTarget(t)
-	big := must(clientv3.New(clientv3.Config{Endpoints: []string{x.member.ClientURL}, MaxCallSendMsgSize: 64 << 20}))(t)
+	big := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{x.member.ClientURL}, MaxCallSendMsgSize: 64 << 20}))(t)
 	defer big.Close()
 	const limit = 1536 << 10
-	must(big.Put(limited(t), "fits", strings.Repeat("v", limit-1000)))(t)
+	must.Get(big.Put(limited(t), "fits", strings.Repeat("v", limit-1000)))(t)
 	for _, over := range []int{1, 400 << 10} {
 		if _, err := big.Put(limited(t), "k", strings.Repeat("v", limit+over)); !errors.Is(err, rpctypes.ErrRequestTooLarge) {
 			t.Errorf("error for a put %d bytes above the limit: %v", over, err)
@@ -263,7 +264,7 @@ func TestOversizedRequests(t *testing.T) {
 	if _, err := big.Put(limited(t), "k", strings.Repeat("v", 32<<20)); status.Code(err) != codes.ResourceExhausted && !strings.Contains(fmt.Sprint(err), "larger than max") {
 		t.Errorf("error for a put of 32 MiB: %v", err)
 	}
-	got := must(x.etcd.Get(limited(t), "k", clientv3.WithFromKey(), clientv3.WithCountOnly()))(t)
+	got := must.Get(x.etcd.Get(limited(t), "k", clientv3.WithFromKey(), clientv3.WithCountOnly()))(t)
 	if got.Count != 0 {
 		t.Error("a refused request was applied")
 	}
@@ -284,7 +285,7 @@ func TestOtherProtocols(t *testing.T) {
 			"noise": string(noise), "TLS": "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", "nothing": "", "half a preface": "PRI * HTTP/2.0\r\n\r\nSM",
 			"preface and noise": "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + string(noise), "HTTP without host": "GET / HTTP/1.1\r\n\r\n", "long line": "GET /" + strings.Repeat("x", 100_000),
 		} {
-			conn := must(net.Dial("tcp", strings.TrimPrefix(url, "http://")))(t)
+			conn := must.Get(net.Dial("tcp", strings.TrimPrefix(url, "http://")))(t)
 			_ = conn.SetDeadline(time.Now().Add(5 * time.Second))
 			_, _ = conn.Write([]byte(bytes)) // the server may close the connection at any time
 			_ = conn.(*net.TCPConn).CloseWrite()
@@ -297,7 +298,7 @@ func TestOtherProtocols(t *testing.T) {
 		}
 	}
 	for path, code := range map[string]int{"/health": 200, "/version": 200, "/metrics": 200, "/livez": 200, "/readyz": 200, "/no/such/page": 404} {
-		r := must(http.Get(x.member.ClientURL + path))(t)
+		r := must.Get(http.Get(x.member.ClientURL + path))(t)
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = r.Body.Close()
 		if r.StatusCode != code {
@@ -313,7 +314,7 @@ func TestWatchStreamAbuse(t *testing.T) {
 	t.Parallel()
 	x := newTarget(t)
 	ctx := limited(t)
-	stream := must(pb.NewWatchClient(x.conn).Watch(ctx))(t)
+	stream := must.Get(pb.NewWatchClient(x.conn).Watch(ctx))(t)
 	send := func(r *pb.WatchRequest) {
 		t.Helper()
 		if err := stream.Send(r); err != nil {
@@ -323,7 +324,7 @@ func TestWatchStreamAbuse(t *testing.T) {
 	create := func(c *pb.WatchCreateRequest) *pb.WatchResponse {
 		t.Helper()
 		send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: c}})
-		return must(stream.Recv())(t)
+		return must.Get(stream.Recv())(t)
 	}
 	if r := create(&pb.WatchCreateRequest{Key: []byte("k"), WatchId: 7}); !r.Created || r.Canceled || r.WatchId != 7 {
 		t.Fatalf("wrong answer to the first create: %v", r)
@@ -336,8 +337,8 @@ func TestWatchStreamAbuse(t *testing.T) {
 	}
 	send(&pb.WatchRequest{})
 	send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 12345}}})
-	must(x.etcd.Put(ctx, "k", "v"))(t)
-	if r := must(stream.Recv())(t); r.WatchId != 7 || len(r.Events) != 1 || r.Events[0].Type != mvccpb.Event_PUT {
+	must.Get(x.etcd.Put(ctx, "k", "v"))(t)
+	if r := must.Get(stream.Recv())(t); r.WatchId != 7 || len(r.Events) != 1 || r.Events[0].Type != mvccpb.Event_PUT {
 		t.Errorf("the first watch received %v", r)
 	}
 	_ = stream.CloseSend()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -60,22 +61,22 @@ func TestSecondProcess(t *testing.T) {
 	t.Parallel()
 	m := cluster.NewMember(t, "m")
 	m.Restart(t)
-	must(memberClient(t, m).Put(limited(t), "k", "v"))(t)
+	must.Get(memberClient(t, m).Put(limited(t), "k", "v"))(t)
 	other := cluster.NewMember(t, "m")
 	checkStartFails(t, withFlag(other.Args(), "--data-dir", m.Dir), m.Dir, "in use by another process", "--data-dir")
-	if got := must(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
 		t.Error("the first process lost a key")
 	}
 	m.Kill()
 	m.Restart(t) // the second process must not have changed any files
-	if got := must(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
 		t.Error("a key was lost")
 	}
 }
 
 func TestTakenPort(t *testing.T) {
 	t.Parallel()
-	taken := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	taken := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer taken.Close()
 	url := "http://" + taken.Addr().String()
 	m := cluster.NewMember(t, "m")
@@ -101,7 +102,7 @@ func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
 	m := cluster.NewMember(t, "m")
 	m.Restart(t)
-	must(memberClient(t, m).Put(limited(t), "k", "v"))(t)
+	must.Get(memberClient(t, m).Put(limited(t), "k", "v"))(t)
 	m.Stop()
 	var files []string
 	if err := filepath.WalkDir(m.Dir, func(path string, d os.DirEntry, err error) error {
@@ -116,7 +117,7 @@ func TestDamagedFiles(t *testing.T) {
 		t.Fatalf("the files are %v", files)
 	}
 	for _, file := range files {
-		good := must(os.ReadFile(file))(t)
+		good := must.Get(os.ReadFile(file))(t)
 		if len(good) == 0 {
 			continue
 		}
@@ -135,7 +136,7 @@ func TestDamagedFiles(t *testing.T) {
 		}
 	}
 	m.Restart(t)
-	if got := must(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(memberClient(t, m).Get(limited(t), "k"))(t); len(got.Kvs) != 1 {
 		t.Error("a key was lost")
 	}
 }
@@ -145,9 +146,9 @@ func TestDamagedFiles(t *testing.T) {
 func TestDataOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	a, b := cluster.New(t, 3, append([]string{"--initial-cluster-token", "a"}, shortTimeouts...)...), cluster.New(t, 3, append([]string{"--initial-cluster-token", "b"}, shortTimeouts...)...)
-	must(a.Etcd(t).Put(limited(t), "k", "a"))(t)
-	put := must(b.Etcd(t).Put(limited(t), "k", "b"))(t)
-	ids := []string{fmt.Sprintf("%x", must(a.Etcd(t).Get(limited(t), "k"))(t).Header.ClusterId), fmt.Sprintf("%x", put.Header.ClusterId)}
+	must.Get(a.Etcd(t).Put(limited(t), "k", "a"))(t)
+	put := must.Get(b.Etcd(t).Put(limited(t), "k", "b"))(t)
+	ids := []string{fmt.Sprintf("%x", must.Get(a.Etcd(t).Get(limited(t), "k"))(t).Header.ClusterId), fmt.Sprintf("%x", put.Header.ClusterId)}
 	for _, m := range a.Members {
 		m.Stop()
 	}
@@ -176,14 +177,14 @@ func TestDataOfAnotherCluster(t *testing.T) {
 		t.Error("a member serves with the data of another cluster")
 	}
 	mixed.Kill()
-	if got := must(b.Etcd(t, 0, 1).Get(limited(t), "k"))(t); string(got.Kvs[0].Value) != "b" {
+	if got := must.Get(b.Etcd(t, 0, 1).Get(limited(t), "k"))(t); string(got.Kvs[0].Value) != "b" {
 		t.Errorf("the cluster contains %v", got.Kvs)
 	}
 	mixed.Dir = own
 	mixed.Restart(t)
 	b.SameHash(t, 20*time.Second)
 	a.Start(t)
-	if got := must(a.Etcd(t).Get(limited(t), "k"))(t); string(got.Kvs[0].Value) != "a" {
+	if got := must.Get(a.Etcd(t).Get(limited(t), "k"))(t); string(got.Kvs[0].Value) != "a" {
 		t.Errorf("the other cluster contains %v", got.Kvs)
 	}
 	a.SameHash(t, 20*time.Second)

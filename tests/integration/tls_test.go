@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/tests/cluster"
@@ -63,7 +64,7 @@ func (s *secured) issue(t *testing.T, ca *testcert.Authority, name string) testc
 		t.Fatal(err)
 	}
 	pair := ca.Issue(dir, name, "127.0.0.1")
-	both := append(must(os.ReadFile(pair.CertFile))(t), must(os.ReadFile(pair.KeyFile))(t)...)
+	both := append(must.Get(os.ReadFile(pair.CertFile))(t), must.Get(os.ReadFile(pair.KeyFile))(t)...)
 	if err := errors.Join(os.WriteFile(filepath.Join(dir, "part"), both, 0o600), os.Rename(filepath.Join(dir, "part"), filepath.Join(dir, "both.pem"))); err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +80,7 @@ func (s *secured) files(name string) transport.TLSOptions {
 // native returns a client with the certificate of that name.
 func (s *secured) native(t *testing.T, name string, members ...int) *client.Client {
 	t.Helper()
-	c := must(client.New(s.Endpoints(members...), client.WithTLSFiles(s.files(name))))(t)
+	c := must.Get(client.New(s.Endpoints(members...), client.WithTLSFiles(s.files(name))))(t)
 	t.Cleanup(func() { _ = c.Close() }) // returns nil
 	return c
 }
@@ -87,9 +88,9 @@ func (s *secured) native(t *testing.T, name string, members ...int) *client.Clie
 // dial returns an open connection to the first member, with the certificate of that name.
 func (s *secured) dial(t *testing.T, name string) net.Conn {
 	t.Helper()
-	conn := must(net.Dial("tcp", strings.TrimPrefix(s.Members[0].ClientURL, "https://")))(t)
+	conn := must.Get(net.Dial("tcp", strings.TrimPrefix(s.Members[0].ClientURL, "https://")))(t)
 	t.Cleanup(func() { conn.Close() })
-	secure := must(must(s.files(name).Client())(t).Handshake(limited(t), conn, "127.0.0.1"))(t)
+	secure := must.Get(must.Get(s.files(name).Client())(t).Handshake(limited(t), conn, "127.0.0.1"))(t)
 	if err := health(secure); err != nil {
 		t.Fatal(err)
 	}
@@ -163,11 +164,11 @@ func (s *secured) replaceAll(t *testing.T, old, next *testcert.Authority) {
 			return err
 		})
 	}
-	ca := must(os.ReadFile(s.trusted))(t)
+	ca := must.Get(os.ReadFile(s.trusted))(t)
 	etcd := clientv3.Config{Endpoints: s.Endpoints(), TLS: &tls.Config{RootCAs: x509.NewCertPool()}}
 	etcd.TLS.RootCAs.AppendCertsFromPEM(ca)
-	etcd.TLS.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(s.files("load").CertFile, s.files("load").KeyFile))(t)}
-	official := must(clientv3.New(etcd))(t)
+	etcd.TLS.Certificates = []tls.Certificate{must.Get(tls.LoadX509KeyPair(s.files("load").CertFile, s.files("load").KeyFile))(t)}
+	official := must.Get(clientv3.New(etcd))(t)
 	defer official.Close()
 	work("etcd's client", func(ctx context.Context, key string) error { _, err := official.Put(ctx, key, ""); return err })
 	// goOn waits until all requests that used the files before the last change have ended.
@@ -252,7 +253,7 @@ func (s *secured) flood(t *testing.T) {
 	m := s.Members[0]
 	for _, url := range []string{m.ClientURL, m.PeerURL} {
 		for range 250 {
-			conn := must(net.Dial("tcp", strings.TrimPrefix(url, "https://")))(t)
+			conn := must.Get(net.Dial("tcp", strings.TrimPrefix(url, "https://")))(t)
 			defer conn.Close()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -21,7 +22,7 @@ func TestTLSGuide(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
 		t.Skip("needs openssl")
 	}
-	page := string(must(os.ReadFile("../../docs/tls.md"))(t))
+	page := string(must.Get(os.ReadFile("../../docs/tls.md"))(t))
 	dir := t.TempDir()
 	var script, flags strings.Builder
 	for i, block := range strings.Split(page, "```") {
@@ -51,7 +52,7 @@ func TestTLSGuide(t *testing.T) {
 	files := func(name string) transport.TLSOptions {
 		return transport.TLSOptions{TrustedCAFile: filepath.Join(dir, "ca.pem"), CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+"-key.pem")}
 	}
-	cl := must(client.New(c.Endpoints(), client.WithTLSFiles(files("bob"))))(t)
+	cl := must.Get(client.New(c.Endpoints(), client.WithTLSFiles(files("bob"))))(t)
 	defer cl.Close()
 	if _, err := cl.Put(limited(t), "k", "v"); err != nil {
 		t.Error(err)
@@ -60,9 +61,9 @@ func TestTLSGuide(t *testing.T) {
 		{"alice", c.Members[0].ClientURL, "the certificate of CN=alice with serial number"}, // is revoked
 		{"bob", c.Members[0].PeerURL, "allowed are coordd-member"},
 	} {
-		conn := must(net.Dial("tcp", strings.TrimPrefix(x.url, "https://")))(t)
+		conn := must.Get(net.Dial("tcp", strings.TrimPrefix(x.url, "https://")))(t)
 		defer conn.Close()
-		refused, err := must(files(x.user).Client())(t).Handshake(limited(t), conn, "127.0.0.1")
+		refused, err := must.Get(files(x.user).Client())(t).Handshake(limited(t), conn, "127.0.0.1")
 		if err == nil { // with TLS 1.3, a client learns later that it is refused
 			err = health(refused)
 		}

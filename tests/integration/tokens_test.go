@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -22,17 +23,17 @@ func addUsers(t *testing.T, c *cluster.Cluster, password string) {
 	t.Helper()
 	ctx := limited(t)
 	users := c.Native(t).Users()
-	must(users.Add(ctx, "root", "rootpw"))(t)
-	must(users.GrantRole(ctx, "root", "root"))(t)
-	must(users.AddRole(ctx, "r"))(t)
-	must(users.Grant(ctx, "r", client.PermitReadWrite, "u/", client.WithPrefix()))(t)
-	must(users.Add(ctx, "u", password))(t)
-	must(users.GrantRole(ctx, "u", "r"))(t)
+	must.Get(users.Add(ctx, "root", "rootpw"))(t)
+	must.Get(users.GrantRole(ctx, "root", "root"))(t)
+	must.Get(users.AddRole(ctx, "r"))(t)
+	must.Get(users.Grant(ctx, "r", client.PermitReadWrite, "u/", client.WithPrefix()))(t)
+	must.Get(users.Add(ctx, "u", password))(t)
+	must.Get(users.GrantRole(ctx, "u", "r"))(t)
 }
 
 func login(t *testing.T, c *cluster.Cluster, opts ...client.Option) *client.Client {
 	t.Helper()
-	cl := must(client.New(c.Endpoints(), opts...))(t)
+	cl := must.Get(client.New(c.Endpoints(), opts...))(t)
 	t.Cleanup(func() { _ = cl.Close() }) // the test may have closed the client
 	return cl
 }
@@ -62,9 +63,9 @@ func startWaiting(t *testing.T, c *client.Client) *waiting {
 	t.Helper()
 	ctx := limited(t)
 	w := &waiting{c: c, got: make(chan string, 3), failed: make(chan error, 3)}
-	w.session = must(concurrency.NewSession(ctx, c, concurrency.WithTTL(5*time.Minute)))(t)
+	w.session = must.Get(concurrency.NewSession(ctx, c, concurrency.WithTTL(5*time.Minute)))(t)
 	w.watcher = c.Watch(t.Context(), "u/watched", client.WithCreatedNotify())
-	must(w.watcher.Next(ctx))(t) // otherwise the first write could come before the watch
+	must.Get(w.watcher.Next(ctx))(t) // otherwise the first write could come before the watch
 	w.observer = concurrency.Observe(t.Context(), c, "u/election")
 	for name, lock := range acquirers(w.session) {
 		go func() {
@@ -82,7 +83,7 @@ func startWaiting(t *testing.T, c *client.Client) *waiting {
 func (w *waiting) check(t *testing.T, admin *client.Client, when string) {
 	t.Helper()
 	ctx := limited(t)
-	written := must(admin.Put(ctx, "u/watched", when))(t).Header.Revision
+	written := must.Get(admin.Put(ctx, "u/watched", when))(t).Header.Revision
 	fresh := w.c.Watch(ctx, "u/watched", client.WithRev(written)) // on the same stream
 	defer fresh.Close()
 	for what, watcher := range map[string]*client.Watcher{"watcher": w.watcher, "new watcher": fresh} {
@@ -129,7 +130,7 @@ func newKey(t *testing.T) string {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "key.pem")
-	der := must(x509.MarshalPKCS8PrivateKey(key))(t)
+	der := must.Get(x509.MarshalPKCS8PrivateKey(key))(t)
 	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +144,7 @@ func outliveToken(t *testing.T, args ...string) {
 	admin := login(t, c, client.WithCredentials("root", "rootpw"))
 	ctx := limited(t)
 
-	holder := must(concurrency.NewSession(ctx, admin, concurrency.WithTTL(5*time.Minute)))(t)
+	holder := must.Get(concurrency.NewSession(ctx, admin, concurrency.WithTTL(5*time.Minute)))(t)
 	if err := concurrency.NewElection(holder, "u/election").Campaign(ctx, "first"); err != nil {
 		t.Fatal(err)
 	}
@@ -165,14 +166,14 @@ func outliveToken(t *testing.T, args ...string) {
 	}
 	w.check(t, admin, "before authentication was enabled")
 
-	must(admin.Users().Enable(limited(t)))(t)
+	must.Get(admin.Users().Enable(limited(t)))(t)
 	w.check(t, admin, "after authentication was enabled")
 
 	time.Sleep(idle)
 	w.check(t, admin, "after the token has expired")
 
 	password.Store("new") // first, since calls that need the password fail until the program has it
-	must(admin.Users().SetPassword(limited(t), "u", "new"))(t)
+	must.Get(admin.Users().SetPassword(limited(t), "u", "new"))(t)
 	w.check(t, admin, "after a change of the password")
 
 	c.Kill()

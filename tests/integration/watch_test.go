@@ -7,6 +7,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // collect waits for n events and returns them.
@@ -41,9 +43,9 @@ func watchChanges(t *testing.T, s testCluster) {
 		}
 		channels = append(channels, ch)
 	}
-	must(writer.Put(ctx, k, "one"))(t)
-	must(writer.Txn(ctx).Then(clientv3.OpPut(k, "two"), clientv3.OpPut(key(t, "other"), "x")).Commit())(t)
-	must(writer.Delete(ctx, key(t, ""), clientv3.WithPrefix()))(t)
+	must.Get(writer.Put(ctx, k, "one"))(t)
+	must.Get(writer.Txn(ctx).Then(clientv3.OpPut(k, "two"), clientv3.OpPut(key(t, "other"), "x")).Commit())(t)
+	must.Get(writer.Delete(ctx, key(t, ""), clientv3.WithPrefix()))(t)
 	for i, ch := range channels {
 		events := collect(t, ch, 5)
 		var got string
@@ -62,9 +64,9 @@ func watchChanges(t *testing.T, s testCluster) {
 func watchHistory(t *testing.T, s testCluster) {
 	ctx, c := limited(t), s.Etcd(t)
 	catchUp(t, s) // an earlier case has moved the leader
-	first := must(c.Put(ctx, key(t, "k"), "0"))(t).Header.Revision
+	first := must.Get(c.Put(ctx, key(t, "k"), "0"))(t).Header.Revision
 	for i := range 199 {
-		must(c.Put(ctx, key(t, "k"), fmt.Sprint(i+1)))(t)
+		must.Get(c.Put(ctx, key(t, "k"), fmt.Sprint(i+1)))(t)
 	}
 	for i := range s.Size() {
 		for n, e := range collect(t, s.Etcd(t, i).Watch(ctx, key(t, "k"), clientv3.WithRev(first)), 200) {
@@ -75,8 +77,8 @@ func watchHistory(t *testing.T, s testCluster) {
 	}
 	puts := c.Watch(ctx, key(t, "k"), clientv3.WithRev(first), clientv3.WithFilterDelete())
 	deletes := c.Watch(ctx, key(t, "k"), clientv3.WithRev(first), clientv3.WithFilterPut())
-	must(c.Delete(ctx, key(t, "k")))(t)
-	must(c.Put(ctx, key(t, "k"), "200"))(t)
+	must.Get(c.Delete(ctx, key(t, "k")))(t)
+	must.Get(c.Put(ctx, key(t, "k"), "200"))(t)
 	if e := collect(t, puts, 201)[200]; string(e.Kv.Value) != "200" {
 		t.Errorf("the last put is %v, want value 200", e)
 	}
@@ -118,8 +120,8 @@ func manyWatchers(t *testing.T, s testCluster) {
 	}
 	pad := string(make([]byte, 10_000))
 	for i := range puts {
-		must(c.Put(ctx, key(t, "k"), fmt.Sprintf("%03d", i)+pad))(t)
-		must(c.Get(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithLimit(1000)))(t)
+		must.Get(c.Put(ctx, key(t, "k"), fmt.Sprintf("%03d", i)+pad))(t)
+		must.Get(c.Get(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithLimit(1000)))(t)
 	}
 	got.Wait()
 	if e := collect(t, slow, puts)[puts-1]; string(e.Kv.Value[:3]) != fmt.Sprintf("%03d", puts-1) {

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/prometheus/client_golang/prometheus"
@@ -53,7 +54,7 @@ func startCoordd(t *testing.T, dir, password string) *clientv3.Client {
 		t.Fatal(err)
 	}
 	cluster.Eventually(t, limit, func() error { // etcd must read the newest format
-		for _, f := range must(metrics.Gather())(t) {
+		for _, f := range must.Get(metrics.Gather())(t) {
 			if f.GetName() == "coordd_format_level" && f.Metric[0].Gauge.GetValue() == float64(member.MaxLevel) {
 				return nil
 			}
@@ -119,37 +120,27 @@ type contents struct {
 	rev    int64
 }
 
-func must[T any](r T, err error) func(t *testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r
-	}
-}
-
 // fill writes data of all kinds, and enables authentication last.
 func fill(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := t.Context()
 	for _, k := range []string{"a", "b", "c", "a", "b", "a"} {
-		must(c.Put(ctx, k, "value of "+k))(t)
+		must.Get(c.Put(ctx, k, "value of "+k))(t)
 	}
-	must(c.Delete(ctx, "c"))(t)
-	must(c.Txn(ctx).Then(clientv3.OpPut("x", "1"), clientv3.OpPut("y", "2"), clientv3.OpDelete("b")).Commit())(t)
-	l := must(c.Grant(ctx, 5000))(t)
-	must(c.Put(ctx, "leased", "v", clientv3.WithLease(l.ID)))(t)
-	must(c.UserAdd(ctx, "root", password))(t)
-	must(c.UserAdd(ctx, "alice", "alice's"))(t)
-	must(c.RoleAdd(ctx, "root"))(t)
-	must(c.RoleAdd(ctx, "reader"))(t)
-	must(c.RoleGrantPermission(ctx, "reader", "a", "b", clientv3.PermissionType(clientv3.PermRead)))(t)
-	must(c.UserGrantRole(ctx, "root", "root"))(t)
-	must(c.UserGrantRole(ctx, "alice", "reader"))(t)
+	must.Get(c.Delete(ctx, "c"))(t)
+	must.Get(c.Txn(ctx).Then(clientv3.OpPut("x", "1"), clientv3.OpPut("y", "2"), clientv3.OpDelete("b")).Commit())(t)
+	l := must.Get(c.Grant(ctx, 5000))(t)
+	must.Get(c.Put(ctx, "leased", "v", clientv3.WithLease(l.ID)))(t)
+	must.Get(c.UserAdd(ctx, "root", password))(t)
+	must.Get(c.UserAdd(ctx, "alice", "alice's"))(t)
+	must.Get(c.RoleAdd(ctx, "root"))(t)
+	must.Get(c.RoleAdd(ctx, "reader"))(t)
+	must.Get(c.RoleGrantPermission(ctx, "reader", "a", "b", clientv3.PermissionType(clientv3.PermRead)))(t)
+	must.Get(c.UserGrantRole(ctx, "root", "root"))(t)
+	must.Get(c.UserGrantRole(ctx, "alice", "reader"))(t)
 	raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 77, Alarm: pb.AlarmType_CORRUPT}
-	must(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, raise))(t)
-	must(c.AuthEnable(ctx))(t)
+	must.Get(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, raise))(t)
+	must.Get(c.AuthEnable(ctx))(t)
 }
 
 // read returns the contents of a server.
@@ -157,25 +148,25 @@ func read(t *testing.T, c *clientv3.Client) contents {
 	t.Helper()
 	ctx := t.Context()
 	got := contents{}
-	all := must(c.Get(ctx, "", clientv3.WithPrefix()))(t)
+	all := must.Get(c.Get(ctx, "", clientv3.WithPrefix()))(t)
 	got.rev = all.Header.Revision
 	for _, kv := range all.Kvs {
 		got.keys = append(got.keys, kv.String())
 	}
-	leases := must(c.Leases(ctx))(t).Leases
+	leases := must.Get(c.Leases(ctx))(t).Leases
 	if len(leases) != 1 {
 		t.Fatalf("leases %v", leases)
 	}
 	got.leased = leases[0].ID
-	l := must(c.TimeToLive(ctx, got.leased, clientv3.WithAttachedKeys()))(t)
+	l := must.Get(c.TimeToLive(ctx, got.leased, clientv3.WithAttachedKeys()))(t)
 	if l.GrantedTTL != 5000 || len(l.Keys) != 1 || string(l.Keys[0]) != "leased" {
 		t.Errorf("the lease is %+v", l)
 	}
-	got.users = must(c.UserList(ctx))(t).Users
-	for _, name := range must(c.RoleList(ctx))(t).Roles {
-		got.roles = append(got.roles, fmt.Sprint(name, must(c.RoleGet(ctx, name))(t).Perm))
+	got.users = must.Get(c.UserList(ctx))(t).Users
+	for _, name := range must.Get(c.RoleList(ctx))(t).Roles {
+		got.roles = append(got.roles, fmt.Sprint(name, must.Get(c.RoleGet(ctx, name))(t).Perm))
 	}
-	alarms := must(c.AlarmList(ctx))(t).Alarms
+	alarms := must.Get(c.AlarmList(ctx))(t).Alarms
 	if len(alarms) != 1 || alarms[0].MemberID != 77 || alarms[0].Alarm != pb.AlarmType_CORRUPT {
 		t.Errorf("alarms %v", alarms)
 	}
@@ -185,9 +176,9 @@ func read(t *testing.T, c *clientv3.Client) contents {
 // save writes a snapshot to a file and returns its name.
 func save(t *testing.T, c *clientv3.Client) string {
 	t.Helper()
-	s := must(c.Snapshot(t.Context()))(t)
+	s := must.Get(c.Snapshot(t.Context()))(t)
 	path := filepath.Join(t.TempDir(), "backup.db")
-	f := must(os.Create(path))(t)
+	f := must.Get(os.Create(path))(t)
 	_, err := io.Copy(f, s)
 	if err := errors.Join(err, s.Close(), f.Close()); err != nil {
 		t.Fatal(err)
@@ -208,12 +199,12 @@ func compare(t *testing.T, c *clientv3.Client, want contents, sameRevision bool)
 	if _, err := c.AlarmDisarm(t.Context(), &clientv3.AlarmMember{MemberID: 77, Alarm: pb.AlarmType_CORRUPT}); err != nil {
 		t.Fatal(err)
 	}
-	put := must(c.Put(t.Context(), "new", "v"))(t)
+	put := must.Get(c.Put(t.Context(), "new", "v"))(t)
 	if put.Header.Revision != got.rev+1 {
 		t.Errorf("revision %d after %d", put.Header.Revision, got.rev)
 	}
-	must(c.Revoke(t.Context(), want.leased))(t)
-	if n := must(c.Get(t.Context(), "leased"))(t).Count; n != 0 {
+	must.Get(c.Revoke(t.Context(), want.leased))(t)
+	if n := must.Get(c.Get(t.Context(), "leased"))(t).Count; n != 0 {
 		t.Error("the key of a revoked lease remains")
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v2"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // files is the directory with the dashboard and the rules.
@@ -30,7 +32,7 @@ func readRules(t *testing.T) (all []rule) {
 	var file struct {
 		Groups []struct{ Rules []rule }
 	}
-	if err := yaml.Unmarshal(must(os.ReadFile(filepath.Join(files, "rules.yml")))(t), &file); err != nil {
+	if err := yaml.Unmarshal(must.Get(os.ReadFile(filepath.Join(files, "rules.yml")))(t), &file); err != nil {
 		t.Fatal(err)
 	}
 	for _, g := range file.Groups {
@@ -53,7 +55,7 @@ type panel struct {
 func readPanels(t *testing.T) []panel {
 	t.Helper()
 	var dashboard struct{ Panels []panel }
-	if err := json.Unmarshal(must(os.ReadFile(filepath.Join(files, "dashboard.json")))(t), &dashboard); err != nil {
+	if err := json.Unmarshal(must.Get(os.ReadFile(filepath.Join(files, "dashboard.json")))(t), &dashboard); err != nil {
 		t.Fatal(err)
 	}
 	all := slices.DeleteFunc(dashboard.Panels, func(p panel) bool { return p.Type == "row" })
@@ -88,8 +90,8 @@ func TestRules(t *testing.T) {
 // section in the documentation.
 func TestEveryAlert(t *testing.T) {
 	t.Parallel()
-	tests := string(must(os.ReadFile(filepath.Join(files, "rules_test.yml")))(t))
-	guide := string(must(os.ReadFile(files + ".md"))(t))
+	tests := string(must.Get(os.ReadFile(filepath.Join(files, "rules_test.yml")))(t))
+	guide := string(must.Get(os.ReadFile(files + ".md"))(t))
 	for _, r := range readRules(t) {
 		if r.Alert == "" {
 			continue

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -111,14 +112,14 @@ func TestEveryMetricMoves(t *testing.T) {
 func useKeys(t *testing.T, cl *cluster.Cluster, o observed) {
 	c := cl.Etcd(t)
 	ctx := limited(t)
-	must(c.Grant(ctx, 1))(t) // expires
-	lease := must(c.Grant(ctx, 600))(t)
-	must(c.KeepAliveOnce(ctx, lease.ID))(t)
-	must(c.Revoke(ctx, lease.ID))(t)
+	must.Get(c.Grant(ctx, 1))(t) // expires
+	lease := must.Get(c.Grant(ctx, 600))(t)
+	must.Get(c.KeepAliveOnce(ctx, lease.ID))(t)
+	must.Get(c.Revoke(ctx, lease.ID))(t)
 	watch := c.Watch(ctx, "k", clientv3.WithProgressNotify())
-	must(c.Put(ctx, "other", "v"))(t)
+	must.Get(c.Put(ctx, "other", "v"))(t)
 	for seen := 0; seen < 2; { // an event and a notice
-		must(c.Put(ctx, "k", "v"))(t)
+		must.Get(c.Put(ctx, "k", "v"))(t)
 		r := <-watch
 		if r.Err() != nil {
 			t.Fatal(r.Err())
@@ -128,18 +129,18 @@ func useKeys(t *testing.T, cl *cluster.Cluster, o observed) {
 		}
 		time.Sleep(200 * time.Millisecond) // notices are only for idle watchers
 	}
-	must(c.Txn(ctx).Then(clientv3.OpPut("a", "1"), clientv3.OpPut("b", "1"), clientv3.OpGet("a")).Commit())(t)
-	must(c.Delete(ctx, "a"))(t)
+	must.Get(c.Txn(ctx).Then(clientv3.OpPut("a", "1"), clientv3.OpPut("b", "1"), clientv3.OpGet("a")).Commit())(t)
+	must.Get(c.Delete(ctx, "a"))(t)
 	for _, path := range []string{"/health", "/livez", "/readyz"} {
-		must(http.Get(cl.Members[0].ClientURL + path))(t).Body.Close()
+		must.Get(http.Get(cl.Members[0].ClientURL + path))(t).Body.Close()
 	}
 	cl.AwaitLevel(t)
-	must(cl.Native(t).Put(ctx, "with an id", ""))(t)
-	must(c.Put(metadata.AppendToOutgoingContext(ctx, "idempotency-key", "a"), "with a key", ""))(t)
+	must.Get(cl.Native(t).Put(ctx, "with an id", ""))(t)
+	must.Get(c.Put(metadata.AppendToOutgoingContext(ctx, "idempotency-key", "a"), "with a key", ""))(t)
 	var locks sync.WaitGroup
 	t.Cleanup(locks.Wait) // runs when ctx has ended
 	for range 2 {         // the second call waits for the lock of the first
-		req := must(http.NewRequestWithContext(ctx, http.MethodPost, cl.Members[0].ClientURL+"/v3/lock/lock", strings.NewReader(`{"name": "bG9jaw=="}`)))(t)
+		req := must.Get(http.NewRequestWithContext(ctx, http.MethodPost, cl.Members[0].ClientURL+"/v3/lock/lock", strings.NewReader(`{"name": "bG9jaw=="}`)))(t)
 		locks.Go(func() {
 			if resp, err := http.DefaultClient.Do(req); err == nil {
 				_ = resp.Body.Close()
@@ -147,13 +148,13 @@ func useKeys(t *testing.T, cl *cluster.Cluster, o observed) {
 		})
 	}
 	o.until(t, cl.Members, "coordd_lock_waiting_calls", "etcd_debugging_server_lease_expired_total")
-	slow := must(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))(t) // never reads
+	slow := must.Get(pb.NewWatchClient(c.ActiveConnection()).Watch(ctx))(t) // never reads
 	if err := slow.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("large")}}}); err != nil {
 		t.Fatal(err)
 	}
 	large := strings.Repeat("x", 1<<20)
 	cluster.Eventually(t, cluster.StartLimit, func() error {
-		must(c.Put(ctx, "large", large))(t)
+		must.Get(c.Put(ctx, "large", large))(t)
 		o.look(t, cl.Members)
 		if !o["etcd_debugging_mvcc_slow_watcher_total"].moved || !o["etcd_debugging_mvcc_pending_events_total"].moved {
 			return fmt.Errorf("a client that does not read its watch is not slow")
@@ -168,20 +169,20 @@ func useMaintenance(t *testing.T, cl *cluster.Cluster, o observed) {
 	at := slices.Index(cl.Members, leader)
 	c := cl.Etcd(t, at)
 	ctx := limited(t)
-	rev := must(c.Put(ctx, "k", "v"))(t).Header.Revision
-	must(c.Compact(ctx, rev, clientv3.WithCompactPhysical()))(t)
-	must(c.Defragment(ctx, leader.ClientURL))(t)
-	must(c.HashKV(ctx, leader.ClientURL, 0))(t)
-	must(pb.NewMaintenanceClient(c.ActiveConnection()).Hash(ctx, &pb.HashRequest{}))(t)
-	snapshot := must(c.Snapshot(ctx))(t)
-	must(io.Copy(io.Discard, snapshot))(t)
+	rev := must.Get(c.Put(ctx, "k", "v"))(t).Header.Revision
+	must.Get(c.Compact(ctx, rev, clientv3.WithCompactPhysical()))(t)
+	must.Get(c.Defragment(ctx, leader.ClientURL))(t)
+	must.Get(c.HashKV(ctx, leader.ClientURL, 0))(t)
+	must.Get(pb.NewMaintenanceClient(c.ActiveConnection()).Hash(ctx, &pb.HashRequest{}))(t)
+	snapshot := must.Get(c.Snapshot(ctx))(t)
+	must.Get(io.Copy(io.Discard, snapshot))(t)
 	_ = snapshot.Close() // was read to the end
-	must(c.RoleAdd(ctx, "role"))(t)
+	must.Get(c.RoleAdd(ctx, "role"))(t)
 	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 77, Alarm: pb.AlarmType_NOSPACE}
-	must(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, alarm))(t)
+	must.Get(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, alarm))(t)
 	o.until(t, cl.Members, "etcd_debugging_server_alarms", "coordd_backup_last_success_timestamp_seconds")
 	alarm.Action = pb.AlarmRequest_DEACTIVATE
-	must(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, alarm))(t)
+	must.Get(pb.NewMaintenanceClient(c.ActiveConnection()).Alarm(ctx, alarm))(t)
 }
 
 // addLearner adds a member that receives a snapshot, and promotes it.
@@ -189,7 +190,7 @@ func addLearner(t *testing.T, cl *cluster.Cluster, o observed) {
 	c := cl.Etcd(t)
 	ctx := limited(t)
 	m := cluster.NewMember(t, "m4")
-	added := must(c.MemberAddAsLearner(ctx, []string{m.PeerURL}))(t)
+	added := must.Get(c.MemberAddAsLearner(ctx, []string{m.PeerURL}))(t)
 	if _, err := c.MemberPromote(ctx, added.Member.ID); err == nil {
 		t.Fatal("promoted a learner that was never started")
 	}
@@ -246,7 +247,7 @@ func breakCluster(t *testing.T, cl *cluster.Cluster, o observed) {
 			_, _ = c.Put(ctx, "k", "v") // nobody can write
 		}
 	})
-	health := must(http.NewRequestWithContext(ctx, http.MethodGet, leader.ClientURL+"/health", nil))(t)
+	health := must.Get(http.NewRequestWithContext(ctx, http.MethodGet, leader.ClientURL+"/health", nil))(t)
 	clients.Go(func() {
 		for ctx.Err() == nil {
 			if resp, err := http.DefaultClient.Do(health); err == nil {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -14,12 +15,12 @@ func TestValues(t *testing.T) {
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	m, c := cl.Members[0], cl.Etcd(t)
 	for _, k := range []string{"a", "b", "b"} {
-		must(c.Put(limited(t), k, "value"))(t)
+		must.Get(c.Put(limited(t), k, "value"))(t)
 	}
-	must(c.Get(limited(t), "a"))(t)
-	must(http.Get(m.ClientURL + "/health"))(t).Body.Close()
-	lease := must(c.Grant(limited(t), 600))(t)
-	must(c.Revoke(limited(t), lease.ID))(t)
+	must.Get(c.Get(limited(t), "a"))(t)
+	must.Get(http.Get(m.ClientURL + "/health"))(t).Body.Close()
+	lease := must.Get(c.Grant(limited(t), 600))(t)
+	must.Get(c.Revoke(limited(t), lease.ID))(t)
 	families := m.Metrics(t)
 	for _, want := range []struct {
 		name, labels string

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -34,12 +35,12 @@ func startPrometheus(t *testing.T, cl *cluster.Cluster) prometheus {
 		targets = append(targets, strings.TrimPrefix(u, "http://"))
 	}
 	config := fmt.Sprintf("global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\nrule_files: [%q]\nscrape_configs:\n  - job_name: coordd\n    static_configs: [{targets: [%s]}]\n",
-		must(filepath.Abs(filepath.Join(files, "rules.yml")))(t), strings.Join(targets, ", "))
+		must.Get(filepath.Abs(filepath.Join(files, "rules.yml")))(t), strings.Join(targets, ", "))
 	file, log := filepath.Join(dir, "prometheus.yml"), filepath.Join(dir, "log")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	output := must(os.Create(log))(t)
+	output := must.Get(os.Create(log))(t)
 	defer output.Close() // the process has its own descriptor
 	cmd := exec.Command("prometheus", "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address=127.0.0.1:0")
 	cmd.Stdout, cmd.Stderr = output, output
@@ -51,12 +52,12 @@ func startPrometheus(t *testing.T, cl *cluster.Cluster) prometheus {
 		_ = cmd.Process.Kill() // may have ended
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("end of the log of Prometheus:\n%s", cluster.Tail(string(must(os.ReadFile(log))(t)), 10))
+			t.Logf("end of the log of Prometheus:\n%s", cluster.Tail(string(must.Get(os.ReadFile(log))(t)), 10))
 		}
 	})
 	var address []string
 	cluster.Eventually(t, cluster.StartLimit, func() error {
-		text := must(os.ReadFile(log))(t)
+		text := must.Get(os.ReadFile(log))(t)
 		address = regexp.MustCompile(`msg="Listening on" address=(\S+)`).FindStringSubmatch(string(text))
 		if address == nil || !strings.Contains(string(text), "Server is ready") {
 			return fmt.Errorf("Prometheus is not ready")
@@ -69,7 +70,7 @@ func startPrometheus(t *testing.T, cl *cluster.Cluster) prometheus {
 // query returns the values of an expression.
 func (p prometheus) query(t *testing.T, expr string) (values []float64, err error) {
 	t.Helper()
-	req := must(http.NewRequestWithContext(limited(t), http.MethodGet, p.url+"/api/v1/query?query="+url.QueryEscape(expr), nil))(t)
+	req := must.Get(http.NewRequestWithContext(limited(t), http.MethodGet, p.url+"/api/v1/query?query="+url.QueryEscape(expr), nil))(t)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return nil, err
@@ -176,7 +177,7 @@ func TestExpressions(t *testing.T) {
 			}
 			continue
 		}
-		must(p.query(t, r.Expr))(t)
+		must.Get(p.query(t, r.Expr))(t)
 		for _, name := range metricNames.FindAllString(r.Expr, -1) {
 			if only[name] != "" {
 				continue
@@ -189,7 +190,7 @@ func TestExpressions(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	if firing := must(p.query(t, `ALERTS{alertstate="firing", severity="critical"}`))(t); len(firing) > 0 {
+	if firing := must.Get(p.query(t, `ALERTS{alertstate="firing", severity="critical"}`))(t); len(firing) > 0 {
 		t.Errorf("%d critical alerts for a healthy cluster", len(firing))
 	}
 	cl.Members[0].Kill()

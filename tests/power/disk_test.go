@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -35,12 +36,12 @@ func newDisk(t *testing.T, fs fileSystem) disk {
 	t.Helper()
 	need(t, "root, for a mount namespace", errNoNamespace)
 	mkfs := testprog.Debian(t, "mkfs."+fs.name, fs.tools)
-	d := disk{filepath.Join(must(filepath.EvalSymlinks(t.TempDir()))(t), "image"), t.TempDir()}
-	check(t, os.WriteFile(d.image, nil, 0o600))
-	check(t, os.Truncate(d.image, imageBytes))
-	check(t, system(mkfs, "-q", d.image))
+	d := disk{filepath.Join(must.Get(filepath.EvalSymlinks(t.TempDir()))(t), "image"), t.TempDir()}
+	must.OK(t, os.WriteFile(d.image, nil, 0o600))
+	must.OK(t, os.Truncate(d.image, imageBytes))
+	must.OK(t, system(mkfs, "-q", d.image))
 	need(t, "loop devices and a kernel with "+fs.name, d.mount())
-	t.Cleanup(func() { check(t, unix.Unmount(d.dir, unix.MNT_DETACH)) })
+	t.Cleanup(func() { must.OK(t, unix.Unmount(d.dir, unix.MNT_DETACH)) })
 	return d
 }
 
@@ -51,7 +52,7 @@ func (d disk) remount(t *testing.T) {
 	t.Helper()
 	// A process that another test is starting can hold a descriptor for a moment.
 	cluster.Eventually(t, limit, func() error { return unix.Unmount(d.dir, 0) })
-	check(t, d.mount())
+	must.OK(t, d.mount())
 }
 
 // control calls f with a descriptor of the file system. It returns an error instead if the descriptor

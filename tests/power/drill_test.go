@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -49,7 +50,7 @@ func newDrill(t *testing.T, fs fileSystem, size int, random *rand.Rand, flags ..
 	d.emptyArchive(t)
 	d.use(t, d.initialCluster())
 	d.start(t)
-	check(t, d.ready(t.Context()))
+	must.OK(t, d.ready(t.Context()))
 	d.addBallast(t)
 	return d
 }
@@ -58,7 +59,7 @@ func newDrill(t *testing.T, fs fileSystem, size int, random *rand.Rand, flags ..
 func connect(t *testing.T, url string) *clientv3.Client {
 	const pause = 50 * time.Millisecond
 	params := grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: pause, Multiplier: 1, MaxDelay: pause}, MinConnectTimeout: limit}
-	c := must(clientv3.New(clientv3.Config{
+	c := must.Get(clientv3.New(clientv3.Config{
 		Endpoints: []string{url}, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithConnectParams(params)},
 	}))(t)
 	t.Cleanup(func() { _ = c.Close() }) // the member may be gone
@@ -68,9 +69,9 @@ func connect(t *testing.T, url string) *clientv3.Client {
 func (d *drill) archive() string { return filepath.Join(d.store.dir, "archive") }
 
 func (d *drill) emptyArchive(t *testing.T) {
-	check(t, os.RemoveAll(d.archive()))
-	check(t, os.Mkdir(d.archive(), 0o700))
-	check(t, d.store.flush())
+	must.OK(t, os.RemoveAll(d.archive()))
+	must.OK(t, os.Mkdir(d.archive(), 0o700))
+	must.OK(t, d.store.flush())
 }
 
 // initialCluster returns the flag that lists the founders.
@@ -93,7 +94,7 @@ func (d *drill) use(t *testing.T, founding ...string) {
 func (d *drill) start(t *testing.T) {
 	for _, m := range d.machines {
 		if m.Pid() == 0 {
-			check(t, m.Start())
+			must.OK(t, m.Start())
 		}
 	}
 }
@@ -108,8 +109,8 @@ func kill(machines []*machine) {
 func (d *drill) wipe(t *testing.T) {
 	kill(d.machines)
 	for _, m := range d.machines {
-		check(t, os.RemoveAll(filepath.Dir(m.Dir)))
-		check(t, m.disk.flush())
+		must.OK(t, os.RemoveAll(filepath.Dir(m.Dir)))
+		must.OK(t, m.disk.flush())
 	}
 }
 
@@ -141,9 +142,9 @@ func (d *drill) cut(t *testing.T, victims []*machine, disks ...disk) {
 		}
 	}
 	if style == neighbour {
-		check(t, atOnce(disks, disk.commitJournal))
+		must.OK(t, atOnce(disks, disk.commitJournal))
 	}
-	check(t, atOnce(disks, disk.shutDown))
+	must.OK(t, atOnce(disks, disk.shutDown))
 	kill(victims)
 	for _, disk := range disks {
 		disk.remount(t)

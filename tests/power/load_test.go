@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -105,6 +106,6 @@ func (d *drill) addBallast(t *testing.T) {
 		for k := range 100 {
 			puts = append(puts, clientv3.OpPut(fmt.Sprintf("ballast/%d/%d", i, k), strings.Repeat(rand.Text(), 77)))
 		}
-		must(d.commit(t.Context(), puts...))(t)
+		must.Get(d.commit(t.Context(), puts...))(t)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -51,7 +52,7 @@ func (d *drill) cutWrites(t *testing.T) {
 func (d *drill) cutNewSegment(t *testing.T) {
 	victims := d.victims()
 	segments := func() []string {
-		return must(filepath.Glob(filepath.Join(victims[0].Dir, "member", "wal", "*.wal")))(t)
+		return must.Get(filepath.Glob(filepath.Join(victims[0].Dir, "member", "wal", "*.wal")))(t)
 	}
 	before, large := segments(), clientv3.OpPut("large", strings.Repeat("v", 1<<20))
 	defer d.load(t)()
@@ -68,7 +69,7 @@ func (d *drill) cutNewSegment(t *testing.T) {
 
 func (d *drill) cutCompaction(t *testing.T) {
 	d.addBallast(t)
-	victims, revision := d.victims(), must(d.mark(t.Context()))(t)
+	victims, revision := d.victims(), must.Get(d.mark(t.Context()))(t)
 	defer d.load(t)()
 	d.awaitWrites(t, 50)
 	defer background(t, victims[:1], func(ctx context.Context, m *machine) {
@@ -108,7 +109,7 @@ func (d *drill) cutUpload(t *testing.T) {
 	d.awaitChanges(t, d.archive(), 2)
 	d.pause(3 * time.Millisecond)
 	d.cut(t, d.machines, d.store)
-	must(d.archived(t, durable))(t)
+	must.Get(d.archived(t, durable))(t)
 }
 
 // cutRestore repeats backup restore only where the cut has interrupted it.
@@ -171,10 +172,10 @@ func (d *drill) cutTakeover(t *testing.T) {
 		m.Use(etcd, d.initialCluster())
 	}
 	d.start(t)
-	check(t, d.ready(t.Context()))
+	must.OK(t, d.ready(t.Context()))
 	d.addBallast(t)
 	for _, m := range d.machines {
-		check(t, m.disk.flush()) // how etcd creates its directories is not under test
+		must.OK(t, m.disk.flush()) // how etcd creates its directories is not under test
 	}
 	defer d.load(t)()
 	d.awaitWrites(t, 50)

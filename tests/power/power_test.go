@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -47,7 +48,7 @@ func TestPowerCuts(t *testing.T) {
 					t.Run(p.name, func(t *testing.T) {
 						p.run(d, t)
 						d.start(t)
-						check(t, d.verify(t.Context()))
+						must.OK(t, d.verify(t.Context()))
 					})
 				}
 				allCuts.Add(int64(d.cuts))
@@ -65,7 +66,7 @@ func TestCutsFindMissingFsync(t *testing.T) {
 			t.Parallel()
 			d := newDrill(t, fs, 1, rand.New(rand.NewPCG(testseed.Or(t, 0), 0)), "--unsafe-no-fsync")
 			for range 10 {
-				check(t, d.machines[0].disk.flush()) // so that the member does not simply begin empty
+				must.OK(t, d.machines[0].disk.flush()) // so that the member does not simply begin empty
 				d.cutWrites(t)
 				d.start(t)
 				err := d.verify(t.Context())
@@ -73,7 +74,7 @@ func TestCutsFindMissingFsync(t *testing.T) {
 					t.Log("as expected:", err)
 					return
 				}
-				check(t, err)
+				must.OK(t, err)
 			}
 			t.Errorf("%d cuts have lost nothing", d.cuts)
 		})

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -133,7 +134,7 @@ func (d *drill) archived(t *testing.T, want int64) (int64, error) {
 // awaitArchived waits until the archive has all earlier writes and one more. It returns its newest revision.
 func (d *drill) awaitArchived(t *testing.T) (newest int64) {
 	t.Helper()
-	want := must(d.mark(t.Context()))(t)
+	want := must.Get(d.mark(t.Context()))(t)
 	cluster.Eventually(t, limit, func() (err error) {
 		time.Sleep(500 * time.Millisecond) // a check costs more than the upload
 		newest, err = d.archived(t, want)

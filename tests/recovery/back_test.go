@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -31,7 +32,7 @@ func TestReturnToEtcd(t *testing.T) {
 		m := cluster.New(t, 1, "--bcrypt-cost=4").Members[0]
 		c, root := connect(t, m.ClientURL), "--user=root:secret"
 		writeRandom(t, c, newHistory(t, r, 0).Rand, 100)
-		must(c.Compact(t.Context(), 10))(t)
+		must.Get(c.Compact(t.Context(), 10))(t)
 		writeUsers(t, c)
 		want := contentsOf(t, m, 10, 0)
 		serve := func(snapshot string) *cluster.Member {
@@ -39,7 +40,7 @@ func TestReturnToEtcd(t *testing.T) {
 			e := r.restore(t, snapshot)
 			e.Restart(t)
 			want.check(t, e)
-			put := must(login(t, connect(t, e.ClientURL), "ann", "second").Put(t.Context(), "k", "back"))(t)
+			put := must.Get(login(t, connect(t, e.ClientURL), "ann", "second").Put(t.Context(), "k", "back"))(t)
 			if put.Header.Revision != want.Revision+1 {
 				t.Errorf("revision %d follows %d", put.Header.Revision, want.Revision)
 			}
@@ -49,7 +50,7 @@ func TestReturnToEtcd(t *testing.T) {
 		convert := func(source string) string {
 			path := filepath.Join(t.TempDir(), "etcd.db")
 			run(t, "snapshot", "convert", source, path, "--for-etcd", r.version)
-			if files := must(os.ReadDir(filepath.Dir(path)))(t); len(files) != 1 {
+			if files := must.Get(os.ReadDir(filepath.Dir(path)))(t); len(files) != 1 {
 				t.Errorf("the conversion has left %v", files)
 			}
 			return path
@@ -61,13 +62,13 @@ func TestReturnToEtcd(t *testing.T) {
 		want.check(t, created(t, "import", "--from", e.Dir))
 		want.check(t, created(t, "import", "--from", r.restore(t, backup).Dir))
 
-		must(login(t, c, "root", "secret").Put(t.Context(), "last", "in the WAL"))(t)
+		must.Get(login(t, c, "root", "secret").Put(t.Context(), "last", "in the WAL"))(t)
 		want = contentsOf(t, m, 10, 0)
 		m.Kill()
 		serve(convert(m.Dir))
 
 		m = created(t, "snapshot", "restore", backup)
-		raised := must(login(t, connect(t, m.ClientURL), "root", "secret").Get(t.Context(), "k"))(t).Header.Revision
+		raised := must.Get(login(t, connect(t, m.ClientURL), "root", "secret").Get(t.Context(), "k"))(t).Header.Revision
 		want = contentsOf(t, m, raised, 0)
 		serve(convert(save(t, m, root))).Restart(t)
 	})
@@ -77,20 +78,20 @@ func TestReturnToEtcd(t *testing.T) {
 func TestLeaseReturnsToEtcd(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
 		m := cluster.New(t, 1).Members[0]
-		id := must(connect(t, m.ClientURL).Grant(t.Context(), 10_000))(t).ID
+		id := must.Get(connect(t, m.ClientURL).Grant(t.Context(), 10_000))(t).ID
 		m.Stop()
-		data := must(apply.Open(datadir.Dir{Root: m.Dir}.Data(), apply.Options{}))(t)
+		data := must.Get(apply.Open(datadir.Dir{Root: m.Dir}.Data(), apply.Options{}))(t)
 		if _, ok := data.Leases.Checkpoint(lease.ID(id), 500); !ok {
 			t.Error("the lease is not in the data file")
 		}
-		must(0, errors.Join(data.Commit(true), data.Close()))(t)
+		must.Get(0, errors.Join(data.Commit(true), data.Close()))(t)
 		path := filepath.Join(t.TempDir(), "piped.db")
-		must(0, os.WriteFile(path, []byte(run(t, "snapshot", "convert", m.Dir, "-", "--for-etcd", "v"+r.version+".1")), 0o600))(t)
+		must.Get(0, os.WriteFile(path, []byte(run(t, "snapshot", "convert", m.Dir, "-", "--for-etcd", "v"+r.version+".1")), 0o600))(t)
 		e := r.restore(t, path)
 		e.Restart(t)
 		c := connect(t, e.ClientURL)
-		must(c.KeepAliveOnce(t.Context(), id))(t)
-		if ttl := must(c.TimeToLive(t.Context(), id))(t).TTL; ttl < 9000 {
+		must.Get(c.KeepAliveOnce(t.Context(), id))(t)
+		if ttl := must.Get(c.TimeToLive(t.Context(), id))(t).TTL; ttl < 9000 {
 			t.Errorf("the renewed lease has %d s left", ttl)
 		}
 	})
@@ -106,11 +107,11 @@ func TestConvertRefuses(t *testing.T) {
 	if out := run(t, "snapshot", "save", backup, "--for-etcd=3.6", "--endpoints", m.ClientURL); out != "Snapshot for etcd 3.6 saved at "+backup+"\n" {
 		t.Errorf("the output is %q", out)
 	}
-	data := must(os.ReadFile(backup))(t)
+	data := must.Get(os.ReadFile(backup))(t)
 	data[len(data)/2]++
-	must(0, os.WriteFile(backup, data, 0o600))(t)
+	must.Get(0, os.WriteFile(backup, data, 0o600))(t)
 	refused(t, []string{"damaged"}, "snapshot", "convert", backup, to, "--for-etcd=3.6")
-	if files := must(os.ReadDir(filepath.Dir(to)))(t); len(files) > 0 {
+	if files := must.Get(os.ReadDir(filepath.Dir(to)))(t); len(files) > 0 {
 		t.Errorf("the commands have left %v", files)
 	}
 }
@@ -122,17 +123,17 @@ func TestRevisionsOfRestores(t *testing.T) {
 	next := func(m *cluster.Member, short bool) *cluster.Member {
 		t.Helper()
 		c := connect(t, m.ClientURL)
-		if first := must(c.Get(t.Context(), "k", clientv3.WithCountOnly()))(t).Header.Revision; first <= last || (first < 1e14) != short {
+		if first := must.Get(c.Get(t.Context(), "k", clientv3.WithCountOnly()))(t).Header.Revision; first <= last || (first < 1e14) != short {
 			t.Fatalf("revision %d follows %d; short revisions are wanted: %t", first, last, short)
 		}
-		last = must(c.Put(t.Context(), "k", "v"))(t).Header.Revision
+		last = must.Get(c.Put(t.Context(), "k", "v"))(t).Header.Revision
 		return m
 	}
 	m := cluster.New(t, 1).Members[0]
 	cluster.Eventually(t, limit, func() error {
-		r := must(http.Get(m.ClientURL + "/metrics"))(t)
+		r := must.Get(http.Get(m.ClientURL + "/metrics"))(t)
 		defer r.Body.Close()
-		if strings.Contains(string(must(io.ReadAll(r.Body))(t)), "\ncoordd_format_level 1\n") {
+		if strings.Contains(string(must.Get(io.ReadAll(r.Body))(t)), "\ncoordd_format_level 1\n") {
 			return errors.New("the format level has not risen")
 		}
 		return nil
@@ -145,7 +146,7 @@ func TestRevisionsOfRestores(t *testing.T) {
 	}
 	run(t, "recover", "--data-dir", m.Dir, "--force")
 	m.Restart(t)
-	must(connect(t, next(m, true).ClientURL).MemberAddAsLearner(t.Context(), []string{cluster.NewMember(t, "never").PeerURL}))(t)
+	must.Get(connect(t, next(m, true).ClientURL).MemberAddAsLearner(t.Context(), []string{cluster.NewMember(t, "never").PeerURL}))(t)
 	m.Kill()
 	m.Use(cluster.Program(t), "--force-new-cluster")
 	m.Restart(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -20,10 +21,10 @@ func commandsWithQuotas(t *testing.T) map[string][]string {
 	c := cluster.New(t, 1, "--backup-url", archive)
 	c.AwaitLevel(t)
 	own := c.Native(t)
-	must(own.SetQuota(t.Context(), "a/", client.QuotaLimits{Keys: 1}))(t)
-	must(own.SetQuota(t.Context(), "-it's b/", client.QuotaLimits{Bytes: 1<<20 + 1}))(t)
-	must(own.Put(t.Context(), "a/1", "old"))(t)
-	revision := must(own.Put(t.Context(), "a/1", "v"))(t).Header.Revision
+	must.Get(own.SetQuota(t.Context(), "a/", client.QuotaLimits{Keys: 1}))(t)
+	must.Get(own.SetQuota(t.Context(), "-it's b/", client.QuotaLimits{Bytes: 1<<20 + 1}))(t)
+	must.Get(own.Put(t.Context(), "a/1", "old"))(t)
+	revision := must.Get(own.Put(t.Context(), "a/1", "v"))(t).Header.Revision
 	cluster.Eventually(t, limit, func() error {
 		if r := cluster.Run(t, limit, "backup", "verify", archive); !strings.Contains(r.Stdout, fmt.Sprint("up to revision ", revision)) {
 			return fmt.Errorf("the archive is behind: %+v", r)
@@ -46,7 +47,7 @@ func TestClockAndQuotas(t *testing.T) {
 		for _, clock := range []string{"short", "long"} {
 			t.Run(name+"/"+clock, func(t *testing.T) {
 				c, notes := startWithClock(t, command, clock)
-				if quotas := must(c.Native(t).Quotas(t.Context()))(t); len(quotas) > 0 || !strings.Contains(notes, "removed 2 quotas") {
+				if quotas := must.Get(c.Native(t).Quotas(t.Context()))(t); len(quotas) > 0 || !strings.Contains(notes, "removed 2 quotas") {
 					t.Fatalf("the quotas are %v, after the notes %q", quotas, notes)
 				}
 				_, advice, _ := strings.Cut(notes, ":\n")
@@ -77,7 +78,7 @@ func startWithClock(t *testing.T, command []string, clock string) (_ *cluster.Cl
 	}
 	earliest := apply.Clock(clock).At(time.Now())
 	c.Start(t)
-	got := must(c.Etcd(t).Get(t.Context(), "a/1"))(t).Header.Revision
+	got := must.Get(c.Etcd(t).Get(t.Context(), "a/1"))(t).Header.Revision
 	if latest := apply.Clock(clock).At(time.Now()); got < earliest || got > latest {
 		t.Errorf("the revision is %d, but the clock went from %d to %d", got, earliest, latest)
 	}
@@ -91,7 +92,7 @@ func wantQuotas(t *testing.T, c *client.Client) {
 	want := []string{"-it's b/: 0 of 0 keys, 0 of 1048577 bytes", "a/: 1 of 1 keys, 68 of 0 bytes"}
 	cluster.Eventually(t, limit, func() error {
 		var got []string
-		for _, q := range must(c.Quotas(t.Context()))(t) {
+		for _, q := range must.Get(c.Quotas(t.Context()))(t) {
 			got = append(got, fmt.Sprintf("%s: %d of %d keys, %d of %d bytes", q.Prefix, q.Keys, q.MaxKeys, q.Bytes, q.MaxBytes))
 		}
 		if !slices.Equal(got, want) {

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -25,17 +26,17 @@ func TestFrozenBackupDisk(t *testing.T) {
 		return nil
 	}
 	testprog.Debian(t, "fsfreeze", "util-linux")
-	must(0, system(testprog.Debian(t, "mkfs.ext4", "e2fsprogs"), "-q", image, "200M"))(t)
+	must.Get(0, system(testprog.Debian(t, "mkfs.ext4", "e2fsprogs"), "-q", image, "200M"))(t)
 	if err := system("mount", "-o", "loop", image, disk); err != nil {
 		t.Skip("needs root and loop devices:", err)
 	}
-	t.Cleanup(func() { must(0, system("umount", disk))(t) })
+	t.Cleanup(func() { must.Get(0, system("umount", disk))(t) })
 	old := cluster.New(t, 1, "--backup-dir", disk, "--backup-interval", "1s").Members[0]
-	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
-	must(0, system("fsfreeze", "--freeze", disk))(t)
-	t.Cleanup(func() { must(0, system("fsfreeze", "--unfreeze", disk))(t) })
+	must.Get(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	must.Get(0, system("fsfreeze", "--freeze", disk))(t)
+	t.Cleanup(func() { must.Get(0, system("fsfreeze", "--unfreeze", disk))(t) })
 	cluster.Eventually(t, limit, func() error {
-		for _, path := range must(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", old.Pid())))(t) {
+		for _, path := range must.Get(filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", old.Pid())))(t) {
 			if function, _ := os.ReadFile(path); strings.Contains(string(function), "rwsem") { // the thread may have ended
 				return nil
 			}
@@ -43,7 +44,7 @@ func TestFrozenBackupDisk(t *testing.T) {
 		return errors.New("no thread waits for the frozen disk")
 	})
 
-	must(0, syscall.Kill(old.Pid(), syscall.SIGTERM))(t)
+	must.Get(0, syscall.Kill(old.Pid(), syscall.SIGTERM))(t)
 	next := cluster.NewMember(t, old.Name)
 	next.Dir, next.ClientURL, next.PeerURL = old.Dir, old.ClientURL, old.PeerURL
 	cluster.Eventually(t, limit, func() error {
@@ -51,10 +52,10 @@ func TestFrozenBackupDisk(t *testing.T) {
 			return errors.New("the log does not name the disk")
 		}
 		next.Kill()
-		must(0, next.Start())(t)
+		must.Get(0, next.Start())(t)
 		return next.WaitReady(limit)
 	})
-	if got := must(connect(t, next.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
+	if got := must.Get(connect(t, next.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
 		t.Error("the key is missing")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -123,10 +124,10 @@ func (h *history) changeKeys(ctx context.Context, root bool) (err error) {
 		}
 	default:
 		alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}
-		must(h.c.Alarm(h.root(), alarm))(h.t)
+		must.Get(h.c.Alarm(h.root(), alarm))(h.t)
 		h.steps(10)
 		alarm.Action = pb.AlarmRequest_DEACTIVATE
-		must(h.c.Alarm(h.root(), alarm))(h.t)
+		must.Get(h.c.Alarm(h.root(), alarm))(h.t)
 	}
 	return err
 }
@@ -157,7 +158,7 @@ func (h *history) changeRights(ctx context.Context) (err error) {
 	default:
 		_, err = h.c.AuthDisable(ctx, &pb.AuthDisableRequest{})
 		h.steps(3)
-		must(h.c.AuthEnable(h.root(), &pb.AuthEnableRequest{}))(h.t)
+		must.Get(h.c.AuthEnable(h.root(), &pb.AuthEnableRequest{}))(h.t)
 	}
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -55,10 +56,10 @@ func TestImport(t *testing.T) {
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	writeRandom(t, e.client, r, 200)
-	rev := must(e.client.Get(t.Context(), "x"))(t).Header.Revision
-	must(e.client.Compact(t.Context(), rev/2))(t) // etcd now writes its data file
+	rev := must.Get(e.client.Get(t.Context(), "x"))(t).Header.Revision
+	must.Get(e.client.Compact(t.Context(), rev/2))(t) // etcd now writes its data file
 	writeRandom(t, e.client, r, 200)
-	must(e.client.MemberAddAsLearner(t.Context(), []string{"http://127.0.0.1:1"}))(t)
+	must.Get(e.client.MemberAddAsLearner(t.Context(), []string{"http://127.0.0.1:1"}))(t)
 	writeUsers(t, e.client)
 
 	m := cluster.NewMember(t, "m1")
@@ -103,23 +104,23 @@ func writeRandom(t *testing.T, c *clientv3.Client, r *rand.Rand, n int) {
 func writeUsers(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := t.Context()
-	must(c.UserAdd(ctx, "root", "secret"))(t)
-	must(c.UserGrantRole(ctx, "root", "root"))(t)
-	must(c.RoleAdd(ctx, "writer"))(t)
-	must(c.RoleGrantPermission(ctx, "writer", "k", "l", clientv3.PermissionType(clientv3.PermReadWrite)))(t)
-	must(c.UserAdd(ctx, "ann", "first"))(t)
-	must(c.UserAdd(ctx, "bob", "bob"))(t)
-	must(c.UserChangePassword(ctx, "ann", "second"))(t)
-	must(c.UserGrantRole(ctx, "ann", "writer"))(t)
-	must(c.AuthEnable(ctx))(t)
+	must.Get(c.UserAdd(ctx, "root", "secret"))(t)
+	must.Get(c.UserGrantRole(ctx, "root", "root"))(t)
+	must.Get(c.RoleAdd(ctx, "writer"))(t)
+	must.Get(c.RoleGrantPermission(ctx, "writer", "k", "l", clientv3.PermissionType(clientv3.PermReadWrite)))(t)
+	must.Get(c.UserAdd(ctx, "ann", "first"))(t)
+	must.Get(c.UserAdd(ctx, "bob", "bob"))(t)
+	must.Get(c.UserChangePassword(ctx, "ann", "second"))(t)
+	must.Get(c.UserGrantRole(ctx, "ann", "writer"))(t)
+	must.Get(c.AuthEnable(ctx))(t)
 	ann := login(t, c, "ann", "second")
-	must(ann.Put(ctx, "k by ann", "allowed"))(t)
+	must.Get(ann.Put(ctx, "k by ann", "allowed"))(t)
 	if _, err := ann.Put(ctx, "x by ann", "refused"); err == nil {
 		t.Fatal("ann may write x")
 	}
 	root := login(t, c, "root", "secret")
-	must(root.UserDelete(ctx, "bob"))(t)
-	must(root.Grant(ctx, 5000))(t)
+	must.Get(root.UserDelete(ctx, "bob"))(t)
+	must.Get(root.Grant(ctx, 5000))(t)
 }
 
 func login(t *testing.T, c *clientv3.Client, user, password string) *clientv3.Client {
@@ -148,7 +149,7 @@ func compare(t *testing.T, want, got *clientv3.Client) {
 	if diff := cmp.Diff(read(t, want), read(t, got)); diff != "" {
 		t.Errorf("difference between etcd (-) and coordd (+):\n%s", diff)
 	}
-	must(login(t, got, "ann", "second").Put(t.Context(), "k", "after the import"))(t)
+	must.Get(login(t, got, "ann", "second").Put(t.Context(), "k", "after the import"))(t)
 }
 
 func read(t *testing.T, c *clientv3.Client) (s state) {
@@ -156,36 +157,25 @@ func read(t *testing.T, c *clientv3.Client) (s state) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	c = login(t, c, "root", "secret")
-	hash := must(c.HashKV(ctx, c.Endpoints()[0], 0))(t)
+	hash := must.Get(c.HashKV(ctx, c.Endpoints()[0], 0))(t)
 	s.Hash, s.CompactRevision, s.Revision = int64(hash.Hash), hash.CompactRevision, hash.HashRevision
-	s.Keys = must(c.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithCountOnly()))(t).Count
+	s.Keys = must.Get(c.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithCountOnly()))(t).Count
 	s.Leases = make(map[clientv3.LeaseID]string)
-	for _, l := range must(c.Leases(ctx))(t).Leases {
-		ttl := must(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
+	for _, l := range must.Get(c.Leases(ctx))(t).Leases {
+		ttl := must.Get(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
 		slices.SortFunc(ttl.Keys, slices.Compare)
 		s.Leases[l.ID] = fmt.Sprintf("%d %q", ttl.GrantedTTL, ttl.Keys)
 	}
 	s.Users, s.Roles = make(map[string][]string), make(map[string]string)
-	for _, name := range must(c.UserList(ctx))(t).Users {
-		s.Users[name] = must(c.UserGet(ctx, name))(t).Roles
+	for _, name := range must.Get(c.UserList(ctx))(t).Users {
+		s.Users[name] = must.Get(c.UserGet(ctx, name))(t).Roles
 	}
-	for _, name := range must(c.RoleList(ctx))(t).Roles {
-		s.Roles[name] = fmt.Sprint(must(c.RoleGet(ctx, name))(t).Perm)
+	for _, name := range must.Get(c.RoleList(ctx))(t).Roles {
+		s.Roles[name] = fmt.Sprint(must.Get(c.RoleGet(ctx, name))(t).Perm)
 	}
-	auth := must(c.AuthStatus(ctx))(t)
+	auth := must.Get(c.AuthStatus(ctx))(t)
 	s.Auth = fmt.Sprint(auth.Enabled, auth.AuthRevision)
 	return s
-}
-
-// must returns the value, and fails the test if there is an error.
-func must[T any](v T, err error) func(t testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 // TestImportedIDs imports the same etcd cluster before and after a write. The new clusters have different ids, so
@@ -204,7 +194,7 @@ func TestImportedIDs(t *testing.T) {
 		return r.ID.String()
 	}
 	before := e.killed(t)
-	must(e.client.Put(t.Context(), "k", "v"))(t)
+	must.Get(e.client.Put(t.Context(), "k", "v"))(t)
 	after := e.killed(t)
 	if a, b := id(before), id(after); a == b {
 		t.Errorf("both clusters have the member %s", a)
@@ -226,7 +216,7 @@ func TestImportRefuses(t *testing.T) {
 func TestMoveLiveCluster(t *testing.T) {
 	e := startEtcd(t, 1, nil)[0]
 	for i := range 100 {
-		must(e.client.Put(t.Context(), fmt.Sprintf("k%03d", i), "before"))(t)
+		must.Get(e.client.Put(t.Context(), fmt.Sprintf("k%03d", i), "before"))(t)
 	}
 	m := cluster.New(t, 1).Members[0]
 	mirror := exec.CommandContext(t.Context(), cluster.Program(t), "make-mirror", m.ClientURL, "--endpoints", e.client.Endpoints()[0], "--progress-key", "mirror")
@@ -235,12 +225,12 @@ func TestMoveLiveCluster(t *testing.T) {
 	}
 	defer mirror.Wait()                       //nolint:errcheck // it was interrupted
 	defer mirror.Process.Signal(os.Interrupt) //nolint:errcheck // it may have ended
-	must(e.client.Delete(t.Context(), "k050"))(t)
-	must(e.client.Put(t.Context(), "k051", "after"))(t)
+	must.Get(e.client.Delete(t.Context(), "k050"))(t)
+	must.Get(e.client.Put(t.Context(), "k051", "after"))(t)
 
 	to := connect(t, m.ClientURL)
 	cluster.Eventually(t, limit, func() error {
-		want, got := must(e.client.Get(t.Context(), "k", clientv3.WithPrefix()))(t), must(to.Get(t.Context(), "k", clientv3.WithPrefix()))(t)
+		want, got := must.Get(e.client.Get(t.Context(), "k", clientv3.WithPrefix()))(t), must.Get(to.Get(t.Context(), "k", clientv3.WithPrefix()))(t)
 		if diff := cmp.Diff(values(want), values(got)); diff != "" {
 			return fmt.Errorf("difference between etcd (-) and coordd (+):\n%s", diff)
 		}
@@ -287,7 +277,7 @@ func TestImportCluster(t *testing.T) {
 	m := cluster.NewMember(t, "m1")
 	t.Log(run(t, "import", "--from", dirs, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL))
 	m.Restart(t)
-	got := must(connect(t, m.ClientURL).Get(t.Context(), "k", clientv3.WithPrefix()))(t)
+	got := must.Get(connect(t, m.ClientURL).Get(t.Context(), "k", clientv3.WithPrefix()))(t)
 	if got.Count < acknowledged || string(got.Kvs[got.Count-1].Key) != fmt.Sprintf("k%06d", got.Count-1) {
 		t.Errorf("%d keys, and %d were acknowledged", got.Count, acknowledged)
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -18,7 +19,7 @@ func TestUnreadableFiles(t *testing.T) {
 	m.Stop()
 	for _, part := range []string{"", "member", "member/wal", "member/pair", "member/snap/db"} {
 		path, away := filepath.Join(m.Dir, part), filepath.Join(t.TempDir(), "away")
-		must(0, errors.Join(os.Rename(path, away), os.Symlink(path, path)))(t)
+		must.Get(0, errors.Join(os.Rename(path, away), os.Symlink(path, path)))(t)
 		commands := [][]string{
 			{"recover", "--data-dir", m.Dir, "--force"},
 			{"recover", "--from", m.Dir, "--data-dir", t.TempDir(), "--force"},
@@ -40,7 +41,7 @@ func TestUnreadableFiles(t *testing.T) {
 				t.Errorf("%q cannot be read: coordd %s: exit code %d and %s", part, strings.Join(args, " "), r.Code, out)
 			}
 		}
-		must(0, errors.Join(os.Remove(path), os.Rename(away, path)))(t)
+		must.Get(0, errors.Join(os.Remove(path), os.Rename(away, path)))(t)
 	}
 	m.Restart(t) // nothing has changed
 }
@@ -55,10 +56,10 @@ func TestDifferentSnapshots(t *testing.T) {
 			"--initial-advertise-peer-urls", m.PeerURL, "--initial-cluster", a.Name+"="+a.PeerURL+","+b.Name+"="+b.PeerURL)
 	}
 	restore(a, save(t, old))
-	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	must.Get(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
 	newer := save(t, old)
 	restore(b, newer)
-	must(0, errors.Join(a.Start(), b.Start()))(t)
+	must.Get(0, errors.Join(a.Start(), b.Start()))(t)
 	cluster.Eventually(t, limit, func() error {
 		if !strings.Contains(a.Log()+b.Log(), "were restored from different snapshots") {
 			return errors.New("no member names the cause")

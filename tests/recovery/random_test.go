@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/tests/cluster"
@@ -59,7 +60,7 @@ func TestRandomCluster(t *testing.T) {
 			change()
 		}
 		members := g.list()
-		if s := must(dial(t, g.Members[2]).Status(h.root(), &pb.StatusRequest{}))(t); h.IntN(2) == 0 && s.Leader != s.Header.MemberId {
+		if s := must.Get(dial(t, g.Members[2]).Status(h.root(), &pb.StatusRequest{}))(t); h.IntN(2) == 0 && s.Leader != s.Header.MemberId {
 			g.Members[2].Kill() // its data become stale
 		}
 		h.steps(h.IntN(80))
@@ -100,7 +101,7 @@ type growing struct {
 }
 
 func (g *growing) list() *pb.MemberListResponse {
-	return must(g.c.MemberList(g.root(), &pb.MemberListRequest{Linearizable: true}))(g.t)
+	return must.Get(g.c.MemberList(g.root(), &pb.MemberListRequest{Linearizable: true}))(g.t)
 }
 
 // change repeats a change of members until one member accepts it. Only the leader promotes, and Raft drops a
@@ -138,7 +139,7 @@ func (g *growing) addVoter() {
 	}
 	id := g.addLearner(m)
 	for _, other := range g.Members { // each must know the new member before it is asked
-		must(dial(g.t, other).MemberList(g.root(), &pb.MemberListRequest{Linearizable: true}))(g.t)
+		must.Get(dial(g.t, other).MemberList(g.root(), &pb.MemberListRequest{Linearizable: true}))(g.t)
 	}
 	m.Use(testprog.Etcd(g.t, g.version, "etcd"), initial, "--initial-cluster-state=existing", g.batch)
 	m.Restart(g.t)
@@ -177,7 +178,7 @@ func describeMembers(list *pb.MemberListResponse) (all []string) {
 // checkMembers fails the test unless these members are found in the files of a stopped member of etcd.
 func checkMembers(t *testing.T, m *cluster.Member, want *pb.MemberListResponse) {
 	t.Helper()
-	e := must(recovery.OpenEtcd(datadir.Dir{Root: m.Dir}))(t)
+	e := must.Get(recovery.OpenEtcd(datadir.Dir{Root: m.Dir}))(t)
 	defer e.Close()
 	got := &pb.MemberListResponse{Header: &pb.ResponseHeader{ClusterId: uint64(e.Cluster)}}
 	for _, m := range e.Members {
@@ -220,7 +221,7 @@ func startWriters(t *testing.T, c caller) *writers {
 func (w *writers) check(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	c, got := dial(t, m), map[string]int64{}
-	for _, kv := range must(c.Range(c.as(t.Context(), "root", "secret"), &pb.RangeRequest{Key: []byte("w"), RangeEnd: []byte("x")}))(t).Kvs {
+	for _, kv := range must.Get(c.Range(c.as(t.Context(), "root", "secret"), &pb.RangeRequest{Key: []byte("w"), RangeEnd: []byte("x")}))(t).Kvs {
 		got[string(kv.Key)] = kv.ModRevision
 	}
 	if len(got) == 0 {

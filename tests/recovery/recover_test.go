@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -21,10 +22,10 @@ func TestRecover(t *testing.T) {
 	client := c.Etcd(t)
 	var last int64
 	for i := range 200 {
-		last = must(client.Put(t.Context(), fmt.Sprintf("k%03d", i), "v"))(t).Header.Revision
+		last = must.Get(client.Put(t.Context(), fmt.Sprintf("k%03d", i), "v"))(t).Header.Revision
 	}
-	lease := must(client.Grant(t.Context(), 1000))(t).ID
-	last = must(client.Put(t.Context(), "leased", "v", clientv3.WithLease(lease)))(t).Header.Revision
+	lease := must.Get(client.Grant(t.Context(), 1000))(t).ID
+	last = must.Get(client.Put(t.Context(), "leased", "v", clientv3.WithLease(lease)))(t).Header.Revision
 	survivor := c.Members[0]
 	cluster.Eventually(t, limit, func() error { // everything that the survivor had is tested, so it must have all
 		st, err := client.Status(t.Context(), survivor.ClientURL)
@@ -49,18 +50,18 @@ func TestRecover(t *testing.T) {
 	t.Log(run(t, "recover", "--data-dir", survivor.Dir))
 	survivor.Restart(t)
 	one := connect(t, survivor.ClientURL)
-	got := must(one.Get(t.Context(), "k", clientv3.WithPrefix()))(t)
+	got := must.Get(one.Get(t.Context(), "k", clientv3.WithPrefix()))(t)
 	t.Logf("recovered after %v", time.Since(begin))
 	if got.Count != 200 || got.Header.Revision <= last {
 		t.Errorf("%d keys at revision %d, want 200 after %d", got.Count, got.Header.Revision, last)
 	}
-	if ttl := must(one.TimeToLive(t.Context(), lease, clientv3.WithAttachedKeys()))(t); len(ttl.Keys) != 1 || ttl.GrantedTTL != 1000 {
+	if ttl := must.Get(one.TimeToLive(t.Context(), lease, clientv3.WithAttachedKeys()))(t); len(ttl.Keys) != 1 || ttl.GrantedTTL != 1000 {
 		t.Errorf("the lease is %+v", ttl)
 	}
-	if members := must(one.MemberList(t.Context()))(t).Members; len(members) != 1 {
+	if members := must.Get(one.MemberList(t.Context()))(t).Members; len(members) != 1 {
 		t.Errorf("members %v", members)
 	}
-	must(one.Put(t.Context(), "k", "after the recovery"))(t)
+	must.Get(one.Put(t.Context(), "k", "after the recovery"))(t)
 	if _, err := os.Stat(filepath.Join(survivor.Dir, "member.old", "snap", "db")); err != nil {
 		t.Error(err)
 	}
@@ -85,7 +86,7 @@ func TestRecover(t *testing.T) {
 // TestRecoverOtherDirectories names directories that do not fit together.
 func TestRecoverOtherDirectories(t *testing.T) {
 	a, b := cluster.New(t, 1), cluster.New(t, 1)
-	must(a.Etcd(t).Put(t.Context(), "k", "a"))(t)
+	must.Get(a.Etcd(t).Put(t.Context(), "k", "a"))(t)
 	dirs := []string{a.Members[0].Dir, b.Members[0].Dir}
 	a.Kill()
 	b.Kill()
@@ -98,7 +99,7 @@ func TestRecoverOtherDirectories(t *testing.T) {
 // TestRecoverCopy makes a cluster at another address from the files that an earlier recovery has kept.
 func TestRecoverCopy(t *testing.T) {
 	old, m := cluster.New(t, 1).Members[0], cluster.NewMember(t, "m1")
-	must(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
+	must.Get(connect(t, old.ClientURL).Put(t.Context(), "k", "v"))(t)
 	old.Kill()
 	run(t, "recover", "--data-dir", old.Dir, "--force")
 	out := run(t, "recover", "--from", filepath.Join(old.Dir, "member.old"), "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.PeerURL, "--force")
@@ -106,7 +107,7 @@ func TestRecoverCopy(t *testing.T) {
 		t.Errorf("the output is %q", out)
 	}
 	m.Restart(t)
-	if got := must(connect(t, m.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
+	if got := must.Get(connect(t, m.ClientURL).Get(t.Context(), "k"))(t); got.Count != 1 {
 		t.Error("the key is missing")
 	}
 }

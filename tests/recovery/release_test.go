@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -36,7 +37,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			key := filepath.Join(t.TempDir(), "key")
-			must(0, os.WriteFile(key, []byte(strings.Repeat("k", 64)), 0o600))(t)
+			must.Get(0, os.WriteFile(key, []byte(strings.Repeat("k", 64)), 0o600))(t)
 			test(t, release{version, []string{"--bcrypt-cost=4", "--strict-reconfig-check=false", "--auth-token=jwt,sign-method=HS256,ttl=1h,priv-key=" + key}})
 		})
 	}
@@ -81,11 +82,11 @@ func holdDataFile(t *testing.T, m *cluster.Member) (kill func()) {
 	t.Helper()
 	m.Stop()
 	path := datadir.Dir{Root: m.Dir}.Data()
-	data := must(os.ReadFile(path))(t)
+	data := must.Get(os.ReadFile(path))(t)
 	m.Restart(t)
 	return func() {
 		m.Kill()
-		must(0, os.WriteFile(path, data, 0o600))(t)
+		must.Get(0, os.WriteFile(path, data, 0o600))(t)
 	}
 }
 
@@ -100,7 +101,7 @@ type caller struct {
 
 func dial(t *testing.T, m *cluster.Member) caller {
 	t.Helper()
-	c := must(grpc.NewClient(strings.TrimPrefix(m.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	c := must.Get(grpc.NewClient(strings.TrimPrefix(m.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	return caller{pb.NewKVClient(c), pb.NewLeaseClient(c), pb.NewAuthClient(c), pb.NewClusterClient(c), pb.NewMaintenanceClient(c)}
 }
@@ -118,9 +119,9 @@ func (c caller) as(ctx context.Context, user, password string) context.Context {
 func enableAuth(t *testing.T, m *cluster.Member) {
 	t.Helper()
 	c := connect(t, m.ClientURL)
-	must(c.UserAdd(t.Context(), "root", "secret"))(t)
-	must(c.UserGrantRole(t.Context(), "root", "root"))(t)
-	must(c.AuthEnable(t.Context()))(t)
+	must.Get(c.UserAdd(t.Context(), "root", "secret"))(t)
+	must.Get(c.UserGrantRole(t.Context(), "root", "root"))(t)
+	must.Get(c.AuthEnable(t.Context()))(t)
 }
 
 // contents is what clients can find out about the data up to a revision.
@@ -142,7 +143,7 @@ func contentsOf(t *testing.T, m *cluster.Member, compacted, revision int64) cont
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	c, raw := login(t, connect(t, m.ClientURL), "root", "secret"), dial(t, m)
-	all := must(c.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithRev(revision)))(t)
+	all := must.Get(c.Get(ctx, "", clientv3.WithFromKey(), clientv3.WithRev(revision)))(t)
 	if revision == 0 {
 		revision = all.Header.Revision
 	}
@@ -167,17 +168,17 @@ func contentsOf(t *testing.T, m *cluster.Member, compacted, revision int64) cont
 			}
 		}
 	}
-	for _, l := range must(c.Leases(ctx))(t).Leases {
-		ttl := must(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
+	for _, l := range must.Get(c.Leases(ctx))(t).Leases {
+		ttl := must.Get(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
 		s.Leases[l.ID] = fmt.Sprintf("%d %q", ttl.GrantedTTL, slices.SortedFunc(slices.Values(ttl.Keys), slices.Compare))
 	}
-	for _, name := range must(c.UserList(ctx))(t).Users {
+	for _, name := range must.Get(c.UserList(ctx))(t).Users {
 		password := slices.IndexFunc(passwords, func(p string) bool { return name != "root" && raw.as(ctx, name, p) != ctx })
-		s.Users[name] = fmt.Sprint(password, must(c.UserGet(ctx, name))(t).Roles)
+		s.Users[name] = fmt.Sprint(password, must.Get(c.UserGet(ctx, name))(t).Roles)
 	}
-	for _, name := range must(c.RoleList(ctx))(t).Roles {
+	for _, name := range must.Get(c.RoleList(ctx))(t).Roles {
 		s.Rights[name] = true
-		for _, p := range must(c.RoleGet(ctx, name))(t).Perm {
+		for _, p := range must.Get(c.RoleGet(ctx, name))(t).Perm {
 			for _, right := range []string{"READ", "WRITE"} {
 				if strings.Contains(p.PermType.String(), right) {
 					s.Rights[fmt.Sprintf("%s %s %q %q", name, right, p.Key, p.RangeEnd)] = true
@@ -185,7 +186,7 @@ func contentsOf(t *testing.T, m *cluster.Member, compacted, revision int64) cont
 			}
 		}
 	}
-	auth := must(c.AuthStatus(ctx))(t)
+	auth := must.Get(c.AuthStatus(ctx))(t)
 	s.Auth = fmt.Sprint(auth.Enabled, auth.AuthRevision)
 	return s
 }

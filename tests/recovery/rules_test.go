@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/recovery"
 	"github.com/coordd/coordd/tests/cluster"
@@ -27,19 +28,19 @@ func TestRulesOfEtcd(t *testing.T) {
 		e.Restart(t)
 		kill := holdDataFile(t, e)
 		c := connect(t, e.ClientURL)
-		must(c.Txn(ctx).Then(clientv3.OpPut("k", "v"), clientv3.OpGet("k", clientv3.WithRev(-1))).Commit())(t)
-		must(c.UserAdd(ctx, strings.Repeat("u", 2000), "one"))(t)
-		must(c.RoleAdd(ctx, strings.Repeat("r", 2000)))(t)
-		must(c.UserAdd(ctx, "ann", "one"))(t)
-		must(c.RoleAdd(ctx, "r"))(t)
-		must(c.UserGrantRole(ctx, "ann", "r"))(t)
+		must.Get(c.Txn(ctx).Then(clientv3.OpPut("k", "v"), clientv3.OpGet("k", clientv3.WithRev(-1))).Commit())(t)
+		must.Get(c.UserAdd(ctx, strings.Repeat("u", 2000), "one"))(t)
+		must.Get(c.RoleAdd(ctx, strings.Repeat("r", 2000)))(t)
+		must.Get(c.UserAdd(ctx, "ann", "one"))(t)
+		must.Get(c.RoleAdd(ctx, "r"))(t)
+		must.Get(c.UserGrantRole(ctx, "ann", "r"))(t)
 		for _, end := range []string{"", "b", "b"} { // etcd stores both copies
-			must(c.RoleGrantPermission(ctx, "r", "a", end, clientv3.PermissionType(clientv3.PermWrite)))(t)
+			must.Get(c.RoleGrantPermission(ctx, "r", "a", end, clientv3.PermissionType(clientv3.PermWrite)))(t)
 		}
 		enableAuth(t, e)
 		outdated := dial(t, e).as(ctx, "ann", "one")
 		c = login(t, c, "root", "secret")
-		must(c.UserChangePassword(ctx, "ann", "two"))(t)
+		must.Get(c.UserChangePassword(ctx, "ann", "two"))(t)
 		// etcd 3.5 can deny root for a moment after such a change. No replay could repeat that, so wait with reads,
 		// which are not in the log. The token of c remains outdated.
 		reader := dial(t, e)
@@ -49,11 +50,11 @@ func TestRulesOfEtcd(t *testing.T) {
 			return err
 		})
 		cluster.Eventually(t, limit, func() error {
-			_, err := c.Put(ctx, "expires", "", clientv3.WithLease(must(c.Grant(ctx, 1))(t).ID))
+			_, err := c.Put(ctx, "expires", "", clientv3.WithLease(must.Get(c.Grant(ctx, 1))(t).ID))
 			return err
 		})
 		cluster.Eventually(t, limit, func() error {
-			if len(must(c.Leases(ctx))(t).Leases) > 0 {
+			if len(must.Get(c.Leases(ctx))(t).Leases) > 0 {
 				return errors.New("the lease has not expired")
 			}
 			return nil
@@ -69,8 +70,8 @@ func TestRulesOfEtcd(t *testing.T) {
 		if _, err := raw.Put(outdated, put); err == nil {
 			t.Error("a token for the old password is accepted")
 		}
-		must(raw.Put(raw.as(ctx, "ann", "two"), put))(t)
-		must(login(t, connect(t, m.ClientURL), "root", "secret").RoleRevokePermission(ctx, "r", "a", "b"))(t)
+		must.Get(raw.Put(raw.as(ctx, "ann", "two"), put))(t)
+		must.Get(login(t, connect(t, m.ClientURL), "root", "secret").RoleRevokePermission(ctx, "r", "a", "b"))(t)
 		if _, err := raw.Put(raw.as(ctx, "ann", "two"), put); !errors.Is(err, rpctypes.ErrGRPCPermissionDenied) {
 			t.Errorf("a write after the revoke returns %v", err)
 		}
@@ -82,7 +83,7 @@ func TestUndecidedEntry(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
 		e := r.member(t, "e1")
 		e.Restart(t)
-		must(connect(t, e.ClientURL).UserAdd(t.Context(), "ann", "one"))(t)
+		must.Get(connect(t, e.ClientURL).UserAdd(t.Context(), "ann", "one"))(t)
 		enableAuth(t, e)
 		kill := holdDataFile(t, e)
 		c := dial(t, e)
@@ -109,9 +110,9 @@ func TestUnsupportedData(t *testing.T) {
 	e.Server.Backend().ForceCommit()
 	changed := func(change func(meta, cluster *bbolt.Bucket) error) datadir.Dir {
 		d := datadir.Dir{Root: e.killed(t)}
-		db := must(bbolt.Open(d.Data(), 0o600, nil))(t)
+		db := must.Get(bbolt.Open(d.Data(), 0o600, nil))(t)
 		err := db.Update(func(tx *bbolt.Tx) error { return change(tx.Bucket([]byte("meta")), tx.Bucket([]byte("cluster"))) })
-		must(0, errors.Join(err, db.Close()))(t)
+		must.Get(0, errors.Join(err, db.Close()))(t)
 		return d
 	}
 	old := changed(func(meta, cluster *bbolt.Bucket) error {
@@ -124,10 +125,10 @@ func TestUnsupportedData(t *testing.T) {
 	refused(t, []string{"3.10.0", "newer release"}, "import", "--from", newer.Root, "--data-dir", t.TempDir())
 	refused(t, []string{"3.10.0", "newer release"}, "snapshot", "restore", newer.Data(), "--skip-hash-check", "--data-dir", t.TempDir())
 
-	must(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}))(t)
+	must.Get(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}))(t)
 	e.Server.Backend().ForceCommit()
 	refused(t, []string{"CORRUPT for member 0 "}, "import", "--from", e.killed(t), "--data-dir", t.TempDir())
-	must(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: self, Alarm: pb.AlarmType_CORRUPT}))(t)
+	must.Get(e.Server.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: self, Alarm: pb.AlarmType_CORRUPT}))(t)
 	e.Server.Stop()
 	refused(t, []string{"CORRUPT", "replace this member"}, "import", "--from", e.dir, "--data-dir", t.TempDir())
 }
@@ -135,7 +136,7 @@ func TestUnsupportedData(t *testing.T) {
 func TestKeysOfVersion2(t *testing.T) {
 	e := release{version: "3.5"}.member(t, "e1", "--enable-v2")
 	e.Restart(t)
-	must(http.PostForm(e.ClientURL+"/v2/keys/queue", url.Values{"value": {"v"}}))(t).Body.Close()
+	must.Get(http.PostForm(e.ClientURL+"/v2/keys/queue", url.Values{"value": {"v"}}))(t).Body.Close()
 	e.Stop()
 	if out := run(t, "import", "--from", e.Dir, "--data-dir", t.TempDir()); !strings.Contains(out, "API version 2") {
 		t.Errorf("no warning in %q", out)
@@ -150,15 +151,15 @@ func TestImportDiverged(t *testing.T) {
 	e.Stop()
 	e.Restart(t)
 	for range 10 {
-		must(connect(t, e.ClientURL).Put(t.Context(), "k", "old"))(t)
+		must.Get(connect(t, e.ClientURL).Put(t.Context(), "k", "old"))(t)
 	}
 	e.Stop()
-	must(0, os.Rename(e.Dir, backup))(t)
+	must.Get(0, os.Rename(e.Dir, backup))(t)
 	if r := cluster.RunCommand(t, limit, testprog.Etcd(t, "3.6", "etcdutl"), append([]string{"snapshot", "restore", snapshot}, founder(e)...)...); r.Code != 0 {
 		t.Fatalf("etcdutl: %+v", r)
 	}
 	e.Restart(t)
-	must(connect(t, e.ClientURL).RoleAdd(t.Context(), "new"))(t)
+	must.Get(connect(t, e.ClientURL).RoleAdd(t.Context(), "new"))(t)
 	e.Stop()
 	refused(t, []string{"committed different entries"}, "import", "--from", e.Dir+","+backup, "--data-dir", t.TempDir())
 }

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -33,22 +34,22 @@ func startSecured(t *testing.T) secured {
 		Cluster: cluster.PrepareWith(t, 3, func(m *cluster.Member) {
 			m.ClientURL, m.PeerURL = strings.Replace(m.ClientURL, "http", "https", 1), strings.Replace(m.PeerURL, "http", "https", 1)
 		}, args...),
-		tls:   &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile))(t)}},
+		tls:   &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{must.Get(tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile))(t)}},
 		flags: []string{"--cacert", ca.File, "--cert", pair.CertFile, "--key", pair.KeyFile, "--user=root:secret"},
 	}
-	s.tls.RootCAs.AppendCertsFromPEM(must(os.ReadFile(ca.File))(t))
+	s.tls.RootCAs.AppendCertsFromPEM(must.Get(os.ReadFile(ca.File))(t))
 	s.Start(t)
 	c := s.login(t, s.Members[0], "root")
-	must(c.UserAdd(t.Context(), "root", "secret"))(t)
-	must(c.UserAdd(t.Context(), "ann", "secret"))(t)
-	must(c.UserGrantRole(t.Context(), "root", "root"))(t)
-	must(c.AuthEnable(t.Context()))(t)
+	must.Get(c.UserAdd(t.Context(), "root", "secret"))(t)
+	must.Get(c.UserAdd(t.Context(), "ann", "secret"))(t)
+	must.Get(c.UserGrantRole(t.Context(), "root", "root"))(t)
+	must.Get(c.AuthEnable(t.Context()))(t)
 	return s
 }
 
 func (s secured) login(t *testing.T, m *cluster.Member, user string) *clientv3.Client {
 	t.Helper()
-	c := must(clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: s.tls, Username: user, Password: "secret", DialTimeout: limit}))(t)
+	c := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: s.tls, Username: user, Password: "secret", DialTimeout: limit}))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -69,8 +70,8 @@ func TestSecuredRecovery(t *testing.T) {
 			s, ctx := startSecured(t), t.Context()
 			first, second := s.Members[0], s.Members[1]
 			c := s.login(t, first, "root")
-			lease := must(c.Grant(ctx, 1000))(t).ID
-			last := must(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
+			lease := must.Get(c.Grant(ctx, 1000))(t).ID
+			last := must.Get(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 			backup := save(t, first, s.flags...)
 			first.Kill()
 			refused(t, []string{"cannot tell whether", "m2 at https://", "stop those members"}, "recover", "--data-dir", first.Dir)
@@ -78,7 +79,7 @@ func TestSecuredRecovery(t *testing.T) {
 			repair(t, first, backup)
 			first.Restart(t)
 
-			must(s.login(t, first, "root").MemberAdd(ctx, []string{second.PeerURL}))(t)
+			must.Get(s.login(t, first, "root").MemberAdd(ctx, []string{second.PeerURL}))(t)
 			second.Dir = t.TempDir()
 			second.Use(cluster.Program(t), "--initial-cluster-state=existing", "--initial-cluster=m1="+first.PeerURL+",m2="+second.PeerURL)
 			second.Restart(t)
@@ -90,7 +91,7 @@ func TestSecuredRecovery(t *testing.T) {
 			})
 			for _, m := range s.Members[:2] {
 				c := s.login(t, m, "root")
-				got, ttl := must(c.Get(ctx, "k"))(t), must(c.TimeToLive(ctx, lease, clientv3.WithAttachedKeys()))(t)
+				got, ttl := must.Get(c.Get(ctx, "k"))(t), must.Get(c.TimeToLive(ctx, lease, clientv3.WithAttachedKeys()))(t)
 				if got.Count != 1 || got.Header.Revision <= last || len(ttl.Keys) != 1 {
 					t.Errorf("%s has %v and the lease %v after revision %d", m.Name, got, ttl, last)
 				}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -22,7 +23,7 @@ func TestUndoRestore(t *testing.T) {
 	first, client := c.Members[0], c.Etcd(t)
 	backup := save(t, first)
 	first.Stop()
-	must(c.Etcd(t, 1, 2).Put(ctx, "last", "not on m1"))(t)
+	must.Get(c.Etcd(t, 1, 2).Put(ctx, "last", "not on m1"))(t)
 	c.Kill()
 	var old, founders []string
 	for _, m := range c.Members {
@@ -30,7 +31,7 @@ func TestUndoRestore(t *testing.T) {
 	}
 	for i, m := range c.Members {
 		old = append(old, filepath.Join(t.TempDir(), m.Name))
-		must(0, os.Rename(m.Dir, old[i]))(t)
+		must.Get(0, os.Rename(m.Dir, old[i]))(t)
 		run(t, "snapshot", "restore", backup, "--revision-clock=long", "--data-dir", m.Dir, "--name", m.Name,
 			"--initial-advertise-peer-urls", m.PeerURL, "--initial-cluster", strings.Join(founders, ","))
 	}
@@ -39,7 +40,7 @@ func TestUndoRestore(t *testing.T) {
 	}
 	refused(t, []string{"has never served"}, undo(old...)...)
 	c.Start(t)
-	high := must(client.Put(ctx, "k", "restored"))(t).Header.Revision
+	high := must.Get(client.Put(ctx, "k", "restored"))(t).Header.Revision
 	watch := client.Watch(ctx, "k", clientv3.WithRev(high))
 	next := func() clientv3.WatchResponse {
 		t.Helper()
@@ -66,7 +67,7 @@ func TestUndoRestore(t *testing.T) {
 	t.Log(run(t, undo(old[0], old[1])...))
 	first.Restart(t)
 	one := connect(t, first.ClientURL)
-	if got := must(one.Get(ctx, "", clientv3.WithPrefix()))(t); got.Count != 1 || string(got.Kvs[0].Key) != "last" || got.Header.Revision <= high {
+	if got := must.Get(one.Get(ctx, "", clientv3.WithPrefix()))(t); got.Count != 1 || string(got.Kvs[0].Key) != "last" || got.Header.Revision <= high {
 		t.Errorf("got %v after revision %d", got, high)
 	}
 	if r := next(); !errors.Is(r.Err(), rpctypes.ErrCompacted) {
@@ -74,11 +75,11 @@ func TestUndoRestore(t *testing.T) {
 	}
 
 	second := c.Members[1]
-	must(0, os.RemoveAll(second.Dir))(t)
-	must(one.MemberAdd(ctx, []string{second.PeerURL}))(t)
+	must.Get(0, os.RemoveAll(second.Dir))(t)
+	must.Get(one.MemberAdd(ctx, []string{second.PeerURL}))(t)
 	second.Use(cluster.Program(t), "--initial-cluster-state=existing", "--initial-cluster="+strings.Join(founders[:2], ","))
 	second.Restart(t)
-	must(one.Put(ctx, "k", "again"))(t)
+	must.Get(one.Put(ctx, "k", "again"))(t)
 	(&cluster.Cluster{Members: c.Members[:2]}).SameHash(t, limit)
 	run(t, "snapshot", "verify", save(t, second))
 }

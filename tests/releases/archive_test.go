@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -25,7 +26,7 @@ type period struct {
 func (f *archiveFolder) periods(t *testing.T, program string) []period {
 	t.Helper()
 	var out struct{ Periods []period }
-	check(t, json.Unmarshal([]byte(run(t, program, f.command("list", "")...)), &out))
+	must.OK(t, json.Unmarshal([]byte(run(t, program, f.command("list", "")...)), &out))
 	for i, p := range out.Periods {
 		out.Periods[i].From, out.Periods[i].To = p.From.UTC(), p.To.UTC()
 	}
@@ -36,7 +37,7 @@ func (f *archiveFolder) periods(t *testing.T, program string) []period {
 func verifiedRevision(t *testing.T, output string) (revision int64) {
 	t.Helper()
 	var out struct{ Verified []struct{ Revision int64 } }
-	check(t, json.Unmarshal([]byte(output), &out))
+	must.OK(t, json.Unmarshal([]byte(output), &out))
 	for _, v := range out.Verified {
 		revision = max(revision, v.Revision)
 	}
@@ -121,7 +122,7 @@ func (f *archiveFolder) comesBack(t *testing.T, want archivedState) {
 	if f.lastKey != "" {
 		flags = append(flags, "--backup-identity-file", filepath.Join(f.dir, f.lastKey))
 	}
-	check(t, os.RemoveAll(f.member.Dir))
+	must.OK(t, os.RemoveAll(f.member.Dir))
 	current := cluster.Program(t)
 	f.member.Use(current, flags...)
 	f.member.Restart(t)

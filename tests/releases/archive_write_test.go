@@ -11,6 +11,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -53,7 +54,7 @@ func (f *archiveFolder) writing(t *testing.T, key string) []string {
 	if key == "" {
 		return flags
 	}
-	id := must(age.ParseX25519Identity(string(must(os.ReadFile(filepath.Join(f.dir, key)))(t))))(t)
+	id := must.Get(age.ParseX25519Identity(string(must.Get(os.ReadFile(filepath.Join(f.dir, key)))(t))))(t)
 	return append(flags, "--backup-recipients", id.Recipient().String())
 }
 
@@ -70,13 +71,13 @@ func (f *archiveFolder) command(name, key string, flags ...string) []string {
 func stateOf(t *testing.T, m *cluster.Member) archivedState {
 	t.Helper()
 	c := connect(t, nil, "root", m.ClientURL)
-	return archivedState{must(c.Get(t.Context(), "k"))(t).Header.Revision, append(contents(t, c, false), quotasOf(t, m, "root")...)}
+	return archivedState{must.Get(c.Get(t.Context(), "k"))(t).Header.Revision, append(contents(t, c, false), quotasOf(t, m, "root")...)}
 }
 
 // archivePut writes a key at a member, and waits until a program finds the new state in the archive.
 func (f *archiveFolder) archivePut(t *testing.T, m *cluster.Member, program, key string) archivedState {
 	t.Helper()
-	must(connect(t, nil, "root", m.ClientURL).Put(t.Context(), key, "v"))(t)
+	must.Get(connect(t, nil, "root", m.ClientURL).Put(t.Context(), key, "v"))(t)
 	state := stateOf(t, m)
 	cluster.Eventually(t, limit, func() error {
 		r := cluster.RunCommand(t, limit, program, f.command("verify", allKeys, "--latest")...)
@@ -90,7 +91,7 @@ func (f *archiveFolder) archivePut(t *testing.T, m *cluster.Member, program, key
 
 // write fills the folder by running a program. It takes a minute, after which the leader merges its logs.
 func (f *archiveFolder) write(t *testing.T, program string) {
-	check(t, os.Mkdir(f.url(), 0o700))
+	must.OK(t, os.Mkdir(f.url(), 0o700))
 	f.writeKeys(t)
 	m := f.member
 	m.Use(program, f.writing(t, f.firstKey)...)
@@ -120,24 +121,24 @@ func (f *archiveFolder) write(t *testing.T, program string) {
 	a.Last = f.archivePut(t, m, program, "in a single log")
 	m.Stop()
 	a.Periods = f.periods(t, program)
-	check(t, os.WriteFile(filepath.Join(f.dir, answersFile), must(json.Marshal(a))(t), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(f.dir, answersFile), must.Get(json.Marshal(a))(t), 0o600))
 }
 
 func (f *archiveFolder) writeKeys(t *testing.T) {
 	if f.lastKey == "" {
 		return
 	}
-	first, last := must(age.GenerateX25519Identity())(t).String(), must(age.GenerateX25519Identity())(t).String()
+	first, last := must.Get(age.GenerateX25519Identity())(t).String(), must.Get(age.GenerateX25519Identity())(t).String()
 	for name, text := range map[string]string{f.firstKey: first, f.lastKey: last, allKeys: first + "\n" + last} {
-		check(t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(f.dir, name), []byte(text), 0o600))
 	}
 }
 
 // newestLog returns the indexes in the name of the last log.
 func (f *archiveFolder) newestLog(t *testing.T) (from, to int) {
-	logs := must(filepath.Glob(filepath.Join(f.url(), "*", "log", "0*")))(t)
+	logs := must.Get(filepath.Glob(filepath.Join(f.url(), "*", "log", "0*")))(t)
 	fields := strings.Split(filepath.Base(logs[len(logs)-1]), "-")
-	return must(strconv.Atoi(fields[2]))(t), must(strconv.Atoi(fields[0]))(t)
+	return must.Get(strconv.Atoi(fields[2]))(t), must.Get(strconv.Atoi(fields[0]))(t)
 }
 
 // storedArchive returns a new folder with an archive of the release.
@@ -150,6 +151,6 @@ func (r *release) storedArchive(t *testing.T, kind archiveKind) (f *archiveFolde
 	} else {
 		unpack(t, name, f.dir)
 	}
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(f.dir, answersFile)))(t), &a))
+	must.OK(t, json.Unmarshal(must.Get(os.ReadFile(filepath.Join(f.dir, answersFile)))(t), &a))
 	return f, a
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -20,7 +21,7 @@ func snapshotWithQuota(t *testing.T) (path string, want []string) {
 	c.Start(t)
 	awaitLevel(t, nil, previous.level, m)
 	fill(t, c.Etcd(t))
-	must(c.Native(t).SetQuota(t.Context(), "key", client.QuotaLimits{Keys: 100}))(t)
+	must.Get(c.Native(t).SetQuota(t.Context(), "key", client.QuotaLimits{Keys: 100}))(t)
 	run(t, previous.program(t), "snapshot", "save", path, "--endpoints", m.ClientURL)
 	return path, append(contents(t, c.Etcd(t), false), quotasOf(t, m, "")...)
 }
@@ -57,7 +58,7 @@ func TestRestoresAgreeAboutTheCluster(t *testing.T) {
 		id := func(program string, flags ...string) string {
 			var out map[string]json.RawMessage
 			text := run(t, program, slices.Concat(command, flags, []string{"--revision-clock=long", "--data-dir", t.TempDir()})...)
-			check(t, json.Unmarshal([]byte(text), &out))
+			must.OK(t, json.Unmarshal([]byte(text), &out))
 			return string(out["cluster_id"])
 		}
 		old, lowered, kept := id(previous.program(t)), id(cluster.Program(t)), id(cluster.Program(t), "--keep-format-level")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/tests/cluster"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -27,13 +28,13 @@ func fill(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := t.Context()
 	for i := range 60 {
-		must(c.Put(ctx, fmt.Sprintf("key\xff%d", i%17), strings.Repeat("v\x00", 100*i)))(t)
+		must.Get(c.Put(ctx, fmt.Sprintf("key\xff%d", i%17), strings.Repeat("v\x00", 100*i)))(t)
 		if i%7 == 0 {
-			lease := must(c.Grant(ctx, int64(3600+i)))(t).ID
-			must(c.Txn(ctx).Then(clientv3.OpDelete(fmt.Sprintf("key\xff%d", i%5)), clientv3.OpPut(fmt.Sprint("leased", i), "", clientv3.WithLease(lease))).Commit())(t)
+			lease := must.Get(c.Grant(ctx, int64(3600+i)))(t).ID
+			must.Get(c.Txn(ctx).Then(clientv3.OpDelete(fmt.Sprintf("key\xff%d", i%5)), clientv3.OpPut(fmt.Sprint("leased", i), "", clientv3.WithLease(lease))).Commit())(t)
 		}
 	}
-	must(c.Compact(ctx, compacted))(t)
+	must.Get(c.Compact(ctx, compacted))(t)
 }
 
 // contents returns the keys, leases, users and roles as sorted lines. With history set, they include
@@ -42,24 +43,24 @@ func contents(t *testing.T, c *clientv3.Client, history bool) (lines []string) {
 	t.Helper()
 	ctx := t.Context()
 	add := func(v ...any) { lines = append(lines, fmt.Sprintln(v...)) }
-	now := must(c.Get(ctx, "", clientv3.WithPrefix()))(t)
+	now := must.Get(c.Get(ctx, "", clientv3.WithPrefix()))(t)
 	add("keys", pairs(now.Kvs))
 	for rev := int64(compacted - 1); history && rev <= now.Header.Revision; rev++ {
 		if then, err := c.Get(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(rev)); rev < compacted {
 			add("revision", rev, err)
 		} else {
-			add("revision", rev, pairs(must(then, err)(t).Kvs))
+			add("revision", rev, pairs(must.Get(then, err)(t).Kvs))
 		}
 	}
-	for _, l := range must(c.Leases(ctx))(t).Leases {
-		ttl := must(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
+	for _, l := range must.Get(c.Leases(ctx))(t).Leases {
+		ttl := must.Get(c.TimeToLive(ctx, l.ID, clientv3.WithAttachedKeys()))(t)
 		add("lease", l.ID, ttl.GrantedTTL, ttl.Keys)
 	}
 	if c.Username != "" {
-		add("authentication", must(c.AuthStatus(ctx))(t).Enabled)
-		for _, name := range must(c.UserList(ctx))(t).Users {
-			add("user", name, must(c.UserGet(ctx, name))(t).Roles)
-			for _, p := range must(c.RoleGet(ctx, name))(t).Perm {
+		add("authentication", must.Get(c.AuthStatus(ctx))(t).Enabled)
+		for _, name := range must.Get(c.UserList(ctx))(t).Users {
+			add("user", name, must.Get(c.UserGet(ctx, name))(t).Roles)
+			for _, p := range must.Get(c.RoleGet(ctx, name))(t).Perm {
 				add("role", name, p.PermType, p.Key, p.RangeEnd)
 			}
 		}
@@ -92,7 +93,7 @@ func without(a, b []string) []string {
 // originOf returns the origin in the data file of a stopped member.
 func originOf(t *testing.T, m *cluster.Member) uint64 {
 	t.Helper()
-	data := must(apply.Open(datadir.Dir{Root: m.Dir}.Data(), apply.Options{Backend: backend.Options{ReadOnly: true}}))(t)
+	data := must.Get(apply.Open(datadir.Dir{Root: m.Dir}.Data(), apply.Options{Backend: backend.Options{ReadOnly: true}}))(t)
 	defer data.Close()
 	return data.Members.Origin()
 }
@@ -164,11 +165,11 @@ func (r *release) write(t *testing.T, c *cluster.Cluster, dir string) {
 	client := connect(t, nil, r.user(), c.Members[0].ClientURL)
 	a := answers{Snapshot: contents(t, client, false)}
 	run(t, old, save...)
-	must(client.Put(t.Context(), "only in the WAL", "v"))(t)
+	must.Get(client.Put(t.Context(), "only in the WAL", "v"))(t)
 	a.Directories = contents(t, client, true)
 	c.Members[0].Stop()
 	c.Kill()
-	check(t, os.WriteFile(filepath.Join(dir, answersFile), must(json.Marshal(a))(t), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, answersFile), must.Get(json.Marshal(a))(t), 0o600))
 }
 
 // provide fills the folder of a cluster from clusterIn with the data of the release.
@@ -181,7 +182,7 @@ func (r *release) provide(t *testing.T, c *cluster.Cluster, dir string) (a answe
 	if r.stored && *rewrite {
 		store(t, r.number, dir)
 	}
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(dir, answersFile)))(t), &a))
+	must.OK(t, json.Unmarshal(must.Get(os.ReadFile(filepath.Join(dir, answersFile)))(t), &a))
 	return a
 }
 
@@ -205,7 +206,7 @@ func opensWhole(t *testing.T, r *release) {
 	for _, m := range c.Members {
 		wantSame(t, contents(t, connect(t, nil, r.user(), m.ClientURL), true), want.Directories)
 	}
-	must(connect(t, nil, r.user(), c.Endpoints()...).Put(t.Context(), "new", "v"))(t)
+	must.Get(connect(t, nil, r.user(), c.Endpoints()...).Put(t.Context(), "new", "v"))(t)
 	c.Kill()
 	for _, m := range c.Members {
 		if got := originOf(t, m); got == 0 || got != originOf(t, c.Members[0]) || before != 0 && got != before {

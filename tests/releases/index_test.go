@@ -7,6 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -43,7 +44,7 @@ func indexThereAndBack(t *testing.T, r *release, back ...string) {
 		for i := range keys {
 			key := fmt.Sprint(i)
 			same := clientv3.Compare(clientv3.Version(key), "=", round)
-			if !must(c.Txn(t.Context()).If(same).Then(clientv3.OpPut(key, value)).Commit())(t).Succeeded {
+			if !must.Get(c.Txn(t.Context()).If(same).Then(clientv3.OpPut(key, value)).Commit())(t).Succeeded {
 				t.Fatalf("key %s does not have version %d", key, round)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -25,16 +26,16 @@ func afterTheRaise(t *testing.T, r *release) {
 	fill(t, c.Etcd(t))
 	m.Stop()
 	before := filepath.Join(t.TempDir(), "before")
-	check(t, os.CopyFS(before, os.DirFS(m.Dir)))
+	must.OK(t, os.CopyFS(before, os.DirFS(m.Dir)))
 	continues := func() {
 		t.Helper()
 		m.Use(current)
 		m.Restart(t)
 		awaitLevel(t, nil, newest, c.Members...)
-		must(c.Etcd(t, 2).Put(t.Context(), "k", "v"))(t)
+		must.Get(c.Etcd(t, 2).Put(t.Context(), "k", "v"))(t)
 		wantSame(t, contents(t, c.Etcd(t, 2), false), contents(t, c.Etcd(t, 0), false))
 		c.SameHash(t, limit)
-		if alarms := must(c.Etcd(t).AlarmList(t.Context()))(t).Alarms; len(alarms) > 0 {
+		if alarms := must.Get(c.Etcd(t).AlarmList(t.Context()))(t).Alarms; len(alarms) > 0 {
 			t.Fatalf("alarms %v", alarms)
 		}
 		m.Kill()
@@ -46,7 +47,7 @@ func afterTheRaise(t *testing.T, r *release) {
 	continues()
 
 	t.Log("only the WAL has the level")
-	check(t, os.WriteFile(datadir.Dir{Root: m.Dir}.Data(), must(os.ReadFile(datadir.Dir{Root: before}.Data()))(t), 0o600))
+	must.OK(t, os.WriteFile(datadir.Dir{Root: m.Dir}.Data(), must.Get(os.ReadFile(datadir.Dir{Root: before}.Data()))(t), 0o600))
 	wantTooOld(t, r, m)
 	wantTooOld(t, r, m)
 	continues()
@@ -54,7 +55,7 @@ func afterTheRaise(t *testing.T, r *release) {
 	t.Log("only the other members have the level")
 	m.Dir = before
 	m.Use(old)
-	check(t, m.Start())
+	must.OK(t, m.Start())
 	awaitLog(t, m, "is refused: the cluster has format level "+newest)
 	if m.WaitReady(0) == nil {
 		t.Error("the refused member serves")
@@ -73,15 +74,15 @@ func cannotJoin(t *testing.T, r *release) {
 	c := connect(t, nil, "", founder.ClientURL)
 
 	m.Use(old, join)
-	check(t, m.Start())
+	must.OK(t, m.Start())
 	awaitLog(t, m, "the cluster has format level "+newest)
 	m.Kill()
-	if members := must(c.MemberList(t.Context()))(t).Members; len(members) != 1 {
+	if members := must.Get(c.MemberList(t.Context()))(t).Members; len(members) != 1 {
 		t.Fatalf("members %v", members)
 	}
 
 	m = cluster.NewMember(t, "added")
-	must(c.MemberAdd(t.Context(), []string{m.PeerURL}))(t)
+	must.Get(c.MemberAdd(t.Context(), []string{m.PeerURL}))(t)
 	args := []string{"--initial-cluster-state=existing", fmt.Sprintf("--initial-cluster=founder=%s,added=%s", founder.PeerURL, m.PeerURL)}
 	wantTooOld(t, r, m, args...)
 	m.Use(cluster.Program(t), args...)

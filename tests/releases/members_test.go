@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -26,7 +27,7 @@ func connect(t *testing.T, secure *tls.Config, user string, endpoints ...string)
 	if user != "" {
 		cfg.Username, cfg.Password = user, password
 	}
-	c := must(clientv3.New(cfg))(t)
+	c := must.Get(clientv3.New(cfg))(t)
 	t.Cleanup(func() { _ = c.Close() }) // the members may be gone
 	return c
 }
@@ -36,12 +37,12 @@ func addUsers(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	ctx := t.Context()
 	for _, name := range []string{"root", "app"} {
-		must(c.UserAdd(ctx, name, password))(t)
-		must(c.RoleAdd(ctx, name))(t)
-		must(c.UserGrantRole(ctx, name, name))(t)
+		must.Get(c.UserAdd(ctx, name, password))(t)
+		must.Get(c.RoleAdd(ctx, name))(t)
+		must.Get(c.UserGrantRole(ctx, name, name))(t)
 	}
-	must(c.RoleGrantPermission(ctx, "app", "\x00", "z", clientv3.PermissionType(clientv3.PermReadWrite)))(t)
-	must(c.AuthEnable(ctx))(t)
+	must.Get(c.RoleGrantPermission(ctx, "app", "\x00", "z", clientv3.PermissionType(clientv3.PermReadWrite)))(t)
+	must.Get(c.AuthEnable(ctx))(t)
 }
 
 // awaitLevel waits until the members report a format level.
@@ -68,12 +69,12 @@ func awaitLevel(t *testing.T, secure *tls.Config, want string, members ...*clust
 func wantTooOld(t *testing.T, r *release, m *cluster.Member, args ...string) {
 	t.Helper()
 	m.Use(r.program(t), args...)
-	check(t, m.Start())
-	code := must(m.Wait(limit))(t)
+	must.OK(t, m.Start())
+	code := must.Get(m.Wait(limit))(t)
 	if code == 0 || !r.tooOld.MatchString(cluster.Tail(m.Log(), 3)) {
 		t.Fatalf("release %s ended with code %d:\n%s", r.number, code, m.Log())
 	}
-	check(t, m.Crashed())
+	must.OK(t, m.Crashed())
 	t.Log(cluster.Tail(m.Log(), 1))
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -17,9 +18,9 @@ func quotasOf(t *testing.T, m *cluster.Member, user string) (lines []string) {
 	if user != "" {
 		options = append(options, client.WithCredentials(user, password))
 	}
-	c := must(client.New([]string{m.ClientURL}, options...))(t)
+	c := must.Get(client.New([]string{m.ClientURL}, options...))(t)
 	defer c.Close()
-	for _, q := range must(c.Quotas(t.Context()))(t) {
+	for _, q := range must.Get(c.Quotas(t.Context()))(t) {
 		lines = append(lines, fmt.Sprintf("quota %q: %d of %d keys, at most %d bytes", q.Prefix, q.Keys, q.MaxKeys, q.MaxBytes))
 	}
 	return lines

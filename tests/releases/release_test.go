@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -84,7 +85,7 @@ func eachLower(t *testing.T, test func(*testing.T, *release)) { eachBelow(t, mem
 // eachBelow runs a test for each of them that lacks a format level.
 func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)) {
 	for _, r := range releases[1:] {
-		if r.built() && must(strconv.Atoi(r.level))(t) < int(level) {
+		if r.built() && must.Get(strconv.Atoi(r.level))(t) < int(level) {
 			t.Run(r.number, func(t *testing.T) { test(t, r) })
 		}
 	}
@@ -96,7 +97,7 @@ func TestManualListsTheReleases(t *testing.T) {
 	for _, r := range slices.Backward(releases) {
 		want = append(want, fmt.Sprintf("| %s | `%s` | %s |", r.number, r.commit, r.level))
 	}
-	page := must(os.ReadFile(filepath.Join(root, "docs", "upgrade.md")))(t)
+	page := must.Get(os.ReadFile(filepath.Join(root, "docs", "upgrade.md")))(t)
 	got := regexp.MustCompile("(?m)^\\| [0-9.]+ \\| `[0-9a-f]+` \\| [0-9]+ \\|").FindAllString(string(page), -1)
 	wantSame(t, got, want)
 }
@@ -132,7 +133,7 @@ func (r *release) program(t *testing.T) string {
 		stop("this test needs git and a clone with commit %s (git fetch --unshallow): %v", r.commit, err)
 	}
 	r.once.Do(func() { r.err = r.build() })
-	check(t, r.err)
+	must.OK(t, r.err)
 	return filepath.Join(builds, r.commit, "coordd")
 }
 
@@ -178,19 +179,4 @@ func run(t *testing.T, program string, args ...string) string {
 		t.Fatalf("%s %q: exit code %d\n%s%s", program, args, r.Code, r.Stdout, r.Stderr)
 	}
 	return r.Stdout
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		check(t, err)
-		return v
-	}
 }

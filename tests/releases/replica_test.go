@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -26,7 +27,7 @@ func replicaWaits(t *testing.T, r *release) {
 	if add.Code == 0 || !strings.Contains(add.Stderr, waits) {
 		t.Errorf("member add: %+v", add)
 	}
-	check(t, replica.Start())
+	must.OK(t, replica.Start())
 	cluster.Eventually(t, limit, func() error {
 		if !strings.Contains(replica.Log(), waits) {
 			return fmt.Errorf("the log is %s", replica.Log())
@@ -36,7 +37,7 @@ func replicaWaits(t *testing.T, r *release) {
 	old.Stop()
 	old.Use(cluster.Program(t), flags...)
 	old.Restart(t)
-	check(t, replica.WaitReady(limit))
+	must.OK(t, replica.WaitReady(limit))
 	out := cluster.Run(t, limit, "member", "list", "-w", "json", "--endpoints", replica.ClientURL).Stdout
 	if strings.Count(out, `"peerURLs"`) != 2 || !strings.Contains(out, `"isReplica":true`) {
 		t.Errorf("the members are %s", out)

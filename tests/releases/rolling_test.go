@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/tests/cluster"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -28,8 +29,8 @@ func secured(t *testing.T, program string) (*cluster.Cluster, *tls.Config) {
 		m.Use(program)
 	}, args...)
 	c.Start(t)
-	secure := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile))(t)}}
-	secure.RootCAs.AppendCertsFromPEM(must(os.ReadFile(ca.File))(t))
+	secure := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{must.Get(tls.LoadX509KeyPair(pair.CertFile, pair.KeyFile))(t)}}
+	secure.RootCAs.AppendCertsFromPEM(must.Get(os.ReadFile(ca.File))(t))
 	return c, secure
 }
 
@@ -70,7 +71,7 @@ func upgradeAndRollBack(t *testing.T, r *release) {
 		if _, err := connect(t, secure, "app", m.ClientURL).Put(t.Context(), "z", ""); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("a put without permission at %s: %v", m.Name, err)
 		}
-		hashes[must(connect(t, secure, "root", m.ClientURL).HashKV(t.Context(), m.ClientURL, last))(t).Hash] = true
+		hashes[must.Get(connect(t, secure, "root", m.ClientURL).HashKV(t.Context(), m.ClientURL, last))(t).Hash] = true
 		wantNoDifference(t, m)
 	}
 	if len(hashes) != 1 {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -24,7 +25,7 @@ func lines(text string) []string {
 
 // publicModules returns the folders of the modules in a source that have packages to import.
 func publicModules(t *testing.T, source string) (dirs []string) {
-	check(t, fs.WalkDir(os.DirFS(source), ".", func(name string, _ fs.DirEntry, err error) error {
+	must.OK(t, fs.WalkDir(os.DirFS(source), ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || path.Base(name) != "go.mod" || strings.Contains(name, "testdata/") {
 			return err
 		}
@@ -58,10 +59,10 @@ func TestNoExportedNameIsLost(t *testing.T) {
 func keepsNames(t *testing.T, source, dir string) {
 	old, module, api := filepath.Join(source, dir), path.Join("github.com/coordd/coordd", dir), filepath.Join(t.TempDir(), "api")
 	// The old module gets one more package. Its loss must be reported, or the check is blind for this module.
-	check(t, os.CopyFS(old, fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}))
+	must.OK(t, os.CopyFS(old, fstest.MapFS{"planted/planted.go": {Data: []byte("package planted\n\nconst Name = 1\n")}}))
 	defer os.RemoveAll(filepath.Join(old, "planted"))
-	must(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
-	changes := lines(must(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
+	must.Get(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
+	changes := lines(must.Get(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
 	changes = slices.DeleteFunc(changes, permitted.MatchString)
 	wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 }
@@ -112,7 +113,7 @@ const pages = `/version /metrics /health /livez /livez/serializable_read /readyz
 // routes returns the method and the path of each HTTP route in the source of a release.
 func routes(t *testing.T, source string) (all []string) {
 	var api struct{ Paths map[string]map[string]any }
-	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(source, "api", "openapi.json")))(t), &api))
+	must.OK(t, json.Unmarshal(must.Get(os.ReadFile(filepath.Join(source, "api", "openapi.json")))(t), &api))
 	for path, methods := range api.Paths {
 		delete(methods, "parameters")
 		for method := range methods {
@@ -139,12 +140,12 @@ func TestNoRouteIsLost(t *testing.T) {
 		m.Restart(t)
 		c := connect(t, nil, "", m.ClientURL)
 		for _, route := range all {
-			must(c.Put(t.Context(), "{key}", "v"))(t)
+			must.Get(c.Put(t.Context(), "{key}", "v"))(t)
 			method, path, _ := strings.Cut(route, " ")
-			req := must(http.NewRequestWithContext(t.Context(), method, m.ClientURL+path, strings.NewReader("]")))(t)
+			req := must.Get(http.NewRequestWithContext(t.Context(), method, m.ClientURL+path, strings.NewReader("]")))(t)
 			req.Close = true
-			resp := must((&http.Client{Timeout: limit}).Do(req))(t)
-			check(t, resp.Body.Close())
+			resp := must.Get((&http.Client{Timeout: limit}).Do(req))(t)
+			must.OK(t, resp.Body.Close())
 			if resp.StatusCode == http.StatusNotFound {
 				t.Errorf("%s does not serve %s", program, route)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -26,7 +27,7 @@ func leaseFeaturesWait(t *testing.T, r *release) {
 	awaitLevel(t, nil, r.level, c.Members...)
 	ctx, ttl := t.Context(), client.WithTTL(time.Second)
 	for i, m := range c.Members {
-		own := must(client.New([]string{m.ClientURL}))(t)
+		own := must.Get(client.New([]string{m.ClientURL}))(t)
 		defer own.Close()
 		_, plain := own.Put(ctx, "refused", "v", ttl)
 		_, inTxn := own.Txn(ctx).Then(client.OpPut("refused", "v", ttl)).Commit()
@@ -35,23 +36,23 @@ func leaseFeaturesWait(t *testing.T, r *release) {
 		}
 		wantQuotasToWait(t, m, own)
 		if i > 0 {
-			must(own.Grant(ctx, 3600, client.WithLeaseName("ann")))(t)
+			must.Get(own.Grant(ctx, 3600, client.WithLeaseName("ann")))(t)
 			continue
 		}
-		must(services.NewKVClient(own.Conn()).Put(ctx, &rpcpb.PutRequest{Key: []byte("unguarded"), TtlSeconds: 1}))(t)
+		must.Get(services.NewKVClient(own.Conn()).Put(ctx, &rpcpb.PutRequest{Key: []byte("unguarded"), TtlSeconds: 1}))(t)
 		foreign := &rpcpb.PutRequest{Key: []byte("foreign")}
 		foreign.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, 100, protowire.BytesType), "no TTL"))
-		must(services.NewKVClient(own.Conn()).Put(ctx, foreign))(t)
-		short := must(own.Grant(ctx, 2))(t)
+		must.Get(services.NewKVClient(own.Conn()).Put(ctx, foreign))(t)
+		short := must.Get(own.Grant(ctx, 2))(t)
 		put, err := own.Put(ctx, "expires", "v", client.WithLease(client.LeaseID(short.ID)))
 		if !errors.Is(err, errs.ErrLeaseNotFound) { // it is, after a long pause of this machine
-			check(t, err)
-			must(own.Watch(ctx, "expires", client.WithRev(put.Header.Revision+1)).Next(ctx))(t)
+			must.OK(t, err)
+			must.Get(own.Watch(ctx, "expires", client.WithRev(put.Header.Revision+1)).Next(ctx))(t)
 		}
 	}
 	c.SameHash(t, limit)
 	for i, m := range c.Members {
-		if kvs := must(c.Etcd(t, i).Get(ctx, "unguarded"))(t).Kvs; len(kvs) != 1 || kvs[0].Lease != 0 {
+		if kvs := must.Get(c.Etcd(t, i).Get(ctx, "unguarded"))(t).Kvs; len(kvs) != 1 || kvs[0].Lease != 0 {
 			t.Errorf("%s has %v", m.Name, kvs)
 		}
 		wantNoDifference(t, m)

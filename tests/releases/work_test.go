@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/history"
@@ -37,10 +38,10 @@ func startWork(t *testing.T, connect func() *clientv3.Client) *work {
 	var busy sync.WaitGroup
 	w := &work{stop: func() { cancel(); busy.Wait() }}
 	mutex := func(c *clientv3.Client, name string) *concurrency.Mutex {
-		return concurrency.NewMutex(must(concurrency.NewSession(c))(t), name)
+		return concurrency.NewMutex(must.Get(concurrency.NewSession(c))(t), name)
 	}
 	w.held = mutex(connect(), "held")
-	check(t, w.held.Lock(ctx))
+	must.OK(t, w.held.Lock(ctx))
 	begin, seed := time.Now(), testseed.Or(t, 0)
 	for i := range 6 {
 		worker := &load.Worker{
@@ -103,20 +104,20 @@ func (w *work) verify(t *testing.T, c *clientv3.Client) int64 {
 	w.stop()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	if !must(c.Txn(ctx).If(w.held.IsOwner()).Commit())(t).Succeeded {
+	if !must.Get(c.Txn(ctx).If(w.held.IsOwner()).Commit())(t).Succeeded {
 		t.Error("the lock from before the upgrade was lost")
 	}
-	lease := clientv3.LeaseID(must(c.Get(ctx, w.held.Key()))(t).Kvs[0].Lease)
-	must(c.KeepAliveOnce(ctx, lease))(t)
-	last := must(c.Revoke(ctx, lease))(t).Header.Revision
-	if must(c.Get(ctx, w.held.Key()))(t).Count != 0 {
+	lease := clientv3.LeaseID(must.Get(c.Get(ctx, w.held.Key()))(t).Kvs[0].Lease)
+	must.Get(c.KeepAliveOnce(ctx, lease))(t)
+	last := must.Get(c.Revoke(ctx, lease))(t).Header.Revision
+	if must.Get(c.Get(ctx, w.held.Key()))(t).Count != 0 {
 		t.Error("the lock has outlived its lease")
 	}
 	var ops []porcupine.Operation
 	for _, worker := range w.workers {
 		ops = append(ops, worker.Ops...)
 	}
-	verdicts := history.Check(must(history.Resolve(ops, events(ctx, t, c, last)))(t), limit)
+	verdicts := history.Check(must.Get(history.Resolve(ops, events(ctx, t, c, last)))(t), limit)
 	for _, v := range verdicts {
 		if v.Result != porcupine.Ok || v.Size < 100 {
 			t.Errorf("group %d with %d requests: %s", v.Group, v.Size, v.Result)
@@ -130,7 +131,7 @@ func (w *work) verify(t *testing.T, c *clientv3.Client) int64 {
 func events(ctx context.Context, t *testing.T, c *clientv3.Client, last int64) (all []history.Event) {
 	seen := int64(1)
 	for r := range c.Watch(ctx, "\x00", clientv3.WithRange("z"), clientv3.WithRev(1)) {
-		check(t, r.Err())
+		must.OK(t, r.Err())
 		for _, e := range r.Events {
 			if rev := e.Kv.ModRevision; rev != seen && rev != seen+1 {
 				t.Fatalf("revision %d follows %d", rev, seen)
@@ -140,10 +141,10 @@ func events(ctx context.Context, t *testing.T, c *clientv3.Client, last int64) (
 				continue
 			}
 			group, key, err := history.ParseName(string(e.Kv.Key))
-			check(t, err)
+			must.OK(t, err)
 			event := history.Event{Revision: seen, Group: group, Key: key}
 			if e.Type == clientv3.EventTypePut {
-				event.Value = must(strconv.ParseInt(string(e.Kv.Value), 10, 64))(t)
+				event.Value = must.Get(strconv.ParseInt(string(e.Kv.Value), 10, 64))(t)
 			}
 			all = append(all, event)
 		}

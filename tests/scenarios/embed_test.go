@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -43,16 +44,16 @@ func TestEmbeddedFailuresAreErrors(t *testing.T) {
 	})
 	t.Run("in use", func(t *testing.T) {
 		dir := t.TempDir()
-		n := must(startNode(t, dir, ""))(t)
+		n := must.Get(startNode(t, dir, ""))(t)
 		wantStartError(t, dir, dir)
 		closeNode(t, n)
-		closeNode(t, must(startNode(t, dir, ""))(t))
+		closeNode(t, must.Get(startNode(t, dir, ""))(t))
 	})
 	t.Run("not ready", func(t *testing.T) {
 		cfg := embed.NewTestConfig(t.TempDir())
 		cfg.Name, cfg.InitialCluster = "a", "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 		cfg.AdvertisePeerURLs = []string{"http://127.0.0.1:1"}
-		n := must(embed.Start(limited(t), cfg))(t)
+		n := must.Get(embed.Start(limited(t), cfg))(t)
 		select {
 		case <-n.Ready():
 			t.Error("ready without the other members")
@@ -64,17 +65,17 @@ func TestEmbeddedFailuresAreErrors(t *testing.T) {
 	t.Run("the same port again", func(t *testing.T) {
 		dir, url := t.TempDir(), "http://"+testport.Address(t)
 		for range 3 {
-			n := must(startNode(t, dir, url))(t)
+			n := must.Get(startNode(t, dir, url))(t)
 			if err := n.WaitReady(limited(t)); err != nil {
 				t.Fatal(err)
 			}
-			must(n.Client().Put(limited(t), "k", "v"))(t)
+			must.Get(n.Client().Put(limited(t), "k", "v"))(t)
 			if n.ClientURLs()[0] != url {
 				t.Errorf("the node serves %v, want %s", n.ClientURLs(), url)
 			}
 			closeNode(t, n)
 		}
-		must(net.Listen("tcp", strings.TrimPrefix(url, "http://")))(t).Close()
+		must.Get(net.Listen("tcp", strings.TrimPrefix(url, "http://")))(t).Close()
 	})
 	t.Run("full disk", embeddedOnFullDisk)
 }
@@ -92,7 +93,7 @@ func embeddedOnFullDisk(t *testing.T) {
 		}
 	})
 	cfg := embed.NewTestConfig(filepath.Join(dir, "data"))
-	n := must(embed.Start(limited(t), cfg))(t)
+	n := must.Get(embed.Start(limited(t), cfg))(t)
 	defer n.Close()
 	if err := n.WaitReady(limited(t)); err != nil {
 		t.Fatal(err)
@@ -123,10 +124,10 @@ func embeddedOnFullDisk(t *testing.T) {
 	if err := embed.AwaitSpace(ctx, cfg, n.Err()); err != nil {
 		t.Fatal(err)
 	}
-	n = must(embed.Start(ctx, cfg))(t)
+	n = must.Get(embed.Start(ctx, cfg))(t)
 	defer n.Close()
 	for i := range written {
-		if r := must(n.Client().Get(ctx, fmt.Sprint("k", i)))(t); len(r.Kvs) != 1 {
+		if r := must.Get(n.Client().Get(ctx, fmt.Sprint("k", i)))(t); len(r.Kvs) != 1 {
 			t.Errorf("write %d of %d was lost", i, written)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -50,7 +51,7 @@ func TestCancelledReadsLeaveTheServerAlive(t *testing.T) {
 			t.Fatalf("unexpected error of a cancelled read: %v", err)
 		}
 	}
-	if got := must(c.Get(limited(t), "k", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != keys {
+	if got := must.Get(c.Get(limited(t), "k", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t); got.Count != keys {
 		t.Errorf("%d keys afterwards", got.Count)
 	}
 }
@@ -60,24 +61,24 @@ func TestCancelledReadsLeaveTheServerAlive(t *testing.T) {
 func TestMalformedRequestsAreAnswered(t *testing.T) {
 	t.Parallel()
 	m, c := single(t)
-	must(c.Put(limited(t), "k", "v"))(t)
+	must.Get(c.Put(limited(t), "k", "v"))(t)
 	// The client of gRPC refuses to send such requests.
 	transport := &http.Transport{Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	defer transport.CloseIdleConnections()
 	call := func(method string, r proto.Message, version string) (code, text string) {
 		t.Helper()
-		data := must(proto.Marshal(r))(t)
+		data := must.Get(proto.Marshal(r))(t)
 		body := binary.BigEndian.AppendUint32([]byte{0}, uint32(len(data)))
-		req := must(http.NewRequestWithContext(limited(t), http.MethodPost, m.ClientURL+method, bytes.NewReader(append(body, data...))))(t)
+		req := must.Get(http.NewRequestWithContext(limited(t), http.MethodPost, m.ClientURL+method, bytes.NewReader(append(body, data...))))(t)
 		req.Header.Set("Content-Type", "application/grpc")
 		req.Header.Set("TE", "trailers")
 		if version != "" {
 			req.Header.Set("client-api-version", version)
 		}
-		resp := must(transport.RoundTrip(req))(t)
+		resp := must.Get(transport.RoundTrip(req))(t)
 		defer resp.Body.Close()
-		must(io.Copy(io.Discard, resp.Body))(t)
+		must.Get(io.Copy(io.Discard, resp.Body))(t)
 		for _, h := range []http.Header{resp.Header, resp.Trailer} {
 			if h.Get("grpc-status") != "" {
 				return h.Get("grpc-status"), h.Get("grpc-message")
@@ -105,7 +106,7 @@ func TestMalformedRequestsAreAnswered(t *testing.T) {
 			t.Errorf("%v, version %q: %s %s, want %s", x.request, x.version, code, text, x.want)
 		}
 	}
-	if got := must(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
+	if got := must.Get(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
 		t.Errorf("unexpected alarms: %v", got.Alarms)
 	}
 }
@@ -119,11 +120,11 @@ func TestPagesAreTheList(t *testing.T) {
 	load(t, c, 20_000, func(i int) string { return fmt.Sprintf("/registry/events/%06d", i) }, "event")
 	load(t, c, pods, func(i int) string { return fmt.Sprintf("/registry/pods/%04d", i) }, "pod")
 	const prefix = "/registry/pods/"
-	whole := must(c.Get(limited(t), prefix, clientv3.WithPrefix()))(t)
+	whole := must.Get(c.Get(limited(t), prefix, clientv3.WithPrefix()))(t)
 	var got []string
 	from, end, left := prefix, clientv3.GetPrefixRangeEnd(prefix), int64(pods)
 	for more := true; more; {
-		page := must(c.Get(limited(t), from, clientv3.WithRange(end), clientv3.WithLimit(limit), clientv3.WithRev(whole.Header.Revision)))(t)
+		page := must.Get(c.Get(limited(t), from, clientv3.WithRange(end), clientv3.WithLimit(limit), clientv3.WithRev(whole.Header.Revision)))(t)
 		if more = page.More; page.Count != left || more != (left > limit) {
 			t.Fatalf("from %s: count %d, more %t, with %d keys left", from, page.Count, more, left)
 		}
@@ -132,8 +133,8 @@ func TestPagesAreTheList(t *testing.T) {
 		}
 		left -= int64(len(page.Kvs))
 		from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
-		must(c.Put(limited(t), prefix+fmt.Sprintf("%04d-new", len(got)+3), "new"))(t)
-		must(c.Delete(limited(t), prefix+fmt.Sprintf("%04d", len(got)+5)))(t)
+		must.Get(c.Put(limited(t), prefix+fmt.Sprintf("%04d-new", len(got)+3), "new"))(t)
+		must.Get(c.Delete(limited(t), prefix+fmt.Sprintf("%04d", len(got)+5)))(t)
 	}
 	for i, kv := range whole.Kvs {
 		if i >= len(got) || got[i] != kv.String() {

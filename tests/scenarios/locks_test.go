@@ -20,6 +20,7 @@ import (
 
 	"github.com/coordd/coordd/api/lockpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -30,7 +31,7 @@ const holderURL = "COORDD_TEST_HOLDER_URL"
 // connection stays open. Another client must get the lock.
 func TestFrozenProcessLosesLock(t *testing.T) {
 	if url := os.Getenv(holderURL); url != "" {
-		must(lockAt(t, url))(t)
+		must.Get(lockAt(t, url))(t)
 		fmt.Println("held")
 		<-t.Context().Done() // the process is killed
 	}
@@ -39,7 +40,7 @@ func TestFrozenProcessLosesLock(t *testing.T) {
 	holder := exec.Command(os.Args[0], "-test.run=^TestFrozenProcessLosesLock$")
 	holder.Env = append(os.Environ(), holderURL+"="+m.ClientURL, "COORDD_BINARY="+cluster.Program(t))
 	holder.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out := must(holder.StdoutPipe())(t)
+	out := must.Get(holder.StdoutPipe())(t)
 	if err := holder.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +55,7 @@ func TestFrozenProcessLosesLock(t *testing.T) {
 	if err := holder.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	must(lockAt(t, m.ClientURL))(t)
+	must.Get(lockAt(t, m.ClientURL))(t)
 }
 
 // TestLocksOfTimedOutCalls makes calls that time out at any moment, while the members that serve them
@@ -73,7 +74,7 @@ func TestLocksOfTimedOutCalls(t *testing.T) {
 		return services.NewLockClient(conns[member]).Lock(ctx, &lockpb.LockRequest{Name: []byte(name), Ttl: 3})
 	}
 	// Its session must outlast the pauses of a leader.
-	known := must(services.NewLockClient(conns[0]).Lock(limited(t), &lockpb.LockRequest{Name: []byte("known"), Ttl: 6}))(t)
+	known := must.Get(services.NewLockClient(conns[0]).Lock(limited(t), &lockpb.LockRequest{Name: []byte("known"), Ttl: 6}))(t)
 	var calls sync.WaitGroup
 	var timedOut atomic.Int64
 	stop := make(chan struct{})
@@ -123,7 +124,7 @@ func TestLocksOfTimedOutCalls(t *testing.T) {
 		}
 		return err
 	})
-	r := must(etcd.Get(t.Context(), string(known.Key)))(t)
+	r := must.Get(etcd.Get(t.Context(), string(known.Key)))(t)
 	if r.Count != 1 || r.Kvs[0].CreateRevision != known.FencingToken {
 		t.Error("the caller that knows of its lock has lost it")
 	}
@@ -138,7 +139,7 @@ func lockAt(t *testing.T, url string) (*lockpb.LockResponse, error) {
 
 // dial returns a connection to a member.
 func dial(t *testing.T, url string) *grpc.ClientConn {
-	conn := must(grpc.NewClient(strings.TrimPrefix(url, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	conn := must.Get(grpc.NewClient(strings.TrimPrefix(url, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }

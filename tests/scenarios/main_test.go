@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -17,17 +18,6 @@ func limited(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// must returns the value, and fails the test if there is an error.
-func must[T any](v T, err error) func(t testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 // single starts a cluster of one process and returns a client. The process must run until the end
@@ -52,6 +42,6 @@ func load(t *testing.T, c *clientv3.Client, n int, name func(i int) string, valu
 		for j := i; j < min(i+batch, n); j++ {
 			ops = append(ops, clientv3.OpPut(name(j), value))
 		}
-		must(c.Txn(limited(t)).Then(ops...).Commit())(t)
+		must.Get(c.Txn(limited(t)).Then(ops...).Commit())(t)
 	}
 }

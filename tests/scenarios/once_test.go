@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -56,7 +57,7 @@ func TestNobodyNoticesKills(t *testing.T) {
 	stop()
 	writers.Wait()
 	for i := range acknowledged {
-		if got := must(c.Get(limited(t), fmt.Sprint(i)))(t).Kvs[0].Version; got != acknowledged[i].Load() {
+		if got := must.Get(c.Get(limited(t), fmt.Sprint(i)))(t).Kvs[0].Version; got != acknowledged[i].Load() {
 			t.Errorf("version %d after %d acknowledged puts", got, acknowledged[i].Load())
 		}
 	}
@@ -68,13 +69,13 @@ func TestIdempotencyKeyThroughProxy(t *testing.T) {
 	cl := cluster.New(t, 1)
 	cl.AwaitLevel(t)
 	address, _ := startProxy(t, "--endpoints", strings.Join(cl.Endpoints(), ","))
-	proxied := must(clientv3.New(clientv3.Config{Endpoints: []string{address}}))(t)
+	proxied := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{address}}))(t)
 	defer proxied.Close()
 	ctx := metadata.AppendToOutgoingContext(limited(t), "Idempotency-Key", "a")
-	first := must(proxied.Put(ctx, "k", "v"))(t)
+	first := must.Get(proxied.Put(ctx, "k", "v"))(t)
 	cl.Members[0].Kill()
 	cl.Members[0].Restart(t)
-	if again := must(cl.Etcd(t).Put(ctx, "k", "v"))(t); again.Header.Revision != first.Header.Revision {
+	if again := must.Get(cl.Etcd(t).Put(ctx, "k", "v"))(t); again.Header.Revision != first.Header.Revision {
 		t.Errorf("revisions %d and %d", first.Header.Revision, again.Header.Revision)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -23,7 +24,7 @@ func startProxy(t *testing.T, args ...string) (address string, stop func() int) 
 	t.Helper()
 	cmd := exec.Command(cluster.Program(t), append([]string{"grpc-proxy", "start", "--listen-addr", "127.0.0.1:0"}, args...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	log := must(cmd.StderrPipe())(t)
+	log := must.Get(cmd.StderrPipe())(t)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func startProxy(t *testing.T, args ...string) (address string, stop func() int) 
 // connectTo returns etcd's client for an address.
 func connectTo(t *testing.T, address string) *clientv3.Client {
 	t.Helper()
-	c := must(clientv3.New(clientv3.Config{Endpoints: []string{address}}))(t)
+	c := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{address}}))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -77,7 +78,7 @@ func TestProxySharesWatches(t *testing.T) {
 	writer := connectTo(t, address)
 	var watchers []*client.Watcher
 	for range clients {
-		one := must(client.New([]string{address}))(t)
+		one := must.Get(client.New([]string{address}))(t)
 		defer one.Close()
 		for range each {
 			watchers = append(watchers, one.Watch(ctx, "jobs/", client.WithPrefix(), client.WithCreatedNotify()))
@@ -88,7 +89,7 @@ func TestProxySharesWatches(t *testing.T) {
 		watches = append(watches, writer.Watch(ctx, "jobs/", clientv3.WithPrefix(), clientv3.WithCreatedNotify()))
 	}
 	for _, w := range watchers {
-		if r := must(w.Next(ctx))(t); !r.Created {
+		if r := must.Get(w.Next(ctx))(t); !r.Created {
 			t.Fatalf("not created: %+v", r)
 		}
 	}
@@ -116,7 +117,7 @@ func TestProxySharesWatches(t *testing.T) {
 		}
 		return owner, nil
 	}
-	victim := must(owner())(t)
+	victim := must.Get(owner())(t)
 	last := int64(0)
 	for i := range events {
 		if i == events/2 {
@@ -152,7 +153,7 @@ func TestProxySharesWatches(t *testing.T) {
 	}
 	native := func(w *client.Watcher) func() ([]string, int64) {
 		return func() (events []string, rev int64) {
-			for _, e := range must(w.Next(ctx))(t).Events {
+			for _, e := range must.Get(w.Next(ctx))(t).Events {
 				rev = e.Kv.ModRevision
 				events = append(events, fmt.Sprintf("%s@%d", e.Kv.Value, rev))
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -19,8 +20,8 @@ func TestNoSpaceHealsItself(t *testing.T) {
 	const quota = 6 << 20
 	cl := cluster.New(t, 3, "--quota-backend-bytes", fmt.Sprint(quota))
 	c := cl.Etcd(t)
-	lease := must(c.Grant(limited(t), 600))(t).ID
-	must(c.Put(limited(t), "leased", "v", clientv3.WithLease(lease)))(t)
+	lease := must.Get(c.Grant(limited(t), 600))(t).ID
+	must.Get(c.Put(limited(t), "leased", "v", clientv3.WithLease(lease)))(t)
 	value := strings.Repeat("v", 100_000)
 	n := 0
 	put := func() error {
@@ -37,14 +38,14 @@ func TestNoSpaceHealsItself(t *testing.T) {
 	}
 	for _, url := range cl.Endpoints() {
 		cluster.Eventually(t, cluster.StartLimit, func() error {
-			if used := must(c.Status(limited(t), url))(t).DbSizeInUse; used < filled {
+			if used := must.Get(c.Status(limited(t), url))(t).DbSizeInUse; used < filled {
 				return fmt.Errorf("%s uses only %d bytes", url, used)
 			}
 			return nil
 		})
 	}
 	refuseMalformed(t, c)
-	if got := must(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
+	if got := must.Get(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
 		t.Errorf("malformed requests raised %v", got.Alarms)
 	}
 	var err error
@@ -56,15 +57,15 @@ func TestNoSpaceHealsItself(t *testing.T) {
 	}
 	underAlarm(t, c, lease)
 	refuseMalformed(t, c)
-	must(c.Delete(limited(t), "fill/", clientv3.WithRange(fmt.Sprintf("fill/%03d", n*2/3))))(t)
-	now := must(c.Get(limited(t), "fill/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t).Header.Revision
-	must(c.Compact(limited(t), now, clientv3.WithCompactPhysical()))(t)
+	must.Get(c.Delete(limited(t), "fill/", clientv3.WithRange(fmt.Sprintf("fill/%03d", n*2/3))))(t)
+	now := must.Get(c.Get(limited(t), "fill/", clientv3.WithPrefix(), clientv3.WithCountOnly()))(t).Header.Revision
+	must.Get(c.Compact(limited(t), now, clientv3.WithCompactPhysical()))(t)
 	cluster.Eventually(t, cluster.StartLimit, func() error {
 		_, err := c.Put(limited(t), "after", "v")
 		return err
 	})
 	cluster.Eventually(t, cluster.StartLimit, func() error {
-		if got := must(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
+		if got := must.Get(c.AlarmList(limited(t)))(t); len(got.Alarms) != 0 {
 			return fmt.Errorf("alarms %v", got.Alarms)
 		}
 		return nil
@@ -87,24 +88,24 @@ func underAlarm(t *testing.T, c *clientv3.Client, lease clientv3.LeaseID) {
 	refused("a lease", err)
 	_, err = c.Txn(ctx).Then(clientv3.OpGet("fill/001"), clientv3.OpPut("k", "v")).Commit()
 	refused("a transaction that puts", err)
-	if got := must(c.Get(ctx, "fill/001"))(t); len(got.Kvs) != 1 {
+	if got := must.Get(c.Get(ctx, "fill/001"))(t); len(got.Kvs) != 1 {
 		t.Errorf("wrong answer to a read: %v", got)
 	}
-	if r := must(c.Txn(ctx).Then(clientv3.OpGet("fill/001")).Commit())(t); len(r.Responses[0].GetResponseRange().Kvs) != 1 {
+	if r := must.Get(c.Txn(ctx).Then(clientv3.OpGet("fill/001")).Commit())(t); len(r.Responses[0].GetResponseRange().Kvs) != 1 {
 		t.Errorf("wrong answer to a transaction that reads: %v", r)
 	}
-	if r := must(c.Delete(ctx, "fill/001"))(t); r.Deleted != 1 {
+	if r := must.Get(c.Delete(ctx, "fill/001"))(t); r.Deleted != 1 {
 		t.Errorf("wrong answer to a delete: %v", r)
 	}
-	if r := must(c.Txn(ctx).Then(clientv3.OpDelete("fill/002")).Commit())(t); r.Responses[0].GetResponseDeleteRange().Deleted != 1 {
+	if r := must.Get(c.Txn(ctx).Then(clientv3.OpDelete("fill/002")).Commit())(t); r.Responses[0].GetResponseDeleteRange().Deleted != 1 {
 		t.Errorf("wrong answer to a transaction that deletes: %v", r)
 	}
-	must(c.KeepAliveOnce(ctx, lease))(t)
-	must(c.Revoke(ctx, lease))(t)
-	if got := must(c.Get(ctx, "leased"))(t); len(got.Kvs) != 0 {
+	must.Get(c.KeepAliveOnce(ctx, lease))(t)
+	must.Get(c.Revoke(ctx, lease))(t)
+	if got := must.Get(c.Get(ctx, "leased"))(t); len(got.Kvs) != 0 {
 		t.Error("the key of a revoked lease still exists")
 	}
-	must(c.Compact(ctx, 3))(t)
+	must.Get(c.Compact(ctx, 3))(t)
 }
 
 // refuseMalformed sends requests that must be refused as invalid.

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -23,11 +24,11 @@ func TestTxnComparesLeaseOfMissingKey(t *testing.T) {
 		if got.Code != 0 || !strings.HasPrefix(got.Stdout, x.want+"\n") || got.Stderr != "" {
 			t.Errorf("%+v, want %s", got, x.want)
 		}
-		if r := must(c.Get(limited(t), "branch"))(t); len(r.Kvs) != 1 || string(r.Kvs[0].Value) != x.branch {
+		if r := must.Get(c.Get(limited(t), "branch"))(t); len(r.Kvs) != 1 || string(r.Kvs[0].Value) != x.branch {
 			t.Errorf("%v, want %s", r.Kvs, x.branch)
 		}
-		lease := must(c.Grant(limited(t), 600))(t)
-		must(c.Put(limited(t), "foo1", "v", clientv3.WithLease(lease.ID)))(t)
+		lease := must.Get(c.Grant(limited(t), 600))(t)
+		must.Get(c.Put(limited(t), "foo1", "v", clientv3.WithLease(lease.ID)))(t)
 	}
 }
 
@@ -38,11 +39,11 @@ func TestMirrorFromRevisionKeepsPrefix(t *testing.T) {
 	t.Parallel()
 	from, c := single(t)
 	to, copied := single(t)
-	must(c.Put(limited(t), "app/old", "v"))(t)
-	must(c.Put(limited(t), "foreign", "v"))(t)
-	lease := must(c.Grant(limited(t), 600))(t)
-	begin := must(c.Put(limited(t), "app/key", "v", clientv3.WithLease(lease.ID)))(t).Header.Revision
-	must(c.Put(limited(t), "app/last", "v"))(t)
+	must.Get(c.Put(limited(t), "app/old", "v"))(t)
+	must.Get(c.Put(limited(t), "foreign", "v"))(t)
+	lease := must.Get(c.Grant(limited(t), 600))(t)
+	begin := must.Get(c.Put(limited(t), "app/key", "v", clientv3.WithLease(lease.ID)))(t).Header.Revision
+	must.Get(c.Put(limited(t), "app/last", "v"))(t)
 
 	mirror := exec.Command(cluster.Program(t), "make-mirror", to.ClientURL, "--endpoints", from.ClientURL, "--prefix", "app/", "--rev", fmt.Sprint(begin))
 	mirror.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -71,7 +72,7 @@ func TestMirrorFromRevisionKeepsPrefix(t *testing.T) {
 			}
 			var got []string
 			// Temporary progress records start with a zero byte.
-			for _, kv := range must(copied.Get(limited(t), "\x01", clientv3.WithFromKey()))(t).Kvs {
+			for _, kv := range must.Get(copied.Get(limited(t), "\x01", clientv3.WithFromKey()))(t).Kvs {
 				got = append(got, string(kv.Key))
 				if kv.Lease != 0 {
 					t.Fatalf("%s has a lease", kv.Key)
@@ -84,6 +85,6 @@ func TestMirrorFromRevisionKeepsPrefix(t *testing.T) {
 		})
 	}
 	has("app/key app/last")
-	must(c.Revoke(limited(t), lease.ID))(t)
+	must.Get(c.Revoke(limited(t), lease.ID))(t)
 	has("app/last")
 }

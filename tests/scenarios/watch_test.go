@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // TestDeleteEventSurvivesCompaction is about report 11. After a compaction at the revision of a
@@ -16,11 +18,11 @@ func TestDeleteEventSurvivesCompaction(t *testing.T) {
 	_, c := single(t)
 	ctx := limited(t)
 	for i := range 3 {
-		must(c.Put(ctx, "k", fmt.Sprint(i)))(t)
+		must.Get(c.Put(ctx, "k", fmt.Sprint(i)))(t)
 	}
-	deleted := must(c.Delete(ctx, "k"))(t).Header.Revision
-	put := must(c.Put(ctx, "k", "again"))(t).Header.Revision
-	must(c.Compact(ctx, deleted, clientv3.WithCompactPhysical()))(t)
+	deleted := must.Get(c.Delete(ctx, "k"))(t).Header.Revision
+	put := must.Get(c.Put(ctx, "k", "again"))(t).Header.Revision
+	must.Get(c.Compact(ctx, deleted, clientv3.WithCompactPhysical()))(t)
 	var got []string
 	for r := range c.Watch(ctx, "k", clientv3.WithRev(deleted)) {
 		if err := r.Err(); err != nil {
@@ -74,7 +76,7 @@ func TestManyWatchersBesideLargeReads(t *testing.T) {
 			}
 		})
 	}
-	first := must(c.Get(ctx, "w"))(t).Header.Revision + 1
+	first := must.Get(c.Get(ctx, "w"))(t).Header.Revision + 1
 	read := func(ch clientv3.WatchChan) {
 		for next := first; next < first+writes; {
 			r, ok := <-ch
@@ -95,7 +97,7 @@ func TestManyWatchersBesideLargeReads(t *testing.T) {
 		early.Go(func() { read(ch) })
 	}
 	for range writes {
-		must(c.Put(ctx, "w", strings.Repeat("w", 100)))(t)
+		must.Get(c.Put(ctx, "w", strings.Repeat("w", 100)))(t)
 	}
 	early.Wait()
 	close(stop)

@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -55,16 +56,16 @@ func newStage(b *testing.B) *stage {
 func (s *stage) replica() (*cluster.Member, func()) {
 	s.added++
 	m := s.NewMember(s.b, fmt.Sprint("r", s.added))
-	m.Dir = must(os.MkdirTemp("/dev/shm", "coordd-replica-"))(s.b)
+	m.Dir = must.Get(os.MkdirTemp("/dev/shm", "coordd-replica-"))(s.b)
 	s.b.Cleanup(func() { _ = os.RemoveAll(m.Dir) }) // after a failure
 	addReplica(s.b, s.Site, m)
-	for _, thread := range must(os.ReadDir(fmt.Sprintf("/proc/%d/task", m.Pid())))(s.b) { // new ones inherit this
-		_ = unix.Setpriority(unix.PRIO_PROCESS, must(strconv.Atoi(thread.Name()))(s.b), 19) // it may have ended
+	for _, thread := range must.Get(os.ReadDir(fmt.Sprintf("/proc/%d/task", m.Pid())))(s.b) { // new ones inherit this
+		_ = unix.Setpriority(unix.PRIO_PROCESS, must.Get(strconv.Atoi(thread.Name()))(s.b), 19) // it may have ended
 	}
 	return m, func() {
 		m.Kill()
 		run(s.b, "member", "remove", m.Name, "--endpoints", s.leader.ClientURL)
-		must(0, os.RemoveAll(m.Dir))(s.b)
+		must.Get(0, os.RemoveAll(m.Dir))(s.b)
 	}
 }
 
@@ -92,7 +93,7 @@ func (s *stage) puts(perSecond int) (each, p99 time.Duration) {
 func (s *stage) processorTime() (sum time.Duration) {
 	for _, m := range s.Cluster.Members {
 		var t unix.Timespec
-		must(0, unix.ClockGettime(int32(^m.Pid()<<3|2), &t))(s.b) // the id that clock_getcpuclockid returns
+		must.Get(0, unix.ClockGettime(int32(^m.Pid()<<3|2), &t))(s.b) // the id that clock_getcpuclockid returns
 		sum += time.Duration(t.Nano())
 	}
 	return sum
@@ -121,12 +122,12 @@ func (s *stage) watched(at ...*cluster.Member) time.Duration {
 	create := &rpcpb.WatchCreateRequest{Key: []byte("busy/"), RangeEnd: []byte("busy0")}
 	for i := range streams {
 		address := strings.TrimPrefix(at[i%len(at)].ClientURL, "http://")
-		conn := must(grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials())))(s.b)
+		conn := must.Get(grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials())))(s.b)
 		defer conn.Close()
-		stream := must(services.NewWatchClient(conn).Watch(ctx, grpc.ForceCodecV2(codec)))(s.b)
+		stream := must.Get(services.NewWatchClient(conn).Watch(ctx, grpc.ForceCodecV2(codec)))(s.b)
 		for range watchers / streams {
-			must(0, stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))(s.b)
-			must(stream.Recv())(s.b)
+			must.Get(0, stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))(s.b)
+			must.Get(stream.Recv())(s.b)
 		}
 		go func() {
 			for stream.RecvMsg(nil) == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/faults"
 )
 
@@ -38,7 +39,7 @@ func (s *stage) putUntil(end time.Time) int64 {
 			return err
 		})
 	}
-	must(0, all.Wait())(s.b)
+	must.Get(0, all.Wait())(s.b)
 	return keys.Load()
 }
 
@@ -47,7 +48,7 @@ func awaitGone(b *testing.B, c *clientv3.Client, prefixes ...string) []time.Time
 	gone := make([]time.Time, len(prefixes))
 	for ; slices.ContainsFunc(gone, time.Time.IsZero); time.Sleep(poll) {
 		for i, prefix := range prefixes {
-			r := must(c.Get(b.Context(), prefix, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable()))(b)
+			r := must.Get(c.Get(b.Context(), prefix, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable()))(b)
 			if r.Count == 0 && gone[i].IsZero() {
 				gone[i] = time.Now()
 			}
@@ -73,8 +74,8 @@ func BenchmarkExpiry(b *testing.B) {
 				keys := float64(s.putUntil(end))
 				time.Sleep(time.Until(end) + 900*time.Millisecond - sessionTTL) // it ends after most keys
 				due := time.Now().Add(sessionTTL)
-				session := must(c.Grant(b.Context(), int64(sessionTTL.Seconds())))(b)
-				must(c.Put(b.Context(), "lock/holder", "", clientv3.WithLease(session.ID)))(b)
+				session := must.Get(c.Grant(b.Context(), int64(sessionTTL.Seconds())))(b)
+				must.Get(c.Put(b.Context(), "lock/holder", "", clientv3.WithLease(session.ID)))(b)
 				gone := awaitGone(b, c, "ttl/", "lock/")
 				made, expired := keys/length.Seconds(), keys/gone[0].Sub(end).Seconds()
 				fmt.Printf("%.0f puts/s, at least %.0f expiries/s\n", made, expired)
@@ -103,7 +104,7 @@ func (s *stage) fillTTL(keys int) {
 			return err
 		})
 	}
-	must(0, all.Wait())(s.b)
+	must.Get(0, all.Wait())(s.b)
 }
 
 // handover moves the leadership, and returns the longest put at the successor during a measurement.
@@ -112,7 +113,7 @@ func (s *stage) handover() (longest time.Duration) {
 	leader, next := s.Cluster.Etcd(s.b, from), s.Cluster.Etcd(s.b, (from+1)%s.Cluster.Size())
 	ctx, cancel := context.WithTimeout(s.b.Context(), *length+limit)
 	defer cancel()
-	target := must(next.Put(ctx, "plain", ""))(s.b).Header.MemberId
+	target := must.Get(next.Put(ctx, "plain", ""))(s.b).Header.MemberId
 	moved := make(chan error, 1)
 	go func() {
 		_, err := leader.MoveLeader(ctx, target)
@@ -120,10 +121,10 @@ func (s *stage) handover() (longest time.Duration) {
 	}()
 	for begin := time.Now(); time.Since(begin) < *length || len(moved) == 0; time.Sleep(poll) {
 		call := time.Now()
-		must(next.Put(ctx, "plain", ""))(s.b)
+		must.Get(next.Put(ctx, "plain", ""))(s.b)
 		longest = max(longest, time.Since(call))
 	}
-	must(0, <-moved)(s.b)
+	must.Get(0, <-moved)(s.b)
 	return longest
 }
 

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 	"github.com/coordd/coordd/tests/faults"
 )
@@ -25,16 +26,6 @@ const limit = cluster.StartLimit
 func TestMain(m *testing.M) {
 	faults.Become()
 	cluster.Main(m)
-}
-
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 // run runs a command, and returns its output.
@@ -67,7 +58,7 @@ func setLinks(s *faults.Site, m *cluster.Member, rule faults.Rule) {
 
 func connect(t testing.TB, m *cluster.Member, user string) *clientv3.Client {
 	t.Helper()
-	c := must(clientv3.New(clientv3.Config{
+	c := must.Get(clientv3.New(clientv3.Config{
 		Endpoints: []string{m.ClientURL}, Username: user, Password: user, DialTimeout: limit, Logger: zap.NewNop(),
 	}))(t)
 	t.Cleanup(func() { _ = c.Close() })
@@ -102,21 +93,21 @@ func TestEtcdClientAtAReplica(t *testing.T) {
 	if _, err := connect(t, r, "other").Get(ctx, "k"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		t.Errorf("a read without the permission: %v", err)
 	}
-	session := must(concurrency.NewSession(c, concurrency.WithTTL(60)))(t)
-	must(0, concurrency.NewMutex(session, "lock").Lock(ctx))(t)
-	if got := must(c.KeepAliveOnce(ctx, session.Lease()))(t); got.TTL != 60 {
+	session := must.Get(concurrency.NewSession(c, concurrency.WithTTL(60)))(t)
+	must.Get(0, concurrency.NewMutex(session, "lock").Lock(ctx))(t)
+	if got := must.Get(c.KeepAliveOnce(ctx, session.Lease()))(t); got.TTL != 60 {
 		t.Errorf("a renewal: %v", got)
 	}
-	must(0, session.Close())(t)
-	must(c.Defragment(ctx, r.ClientURL))(t)
+	must.Get(0, session.Close())(t)
+	must.Get(c.Defragment(ctx, r.ClientURL))(t)
 	awaitReadyz(t, r, http.StatusOK)
 
 	setLinks(s, r, faults.Rule{Delay: 50 * time.Millisecond})
 	events := c.Watch(clientv3.WithRequireLeader(ctx), "k", clientv3.WithCreatedNotify())
 	<-events
 	for i := range 5 {
-		want := must(voter.Put(ctx, "k", fmt.Sprint(i)))(t).Header.Revision
-		if got := must(c.Get(ctx, "k"))(t).Kvs; len(got) != 1 || got[0].ModRevision != want {
+		want := must.Get(voter.Put(ctx, "k", fmt.Sprint(i)))(t).Header.Revision
+		if got := must.Get(c.Get(ctx, "k"))(t).Kvs; len(got) != 1 || got[0].ModRevision != want {
 			t.Fatalf("read %v after revision %d", got, want)
 		}
 		if got := <-events; len(got.Events) != 1 || got.Events[0].Kv.ModRevision != want {
@@ -135,7 +126,7 @@ func TestEtcdClientAtAReplica(t *testing.T) {
 	})
 
 	setLinks(s, r, faults.Rule{Cut: true})
-	must(voter.Put(ctx, "k", "unseen"))(t)
+	must.Get(voter.Put(ctx, "k", "unseen"))(t)
 	awaitReadyz(t, r, http.StatusServiceUnavailable)
 	if got := <-events; !errors.Is(got.Err(), rpctypes.ErrNoLeader) {
 		t.Errorf("the watch has got %v", got)
@@ -170,8 +161,8 @@ func TestStandbySite(t *testing.T) {
 	second.Restart(t)
 	second.Kill()
 	c := connect(t, first, "")
-	lease := must(c.Grant(ctx, 1000))(t).ID
-	last := must(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
+	lease := must.Get(c.Grant(ctx, 1000))(t).ID
+	last := must.Get(c.Put(ctx, "k", "v", clientv3.WithLease(lease)))(t).Header.Revision
 
 	wantRefusal := func(reason string, args ...string) {
 		t.Helper()
@@ -180,13 +171,13 @@ func TestStandbySite(t *testing.T) {
 		}
 	}
 	wantRefusal("can have a quorum again", "recover", "--data-dir", second.Dir)
-	must(c.Get(ctx, "k"))(t)
+	must.Get(c.Get(ctx, "k"))(t)
 	voter.Kill()
 	wantRefusal("stop b1 at "+first.PeerURL, "recover", "--data-dir", second.Dir)
 	first.Stop()
-	mute := must(net.Listen("tcp", strings.TrimPrefix(first.PeerURL, "http://")))(t) // like a replica that needs TLS
+	mute := must.Get(net.Listen("tcp", strings.TrimPrefix(first.PeerURL, "http://")))(t) // like a replica that needs TLS
 	wantRefusal("may have newer data", "recover", "--data-dir", second.Dir)
-	must(0, mute.Close())(t)
+	must.Get(0, mute.Close())(t)
 	if out := run(t, "recover", "--data-dir", t.TempDir(), "--from", second.Dir); !strings.Contains(out, "may have newer data: b1") {
 		t.Errorf("no warning of the other replica in\n%s", out)
 	}
@@ -194,22 +185,22 @@ func TestStandbySite(t *testing.T) {
 		t.Error(out)
 	}
 	first.Restart(t) // with its old flags
-	got := must(c.Get(ctx, "k"))(t)
+	got := must.Get(c.Get(ctx, "k"))(t)
 	if len(got.Kvs) != 1 || got.Kvs[0].Lease != int64(lease) || got.Header.Revision <= last {
 		t.Errorf("read %v after revision %d", got, last)
 	}
-	must(0, os.RemoveAll(second.Dir))(t)
+	must.Get(0, os.RemoveAll(second.Dir))(t)
 	second.Use(cluster.Program(t), "--join", first.PeerURL+","+second.PeerURL)
 	second.Restart(t)
-	must(connect(t, second, "").Put(ctx, "k", "w"))(t)
-	if list := must(c.MemberList(ctx))(t).Members; len(list) != 2 || list[0].IsLearner || list[1].IsLearner {
+	must.Get(connect(t, second, "").Put(ctx, "k", "w"))(t)
+	if list := must.Get(c.MemberList(ctx))(t).Members; len(list) != 2 || list[0].IsLearner || list[1].IsLearner {
 		t.Errorf("the members are %v", list)
 	}
 
 	voter.Use(cluster.Program(t), "--join", first.PeerURL+","+second.PeerURL, "--replica")
-	must(0, os.RemoveAll(voter.Dir))(t)
+	must.Get(0, os.RemoveAll(voter.Dir))(t)
 	voter.Restart(t)
-	if got := must(connect(t, voter, "").Get(ctx, "k"))(t).Kvs; len(got) != 1 || string(got[0].Value) != "w" {
+	if got := must.Get(connect(t, voter, "").Get(ctx, "k"))(t).Kvs; len(got) != 1 || string(got[0].Value) != "w" {
 		t.Errorf("the old site has %v", got)
 	}
 }
@@ -220,7 +211,7 @@ func TestJoinAtAClientPort(t *testing.T) {
 	voter.Use(cluster.Program(t), "--join", voter.PeerURL, "--expect", "1")
 	voter.Restart(t)
 	r := cluster.NewMember(t, "r1", "--join", voter.ClientURL, "--replica")
-	must(0, r.Start())(t)
+	must.Get(0, r.Start())(t)
 	cluster.Eventually(t, limit, func() error {
 		if log := r.Log(); !strings.Contains(log, "--join needs the peer ports") {
 			return errors.New(log)

@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -18,21 +19,6 @@ import (
 const limit = cluster.StartLimit
 
 func TestMain(m *testing.M) { cluster.Main(m) }
-
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		check(t, err)
-		return v
-	}
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // site is a cluster whose members run etcd or coordd, with the same arguments.
 type site struct {
@@ -63,7 +49,7 @@ func (s *site) launch(program string, members ...*cluster.Member) {
 	(&cluster.Cluster{Members: members}).Kill()
 	for _, m := range members {
 		m.Use(program, s.args[m]...)
-		check(s.t, m.Start())
+		must.OK(s.t, m.Start())
 	}
 }
 
@@ -72,7 +58,7 @@ func (s *site) run(program string, members ...*cluster.Member) {
 	s.t.Helper()
 	s.launch(program, members...)
 	for _, m := range members {
-		check(s.t, m.WaitReady(limit))
+		must.OK(s.t, m.WaitReady(limit))
 	}
 }
 
@@ -80,7 +66,7 @@ func (s *site) client(m *cluster.Member) *clientv3.Client {
 	s.t.Helper()
 	cfg := s.config
 	cfg.Endpoints, cfg.Logger, cfg.DialTimeout = []string{m.ClientURL}, zap.NewNop(), limit
-	c := must(clientv3.New(cfg))(s.t)
+	c := must.Get(clientv3.New(cfg))(s.t)
 	s.t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testprog"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -33,10 +34,10 @@ func eachVersion(t *testing.T, test func(t *testing.T, version string)) {
 
 // state describes what must stay.
 func (s *site) state(c *clientv3.Client) string {
-	keys := must(c.Get(s.ctx, "", clientv3.WithPrefix()))(s.t)
+	keys := must.Get(c.Get(s.ctx, "", clientv3.WithPrefix()))(s.t)
 	return fmt.Sprintln(keys.Header.ClusterId, keys.Header.MemberId, keys.Header.Revision, keys.Kvs,
-		must(c.Get(s.ctx, "k", clientv3.WithRev(2)))(s.t).Kvs, must(c.Leases(s.ctx))(s.t).Leases,
-		must(c.MemberList(s.ctx))(s.t).Members, must(c.UserList(s.ctx))(s.t).Users, must(c.AuthStatus(s.ctx))(s.t).Enabled)
+		must.Get(c.Get(s.ctx, "k", clientv3.WithRev(2)))(s.t).Kvs, must.Get(c.Leases(s.ctx))(s.t).Leases,
+		must.Get(c.MemberList(s.ctx))(s.t).Members, must.Get(c.UserList(s.ctx))(s.t).Users, must.Get(c.AuthStatus(s.ctx))(s.t).Enabled)
 }
 
 func TestAlone(t *testing.T) {
@@ -70,8 +71,8 @@ func TestAlone(t *testing.T) {
 		s.etcdFails(m)
 		s.ends(true, "belongs to coordd", s.coordd, "abort-takeover", "--data-dir", m.Dir, "--force")
 		s.ends(false, "", s.coordd, "check", "data", m.Dir)
-		check(t, os.RemoveAll(filepath.Join(m.Dir, "member/snap/etcd")))
-		check(t, os.RemoveAll(filepath.Join(m.Dir, "member/wal/etcd")))
+		must.OK(t, os.RemoveAll(filepath.Join(m.Dir, "member/snap/etcd")))
+		must.OK(t, os.RemoveAll(filepath.Join(m.Dir, "member/wal/etcd")))
 		s.run(s.coordd, m)
 		s.want("3", m)
 	})
@@ -91,14 +92,14 @@ func TestCluster(t *testing.T) {
 			return args
 		}
 		s := newSite(t, version, 3, secure)
-		s.config.TLS = must(transport.TLSInfo{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}.ClientConfig())(t)
+		s.config.TLS = must.Get(transport.TLSInfo{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: ca.File}.ClientConfig())(t)
 		s.run(s.etcd, s.Members...)
 		first, m, learner := s.Members[0], s.Members[1], cluster.NewMember(t, "m4")
 		s.args[learner] = secure(learner)
 		all := append(slices.Clone(s.Members), learner)
 		s.args[learner] = append(s.args[learner], "--initial-cluster-state=existing", "--initial-cluster", initial(all...))
 		c := s.client(m)
-		id := must(c.MemberAddAsLearner(s.ctx, []string{learner.PeerURL}))(t).Member.ID
+		id := must.Get(c.MemberAddAsLearner(s.ctx, []string{learner.PeerURL}))(t).Member.ID
 		s.put(m, "1")
 		s.want("1", s.Members...)
 		s.run(s.etcd, learner)
@@ -106,20 +107,20 @@ func TestCluster(t *testing.T) {
 		s.launch(s.coordd, first)
 		s.logs(first, "still runs etcd")
 		s.put(m, "2")
-		must(c.Put(s.ctx, "leased", "", clientv3.WithLease(must(c.Grant(s.ctx, 600))(t).ID)))(t)
-		must(c.UserAdd(s.ctx, "root", "secret"))(t)
-		must(c.RoleAdd(s.ctx, "root"))(t)
-		must(c.UserGrantRole(s.ctx, "root", "root"))(t)
-		must(c.AuthEnable(s.ctx))(t)
+		must.Get(c.Put(s.ctx, "leased", "", clientv3.WithLease(must.Get(c.Grant(s.ctx, 600))(t).ID)))(t)
+		must.Get(c.UserAdd(s.ctx, "root", "secret"))(t)
+		must.Get(c.RoleAdd(s.ctx, "root"))(t)
+		must.Get(c.UserGrantRole(s.ctx, "root", "root"))(t)
+		must.Get(c.AuthEnable(s.ctx))(t)
 		s.config.Username, s.config.Password = "root", "secret"
 		c = s.client(m)
-		before, term := s.state(c), must(c.Get(s.ctx, "k"))(t).Header.RaftTerm
+		before, term := s.state(c), must.Get(c.Get(s.ctx, "k"))(t).Header.RaftTerm
 
 		s.run(s.coordd, all[1:]...)
 		if after := s.state(c); after != before {
 			t.Fatalf("before: %safter:  %s", before, after)
 		}
-		if now := must(c.Get(s.ctx, "k"))(t).Header.RaftTerm; now <= term {
+		if now := must.Get(c.Get(s.ctx, "k"))(t).Header.RaftTerm; now <= term {
 			t.Fatalf("term %d follows term %d", now, term)
 		}
 		cluster.Eventually(t, limit, func() error {
@@ -151,7 +152,7 @@ func TestLostVoter(t *testing.T) {
 			m, lost := s.Members[0], s.Members[2]
 			s.run(s.etcd, s.Members...)
 			s.put(m, "1")
-			id := must(s.client(lost).Get(s.ctx, "k"))(t).Header.MemberId
+			id := must.Get(s.client(lost).Get(s.ctx, "k"))(t).Header.MemberId
 			s.Kill()
 			s.args[m] = []string{"--takeover-without", lost.Name}
 			s.run(s.coordd, s.Members[:2]...)
@@ -159,12 +160,12 @@ func TestLostVoter(t *testing.T) {
 			s.put(m, "2")
 			switch returns {
 			case "after its removal":
-				must(s.client(m).MemberRemove(s.ctx, id))(t)
-				must(s.client(s.Members[1]).Get(s.ctx, "k"))(t) // now both know it
+				must.Get(s.client(m).MemberRemove(s.ctx, id))(t)
+				must.Get(s.client(s.Members[1]).Get(s.ctx, "k"))(t) // now both know it
 				s.ends(true, "was removed", s.coordd, lost.Args()...)
 				return
 			case "empty":
-				check(t, os.RemoveAll(lost.Dir))
+				must.OK(t, os.RemoveAll(lost.Dir))
 			default:
 				s.launch(s.etcd, lost)
 				s.logs(m, "the peer is etcd")
@@ -233,7 +234,7 @@ func TestForceNewCluster(t *testing.T) {
 	s.args[m] = []string{"--force-new-cluster"}
 	s.launch(s.coordd, m)
 	s.logs(m, "another member runs")
-	must(m.Wait(limit))(t)
+	must.Get(m.Wait(limit))(t)
 	s.Members[1].Kill()
 	s.run(s.coordd, m)
 	s.want("1", m)
@@ -248,7 +249,7 @@ func TestAbort(t *testing.T) {
 		s.put(m, "1")
 		m.Kill()
 		s.ends(false, "Nothing to abort", s.coordd, "abort-takeover", "--data-dir", m.Dir)
-		check(t, os.Mkdir(filepath.Join(m.Dir, "member/takeover.tmp"), 0o700)) // so the step after the conversion fails
+		must.OK(t, os.Mkdir(filepath.Join(m.Dir, "member/takeover.tmp"), 0o700)) // so the step after the conversion fails
 		s.ends(true, "abort-takeover", s.coordd, m.Args()...)
 		s.etcdFails(m)
 		s.ends(false, "Aborted", "env", "ETCD_DATA_DIR="+m.Dir, s.coordd, "abort-takeover")
@@ -273,7 +274,7 @@ func TestRestoredByEtcdutl(t *testing.T) {
 		restore := func(members ...*cluster.Member) {
 			for _, m := range members {
 				m.Kill()
-				check(t, os.RemoveAll(m.Dir))
+				must.OK(t, os.RemoveAll(m.Dir))
 				s.ends(false, "", testprog.Etcd(t, version, "etcdutl"), "snapshot", "restore", file, "--data-dir", m.Dir, "--name", m.Name,
 					"--initial-cluster", initial(s.Members...), "--initial-advertise-peer-urls", m.PeerURL, "--bump-revision=1000", "--mark-compacted")
 			}
@@ -319,9 +320,9 @@ func TestEmptyMajority(t *testing.T) {
 	s.launch(s.coordd, m)
 	s.logs(m, "runs without etcd's data")
 	for path, want := range map[string]string{"/readyz": "waits until all voters answer", "/livez": "ok"} {
-		resp := must(http.Get(m.ClientURL + path))(t)
-		text := string(must(io.ReadAll(resp.Body))(t))
-		check(t, resp.Body.Close())
+		resp := must.Get(http.Get(m.ClientURL + path))(t)
+		text := string(must.Get(io.ReadAll(resp.Body))(t))
+		must.OK(t, resp.Body.Close())
 		if !strings.Contains(text, want) || (resp.StatusCode == http.StatusOK) != (want == "ok") {
 			t.Errorf("%s: %s %s", path, resp.Status, text)
 		}
@@ -344,7 +345,7 @@ func BenchmarkFirstWrite(b *testing.B) {
 			for j := range 100 {
 				puts = append(puts, clientv3.OpPut(fmt.Sprintf("/registry/%d/%d", i, j), value))
 			}
-			must(c.Txn(s.ctx).Then(puts...).Commit())(b)
+			must.Get(c.Txn(s.ctx).Then(puts...).Commit())(b)
 		}
 		s.Kill()
 		b.StartTimer()

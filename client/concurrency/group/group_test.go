@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/client/namespace"
 	"github.com/coordd/coordd/client/typed"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/internal/test/testconn"
 )
@@ -70,7 +71,7 @@ func TestRolloutChangesTheCount(t *testing.T) {
 		w.wantReport("the group has 16 shards")
 		a.stop()
 		w.settle(160, c, d)
-		must(t, w.uneven(0, b))
+		must.OK(t, w.uneven(0, b))
 		w.wantNoWrites()
 	})
 }
@@ -103,7 +104,7 @@ func TestStuckFunctionKeepsOnlyItsShard(t *testing.T) {
 		b := w.serve(w.c, 4, idle)
 		a.stop()
 		pass(3 * ttl)
-		must(t, w.uneven(3, b))
+		must.OK(t, w.uneven(3, b))
 		w.wantReport("shard 3 still runs")
 		release()
 		w.settle(4, b)

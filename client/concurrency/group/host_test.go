@@ -9,13 +9,14 @@ import (
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 )
 
 // over returns a client that uses a connection.
 func (w *world) over(conn grpc.ClientConnInterface) *client.Client {
 	c, err := client.NewFromConn(conn)
-	must(w.t, err)
+	must.OK(w.t, err)
 	w.t.Cleanup(func() { _ = c.Close() }) // returns nil
 	return c
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/coorddtest"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const (
@@ -24,8 +24,6 @@ const (
 	prefix = name + ".group/"
 	ttl    = concurrency.DefaultTTL
 )
-
-var must = testbed.Must
 
 // world is a cluster with a group. It records the functions that run, and the reports.
 type world struct {
@@ -118,7 +116,7 @@ func (w *world) uneven(count int, all ...*process) error {
 func (w *world) settle(count int, all ...*process) int {
 	w.t.Helper()
 	pass(time.Second)
-	must(w.t, w.uneven(count, all...))
+	must.OK(w.t, w.uneven(count, all...))
 	return w.moved()
 }
 
@@ -130,7 +128,7 @@ func (w *world) moved() (n int) {
 
 func (w *world) revision() int64 {
 	r, err := w.c.Get(w.t.Context(), "none")
-	must(w.t, err)
+	must.OK(w.t, err)
 	return r.Header.Revision
 }
 
@@ -165,5 +163,5 @@ func (w *world) instances(n int) []group.Instance[string] {
 // ok checks the error of a call.
 func (w *world) ok(_ any, err error) {
 	w.t.Helper()
-	must(w.t, err)
+	must.OK(w.t, err)
 }

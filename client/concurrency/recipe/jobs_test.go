@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/recipe"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -25,7 +26,7 @@ var errEnough = errors.New("enough")
 func empty(t *testing.T, c *client.Client, name string) {
 	t.Helper()
 	r, err := c.Get(context.Background(), name+"/", client.WithPrefix(), client.WithKeysOnly())
-	must(t, err)
+	must.OK(t, err)
 	if len(r.Kvs) > 0 {
 		t.Errorf("the queue has left %v", r.Kvs)
 	}
@@ -37,7 +38,7 @@ func TestJobQueueOrder(t *testing.T) {
 	q := recipe.NewJobQueue(c, "q")
 	const jobs, fails = 250, 120 // more than a worker reads at once
 	for i := range jobs {
-		must(t, q.Add(ctx, fmt.Sprint(i)))
+		must.OK(t, q.Add(ctx, fmt.Sprint(i)))
 	}
 	next := 0
 	work := func(_ context.Context, job *recipe.Job) error {
@@ -68,14 +69,14 @@ func TestJobQueueBesideManyWorkers(t *testing.T) {
 	q := recipe.NewJobQueue(c, "q")
 	const workers = 230
 	for range workers + 1 {
-		must(t, q.Add(ctx, "job"))
+		must.OK(t, q.Add(ctx, "job"))
 	}
 	s := session(t, ctx, c)
 	r, err := c.Get(ctx, "q/jobs/", client.WithPrefix(), client.WithLimit(workers))
-	must(t, err)
+	must.OK(t, err)
 	for _, kv := range r.Kvs {
 		_, err := c.Put(ctx, "q/claims/"+string(kv.Key[len("q/jobs/"):]), "", client.WithLease(s.Lease()))
-		must(t, err)
+		must.OK(t, err)
 	}
 	wantIs(t, "work", q.Work(ctx, func(context.Context, *recipe.Job) error { return errEnough }), errEnough)
 }
@@ -87,7 +88,7 @@ func TestJobQueueWorkerDies(t *testing.T) {
 		n := testnode.Start(t)
 		conn := testconn.New(t, n.Conn(), 1, testconn.Faults{})
 		dying, err := client.NewFromConn(conn)
-		must(t, err)
+		must.OK(t, err)
 		defer dying.Close()
 		began, lost := make(chan time.Time, 1), make(chan time.Time, 1)
 		var wg sync.WaitGroup
@@ -106,7 +107,7 @@ func TestJobQueueWorkerDies(t *testing.T) {
 			})
 			wantIs(t, "work", err, context.Canceled)
 		})
-		must(t, recipe.NewJobQueue(n.Client(), "q").Add(ctx, "v"))
+		must.OK(t, recipe.NewJobQueue(n.Client(), "q").Add(ctx, "v"))
 		cut := <-began
 		err = recipe.NewJobQueue(n.Client(), "q").Work(ctx, func(_ context.Context, job *recipe.Job) error {
 			if d := time.Since(cut); d < 6*time.Second || d > 12*time.Second {
@@ -187,7 +188,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 		defer s.mu.Unlock()
 		conn := testconn.New(t, n.Conn(), seed*1000+uint64(len(conns)), testconn.Faults{Lost: 0.05, Late: 0.05, Down: 0.01, Delay: 15 * time.Second, Broken: 0.02})
 		c, err := client.NewFromConn(conn)
-		must(t, err)
+		must.OK(t, err)
 		conns = append(conns, conn)
 		return conn, c
 	}
@@ -205,7 +206,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 					t.Errorf("work: %v", err)
 				}
 				end()
-				must(t, c.Close())
+				must.OK(t, c.Close())
 			}
 		})
 	}
@@ -227,7 +228,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
 		time.Sleep(20 * time.Second) // longer than a late request
 		r, err := s.node.Get(ctx, "q/", client.WithPrefix(), client.WithCountOnly())
-		must(t, err)
+		must.OK(t, err)
 		if r.Count == 0 {
 			break
 		}
@@ -238,7 +239,7 @@ func testJobQueueFaults(t *testing.T, seed uint64) {
 		c.Calm()
 	}
 	r, err := s.node.Get(context.Background(), "done/", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	var done []string
 	for _, kv := range r.Kvs {
 		if kv.Version != 1 {

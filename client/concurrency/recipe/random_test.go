@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testconn"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
@@ -29,7 +30,7 @@ func late(t *testing.T, clients int, test func(t *testing.T, random *rand.Rand, 
 			for j := range clients {
 				conn := testconn.New(t, n.Conn(), (seed+i)*10+uint64(j), testconn.Faults{Lost: 0.15, Late: 0.15, Delay: 3 * time.Second, Broken: 0.05})
 				c, err := client.NewFromConn(conn)
-				must(t, err)
+				must.OK(t, err)
 				t.Cleanup(func() { _ = c.Close() })
 				conns, list = append(conns, conn), append(list, c)
 			}
@@ -59,20 +60,20 @@ func TestBarrierLateRequests(t *testing.T) {
 				err = b.Close(ctx)
 			}
 			cancel()
-			must(t, err)
+			must.OK(t, err)
 			shut = !shut
 			time.Sleep(time.Duration(random.Int64N(int64(2 * time.Second))))
 			r, err := list[0].Get(context.Background(), "b")
-			must(t, err)
+			must.OK(t, err)
 			if (len(r.Kvs) > 0) != shut {
 				t.Fatalf("the barrier has keys %v, want closed: %v", r.Kvs, shut)
 			}
 		}
 		if shut {
-			must(t, b.Open(context.Background()))
+			must.OK(t, b.Open(context.Background()))
 		}
 		calm()
-		must(t, b.Wait(context.Background()))
+		must.OK(t, b.Wait(context.Background()))
 	})
 }
 
@@ -103,13 +104,13 @@ func TestDoubleBarrierLateRequests(t *testing.T) {
 					if err == nil {
 						rounds.Add(1)
 						began, err := c.Get(ctx, "d/ready")
-						must(t, err)
+						must.OK(t, err)
 						r, err := c.Get(ctx, "d/waiters/", client.WithPrefix(), client.WithRev(began.Kvs[0].CreateRevision))
-						must(t, err)
+						must.OK(t, err)
 						if len(r.Kvs) < parties {
 							t.Errorf("a round began with %v", r.Kvs)
 						}
-						must(t, b.Leave(ctx))
+						must.OK(t, b.Leave(ctx))
 					}
 				}
 			})
@@ -117,12 +118,12 @@ func TestDoubleBarrierLateRequests(t *testing.T) {
 		wg.Wait()
 		calm()
 		r, err := list[0].Get(context.Background(), "d/waiters/", client.WithPrefix())
-		must(t, err)
+		must.OK(t, err)
 		if len(r.Kvs) > 0 {
 			t.Errorf("sessions that have left still count: %v", r.Kvs)
 		}
 		for _, s := range sessions {
-			must(t, s.Err())
+			must.OK(t, s.Err())
 		}
 		t.Logf("%d rounds", rounds.Load())
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/recipe"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -23,8 +24,6 @@ func start(t *testing.T) (context.Context, *client.Client) {
 	t.Helper()
 	return testnode.Context(t), testnode.Start(t).Client()
 }
-
-var must = testnode.Must
 
 func wantIs(t *testing.T, what string, err, target error) {
 	t.Helper()
@@ -36,7 +35,7 @@ func wantIs(t *testing.T, what string, err, target error) {
 func session(t *testing.T, ctx context.Context, c *client.Client) *concurrency.Session {
 	t.Helper()
 	s, err := concurrency.NewSession(ctx, c)
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(s.Orphan)
 	return s
 }
@@ -44,9 +43,9 @@ func session(t *testing.T, ctx context.Context, c *client.Client) *concurrency.S
 func TestBarrier(t *testing.T) {
 	ctx, c := start(t)
 	b := recipe.NewBarrier(c, "b")
-	must(t, b.Wait(ctx)) // the barrier is open
-	must(t, b.Open(ctx))
-	must(t, b.Close(ctx))
+	must.OK(t, b.Wait(ctx)) // the barrier is open
+	must.OK(t, b.Open(ctx))
+	must.OK(t, b.Close(ctx))
 	wantIs(t, "second close", recipe.NewBarrier(c, "b").Close(ctx), recipe.ErrClosed)
 	var opened atomic.Bool
 	var wg sync.WaitGroup
@@ -63,13 +62,13 @@ func TestBarrier(t *testing.T) {
 	cancel()
 	wantIs(t, "wait", <-ended, context.Canceled)
 	opened.Store(true)
-	must(t, b.Open(ctx))
+	must.OK(t, b.Open(ctx))
 	wg.Wait()
 
 	s := session(t, ctx, c)
-	must(t, b.Close(ctx, client.WithLease(s.Lease())))
-	must(t, s.Close())
-	must(t, b.Wait(ctx))
+	must.OK(t, b.Close(ctx, client.WithLease(s.Lease())))
+	must.OK(t, s.Close())
+	must.OK(t, b.Wait(ctx))
 }
 
 // In several rounds, no session is a round ahead of another.
@@ -106,7 +105,7 @@ func TestDoubleBarrier(t *testing.T) {
 	}
 	wg.Wait()
 	r, err := c.Get(ctx, "d", client.WithPrefix())
-	must(t, err)
+	must.OK(t, err)
 	if r.Count != 0 {
 		t.Errorf("keys are left: %v", r.Kvs)
 	}
@@ -127,9 +126,9 @@ func TestDoubleBarrierParties(t *testing.T) {
 	go func() { failed <- recipe.NewDoubleBarrier(dead, "d", 2).Enter(ctx) }()
 	w := c.Watch(ctx, "d/", client.WithPrefix(), client.WithRev(1))
 	_, err := w.Next(ctx)
-	must(t, err)
+	must.OK(t, err)
 	w.Close()
-	must(t, dead.Close())
+	must.OK(t, dead.Close())
 	if err := <-failed; !errors.Is(err, concurrency.ErrSessionClosed) {
 		t.Errorf("enter with a session that ended: %v", err)
 	}
@@ -137,35 +136,35 @@ func TestDoubleBarrierParties(t *testing.T) {
 	entered := make(chan error, 2)
 	go func() { entered <- da.Enter(ctx) }()
 	go func() { entered <- db.Enter(ctx) }()
-	must(t, <-entered)
-	must(t, <-entered)
+	must.OK(t, <-entered)
+	must.OK(t, <-entered)
 	// A late session waits for the next round, which it then has for itself. The sessions inside
 	// end without Leave.
 	go func() { entered <- recipe.NewDoubleBarrier(late, "d", 1).Enter(ctx) }()
-	must(t, a.Close())
+	must.OK(t, a.Close())
 	left := make(chan error)
 	go func() { left <- db.Leave(ctx) }()
-	must(t, <-left)
-	must(t, <-entered)
+	must.OK(t, <-left)
+	must.OK(t, <-entered)
 }
 
 // A round whose sessions have all ended does not block later ones.
 func TestDoubleBarrierAbandoned(t *testing.T) {
 	ctx, c := start(t)
 	s := session(t, ctx, c)
-	must(t, recipe.NewDoubleBarrier(s, "d", 1).Enter(ctx))
-	must(t, s.Close())
-	must(t, recipe.NewDoubleBarrier(session(t, ctx, c), "d", 1).Enter(ctx))
+	must.OK(t, recipe.NewDoubleBarrier(s, "d", 1).Enter(ctx))
+	must.OK(t, s.Close())
+	must.OK(t, recipe.NewDoubleBarrier(session(t, ctx, c), "d", 1).Enter(ctx))
 }
 
 func TestQueue(t *testing.T) {
 	ctx, c := start(t)
 	q := recipe.NewQueue(c, "q")
 	for i := range 20 {
-		must(t, q.Enqueue(ctx, fmt.Sprint(i)))
+		must.OK(t, q.Enqueue(ctx, fmt.Sprint(i)))
 	}
 	_, err := c.Put(ctx, "qq", "beside")
-	must(t, err)
+	must.OK(t, err)
 	for i := range 20 {
 		v, err := q.Dequeue(ctx)
 		if err != nil || v != fmt.Sprint(i) {
@@ -230,7 +229,7 @@ func TestPriorityQueue(t *testing.T) {
 	q := recipe.NewPriorityQueue(c, "p")
 	for i := range 5 {
 		for _, priority := range []uint16{300, 5, 65535, 40} {
-			must(t, q.Enqueue(ctx, fmt.Sprintf("%d-%d", priority, i), priority))
+			must.OK(t, q.Enqueue(ctx, fmt.Sprintf("%d-%d", priority, i), priority))
 		}
 	}
 	for _, priority := range []int{5, 40, 300, 65535} {
@@ -242,7 +241,7 @@ func TestPriorityQueue(t *testing.T) {
 		}
 	}
 	_, err := c.Put(ctx, "p/00001/x", "")
-	must(t, err)
+	must.OK(t, err)
 	if err := q.Enqueue(ctx, "v", 1); err == nil {
 		t.Error("a key that is none of the queue was accepted")
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // A voter or a learner that is cut off saves no backups, but one unconfirmed file with its last data.
@@ -26,7 +26,7 @@ func TestBackupsOfCutOffMember(t *testing.T) {
 				files := func(pattern string, want int) []string {
 					l.t.Helper()
 					found, err := filepath.Glob(filepath.Join(l.path("backups"), pattern))
-					testnode.Must(l.t, err)
+					must.OK(l.t, err)
 					if len(found) != want {
 						l.t.Fatalf("want %d files %s, got %q", want, pattern, found)
 					}

@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -19,7 +20,7 @@ import (
 func TestConsoleLogsIn(t *testing.T) {
 	tl, ctx := newTool(t), testnode.Context(t)
 	c, err := client.New([]string{"member:2379"}, client.WithDialer(tl.dial))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	conn := (&settings{user: "root", password: "secret"}).consoleConn(c.Conn())
 	auth := services.NewAuthClient(tl.node.Conn())
@@ -36,7 +37,7 @@ func TestConsoleLogsIn(t *testing.T) {
 		},
 	} {
 		_, err := change()
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if _, err := services.NewDiagnosticsClient(conn).Describe(ctx, &coorddpb.DescribeRequest{}); err != nil {
 			t.Errorf("Describe after change %d: %v", i, err)
 		}
@@ -52,7 +53,7 @@ func TestConsoleLogsIn(t *testing.T) {
 func TestConsoleUserName(t *testing.T) {
 	cert := testcert.New(t).Issue(t.TempDir(), "carol").CertFile
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"username": "bob"}).SignedString([]byte("key"))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	for want, s := range map[string]*settings{
 		"alice": {user: "alice", cert: cert}, "bob": {user: "alice", token: token}, "carol": {cert: cert}, "": {token: "simple.1"},
 		"root": {secret: new(secret.Source)}, "dave": {user: "dave", secret: new(secret.Source)},

@@ -14,7 +14,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Watches, reads and compactions with the revisions of a restored cluster are reported by any member.
@@ -70,9 +70,9 @@ func TestDoctorLagIsNotAhead(t *testing.T) {
 		const writes = 10_100
 		l.write(writes, 1, 0)
 		w, err := services.NewWatchClient(l.nodes["m3"].Conn()).Watch(l.t.Context())
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		create := &rpcpb.WatchCreateRequest{Key: []byte("k"), StartRevision: writes}
-		testnode.Must(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		must.OK(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
 		if resp, err := w.Recv(); err != nil || resp.Canceled || resp.Header.Revision > 10 {
 			l.t.Fatal(resp, err)
 		}

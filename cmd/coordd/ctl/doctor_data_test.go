@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testport"
 	"github.com/coordd/coordd/internal/test/testprog"
@@ -27,21 +28,21 @@ func compacting(c *embed.Config) { c.AutoCompactionRetention = "1h" }
 func (l *lab) diverge(name string) {
 	l.t.Helper()
 	m, err := apply.Open(datadir.Dir{Root: l.path(name)}.Data(), apply.Options{})
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	txn := m.KV.Begin()
 	txn.Put([]byte("k"), []byte("wrong"), 0)
 	txn.End()
 	m.Publish()
-	testnode.Must(l.t, m.Commit(true))
-	testnode.Must(l.t, m.Close())
+	must.OK(l.t, m.Commit(true))
+	must.OK(l.t, m.Close())
 }
 
 // damage changes the values of lab.write in a file.
 func (l *lab) damage(path string) {
 	l.t.Helper()
 	data, err := os.ReadFile(path)
-	testnode.Must(l.t, err)
-	testnode.Must(l.t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("vvvvvvvv"), []byte("vvvvwvvv")), 0o600))
+	must.OK(l.t, err)
+	must.OK(l.t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("vvvvvvvv"), []byte("vvvvwvvv")), 0o600))
 }
 
 // writeUntil writes until the output of doctor names a check.
@@ -176,12 +177,12 @@ func TestDoctorDirectoryOfMember(t *testing.T) {
 		healed()
 
 		l.stop("m1", "m2") // and m3 boots without its disk
-		testnode.Must(l.t, os.Rename(l.path("m3"), l.path("disk")))
+		must.OK(l.t, os.Rename(l.path("m3"), l.path("disk")))
 		l.start("m3")
 		l.stop("m3")
 		l.findings(dir, "never-served")
-		testnode.Must(l.t, os.Rename(l.path("m3"), l.path("empty")))
-		testnode.Must(l.t, os.Rename(l.path("disk"), l.path("m3")))
+		must.OK(l.t, os.Rename(l.path("m3"), l.path("empty")))
+		must.OK(l.t, os.Rename(l.path("disk"), l.path("m3")))
 		l.found("m1", "m2", "m3")
 		healed()
 	})
@@ -195,23 +196,23 @@ func TestDoctorEtcdDirectory(t *testing.T) {
 	dir, peer, endpoint := t.TempDir(), "http://"+testport.Address(t), "http://"+testport.Address(t)
 	etcd := exec.CommandContext(t.Context(), program, "--name", "m1", "--data-dir", dir, "--initial-cluster", "m1="+peer, "--unsafe-no-fsync",
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--listen-client-urls", endpoint, "--advertise-client-urls", endpoint)
-	testnode.Must(t, etcd.Start())
+	must.OK(t, etcd.Start())
 	c, err := client.New([]string{endpoint})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = c.Put(testnode.Context(t), "k", "of etcd")
-	testnode.Must(t, c.Close())
-	testnode.Must(t, etcd.Process.Signal(os.Interrupt))
+	must.OK(t, c.Close())
+	must.OK(t, etcd.Process.Signal(os.Interrupt))
 	_ = etcd.Wait() // it ends by the signal
-	testnode.Must(t, err)
+	must.OK(t, err)
 	l.findings("--data-dir "+dir, "etcd-directory")
 
 	cfg := embed.NewTestConfig(dir)
 	cfg.Name, cfg.InitialCluster, cfg.Logger = "m1", "m1="+peer, zap.NewNop()
 	cfg.ListenPeerURLs, cfg.AdvertisePeerURLs = []string{peer}, []string{peer}
 	n, err := embed.Start(testnode.Context(t), cfg)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer n.Close()
-	testnode.Must(t, n.WaitReady(testnode.Context(t)))
-	testnode.Must(t, n.Close())
+	must.OK(t, n.WaitReady(testnode.Context(t)))
+	must.OK(t, n.Close())
 	l.want("doctor --data-dir "+dir, 0, "Member: m1", "revision 2;", "are whole", "No findings")
 }

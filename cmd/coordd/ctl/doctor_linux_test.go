@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
-	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -21,9 +21,9 @@ func (l *lab) fill(disk string, left int64) string {
 	path, size := filepath.Join(disk, "other"), int64(0)
 	for range 2 { // the first time, the member frees a part of its WAL
 		free, _, err := vfs.DiskSize(disk)
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		size += free - left
-		testnode.Must(l.t, os.WriteFile(path, make([]byte, size), 0o600))
+		must.OK(l.t, os.WriteFile(path, make([]byte, size), 0o600))
 		l.settle()
 	}
 	return path
@@ -44,7 +44,7 @@ func TestDoctorSmallDisk(t *testing.T) {
 
 		other := l.fill(disk, 5<<20)
 		l.advised(l.findings("", "disk-low")[0], `(df -h \S+/m1)`)
-		testnode.Must(l.t, os.Remove(other))
+		must.OK(l.t, os.Remove(other))
 		l.settle()
 		l.want("doctor", 0, "No findings.")
 	})
@@ -65,7 +65,7 @@ func TestDoctorFullDisk(t *testing.T) {
 		other := l.fill(disk, 8<<20)
 		l.findings("", "disk-full")
 		l.want("put k v", 1, "space")
-		testnode.Must(l.t, os.Remove(other))
+		must.OK(l.t, os.Remove(other))
 		l.settle()
 		l.findings("")
 

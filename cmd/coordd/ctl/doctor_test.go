@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/pkg/transport"
@@ -220,7 +221,7 @@ func TestDoctorAddresses(t *testing.T) {
 		l.findings("")
 
 		l.stop("m3") // and it loses its disk
-		testnode.Must(l.t, os.RemoveAll(filepath.Join(l.dir, "m3")))
+		must.OK(l.t, os.RemoveAll(filepath.Join(l.dir, "m3")))
 		l.stop("m1", "m2")
 		l.flags = func(*embed.Config) {}
 		l.start("m3")
@@ -334,7 +335,7 @@ func (l *lab) restartAlone(flags func(*embed.Config)) {
 // advisedQuota returns the quota in the advice of a finding.
 func (l *lab) advisedQuota(f doctor.Finding) int64 {
 	quota, err := strconv.ParseInt(l.advised(f, `--quota-backend-bytes (\d+)`), 10, 64)
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	return quota
 }
 
@@ -343,7 +344,7 @@ func TestDoctorAlarm(t *testing.T) {
 		l.found("m1")
 		_, err := services.NewMaintenanceClient(l.nodes["m1"].Conn()).Alarm(l.t.Context(),
 			&rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_ACTIVATE, Alarm: rpcpb.AlarmType_CORRUPT, MemberID: l.nodes["m1"].ID()})
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		l.follow(l.findings("", "alarm-corrupt")[0], "alarm disarm")
 		l.findings("")
 	})
@@ -352,20 +353,20 @@ func TestDoctorAlarm(t *testing.T) {
 func TestDoctorBackups(t *testing.T) {
 	inLab(t, func(l *lab) {
 		blocked := filepath.Join(l.dir, "backups")
-		testnode.Must(l.t, os.WriteFile(blocked, nil, 0o600))
+		must.OK(l.t, os.WriteFile(blocked, nil, 0o600))
 		l.flags = func(c *embed.Config) { c.Backup.Dir, c.Backup.Interval = filepath.Join(blocked, "m1"), 10*time.Second }
 		l.found("m1")
 		l.findings("", "backup-fails")
-		testnode.Must(l.t, os.Remove(blocked))
+		must.OK(l.t, os.Remove(blocked))
 		l.settle()
 		l.findings("", "backup-on-data-disk")
 		l.want("status", 0, "s ago")
 
-		testnode.Must(l.t, os.Rename(blocked, l.path("away")))
-		testnode.Must(l.t, os.WriteFile(blocked, nil, 0o600))
+		must.OK(l.t, os.Rename(blocked, l.path("away")))
+		must.OK(l.t, os.WriteFile(blocked, nil, 0o600))
 		l.wait(3 * time.Minute)
 		l.want("doctor", 1, "The newest backup of m1 is 3 minutes old. The last attempt has failed", "not a directory")
-		testnode.Must(l.t, errors.Join(os.Remove(blocked), os.Rename(l.path("away"), blocked)))
+		must.OK(l.t, errors.Join(os.Remove(blocked), os.Rename(l.path("away"), blocked)))
 		l.settle()
 		l.findings("", "backup-on-data-disk")
 	})
@@ -409,13 +410,13 @@ func TestDoctorNamesSlowWatchers(t *testing.T) {
 		}
 		watch := func(user string) services.Watch_WatchClient {
 			conn, err := grpc.NewClient("passthrough:///m1", grpc.WithContextDialer(l.nodes["m1"].Dialer()), grpc.WithTransportCredentials(insecure.NewCredentials()))
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			l.t.Cleanup(func() { _ = conn.Close() })
 			login, err := services.NewAuthClient(conn).Authenticate(l.t.Context(), &rpcpb.AuthenticateRequest{Name: user, Password: "secret"})
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			w, err := services.NewWatchClient(conn).Watch(metadata.AppendToOutgoingContext(l.t.Context(), "token", login.Token), grpc.MaxCallRecvMsgSize(1<<30))
-			testnode.Must(l.t, err)
-			testnode.Must(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("app/config/key")}}}))
+			must.OK(l.t, err)
+			must.OK(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("app/config/key")}}}))
 			return w
 		}
 		read := func(w services.Watch_WatchClient) {
@@ -469,11 +470,11 @@ func TestDoctorCertificates(t *testing.T) {
 		l.findings("")
 
 		_, err := transport.SelfSigned(l.path("m1/fixtures/peer"), []string{"localhost", "127.0.0.1", "::1", "m1"}, year, time.Now().Add(20*24*time.Hour-year))
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		auto := func(c *embed.Config) { c.PeerTLS.Auto = true }
 		l.restartAlone(auto)
 		generated := l.advised(l.findings("", "certificate-expires")[0], `after moving (\S+) away`)
-		testnode.Must(l.t, os.Rename(generated, l.path("away")))
+		must.OK(l.t, os.Rename(generated, l.path("away")))
 		l.restartAlone(auto)
 		l.findings("")
 	})
@@ -492,7 +493,7 @@ func TestDoctorClients(t *testing.T) {
 				l.findings("", "slow-watchers")
 			}
 			w, err := services.NewWatchClient(l.nodes["m1"].Conn()).Watch(ctx)
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			_ = w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: &rpcpb.WatchCreateRequest{Key: []byte("app/config/key")}}})
 			l.wait(time.Second)
 		}
@@ -513,9 +514,9 @@ func TestDoctorListeners(t *testing.T) {
 		cfg.Logger, cfg.BcryptCost, cfg.QuotaBytes = zap.NewNop(), 4, 1<<20
 		flags(cfg)
 		n, err := embed.Start(t.Context(), cfg)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		defer n.Close()
-		testnode.Must(t, n.WaitReady(testnode.Context(t)))
+		must.OK(t, n.WaitReady(testnode.Context(t)))
 		tl := &tool{t: t, node: n}
 		var out string
 		for _, line := range []string{"user add root:secret", "auth enable", "doctor -w json --user root:secret"} {

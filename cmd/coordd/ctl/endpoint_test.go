@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // twins returns a tool whose endpoint "other" is in another cluster with the same id.
@@ -51,13 +51,13 @@ func TestClientReportsDifferentClusters(t *testing.T) {
 		tl := twins(t)
 		core, logs := observer.New(zap.ErrorLevel)
 		c, err := client.New([]string{"a", "b", "down"}, client.WithDialer(tl.dial), client.WithLogger(zap.New(core)))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		defer c.Close() //nolint:errcheck // always returns nil
 		time.Sleep(2 * time.Second)
 		if err := c.CheckEndpoints(t.Context()); err != nil || logs.Len() != 0 {
 			t.Errorf("one cluster: %v, %v", err, logs.All())
 		}
-		testnode.Must(t, c.SetEndpoints("a", "other", "down"))
+		must.OK(t, c.SetEndpoints("a", "other", "down"))
 		time.Sleep(30 * time.Second)
 		if err := c.CheckEndpoints(t.Context()); !errors.Is(err, client.ErrDifferentClusters) || logs.Len() != 1 {
 			t.Errorf("two clusters: %v, %v", err, logs.All())

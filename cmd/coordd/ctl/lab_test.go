@@ -24,7 +24,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/doctor"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -99,10 +99,10 @@ func (l *lab) start(name string, founders ...string) {
 	cfg.PeerDialer = func(ctx context.Context, address string) (net.Conn, error) { return l.dialPeer(ctx, name, address) }
 	l.flags(cfg)
 	ln, err := l.network.Listen(strings.TrimPrefix(cfg.AdvertisePeerURLs[0], "http://"))
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	cfg.PeerListeners = []net.Listener{ln}
 	n, err := embed.Start(l.t.Context(), cfg)
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.nodes[name] = n
@@ -305,7 +305,7 @@ func (l *lab) path(name string) string { return filepath.Join(l.dir, name) }
 // rejoin moves the data directory of a stopped member away, and adds it to the cluster of others as a new member.
 func (l *lab) rejoin(name string, others ...string) {
 	l.t.Helper()
-	testnode.Must(l.t, os.Rename(l.path(name), filepath.Join(l.t.TempDir(), name)))
+	must.OK(l.t, os.Rename(l.path(name), filepath.Join(l.t.TempDir(), name)))
 	l.want(fmt.Sprintf("member add %s --peer-urls http://%[1]s:2380 --endpoints %s:2379", name, others[0]), 0)
 	flags := l.flags
 	l.flags = func(c *embed.Config) { flags(c); c.ClusterState = "existing" }
@@ -319,7 +319,7 @@ func (l *lab) write(n, size int, pause time.Duration) {
 	l.t.Helper()
 	for range n {
 		_, err := l.nodes["m1"].Client().Put(l.t.Context(), "app/config/key", strings.Repeat("v", size))
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		time.Sleep(pause)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // wantLock runs lock with arguments that are separated by bars. It checks the exit code and a part of the
@@ -66,7 +66,7 @@ func TestLockOncePer(t *testing.T) {
 			puts = append(puts, client.OpPut(fmt.Sprint("a", i, k), ""))
 		}
 		_, err := tl.node.Client().Txn(t.Context()).Then(puts...).Commit()
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	if _, errOut, code := tl.run(t.Context(), "", "locks", "--command-timeout=1m"); errOut != "" || code != 0 {
 		t.Errorf("many keys, and no job among the first: exit %d, %s", code, errOut)
@@ -82,7 +82,7 @@ func TestLockLingers(t *testing.T) {
 	done := filepath.Join(tl.dir, "done")
 	tl.wantLock("m|sh|-c|(sleep 0.2; touch "+done+") >/dev/null 2>&1 &", 0, "")
 	_, err := os.Stat(done)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	const endless = "|m|sh|-c|sleep 600 >/dev/null 2>&1 &"
 	tl.wantLock(endless[1:]+" exit 130", 130, "") // as after ^C
 	tl.wantLock("--linger=0"+endless, 0, "Warning: processes")
@@ -106,8 +106,8 @@ func TestLockTimeoutOutlastsOutage(t *testing.T) {
 
 		// The session of a waiter ends during an outage.
 		s, err := concurrency.NewSession(ctx, c, concurrency.WithTTL(time.Hour))
-		testnode.Must(l.t, err)
-		testnode.Must(l.t, concurrency.NewMutex(s, "m").Lock(ctx))
+		must.OK(l.t, err)
+		must.OK(l.t, concurrency.NewMutex(s, "m").Lock(ctx))
 		time.AfterFunc(time.Second, func() { l.sever("m1", "m2", true) })
 		time.AfterFunc(30*time.Second, func() { l.sever("m1", "m2", false) })
 		time.AfterFunc(50*time.Second, func() { _ = s.Close() })
@@ -146,7 +146,7 @@ func TestConsoleActivityStays(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.found("m1", "m2", "m3")
 		c, err := client.New([]string{"m1:2379", "m2:2379", "m3:2379"}, client.WithDialer(l.dialClient))
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		defer c.Close()
 		diagnostics := services.NewDiagnosticsClient(&steadyActivity{ClientConnInterface: c.Conn(), client: c})
 		seen := map[uint64]bool{}
@@ -155,7 +155,7 @@ func TestConsoleActivityStays(t *testing.T) {
 				l.stop("m1")
 			}
 			r, err := diagnostics.Activity(context.Background(), &coorddpb.ActivityRequest{DurationMs: 100})
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			if seen[r.Header.MemberId] = true; len(seen) != 1+i/4 {
 				l.t.Fatalf("%d members have answered %d calls", len(seen), i+1)
 			}

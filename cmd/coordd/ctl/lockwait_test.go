@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestLockExitCodes(t *testing.T) {
@@ -53,7 +53,7 @@ func TestLockExitCodes(t *testing.T) {
 	begun, _, end := tl.background(1, "lock", "--exit-codes=100", "m", "sh", "-c", "echo begun; sleep 60")
 	<-begun
 	_, err := tl.node.Client().Delete(t.Context(), "m/", client.WithPrefix())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	if _, errOut, code := end(); code != 101 || !strings.Contains(errOut, "session expired") {
 		t.Errorf("a lost lock: exit %d, %s", code, errOut)
 	}
@@ -64,8 +64,8 @@ func TestLockTimeout(t *testing.T) {
 		l.found("m1")
 		ctx, c := l.t.Context(), l.nodes["m1"].Client()
 		s, err := concurrency.NewSession(ctx, c)
-		testnode.Must(l.t, err)
-		testnode.Must(l.t, concurrency.NewMutex(s, "m").Lock(ctx))
+		must.OK(l.t, err)
+		must.OK(l.t, concurrency.NewMutex(s, "m").Lock(ctx))
 		begin := time.Now()
 		l.want("lock --timeout 1m m", 75, "others hold")
 		if waited := time.Since(begin); waited < time.Minute || waited > time.Minute+time.Second {
@@ -85,7 +85,7 @@ func TestTopCountsWaiters(t *testing.T) {
 		ctx := l.t.Context()
 		for _, n := range l.nodes {
 			s, err := concurrency.NewSession(ctx, n.Client())
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			defer s.Close()
 			for _, m := range []locker{
 				concurrency.NewMutex(s, "plain"), concurrency.NewRWMutex(s, "readers").Reader(),
@@ -96,7 +96,7 @@ func TestTopCountsWaiters(t *testing.T) {
 		}
 		l.wait(time.Second)
 		var f top.Frame
-		testnode.Must(l.t, json.Unmarshal([]byte(l.want("top -w json", 0)), &f))
+		must.OK(l.t, json.Unmarshal([]byte(l.want("top -w json", 0)), &f))
 		var got []string
 		for _, r := range f.Locks {
 			got = append(got, fmt.Sprintf("%s %d %d", r.Name, r.Queue.Holding, r.Waiting))

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // The command leaves its order only for a member that stands aside. Package server tests the effect.
 func TestOverrule(t *testing.T) {
 	tl := newTool(t)
-	testnode.Must(t, tl.node.Close())
+	must.OK(t, tl.node.Close())
 	dir := filepath.Join(tl.dir, "data")
 	expect := func(dir string, want int, text string) {
 		t.Helper()
@@ -27,6 +27,6 @@ func TestOverrule(t *testing.T) {
 	expect(tl.dir, exitError, "cannot find a member")
 	expect(dir, exitError, "nothing to overrule")
 	record := []byte(`{"floor":9,"reason":"entries are missing"}`)
-	testnode.Must(t, os.WriteFile(filepath.Join(dir, "member", "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "member", "standing"), fmt.Appendf(nil, "%08x %s\n", crc32.ChecksumIEEE(record), record), 0o600))
 	expect(dir, 0, "Overruled: entries are missing")
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -18,11 +19,11 @@ func TestRevertAsks(t *testing.T) {
 		t.Skip(err)
 	}
 	defer keyboard.Close()
-	testnode.Must(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	must.OK(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	in, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer in.Close()
 	tl := newTool(t)
 	for _, line := range []string{"put k/a 1", "put k/b 1", "del k/ --prefix"} {
@@ -37,7 +38,7 @@ func TestRevertAsks(t *testing.T) {
 			if text == "Change 2 keys? [y/N] " {
 				tl.expect(tt.meanwhile, 0)
 				_, err := keyboard.WriteString(tt.answer)
-				testnode.Must(t, err)
+				must.OK(t, err)
 			}
 		}, "k/", "--prefix", "--rev", "3")
 		if keys := tl.expect("get k/ --prefix", 0); err == nil || !strings.Contains(err.Error(), tt.err) || keys != tt.keys {

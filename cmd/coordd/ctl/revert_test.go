@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -34,7 +35,7 @@ func TestRevertFromSnapshot(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	saved, err := os.ReadFile(path)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	from := "revert k/ --prefix --from-snapshot " + path
 	if out := tl.expect(from+" --yes", 0, "Back to revision 4", "Reverted 2 keys."); strings.Contains(out, "Warning") {
 		t.Fatal(out)
@@ -50,7 +51,7 @@ func TestRevertFromSnapshot(t *testing.T) {
 		t.Fatalf("the snapshot has changed: %v", err)
 	}
 	saved[len(saved)/2]++
-	testnode.Must(t, os.WriteFile(path, saved, 0o600))
+	must.OK(t, os.WriteFile(path, saved, 0o600))
 	tl.expect(from+" --yes", exitError, "is damaged")
 	tl.expect(from+".missing --yes", exitIO)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestSecretCommands(t *testing.T) {
@@ -20,7 +20,7 @@ func TestSecretCommands(t *testing.T) {
 		out := l.want("secret new "+file, 0, "Next:")
 		id := strings.TrimSpace(l.want("secret list "+file, 0))
 		content, err := os.ReadFile(file)
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		l.want("secret new "+file, 1, "exists")
 		l.want("secret remove "+file+" "+id, 1, "the only secret")
 		out += l.want("secret add "+file, 0, "remove "+id)
@@ -60,8 +60,8 @@ func TestOtherLoginsWinOverTheSecretInTheEnvironment(t *testing.T) {
 		}}
 		f := pflag.NewFlagSet("", pflag.ContinueOnError)
 		s.register(f)
-		testnode.Must(t, f.Parse(strings.Fields(c.flags)))
-		testnode.Must(t, s.fromEnvironment(f))
+		must.OK(t, f.Parse(strings.Fields(c.flags)))
+		must.OK(t, s.fromEnvironment(f))
 		if got := s.secretFile + "," + s.credentials + "," + s.cert; got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}

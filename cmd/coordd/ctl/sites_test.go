@@ -13,7 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // byJoin makes the members of a lab find each other by --join. Names that begin with r are replicas.
@@ -47,7 +47,7 @@ func TestReplicas(t *testing.T) {
 		}
 
 		l.stop("r1")
-		testnode.Must(l.t, os.RemoveAll(l.path("r1")))
+		must.OK(l.t, os.RemoveAll(l.path("r1")))
 		l.settle()
 		l.wantNoJoin("r1", false, "start it with --replica")
 		l.start("r1")
@@ -58,7 +58,7 @@ func TestReplicas(t *testing.T) {
 		l.want("status", 2, "r1 voter works", "4 of 4 work")
 
 		l.stop("m3") // a replica must not take the place of a voter
-		testnode.Must(l.t, os.RemoveAll(l.path("m3")))
+		must.OK(l.t, os.RemoveAll(l.path("m3")))
 		l.settle()
 		l.wantNoJoin("m3", true, "start it without --replica")
 	})
@@ -72,11 +72,11 @@ func TestReplicaOnAnOldCopyOfItsDisk(t *testing.T) {
 			l.settle()
 		}
 		l.stop("r1")
-		testnode.Must(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
+		must.OK(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
 		l.start("r1")
 		l.write(20, 10, 100*time.Millisecond)
 		l.stop("r1")
-		testnode.Must(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
+		must.OK(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
 		var started sync.WaitGroup
 		started.Go(func() { l.start("r1") })
 		l.write(30, 10, time.Second)
@@ -99,7 +99,7 @@ func TestLeasesOverSlowLinks(t *testing.T) {
 			c := l.nodes[name].Client()
 			for range 100 {
 				lease, err := c.Grant(l.t.Context(), 5)
-				testnode.Must(l.t, err)
+				must.OK(l.t, err)
 				keepers[name] = append(keepers[name], c.KeepAlive(l.t.Context(), client.LeaseID(lease.ID)))
 			}
 		}
@@ -139,7 +139,7 @@ func (l *lab) wantNoJoin(name string, replica bool, reason string) {
 	cfg.Name, cfg.Dir, cfg.Join, cfg.Replica = name, l.path(name), []string{"m1:2380"}, replica
 	cfg.AdvertisePeerURLs, cfg.PeerDialer = []string{"http://" + name + ":2380"}, l.network.Dial
 	ln, err := l.network.Listen(name + ":2380")
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	cfg.PeerListeners = append(cfg.PeerListeners, ln)
 	ctx, cancel := context.WithTimeout(l.t.Context(), 20*time.Second)
 	defer cancel()
@@ -208,14 +208,14 @@ func TestReplicaFromAnOldCopy(t *testing.T) {
 			l.settle()
 		}
 		l.stop("r1")
-		testnode.Must(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
+		must.OK(l.t, os.CopyFS(l.path("old"), os.DirFS(l.path("r1"))))
 		l.start("r1")
 		l.write(5, 10, time.Second)
 		l.stop("r1")
-		testnode.Must(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
+		must.OK(l.t, errors.Join(os.RemoveAll(l.path("r1")), os.Rename(l.path("old"), l.path("r1"))))
 		term := func() uint64 {
 			r, err := l.nodes["m1"].Client().Put(l.t.Context(), "k", "v")
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			return r.Header.RaftTerm
 		}
 		before := term()

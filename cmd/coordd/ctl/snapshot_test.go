@@ -10,7 +10,7 @@ import (
 
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Damaged data are saved and restored only with --force, and the new cluster can be backed up again.
@@ -25,18 +25,18 @@ func TestRescueDamagedData(t *testing.T) {
 	}
 	start := func(dir string) {
 		n, err := embed.Start(t.Context(), embed.NewTestConfig(filepath.Join(tl.dir, dir)))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() { _ = n.Close() })
-		testnode.Must(t, n.WaitReady(t.Context()))
+		must.OK(t, n.WaitReady(t.Context()))
 		tl.node = n
 	}
 	expect("put k CANARY", 0, "OK")
 	expect("snapshot save DIR/s.db", 0, "saved")
-	testnode.Must(t, tl.node.Close())
+	must.OK(t, tl.node.Close())
 	path := datadir.Dir{Root: filepath.Join(tl.dir, "data")}.Data()
 	data, err := os.ReadFile(path)
-	testnode.Must(t, err)
-	testnode.Must(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("CANARY"), []byte("BANARY")), 0o600))
+	must.OK(t, err)
+	must.OK(t, os.WriteFile(path, bytes.ReplaceAll(data, []byte("CANARY"), []byte("BANARY")), 0o600))
 	expect("snapshot restore "+path+" --skip-hash-check --data-dir DIR/new", exitError, "--force")
 	start("data")
 
@@ -68,14 +68,14 @@ func TestDamageFoundDuringSave(t *testing.T) {
 			t.Fatalf("%d bytes: %s", len(good), errOut)
 		}
 		f, err := os.OpenFile(datadir.Dir{Root: filepath.Join(tl.dir, "data")}.Data(), os.O_WRONLY, 0)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		for at := range len(good) {
 			if strings.HasPrefix(good[at:], "CANARY") {
 				_, err = f.WriteAt([]byte("B"), int64(at))
-				testnode.Must(t, err)
+				must.OK(t, err)
 			}
 		}
-		testnode.Must(t, f.Close())
+		must.OK(t, f.Close())
 
 		out, errOut, code := run("", "snapshot save "+args)
 		if args[0] != '-' {

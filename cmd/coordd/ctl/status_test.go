@@ -15,7 +15,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/cmd/coordd/internal/top"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/proxy"
 )
@@ -105,14 +105,14 @@ func (l *lab) proxy(namespace string) (stop func()) {
 	p, err := proxy.New(proxy.Config{
 		Endpoints: []string{"m1:2379", "m2:2379", "m3:2379"}, Client: []client.Option{client.WithDialer(l.dialClient)}, Namespace: namespace,
 	})
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	ln, err := l.network.Listen("proxy:2379")
-	testnode.Must(l.t, err)
+	must.OK(l.t, err)
 	served := make(chan error, 1)
 	go func() { served <- p.Serve(ln) }()
 	return func() {
 		p.Close(l.t.Context())
-		testnode.Must(l.t, <-served)
+		must.OK(l.t, <-served)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestTopThroughProxy(t *testing.T) {
 		}
 		for range 3 {
 			var f top.Frame
-			testnode.Must(l.t, json.Unmarshal([]byte(l.want("top --endpoints proxy:2379 -w json", 0)), &f))
+			must.OK(l.t, json.Unmarshal([]byte(l.want("top --endpoints proxy:2379 -w json", 0)), &f))
 			if want := []top.Rate{{Name: "m1/", PerSecond: 2}, {Name: "m2/", PerSecond: 2}, {Name: "m3/", PerSecond: 2}}; !slices.Equal(f.Prefixes, want) {
 				l.t.Errorf("the frame is %+v", f)
 			}
@@ -192,26 +192,26 @@ func TestTop(t *testing.T) {
 			for range 20 {
 				l.want("put app/config/a/b v --endpoints m2:2379", 0)
 				_, err := c3.Put(ctx, "app/config/\x1b[2J", "v")
-				testnode.Must(l.t, err)
+				must.OK(l.t, err)
 			}
 			_, err := c2.Get(ctx, "\x1b[2J")
-			testnode.Must(l.t, err)
+			must.OK(l.t, err)
 			s, err := concurrency.NewSession(ctx, c2)
-			testnode.Must(l.t, err)
-			testnode.Must(l.t, concurrency.NewMutex(s, "jobs/nightly").Lock(ctx))
-			testnode.Must(l.t, s.Close())
+			must.OK(l.t, err)
+			must.OK(l.t, concurrency.NewMutex(s, "jobs/nightly").Lock(ctx))
+			must.OK(l.t, s.Close())
 		}()
 		w, err := services.NewWatchClient(l.nodes["m1"].Conn()).Watch(ctx)
-		testnode.Must(l.t, err)
+		must.OK(l.t, err)
 		create := &rpcpb.WatchCreateRequest{Key: []byte("app/"), RangeEnd: []byte("app0")}
-		testnode.Must(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
+		must.OK(l.t, w.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}}))
 		go func() {
 			for err := error(nil); err == nil; {
 				_, err = w.Recv()
 			}
 		}()
 		var f top.Frame
-		testnode.Must(l.t, json.Unmarshal([]byte(l.want("top --interval 10s -w json", 0)), &f))
+		must.OK(l.t, json.Unmarshal([]byte(l.want("top --interval 10s -w json", 0)), &f))
 		<-done
 		for _, c := range []struct {
 			list []top.Rate

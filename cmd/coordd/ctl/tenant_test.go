@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -116,9 +117,9 @@ func TestDoctorNamesTenantAtItsLimits(t *testing.T) {
 	ctx, cfg := testnode.Context(t), embed.NewTestConfig(filepath.Join(t.TempDir(), "data"))
 	cfg.MaxTxnKeys = 1
 	node, err := embed.Start(ctx, cfg)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer node.Close()
-	testnode.Must(t, node.WaitReady(ctx))
+	must.OK(t, node.WaitReady(ctx))
 	testnode.AwaitLeaseLevel(t, node.Client())
 	tl := &tool{t: t, node: node, env: map[string]string{}}
 	for _, line := range []string{

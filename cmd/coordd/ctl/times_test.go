@@ -11,7 +11,7 @@ import (
 
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/spelling"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // writeByMinute puts k/a with the values 1 to 3, a minute apart, and returns the times as they are printed.
@@ -128,16 +128,16 @@ func TestCommandsReadArchives(t *testing.T) {
 		tl.expect(line, 0)
 	}
 	data, err := os.ReadFile(plain)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	pack := func() {
 		var b strings.Builder
 		z := zip.NewWriter(&b)
 		w, err := z.Create("backup/snapshot")
-		testnode.Must(t, err)
+		must.OK(t, err)
 		_, err = w.Write(data)
-		testnode.Must(t, err)
-		testnode.Must(t, z.Close())
-		testnode.Must(t, os.WriteFile(packed, []byte(b.String()), 0o600))
+		must.OK(t, err)
+		must.OK(t, z.Close())
+		must.OK(t, os.WriteFile(packed, []byte(b.String()), 0o600))
 	}
 	pack()
 	tl.expect("snapshot status "+packed, 0, tl.expect("snapshot status "+plain, 0))

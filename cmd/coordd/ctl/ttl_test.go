@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -17,7 +18,7 @@ func TestPutWithTTL(t *testing.T) {
 	check := func(want int64) {
 		t.Helper()
 		r, err := c.Get(ctx, "k")
-		testnode.Must(t, err)
+		must.OK(t, err)
 		l, err := c.TimeToLive(ctx, client.LeaseID(r.Kvs[0].Lease))
 		if err != nil || l.GrantedTTL != want {
 			t.Errorf("want a TTL of %d s, got %v, %v", want, l, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/test/testnode"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // want runs a command whose arguments are separated by bars. It checks the exit code, and a text on either stream.
@@ -66,14 +66,14 @@ func TestDoubtfulValuesKeepTheirMeaning(t *testing.T) {
 	tl.want("snapshot|restore| a|--bump-revision=18446744073709551615|--help", 0, "Usage")
 	tl.want("snapshot|restore| a|--data-dir=new ", 0, "begins or ends with")
 	_, err := os.Stat("new /member")
-	testnode.Must(t, err)
+	must.OK(t, err)
 }
 
 func TestDecimalIDs(t *testing.T) {
 	tl := newTool(t)
 	for _, id := range []int64{0x10, 10, 0x7000000000000001} {
 		_, err := services.NewLeaseClient(tl.node.Conn()).LeaseGrant(t.Context(), &rpcpb.LeaseGrantRequest{ID: id, TTL: 600})
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	tl.want("lease|timetolive|10", 0, "lease 0000000000000010 granted") // hexadecimal, if it can be
 	tl.want("lease|timetolive|0xa", 0, "lease 000000000000000a granted")
@@ -85,7 +85,7 @@ func TestDecimalIDs(t *testing.T) {
 	tl.want("lease|revoke|8.07e+18", exitArguments, "bad lease ID")
 
 	list, err := tl.node.Client().MemberList(t.Context())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	id := list.Members[0].ID
 	tl.want(fmt.Sprint("member|update|", id, "|--peer-urls=http://a:1"), 0, fmt.Sprintf("%x updated", id))
 	if out, _, _ := tl.run(t.Context(), "", "member", "remove", "--if-exists", fmt.Sprint(id)); strings.Contains(out, "has no member") {
@@ -98,7 +98,7 @@ func TestRoundedIDs(t *testing.T) {
 	const neighbour int64 = 7587869753155763000 // also what jq prints for 7587869753155763213
 	grant := &rpcpb.LeaseGrantRequest{ID: neighbour, TTL: 600}
 	_, err := services.NewLeaseClient(tl.node.Conn()).LeaseGrant(t.Context(), grant)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	tl.want(fmt.Sprint("lease|revoke|", neighbour), exitArguments, fmt.Sprintf("write %x if", neighbour))
 	tl.want(fmt.Sprint("put|k|v|--lease=", neighbour), exitArguments, "rounded")
 	_, out, code := tl.run(t.Context(), fmt.Sprintf("lease(k) = %d\n\n\n\n", neighbour), "txn")
@@ -108,7 +108,7 @@ func TestRoundedIDs(t *testing.T) {
 	tl.want(fmt.Sprintf("lease|revoke|%x", neighbour), 0, "revoked")
 
 	list, err := tl.node.Client().MemberList(t.Context())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	id := list.Members[0].ID
 	if rounded := strconv.FormatFloat(float64(id), 'f', -1, 64); rounded != fmt.Sprint(id) {
 		for _, remove := range []string{"member|remove|", "member|remove|--if-exists|"} {
@@ -126,11 +126,11 @@ func TestInputsAreNotOverwritten(t *testing.T) {
 	t.Chdir(tl.dir)
 	tl.want("snapshot|save|s.db", 0, "saved")
 	tl.want("snapshot|restore|s.db|--data-dir=stopped|--wal-dir=wal", 0, "Restored")
-	testnode.Must(t, os.Symlink("s.db", "link.db"))
+	must.OK(t, os.Symlink("s.db", "link.db"))
 	segments, err := filepath.Glob("wal/*.wal")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	before, err := os.ReadFile("s.db")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	for _, args := range []string{
 		"convert|s.db|./s.db", "convert|s.db|link.db", "convert|link.db|s.db", "save|data/member/snap/db",
 		"convert|stopped|stopped/member/snap/db|--wal-dir=wal", "convert|stopped|" + segments[0] + "|--wal-dir=wal",
@@ -171,11 +171,11 @@ func TestHintsAfterEmptyResults(t *testing.T) {
 func TestRevertMarksLocks(t *testing.T) {
 	tl := newTool(t)
 	lease, err := tl.node.Client().Grant(t.Context(), 600)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	key := fmt.Sprintf("app/lock/%x", lease.ID)
 	for _, key := range []string{key, "app/leased"} {
 		_, err = tl.node.Client().Put(t.Context(), key, "", client.WithLease(client.LeaseID(lease.ID)))
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	const revert = "revert|app/|--prefix|--rev=1|--include-locks|--dry-run"
 	out := tl.want(revert, 0, "delete  "+key+"  (part of a lock or an election)\n")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -157,7 +158,7 @@ func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "x.db")
 	secretFile := filepath.Join(t.TempDir(), "secret")
-	testnode.Must(t, os.WriteFile(secretFile, secret.New(), 0o600))
+	must.OK(t, os.WriteFile(secretFile, secret.New(), 0o600))
 	files := strings.NewReplacer("FILE", file, "SECRET", secretFile)
 	var wg sync.WaitGroup
 	defer wg.Wait()

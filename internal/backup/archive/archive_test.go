@@ -19,15 +19,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func wantError(t *testing.T, err error, parts ...string) {
 	t.Helper()
@@ -54,7 +48,7 @@ type side struct {
 
 func newSide(t testing.TB) side {
 	a, err := Access{URL: t.TempDir()}.Open(nil)
-	must(t, err)
+	must.OK(t, err)
 	return side{t: t, a: a, origin: 7}
 }
 
@@ -80,7 +74,7 @@ func (s side) logs(bounds ...uint64) (written []Log) {
 			entries, h.Marks = append(entries, s.entry(index)), append(h.Marks, Mark{index, s.time(index).UnixMilli()})
 		}
 		l, object, err := s.a.EncodeLog(h, entries)
-		must(s.t, errors.Join(err, s.a.Write(s.t.Context(), l.Name(), object)))
+		must.OK(s.t, errors.Join(err, s.a.Write(s.t.Context(), l.Name(), object)))
 		written = append(written, l)
 	}
 	return written
@@ -88,7 +82,7 @@ func (s side) logs(bounds ...uint64) (written []Log) {
 
 func (s side) base(index uint64) Base {
 	b := Base{At: s.at(index), Revision: int64(index), UnixMs: s.time(index).UnixMilli(), Parent: s.parent}
-	must(s.t, s.a.WriteBase(s.t.Context(), b, 4, strings.NewReader("data")))
+	must.OK(s.t, s.a.WriteBase(s.t.Context(), b, 4, strings.NewReader("data")))
 	return b
 }
 
@@ -96,7 +90,7 @@ func (s side) path(name string) string { return filepath.Join(s.a.Location, name
 
 func (s side) catalog() *Catalog {
 	c, err := s.a.Load(s.t.Context())
-	must(s.t, err)
+	must.OK(s.t, err)
 	return c
 }
 
@@ -142,7 +136,7 @@ func TestGap(t *testing.T) {
 	s := newSide(t)
 	lost := s.logs(1, 5, 9, 20, 30)[2]
 	s.base(3)
-	must(t, os.Remove(s.path(lost.Name())))
+	must.OK(t, os.Remove(s.path(lost.Name())))
 	_, err := s.choose(Target{})
 	wantError(t, err, "21 to 30 cannot be restored", "--position "+s.at(9).String())
 	s.base(25)
@@ -168,7 +162,7 @@ func TestFork(t *testing.T) {
 	a.want(Target{Position: a.at(14)}, 3, 14)
 	b.want(Target{Position: b.at(15), At: b.time(13)}, 11, 12)
 	bases, err := a.a.Bases(t.Context(), a.origin)
-	must(t, err)
+	must.OK(t, err)
 	wantError(t, a.a.Expire(t.Context(), bases, bases[2], a.time(99)), "fork")
 	c := a.catalog()
 	if n, err := c.Discard(t.Context(), c.Clusters[0].Periods[0]); n != 3 || err != nil {
@@ -193,7 +187,7 @@ func TestSeveralClusters(t *testing.T) {
 	goesOn := old.logs(10, 500)[0] // so the other one is only a copy
 	_, err := old.choose(Target{})
 	wantError(t, err, "several clusters", old.at(500).String(), next.at(5).String())
-	must(t, os.Remove(old.path(goesOn.Name())))
+	must.OK(t, os.Remove(old.path(goesOn.Name())))
 
 	empty := old // founded without data, by mistake
 	empty.origin, empty.shift = 9, 2*time.Hour
@@ -222,7 +216,7 @@ func TestOverlapsAndMerges(t *testing.T) {
 			}
 			if listings = append(listings, periods[0]); rng.IntN(3) == 0 {
 				if err := s.a.Merge(t.Context(), listings[rng.IntN(len(listings))]); !Vanished(err) {
-					must(t, err)
+					must.OK(t, err)
 				}
 			}
 		}
@@ -233,17 +227,17 @@ func TestMergeKeepsEntries(t *testing.T) {
 	s := newSide(t)
 	s.logs(1, 2, 3, 5, 9)
 	s.logs(3, 4)
-	must(t, s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0]))
+	must.OK(t, s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0]))
 	p := s.catalog().Clusters[0].Periods[0]
 	if len(p.Logs) != 1 || len(p.Spare) != 0 {
 		t.Fatalf("got %+v", p)
 	}
 	chunks, err := s.a.ReadLog(t.Context(), p.Logs[0], nil)
-	must(t, err)
+	must.OK(t, err)
 	index := uint64(1)
 	for _, c := range chunks {
 		entries, err := s.a.Entries(p.Logs[0], c)
-		must(t, err)
+		must.OK(t, err)
 		for _, e := range entries {
 			if index++; !bytes.Equal(e.Data, s.entry(index).Data) {
 				t.Errorf("entry %d is %q", index, e.Data)
@@ -274,11 +268,11 @@ func TestRetention(t *testing.T) {
 	}
 	keep, _ := Aged(bases, s.time(16), s.time(30))
 	whole, err := os.ReadFile(s.path(keep.Name()))
-	must(t, errors.Join(err, os.Truncate(s.path(keep.Name()), 100)))
+	must.OK(t, errors.Join(err, os.Truncate(s.path(keep.Name()), 100)))
 	wantError(t, s.a.Expire(t.Context(), bases, keep, s.time(16)), "older objects are kept", keep.Name())
 	s.want(Target{Position: s.at(3)}, 2, 3)
 
-	must(t, errors.Join(os.WriteFile(s.path(keep.Name()), whole, 0o600), s.a.Expire(t.Context(), bases, keep, s.time(16))))
+	must.OK(t, errors.Join(os.WriteFile(s.path(keep.Name()), whole, 0o600), s.a.Expire(t.Context(), bases, keep, s.time(16))))
 	s.want(Target{Position: s.at(30), At: s.time(16)}, 10, 15)
 	c := s.catalog()
 	if i := slices.IndexFunc(c.Clusters, func(c *Cluster) bool { return c.Origin == 7 }); len(c.Clusters) != 2 ||
@@ -302,9 +296,9 @@ func TestWrongObjectsAreNamed(t *testing.T) {
 			return s.a.ReadBase(t.Context(), base, func(int64) (io.Writer, error) { return io.Discard, nil })
 		}, []string{logs[0].Name(), s.base(4).Name(), foreign.base(2).Name()}},
 	} {
-		must(t, c.read())
+		must.OK(t, c.read())
 		whole, err := os.ReadFile(s.path(name))
-		must(t, err)
+		must.OK(t, err)
 		var wrong [][]byte
 		for i := range whole {
 			flipped := slices.Clone(whole)
@@ -313,11 +307,11 @@ func TestWrongObjectsAreNamed(t *testing.T) {
 		}
 		for _, other := range c.others {
 			object, err := os.ReadFile(s.path(other))
-			must(t, err)
+			must.OK(t, err)
 			wrong = append(wrong, object)
 		}
 		for _, object := range wrong {
-			must(t, os.WriteFile(s.path(name), object, 0o600))
+			must.OK(t, os.WriteFile(s.path(name), object, 0o600))
 			wantError(t, c.read(), name)
 		}
 	}
@@ -338,7 +332,7 @@ func TestFailedWritesLeaveNothing(t *testing.T) {
 		}
 	}
 	wantError(t, s.a.Put(t.Context(), "a/b", iotest.ErrReader(errors.New("broken")), 1), "broken")
-	must(t, filepath.WalkDir(s.a.Location, func(path string, d os.DirEntry, err error) error {
+	must.OK(t, filepath.WalkDir(s.a.Location, func(path string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			t.Errorf("%s is left", path)
 		}
@@ -391,9 +385,9 @@ func FuzzLog(f *testing.F) {
 	s := newSide(f)
 	l := s.logs(1, 4)[0]
 	object, err := os.ReadFile(s.path(l.Name()))
-	must(f, err)
+	must.OK(f, err)
 	chunks, err := s.a.ReadLog(f.Context(), l, nil)
-	must(f, err)
+	must.OK(f, err)
 	f.Add(object)
 	f.Add(chunks[0].body)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -416,7 +410,7 @@ func TestDamagedLogAmongOthers(t *testing.T) {
 	s.logs(2, 4) // only the contents of the damaged log could show that this one is no fork
 	s.base(2)
 	s.base(7)
-	must(t, os.Truncate(s.path(bad.Name()), 50))
+	must.OK(t, os.Truncate(s.path(bad.Name()), 50))
 	s.want(Target{}, 7, 8)
 	if d, ok := errors.AsType[DamagedLog](s.a.Merge(t.Context(), s.catalog().Clusters[0].Periods[0])); !ok || d.Log.To != bad.To {
 		t.Errorf("got %v", d)
@@ -435,8 +429,8 @@ func TestListingDuringAMerge(t *testing.T) {
 	parts := s.logs(bounds...)[listBatch+2:]
 	var last Log
 	for o, err := range s.a.List(t.Context(), fmt.Sprintf("%016x/log/", s.origin), "") {
-		if must(t, err); last == (Log{}) {
-			must(t, s.a.Merge(t.Context(), &Period{Logs: parts}))
+		if must.OK(t, err); last == (Log{}) {
+			must.OK(t, s.a.Merge(t.Context(), &Period{Logs: parts}))
 		}
 		last, _ = parseLog(o)
 	}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func TestFilesInheritTheGroup(t *testing.T) {
@@ -23,14 +25,14 @@ func TestFilesInheritTheGroup(t *testing.T) {
 		{0o750 | fs.ModeSetgid, 0o750, 0o640},
 	} {
 		root := t.TempDir()
-		must(t, os.Chown(root, -1, group))
-		must(t, os.Chmod(root, c.root))
+		must.OK(t, os.Chown(root, -1, group))
+		must.OK(t, os.Chmod(root, c.root))
 		a, err := Access{URL: root}.Open(nil)
-		must(t, err)
-		must(t, a.Write(t.Context(), "a/b/c", nil))
+		must.OK(t, err)
+		must.OK(t, a.Write(t.Context(), "a/b/c", nil))
 		for name, want := range map[string]fs.FileMode{partFolder: c.folder, "a": c.folder, "a/b": c.folder, "a/b/c": c.file} {
 			info, err := os.Stat(filepath.Join(root, name))
-			must(t, err)
+			must.OK(t, err)
 			if id, _ := groupID(info); info.Mode().Perm() != want || want&0o070 != 0 && id != group {
 				t.Errorf("below %v, %s has %v and group %d, want %v", c.root, name, info.Mode(), id, want)
 			}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testmount"
 )
 
@@ -27,10 +28,10 @@ func TestPlaceThatIsNotWhole(t *testing.T) {
 		if c.used {
 			s.successor()
 		}
-		must(t, os.MkdirAll(filepath.Dir(s.path(c.file)), 0o700))
-		must(t, os.WriteFile(s.path(c.file), nil, 0o600))
+		must.OK(t, os.MkdirAll(filepath.Dir(s.path(c.file)), 0o700))
+		must.OK(t, os.WriteFile(s.path(c.file), nil, 0o600))
 		if _, err := s.a.LoadWhole(t.Context()); c.want == "" {
-			must(t, err)
+			must.OK(t, err)
 		} else {
 			wantError(t, err, c.want)
 		}
@@ -42,22 +43,22 @@ func TestMissingVolume(t *testing.T) {
 		return
 	}
 	point, etc := t.TempDir(), t.TempDir()
-	must(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("LABEL=b "+point+" ext4 nofail 0 0\n"), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(etc, "fstab"), []byte("LABEL=b "+point+" ext4 nofail 0 0\n"), 0o600))
 	testmount.Bind(t, etc, "/etc", false)
 	a, err := Access{URL: point + "/prod"}.Open(nil)
-	must(t, err)
+	must.OK(t, err)
 	_, err = a.LoadWhole(t.Context())
 	wantError(t, err, "not mounted")
-	must(t, os.Remove(filepath.Join(etc, "fstab"))) // a volume that was seen needs no line there
+	must.OK(t, os.Remove(filepath.Join(etc, "fstab"))) // a volume that was seen needs no line there
 	record := filepath.Join(t.TempDir(), "late", "volume")
 	failures := 0
 	a.RecordVolumeIn(record, func(error) { failures++ })
 	for range 2 {
-		must(t, syscall.Mount("tmpfs", point, "tmpfs", 0, ""))
-		must(t, a.CheckVolume(t.Context()))
-		must(t, a.CheckVolume(t.Context()))
-		must(t, os.MkdirAll(filepath.Dir(record), 0o700)) // the next check can write the file
-		must(t, syscall.Unmount(point, 0))
+		must.OK(t, syscall.Mount("tmpfs", point, "tmpfs", 0, ""))
+		must.OK(t, a.CheckVolume(t.Context()))
+		must.OK(t, a.CheckVolume(t.Context()))
+		must.OK(t, os.MkdirAll(filepath.Dir(record), 0o700)) // the next check can write the file
+		must.OK(t, syscall.Unmount(point, 0))
 		wantError(t, (&Survey{Archive: a}).Check(t.Context(), Position{}).Problem, point, "not mounted")
 	}
 	if failures != 1 {
@@ -65,14 +66,14 @@ func TestMissingVolume(t *testing.T) {
 	}
 	for url, mounted := range map[string]bool{a.Location: false, t.TempDir(): true} {
 		restarted, err := Access{URL: url}.Open(nil)
-		must(t, err)
+		must.OK(t, err)
 		own := filepath.Join(t.TempDir(), "member")
-		must(t, os.CopyFS(own, os.DirFS(filepath.Dir(record))))
+		must.OK(t, os.CopyFS(own, os.DirFS(filepath.Dir(record))))
 		restarted.RecordVolumeIn(filepath.Join(own, "volume"), func(err error) { t.Error(err) })
 		if err := restarted.CheckVolume(t.Context()); (err == nil) != mounted {
 			t.Errorf("after a restart with %s: %v", url, err)
 		}
 	}
-	must(t, os.Remove(point))
+	must.OK(t, os.Remove(point))
 	wantError(t, a.CheckVolume(t.Context()), "not mounted")
 }

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // pagedStore is a bucket in memory that counts requests as S3 does.
@@ -124,13 +126,13 @@ func TestVerdict(t *testing.T) {
 		"fork":           {func(s side, _ objects, _ []Log, _ Base) { s.name, s.shared = "b", 5; s.logs(5, 7) }, "has a fork", false},
 		"new key":        {func(s side, _ objects, _ []Log, _ Base) { s.a.Recipients = 1 }, "--backup-recipients", false},
 		"logs for another key": {func(s side, _ objects, _ []Log, b Base) {
-			must(s.t, (&Archive{Store: s.a.Store, Recipients: 1}).NoteRecipients(s.t.Context(), b, 9))
+			must.OK(s.t, (&Archive{Store: s.a.Store, Recipients: 1}).NoteRecipients(s.t.Context(), b, 9))
 		}, "--backup-recipients", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, store, survey := surveyed(t)
 			logs, b := s.logs(1, 5, 9, 20), s.base(3)
-			must(t, survey.Check(t.Context(), s.at(20)).Problem)
+			must.OK(t, survey.Check(t.Context(), s.at(20)).Problem)
 			c.mistake(s, store.objects, logs, b)
 			for range 3 {
 				v := survey.Check(t.Context(), s.at(20))
@@ -139,7 +141,7 @@ func TestVerdict(t *testing.T) {
 				}
 			}
 			if s.base(20); c.lost {
-				must(t, survey.Check(t.Context(), s.at(20)).Problem)
+				must.OK(t, survey.Check(t.Context(), s.at(20)).Problem)
 			}
 		})
 	}
@@ -171,19 +173,19 @@ func TestVerdictOfALargeArchive(t *testing.T) {
 	if v := check(15); v.Problem != nil || v.Period.Bases[0].At != s.at(8005) {
 		t.Errorf("after the loss of an old log: %+v", v)
 	}
-	must(t, s.a.NoteAlive(t.Context(), s.origin-5, s.origin-4))
+	must.OK(t, s.a.NoteAlive(t.Context(), s.origin-5, s.origin-4))
 	wantError(t, check(1).Problem, "several clusters")
 }
 
 func TestDeleteMarkersCount(t *testing.T) {
 	s, store, survey := surveyed(t)
 	for _, name := range s.oldLogs(store, 1, 12_000) {
-		must(t, store.Delete(t.Context(), name))
+		must.OK(t, store.Delete(t.Context(), name))
 	}
 	s.base(12_000)
 	store.requests = 0
 	for range 20 {
-		must(t, survey.Check(t.Context(), s.at(12_000)).Problem)
+		must.OK(t, survey.Check(t.Context(), s.at(12_000)).Problem)
 	}
 	if store.requests > 20*CheckRequests {
 		t.Errorf("20 checks have made %d requests", store.requests)
@@ -198,7 +200,7 @@ func TestSlowListingDelaysNoVerdict(t *testing.T) {
 		store.page = 20 * time.Second
 		for i := range 10 {
 			began := time.Now()
-			if must(t, survey.Check(t.Context(), s.at(5000)).Problem); i > 0 && time.Since(began) > survey.Wait {
+			if must.OK(t, survey.Check(t.Context(), s.at(5000)).Problem); i > 0 && time.Since(began) > survey.Wait {
 				t.Errorf("check %d has taken %v", i, time.Since(began))
 			}
 		}
@@ -212,17 +214,17 @@ func TestClusterOutlivesItsSuccessor(t *testing.T) {
 	if v := survey.Check(t.Context(), production.at(5)); !slices.Equal(v.Successors, []uint64{staging.origin}) {
 		t.Fatalf("got %+v", v)
 	}
-	must(t, first.a.NoteAlive(t.Context(), production.origin, staging.origin))
+	must.OK(t, first.a.NoteAlive(t.Context(), production.origin, staging.origin))
 	_, err := first.choose(Target{})
 	wantError(t, err, production.at(5).String(), staging.at(5).String())
 	staging.discard()
-	must(t, survey.Check(t.Context(), production.at(5)).Problem)
+	must.OK(t, survey.Check(t.Context(), production.at(5)).Problem)
 }
 
 func (s side) discard() {
 	c := s.catalog()
 	_, err := c.Discard(s.t.Context(), c.cluster(s.origin).last())
-	must(s.t, err)
+	must.OK(s.t, err)
 }
 
 func TestDeletionKeepsTheNewestState(t *testing.T) {
@@ -238,7 +240,7 @@ func TestDeletionKeepsTheNewestState(t *testing.T) {
 			newest.want(Target{}, 2, 5)
 		}
 		_, err := a.a.LoadWhole(t.Context())
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
@@ -246,9 +248,9 @@ func TestVerdictOnALargeBaseWithoutItsEnd(t *testing.T) {
 	s, noise := newSide(t), make([]byte, 3*smallBase)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	b := Base{At: s.at(2)}
-	must(t, s.a.WriteBase(t.Context(), b, int64(len(noise)), bytes.NewReader(noise)))
-	must(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Problem)
-	must(t, os.Truncate(s.path(b.Name()), 2*smallBase))
+	must.OK(t, s.a.WriteBase(t.Context(), b, int64(len(noise)), bytes.NewReader(noise)))
+	must.OK(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Problem)
+	must.OK(t, os.Truncate(s.path(b.Name()), 2*smallBase))
 	wantError(t, (&Survey{Archive: s.a}).Check(t.Context(), b.At).Lost, "its end is missing")
 }
 

@@ -13,15 +13,9 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // expiryArchive returns an archive whose base has three leases with a key each, at revision 4. Its
 // only entry expires them.
@@ -30,7 +24,7 @@ func expiryArchive(t *testing.T) *archive.Catalog {
 	var entries []*raftpb.Entry
 	add := func(r *requestpb.InternalRaftRequest) *raftpb.Entry {
 		data, err := r.MarshalVT()
-		must(t, err)
+		must.OK(t, err)
 		entries = append(entries, &raftpb.Entry{Index: new(uint64(len(entries) + 1)), Term: new(uint64(1)), Data: data})
 		return entries[len(entries)-1]
 	}
@@ -43,19 +37,19 @@ func expiryArchive(t *testing.T) *archive.Catalog {
 	}
 	path := filepath.Join(t.TempDir(), "db")
 	m, err := apply.Open(path, apply.Options{})
-	must(t, err)
+	must.OK(t, err)
 	var file bytes.Buffer
-	must(t, errors.Join(m.Replay(entries), m.Close(), WriteSnapshot(&file, path)))
+	must.OK(t, errors.Join(m.Replay(entries), m.Close(), WriteSnapshot(&file, path)))
 
 	a, err := archive.Access{URL: t.TempDir()}.Open(nil)
-	must(t, err)
+	must.OK(t, err)
 	base := archive.Base{At: archive.PositionOf(origin, entries[len(entries)-1]), Revision: 4, UnixMs: 1}
-	must(t, a.WriteBase(t.Context(), base, int64(file.Len()), &file))
+	must.OK(t, a.WriteBase(t.Context(), base, int64(file.Len()), &file))
 	expiry := add(&requestpb.InternalRaftRequest{Header: &requestpb.RequestHeader{LeaseTerm: 1}, LeaseExpiry: &requestpb.LeaseExpiryRequest{Ids: ids}})
 	l, object, err := a.EncodeLog(archive.Header{From: base.At}, []*raftpb.Entry{expiry})
-	must(t, errors.Join(err, a.Write(t.Context(), l.Name(), object)))
+	must.OK(t, errors.Join(err, a.Write(t.Context(), l.Name(), object)))
 	c, err := a.Load(t.Context())
-	must(t, err)
+	must.OK(t, err)
 	return c
 }
 
@@ -63,15 +57,15 @@ func TestEachRevisionOfAnExpiryCanBeRestored(t *testing.T) {
 	c := expiryArchive(t)
 	for rev, leases := range map[int64]int{5: 2, 6: 1, 7: 0} {
 		plan, err := c.Choose(t.Context(), archive.Target{Revision: rev})
-		must(t, err)
+		must.OK(t, err)
 		path := filepath.Join(t.TempDir(), "db")
 		state, err := Build(t.Context(), c.Archive, plan, path, Options{})
-		must(t, err)
+		must.OK(t, err)
 		m, err := apply.Open(path, apply.Options{})
-		must(t, err)
+		must.OK(t, err)
 		if m.KV.Revision() != rev || m.Leases.Len() != leases || state.Cut != (leases > 0) {
 			t.Errorf("revision %d: got %+v with %d leases", rev, state, m.Leases.Len())
 		}
-		must(t, m.Close())
+		must.OK(t, m.Close())
 	}
 }

@@ -9,14 +9,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-)
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+	"github.com/coordd/coordd/internal/test/must"
+)
 
 const pinnedSize = 4*freeStep + 1
 
@@ -24,10 +19,10 @@ const pinnedSize = 4*freeStep + 1
 func pinned(t *testing.T) (string, Pinned) {
 	path := filepath.Join(t.TempDir(), "large")
 	f, err := os.Create(path)
-	must(t, err)
+	must.OK(t, err)
 	_, err = f.WriteAt([]byte("x"), pinnedSize-1)
-	must(t, err)
-	must(t, f.Close())
+	must.OK(t, err)
+	must.OK(t, f.Close())
 	return path, Pin(path)
 }
 
@@ -46,14 +41,14 @@ func TestFreeInPieces(t *testing.T) {
 		if _, err := unix.FcntlInt(p.file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 			t.Skip("the temporary directory has no leases:", err)
 		}
-		must(t, os.Remove(path))
+		must.OK(t, os.Remove(path))
 		synctest.Test(t, func(t *testing.T) {
 			var sizes []int64
 			hurry, begin := make(chan struct{}), time.Now()
 			p.Free(hurry, func(string) (int64, error) {
 				<-time.After(ms) // the duration of a step
 				info, err := p.file.Stat()
-				must(t, err)
+				must.OK(t, err)
 				if sizes = append(sizes, info.Size()); len(sizes) == x.hurryAfter {
 					close(hurry)
 				}
@@ -74,14 +69,14 @@ func TestFreeInPieces(t *testing.T) {
 func TestFreeLeavesAFileInUse(t *testing.T) {
 	open := func(t *testing.T, path string) *os.File {
 		f, err := os.Open(path)
-		must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
 	last := func(t *testing.T, f *os.File) byte {
 		b := make([]byte, 1)
 		_, err := f.ReadAt(b, pinnedSize-1)
-		must(t, err)
+		must.OK(t, err)
 		return b[0]
 	}
 	for name, use := range map[string]func(*testing.T, string) func() byte{
@@ -89,26 +84,26 @@ func TestFreeLeavesAFileInUse(t *testing.T) {
 			return func() byte { return last(t, open(t, path)) }
 		},
 		"linked": func(t *testing.T, path string) func() byte {
-			must(t, os.Link(path, path+"2"))
-			must(t, os.Remove(path))
+			must.OK(t, os.Link(path, path+"2"))
+			must.OK(t, os.Remove(path))
 			return func() byte { return last(t, open(t, path+"2")) }
 		},
 		"open": func(t *testing.T, path string) func() byte {
 			f := open(t, path)
-			must(t, os.Remove(path))
+			must.OK(t, os.Remove(path))
 			return func() byte { return last(t, f) }
 		},
 		"mapped": func(t *testing.T, path string) func() byte {
 			f := open(t, path)
 			var fs unix.Statfs_t
-			if must(t, unix.Statfs(path, &fs)); fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
+			if must.OK(t, unix.Statfs(path, &fs)); fs.Type == unix.OVERLAYFS_SUPER_MAGIC {
 				t.Skip("overlayfs does not count a map as open")
 			}
 			m, err := unix.Mmap(int(f.Fd()), 0, pinnedSize, unix.PROT_READ, unix.MAP_SHARED)
-			must(t, err)
-			t.Cleanup(func() { must(t, unix.Munmap(m)) })
-			must(t, f.Close())
-			must(t, os.Remove(path))
+			must.OK(t, err)
+			t.Cleanup(func() { must.OK(t, unix.Munmap(m)) })
+			must.OK(t, f.Close())
+			must.OK(t, os.Remove(path))
 			return func() byte { return m[pinnedSize-1] }
 		},
 	} {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -31,7 +32,7 @@ func wantError(t *testing.T, err error, text string) {
 
 // reach takes steps until m is in a stage, and kills it.
 func (m *machine) reach(s stage) {
-	must(m.w.t, rounds(m.w.machines, func() bool { return m.stage() == s }))
+	must.OK(m.w.t, rounds(m.w.machines, func() bool { return m.stage() == s }))
 	m.kill()
 }
 
@@ -92,7 +93,7 @@ func TestRandomCrashes(t *testing.T) {
 					if err := m.step(); errors.Is(err, syscall.EIO) {
 						m.faults.Clear()
 					} else if !errors.Is(err, errTransfer) {
-						must(t, err)
+						must.OK(t, err)
 					}
 				}
 			}
@@ -120,7 +121,7 @@ func (w *world) repair() []*machine {
 	for _, m := range w.machines {
 		m.faults.Clear()
 	}
-	must(w.t, rounds(w.machines, nil))
+	must.OK(w.t, rounds(w.machines, nil))
 	says := func(text string) func(*machine) bool {
 		return func(m *machine) bool { return m.running == nil && strings.Contains(m.reasons[len(m.reasons)-1], text) }
 	}
@@ -128,7 +129,7 @@ func (w *world) repair() []*machine {
 		for _, m := range w.machines {
 			m.kill()
 			_, err := Abort(m.dir.Dir, true)
-			must(w.t, err)
+			must.OK(w.t, err)
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(w.machines), says("remove this member and add it again"))
@@ -136,7 +137,7 @@ func (w *world) repair() []*machine {
 
 func TestNothingChangesUntilAllVotersAnswer(t *testing.T) {
 	w := newWorld(t, 3, 1, false)
-	must(t, rounds(w.machines[1:], nil))
+	must.OK(t, rounds(w.machines[1:], nil))
 	for _, m := range w.machines {
 		if _, err := os.Stat(filepath.Join(m.dir.Member(), "LOCK")); err == nil || !m.etcdStarts() {
 			t.Fatalf("member %v has changed its directory", m.id)
@@ -174,7 +175,7 @@ func TestAbort(t *testing.T) {
 		m.reach(s)
 		_, err := Abort(datadir.Dir{Root: m.dir.Root}, true)
 		wantError(t, err, "--wal-dir")
-		must(t, m.start())
+		must.OK(t, m.start())
 		_, err = Abort(m.dir.Dir, true)
 		wantError(t, err, "in use")
 		m.kill()
@@ -185,7 +186,7 @@ func TestAbort(t *testing.T) {
 		for after := 0; err != nil; after++ {
 			m.faults.Add(vfs.Fault{Op: changes, After: after, Err: syscall.EIO})
 			if _, err = Abort(m.dir.Dir, s == bound); !errors.Is(err, syscall.EIO) {
-				must(t, err)
+				must.OK(t, err)
 			}
 			m.faults.Clear()
 			m.checkFiles()
@@ -203,7 +204,7 @@ func TestAbort(t *testing.T) {
 }
 
 func TestDamage(t *testing.T) {
-	spoil := func(path string) { must(t, os.WriteFile(path, []byte("x"), 0o600)) }
+	spoil := func(path string) { must.OK(t, os.WriteFile(path, []byte("x"), 0o600)) }
 	w := newWorld(t, 2, 0, true)
 	m := w.machines[1]
 	w.garble = true
@@ -216,7 +217,7 @@ func TestDamage(t *testing.T) {
 		spoil(file)
 		wantError(t, m.step(), file+" is damaged")
 		_, err := Abort(m.dir.Dir, true)
-		must(t, err)
+		must.OK(t, err)
 	}
 	m.reach(installing)
 	wantError(t, Run(t.Context(), Config{Dir: datadir.Dir{Root: m.dir.Root}}), "--wal-dir")
@@ -235,7 +236,7 @@ func TestNoSpaceChangesNothing(t *testing.T) {
 func TestWrongPlaces(t *testing.T) {
 	d := newWorld(t, 1, 0, false).machines[0].dir
 	d.WAL = d.WALDir() + "/."
-	must(t, d.checkPlaces())
+	must.OK(t, d.checkPlaces())
 	d.WAL = newWorld(t, 1, 0, true).machines[0].dir.WAL
 	wantError(t, Run(t.Context(), Config{Dir: d.Dir}), "restored without --wal-dir")
 	d.Root = t.TempDir()
@@ -244,7 +245,7 @@ func TestWrongPlaces(t *testing.T) {
 
 func TestKeptFilesAreNotReplaced(t *testing.T) {
 	m := newWorld(t, 1, 0, false).machines[0]
-	must(t, os.MkdirAll(filepath.Join(m.dir.kept()[0], "db"), 0o700))
+	must.OK(t, os.MkdirAll(filepath.Join(m.dir.kept()[0], "db"), 0o700))
 	wantError(t, m.step(), "move them to a safe place")
 }
 

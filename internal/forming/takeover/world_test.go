@@ -18,19 +18,13 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
 
 const testCluster = 0xc1
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // world is a cluster whose members take one step at a time. The directories are real, but the files of etcd contain
 // only their names. tests/takeover uses real ones.
@@ -72,7 +66,7 @@ func newWorld(t *testing.T, voters, learners int, ownWAL bool) *world {
 			m.dir.Data(), filepath.Join(m.dir.Snap(), "0000000000000002-0000000000000005.snap"),
 			filepath.Join(m.dir.WALDir(), "0000000000000000-0000000000000000.wal"), filepath.Join(m.dir.WALDir(), "0000000000000001-0000000000000007.wal"),
 		} {
-			must(t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(file), 0o600)))
+			must.OK(t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(file), 0o600)))
 		}
 		m.original = m.files()
 		t.Cleanup(m.kill)
@@ -87,7 +81,7 @@ func (m *machine) url() string { return fmt.Sprintf("http://m%d:2380", m.id) }
 // files returns all files and fences by name, with the contents of small files.
 func (m *machine) files() map[string]string {
 	all := map[string]string{}
-	must(m.w.t, filepath.WalkDir(filepath.Dir(m.dir.Root), func(path string, e fs.DirEntry, err error) error {
+	must.OK(m.w.t, filepath.WalkDir(filepath.Dir(m.dir.Root), func(path string, e fs.DirEntry, err error) error {
 		if err == nil && (!e.IsDir() || e.Name() == fenceName) && e.Name() != "LOCK" {
 			all[path] = ""
 			if info, err := e.Info(); err == nil && info.Size() < 4<<10 {
@@ -152,14 +146,14 @@ func (f writerFunc) Write(p []byte) (int, error) { return len(p), f(p) }
 
 func (m *machine) kill() {
 	if m.taker != nil {
-		must(m.w.t, m.taker.close())
+		must.OK(m.w.t, m.taker.close())
 	}
 	m.taker, m.heard = nil, nil
 }
 
 func (m *machine) stage() stage {
 	r, err := newDir(datadir.Dir{Root: m.dir.Root, WAL: m.dir.WAL}).load()
-	must(m.w.t, err)
+	must.OK(m.w.t, err)
 	if !Pending(m.dir.Dir) {
 		return installing
 	}
@@ -241,11 +235,11 @@ func (m *machine) start() error {
 func (m *machine) serve() {
 	t := m.w.t
 	data, err := apply.Open(m.dir.Data(), noSync)
-	must(t, err)
-	defer func() { must(t, data.Close()) }()
+	must.OK(t, err)
+	defer func() { must.OK(t, data.Close()) }()
 	log, err := wal.Read(vfs.OS(), m.dir.WALDir())
-	must(t, err)
-	must(t, datadir.Dir{Root: m.dir.Root, WAL: m.dir.WAL}.CheckPair())
+	must.OK(t, err)
+	must.OK(t, datadir.Dir{Root: m.dir.Root, WAL: m.dir.WAL}.CheckPair())
 	at := data.Position()
 	if log.Start != (wal.Position{Index: at.Index, Term: at.Term}) || log.HardState.GetTerm() != at.Term || at.Index > 0 && at.Term <= m.last.Term+1 ||
 		log.Meta != (wal.Metadata{MemberID: uint64(m.id), ClusterID: testCluster}) {
@@ -280,7 +274,7 @@ func rounds(machines []*machine, done func() bool) error {
 // complete lets the machines finish, and checks that they continue with one copy that has the entry with this index.
 func (w *world) complete(machines []*machine, index uint64) {
 	w.t.Helper()
-	must(w.t, rounds(machines, nil))
+	must.OK(w.t, rounds(machines, nil))
 	origins := map[uint64]bool{}
 	for _, m := range machines {
 		m.checkFiles()

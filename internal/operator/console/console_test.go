@@ -28,6 +28,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testcert"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
@@ -50,25 +51,25 @@ func newSite(t *testing.T, change func(*embed.Config)) *site {
 		change(cfg)
 	}
 	node, err := embed.Start(testnode.Context(t), cfg)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	s := &site{t, node, &http.Client{Transport: &http.Transport{}}, http.Header{userHeader: {""}}}
 	t.Cleanup(func() {
 		s.web.CloseIdleConnections()
-		testnode.Must(t, node.Close())
+		must.OK(t, node.Close())
 	})
-	testnode.Must(t, node.WaitReady(testnode.Context(t)))
+	must.OK(t, node.WaitReady(testnode.Context(t)))
 	return s
 }
 
 func (s *site) open(method, path string, body any) *http.Response {
 	s.t.Helper()
 	data, err := json.Marshal(body)
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	r, err := http.NewRequestWithContext(testnode.Context(s.t), method, s.node.ClientURLs()[0]+path, bytes.NewReader(data))
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	r.Header = s.header
 	resp, err := s.web.Do(r)
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	s.t.Cleanup(func() { _ = resp.Body.Close() })
 	return resp
 }
@@ -78,7 +79,7 @@ func (s *site) call(route string, body any) (int, string) {
 	s.t.Helper()
 	resp := s.open(http.MethodPost, apiPath+route, body)
 	text, err := io.ReadAll(resp.Body)
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	return resp.StatusCode, string(text)
 }
 
@@ -99,7 +100,7 @@ func all[T any](s *site, route string, q query) (items []T) {
 
 func (s *site) must(_ any, err error) {
 	s.t.Helper()
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 }
 
 func (s *site) put(keys ...string) {
@@ -127,7 +128,7 @@ func (s *site) enableAuth(prefixes ...string) {
 func (s *site) logIn(user string) {
 	_, text := s.call("v3/auth/authenticate", map[string]string{"name": user, "password": "secret"})
 	var login struct{ Token string }
-	testnode.Must(s.t, json.Unmarshal([]byte(text), &login))
+	must.OK(s.t, json.Unmarshal([]byte(text), &login))
 	s.header = http.Header{userHeader: {user}, "Authorization": {login.Token}}
 }
 
@@ -146,7 +147,7 @@ func names(entries []entry) string {
 func TestFiles(t *testing.T) {
 	s := newSite(t, nil)
 	files, err := loadFiles()
-	testnode.Must(t, err)
+	must.OK(t, err)
 	size := 0
 	for name, f := range files {
 		resp := s.open(http.MethodGet, pagePath+name, nil)
@@ -219,7 +220,7 @@ func TestHistory(t *testing.T) {
 	check(query{Key: []byte("a/old")}, []int64{2})
 	check(query{Key: []byte("a/"), Prefix: true}, want[:30])
 	deleted, err := s.node.Client().Delete(testnode.Context(t), "a/old")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	s.put("a/old")
 	check(query{Key: []byte("a/old")}, []int64{deleted.Header.Revision + 1, deleted.Header.Revision, 2})
 }
@@ -377,9 +378,9 @@ func TestCertificateNeedsLogin(t *testing.T) {
 
 func clientTLS(t *testing.T, caFile string, own testcert.Pair) *tls.Config {
 	pair, err := tls.LoadX509KeyPair(own.CertFile, own.KeyFile)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	ca, err := os.ReadFile(caFile)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	c := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
 	c.RootCAs.AppendCertsFromPEM(ca)
 	return c
@@ -571,7 +572,7 @@ func TestSlowHistory(t *testing.T) {
 		defer v.meter.close()
 		v.giveUp = v.begin.Add(patience)
 		p, err := v.history(testnode.Context(t), &query{Key: []byte("a/"), Prefix: true})
-		testnode.Must(t, err)
+		must.OK(t, err)
 		return p.(historyPage)
 	}
 	if p := history(1, time.Hour); len(p.Items) != 1 || p.Cut || p.Next == nil || p.Searched != p.Items[0].Revision-firstWindow {

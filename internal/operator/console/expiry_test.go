@@ -6,6 +6,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -16,7 +17,7 @@ func TestHistoryMarksExpiry(t *testing.T) {
 	s.put("k")
 	s.must(c.Delete(ctx, "k"))
 	put, err := c.Put(ctx, "k", "v", client.WithTTL(time.Second))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	w := c.Watch(ctx, "k", client.WithRev(put.Header.Revision+1))
 	defer w.Close()
 	if r, err := w.Next(ctx); err != nil || r.Events[0].Type != kvpb.Event_DELETE {

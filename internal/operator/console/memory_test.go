@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -37,7 +38,7 @@ func (w *slowWriter) Write(p []byte) (int, error) {
 // requestFrom returns a request of the page on a host.
 func requestFrom(t *testing.T, host byte, route string, q query) *http.Request {
 	body, err := json.Marshal(q)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	ctx := peer.NewContext(testnode.Context(t), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, host)}})
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, apiPath+route, bytes.NewReader(body))
 	r.Header.Set(userHeader, "")
@@ -111,6 +112,6 @@ func TestMemoryOfOneRequest(t *testing.T) {
 	check("preview", query{Prefix: true, Revision: rev})
 	_, text := s.call("session", query{})
 	var current session
-	testnode.Must(t, json.Unmarshal([]byte(text), &current))
+	must.OK(t, json.Unmarshal([]byte(text), &current))
 	check("undo", query{Prefix: true, Revision: rev, Base: rev, Rights: current.Revision})
 }

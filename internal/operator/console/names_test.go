@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -47,7 +48,7 @@ func TestUserSeesItsOwnLeases(t *testing.T) {
 	s.enableAuth("a/")
 	as := func(user string) *client.Client {
 		c, err := client.NewFromConn(s.node.Conn(), client.WithCredentials(user, "secret"))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		t.Cleanup(func() { c.Close() })
 		return c
 	}

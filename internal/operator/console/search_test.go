@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -28,7 +29,7 @@ func TestSearchProgress(t *testing.T) {
 		defer v.meter.close()
 		v.begin = v.begin.Add(-2 * scanTime)
 		p, err := v.search(ctx, &query{Text: []byte("7999"), Cursor: cursor})
-		testnode.Must(t, err)
+		must.OK(t, err)
 		return p.(page[entry])
 	}
 	first := search(nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/revert"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 )
 
@@ -27,7 +28,7 @@ func (s *site) lastLine(route string, q query) (last undoLine) {
 	for line := range strings.Lines(text) {
 		items := last.Items
 		last = undoLine{}
-		testnode.Must(s.t, json.Unmarshal([]byte(line), &last))
+		must.OK(s.t, json.Unmarshal([]byte(line), &last))
 		last.Items = append(items, last.Items...)
 	}
 	return last
@@ -36,14 +37,14 @@ func (s *site) lastLine(route string, q query) (last undoLine) {
 // remove deletes a prefix, and returns the revision.
 func (s *site) remove(prefix string) int64 {
 	resp, err := s.node.Client().Delete(testnode.Context(s.t), prefix, client.WithPrefix())
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	return resp.Header.Revision
 }
 
 // values returns all keys with their values.
 func (s *site) values() map[string]string {
 	resp, err := s.node.Client().Get(testnode.Context(s.t), "", client.WithPrefix())
-	testnode.Must(s.t, err)
+	must.OK(s.t, err)
 	all := map[string]string{}
 	for _, kv := range resp.Kvs {
 		all[string(kv.Key)] = string(kv.Value)

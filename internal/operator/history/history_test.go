@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
@@ -33,9 +34,9 @@ func list(t *testing.T, k Keys, q Query) (*Listing, []version) {
 	t.Helper()
 	k.Timeout = time.Minute
 	l, err := k.List(t.Context(), q)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	var got []version
-	testnode.Must(t, l.Each(t.Context(), func(group []*kvpb.Event) error {
+	must.OK(t, l.Each(t.Context(), func(group []*kvpb.Event) error {
 		for _, e := range group {
 			got = append(got, version{e.Kv.ModRevision, string(e.Kv.Key), string(e.Kv.Value), string(e.PrevKv.GetValue())})
 		}
@@ -84,10 +85,10 @@ func TestAgainstModel(t *testing.T) {
 		case n == 0 && m.rev > max(m.compacted, 1):
 			m.compacted = max(m.compacted, 1) + 1 + r.Int64N(m.rev-max(m.compacted, 1))
 			_, err := c.Compact(ctx, m.compacted)
-			testnode.Must(t, err)
+			must.OK(t, err)
 		case n < 4:
 			resp, err := c.Delete(ctx, prefix, client.WithPrefix())
-			testnode.Must(t, err)
+			must.OK(t, err)
 			m.rev = resp.Header.Revision
 			for _, key := range slices.Sorted(maps.Keys(m.now)) {
 				if strings.HasPrefix(key, prefix) {
@@ -96,7 +97,7 @@ func TestAgainstModel(t *testing.T) {
 			}
 		default:
 			_, err := c.Put(ctx, key, fmt.Sprint(step))
-			testnode.Must(t, err)
+			must.OK(t, err)
 			m.rev++
 			m.set(key, fmt.Sprint(step))
 		}
@@ -126,11 +127,11 @@ func TestOldVersions(t *testing.T) {
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	for _, value := range []string{"1", "2", "3"} {
 		_, err := c.Put(ctx, "quiet", value)
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	for range firstWindow + 1 {
 		_, err := c.Put(ctx, "busy", "x")
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	l, got := list(t, Keys{Client: c, Key: "quiet"}, Query{Limit: 2})
 	if want := []version{{3, "quiet", "2", "1"}, {4, "quiet", "3", "2"}}; !slices.Equal(got, want) || !l.More {
@@ -142,13 +143,13 @@ func TestUnreadableRevisions(t *testing.T) {
 	ctx, c := testnode.Context(t), testnode.Start(t).Client()
 	for range 3 {
 		_, err := c.Put(ctx, "k", "v")
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	k := Keys{Client: c, Key: "k", Timeout: time.Minute}
 	l, err := k.List(ctx, Query{})
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = c.Compact(ctx, 4)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	if err := l.Each(ctx, func([]*kvpb.Event) error { return nil }); !errors.Is(err, errs.ErrCompacted) {
 		t.Errorf("after a compaction: got %v", err)
 	}
@@ -164,13 +165,13 @@ func TestSmallResponses(t *testing.T) {
 	ctx, cfg := testnode.Context(t), embed.NewTestConfig(t.TempDir())
 	cfg.MaxRequestBytes, cfg.MaxResponseBytes = 300<<10, 1<<20
 	n, err := embed.Start(ctx, cfg)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer n.Close()
-	testnode.Must(t, n.WaitReady(ctx))
+	must.OK(t, n.WaitReady(ctx))
 	const keys = 24
 	for i := range keys {
 		_, err := n.Client().Put(ctx, fmt.Sprintf("k%02d", i), strings.Repeat("x", i/12*(200<<10)))
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	i := 0
 	for kv, err := range (Keys{Client: n.Client(), Key: "k", Prefix: true, Timeout: time.Minute}).At(ctx, keys+1) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
@@ -28,7 +29,7 @@ func TestWalk(t *testing.T) {
 			key, value = []string{"a", "b"}[r.IntN(2)], large
 		}
 		resp, err := c.Put(ctx, key, value)
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if current = resp.Header.Revision; i < heavy {
 			want = append(want, current)
 		}
@@ -38,7 +39,7 @@ func TestWalk(t *testing.T) {
 		var found []int64
 		before := w
 		whole, err := w.Step(ctx, sets, 1, current, func(e *kvpb.Event) { found = append(found, e.Kv.ModRevision) })
-		testnode.Must(t, err)
+		must.OK(t, err)
 		if len(found) > perCrowd+3 || w == before { // the first and the last revision are always read
 			t.Fatalf("from %+v to %+v: %d events", before, w, len(found))
 		}
@@ -65,10 +66,10 @@ func TestAmong(t *testing.T) {
 			puts = append(puts, client.OpPut(fmt.Sprintf("%05d", i), "v"))
 		}
 		_, err := c.Txn(ctx).Then(puts...).Commit()
-		testnode.Must(t, err)
+		must.OK(t, err)
 	}
 	deleted, err := c.Delete(ctx, "", client.WithPrefix())
-	testnode.Must(t, err)
+	must.OK(t, err)
 	for _, size := range []int{0, 1, 2, 20, 500} {
 		var names, want, got []string
 		for _, i := range slices.Sorted(slices.Values(r.Perm(n)[:size])) {
@@ -77,7 +78,7 @@ func TestAmong(t *testing.T) {
 			}
 		}
 		for kv, err := range (Keys{Client: c, Timeout: time.Minute}).Among(ctx, deleted.Header.Revision-1, names) {
-			testnode.Must(t, err)
+			must.OK(t, err)
 			got = append(got, string(kv.Key))
 		}
 		if !slices.Equal(got, want) {

@@ -24,6 +24,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/operator/history"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testnode"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
@@ -51,13 +52,13 @@ func start(t *testing.T, configure func(*embed.Config)) *cluster {
 		configure(cfg)
 	}
 	n, err := embed.Start(c.ctx, cfg)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = n.Close() })
-	testnode.Must(t, n.WaitReady(c.ctx))
+	must.OK(t, n.WaitReady(c.ctx))
 	own, err := client.New([]string{"m0:2379"},
 		client.WithDialer(func(ctx context.Context, _, address string) (net.Conn, error) { return n.Dialer()(ctx, address) }),
 		client.WithGRPC(grpc.WithChainUnaryInterceptor(c.intercept)))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = own.Close() })
 	c.other, c.keys = n.Client(), history.Keys{Client: own, Key: "k/", Prefix: true, Timeout: time.Minute}
 	return c
@@ -85,20 +86,20 @@ func (c *cluster) set(key, value string, opts ...client.PutOption) int64 {
 		op = client.OpDelete(key)
 	}
 	resp, err := c.other.Txn(c.ctx).Then(op).Commit()
-	testnode.Must(c.t, err)
+	must.OK(c.t, err)
 	return resp.Header.Revision
 }
 
 // clear deletes all keys, and returns the revision before.
 func (c *cluster) clear() int64 {
 	resp, err := c.other.Delete(c.ctx, "k/", client.WithPrefix())
-	testnode.Must(c.t, err)
+	must.OK(c.t, err)
 	return resp.Header.Revision - 1
 }
 
 func (c *cluster) values() map[string]string {
 	resp, err := c.other.Get(c.ctx, "", client.WithPrefix())
-	testnode.Must(c.t, err)
+	must.OK(c.t, err)
 	all := map[string]string{}
 	for _, kv := range resp.Kvs {
 		all[string(kv.Key)] = string(kv.Value)
@@ -119,7 +120,7 @@ func (c *cluster) prepare(rev, base int64) *Plan {
 	c.t.Helper()
 	c.left = map[string]Action{}
 	p, err := Prepare(c.ctx, Request{Keys: c.keys, Revision: rev, Base: base}, c.observer())
-	testnode.Must(c.t, err)
+	must.OK(c.t, err)
 	c.t.Cleanup(p.Close)
 	return p
 }
@@ -127,7 +128,7 @@ func (c *cluster) prepare(rev, base int64) *Plan {
 // finish applies a plan, and checks the keys and those that were left.
 func (c *cluster) finish(p *Plan, want map[string]string, left map[string]Action) {
 	c.t.Helper()
-	testnode.Must(c.t, p.Apply(c.ctx, c.observer()))
+	must.OK(c.t, p.Apply(c.ctx, c.observer()))
 	if got := c.values(); !maps.Equal(got, want) || !maps.Equal(c.left, left) {
 		c.t.Fatalf("got %.20v, left %v\nwant %.20v, left %v", got, c.left, want, left)
 	}
@@ -254,11 +255,11 @@ func TestUnknownOutcome(t *testing.T) {
 		p := c.prepare(c.clear(), 0)
 		c.drop = applied != "at once"
 		c.onTxn = func(send func() error) error {
-			testnode.Must(t, send())
+			must.OK(t, send())
 			c.drop, c.onTxn = false, nil
 			if applied == "after the keys were read" {
 				c.onTxn = func(send func() error) error {
-					testnode.Must(t, send()) // equals the first transaction
+					must.OK(t, send()) // equals the first transaction
 					return send()
 				}
 			}
@@ -275,17 +276,17 @@ func TestLeases(t *testing.T) {
 	c := start(t, nil)
 	for id, key := range map[client.LeaseID]string{1: "k/before", 2: "k/during", 3: "k/alive"} {
 		_, err := c.other.Grant(c.ctx, 3600, client.WithLeaseID(id))
-		testnode.Must(t, err)
+		must.OK(t, err)
 		c.set(key, "old", client.WithLease(id))
 	}
 	c.set("k/plain", "old")
 	rev := c.clear()
 	c.set("k/alive", "old") // only the lease differs
 	_, err := c.other.Revoke(c.ctx, 1)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	p := c.prepare(rev, 0)
 	_, err = c.other.Revoke(c.ctx, 2)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	c.finish(p, map[string]string{"k/alive": "old", "k/plain": "old"}, map[string]Action{"k/before": LeaseEnded, "k/during": LeaseEnded})
 	if kv, _, err := c.keys.Get(c.ctx, []byte("k/alive"), 0); err != nil || kv.Lease != 3 {
 		t.Fatalf("got %v, %v", kv, err)
@@ -315,7 +316,7 @@ func TestLargeValues(t *testing.T) {
 	want, rev := c.values(), c.clear()
 	p := c.prepare(rev, 0)
 	_, err := c.other.Compact(c.ctx, c.set("l", "1"))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	want["l"] = "1"
 	c.finish(p, want, nil)
 	p.Close()
@@ -328,19 +329,19 @@ func TestCompacted(t *testing.T) {
 	c := start(t, nil)
 	rev := c.set("k/a", "old")
 	file, err := c.other.Snapshot(c.ctx, "")
-	testnode.Must(t, err)
+	must.OK(t, err)
 	path := filepath.Join(t.TempDir(), "backup.db")
 	out, err := os.Create(path)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	_, err = out.ReadFrom(file)
-	testnode.Must(t, errors.Join(err, out.Close(), file.Close()))
+	must.OK(t, errors.Join(err, out.Close(), file.Close()))
 	snapshot, err := OpenSnapshot(c.ctx, path, nil)
-	testnode.Must(t, err)
+	must.OK(t, err)
 	defer snapshot.Close()
 	base := c.set("k/a", "")
 	c.set("l", "1")
 	_, err = c.other.Compact(c.ctx, c.set("l", "2"))
-	testnode.Must(t, err)
+	must.OK(t, err)
 	if _, err := Prepare(c.ctx, Request{Keys: c.keys, Revision: rev}, c.observer()); !errors.Is(err, errs.ErrCompacted) {
 		t.Errorf("old state: got %v", err)
 	}
@@ -370,7 +371,7 @@ func TestLocksAndLeasedKeys(t *testing.T) {
 			c := start(t, nil)
 			for _, id := range []client.LeaseID{0x4d, -0x1f} {
 				_, err := c.other.Grant(c.ctx, 3600, client.WithLeaseID(id))
-				testnode.Must(t, err)
+				must.OK(t, err)
 			}
 			leased := client.WithLease(0x4d)
 			for _, key := range []string{"k/released/4d", "k/election/4d", "k/detached/4d", "k/record", "k/other/4e"} {
@@ -392,7 +393,7 @@ func TestLocksAndLeasedKeys(t *testing.T) {
 			}
 			c.left = map[string]Action{}
 			p, err := Prepare(c.ctx, r, c.observer())
-			testnode.Must(t, err)
+			must.OK(t, err)
 			defer p.Close()
 			c.finish(p, want, test.left)
 		})

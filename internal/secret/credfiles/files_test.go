@@ -13,12 +13,8 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/internal/test/must"
 )
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
-}
 
 func check(err error) {
 	if err != nil {
@@ -36,13 +32,13 @@ func TestEditKeepsTheRestOfTheFile(t *testing.T) {
 	if os.Chown(file, 4711, 4711) == nil {
 		owner = 4711
 	}
-	ids := must(AddSecret(link)).IDs()
-	left := must(RemoveSecret(link, ids[0]))
+	ids := must.Value(AddSecret(link)).IDs()
+	left := must.Value(RemoveSecret(link, ids[0]))
 	want := "# shop\r\n # again\r\n" + strings.TrimSpace(string(left.Line(ids[1]))) + "\r\n"
-	if got := string(must(os.ReadFile(file))); got != want {
+	if got := string(must.Value(os.ReadFile(file))); got != want {
 		t.Errorf("the file has %q, want %q", got, want)
 	}
-	if info := must(os.Stat(file)); info.Mode() != 0o440 || int(info.Sys().(*syscall.Stat_t).Uid) != owner {
+	if info := must.Value(os.Stat(file)); info.Mode() != 0o440 || int(info.Sys().(*syscall.Stat_t).Uid) != owner {
 		t.Errorf("mode %v, %+v", info.Mode(), info.Sys())
 	}
 }
@@ -53,10 +49,10 @@ func TestFullFileStaysValid(t *testing.T) {
 	for err == nil {
 		_, err = AddSecret(file)
 	}
-	if n := len(must(secret.Open(file, nil)).Set().IDs()); n != 16 {
+	if n := len(must.Value(secret.Open(file, nil)).Set().IDs()); n != 16 {
 		t.Errorf("%d secrets", n)
 	}
-	if mode := must(os.Stat(file)).Mode(); mode != 0o600 || !strings.Contains(err.Error(), "exceeds the limit") {
+	if mode := must.Value(os.Stat(file)).Mode(); mode != 0o600 || !strings.Contains(err.Error(), "exceeds the limit") {
 		t.Errorf("mode %v, error %v", mode, err)
 	}
 }
@@ -64,20 +60,20 @@ func TestFullFileStaysValid(t *testing.T) {
 func proxyOrder() Order {
 	return Order{
 		Claim: secret.Claim{Kind: secret.KindProxy, User: "edge", Generation: "1", Expiry: time.Now().Add(time.Hour)},
-		Set:   must(secret.Parse(secret.New())), Hosts: []string{"edge"},
+		Set:   must.Value(secret.Parse(secret.New())), Hosts: []string{"edge"},
 	}
 }
 
 // write writes the first n files of an order, and returns what the folder has then.
 func write(dir string, o Order, n int) Folder {
-	old := must(Read(dir))
+	old := must.Value(Read(dir))
 	check(old.Check(o))
-	next := must(old.Renew(o))
+	next := must.Value(old.Renew(o))
 	for _, name := range names[n:] {
 		delete(next.files, name)
 	}
 	check(next.Write())
-	return must(Read(dir))
+	return must.Value(Read(dir))
 }
 
 func TestInterruptedWrites(t *testing.T) {
@@ -86,16 +82,16 @@ func TestInterruptedWrites(t *testing.T) {
 		write(dir, o, n)
 		first := write(dir, o, len(names))
 		renewed := write(dir, o, n)
-		must(renewed.TLS())
+		must.Value(renewed.TLS())
 		o.Generation = "2"
 		write(dir, o, n)
 		last := write(dir, o, len(names))
-		must(last.TLS())
+		must.Value(last.TLS())
 		for _, key := range []string{secret.KeyFile, secret.ServerKeyFile} {
 			if !bytes.Equal(first.files[key], renewed.files[key]) || bytes.Equal(first.files[key], last.files[key]) {
 				t.Errorf("after %d files: %s must change with the generation, and only then", n, key)
 			}
-			if mode := must(os.Stat(filepath.Join(dir, key))).Mode(); mode != 0o600 {
+			if mode := must.Value(os.Stat(filepath.Join(dir, key))).Mode(); mode != 0o600 {
 				t.Errorf("%s has the mode %v", key, mode)
 			}
 		}
@@ -109,7 +105,7 @@ func TestCheckProtectsOtherFiles(t *testing.T) {
 			t.Errorf("a foreign %s is accepted", name)
 		}
 	}
-	f := must(Folder{}.Renew(o))
+	f := must.Value(Folder{}.Renew(o))
 	user, kind, cluster := o, o, proxyOrder()
 	check(f.Check(cluster)) // the same cluster, whose secret was lost
 	user.User, kind.Kind, cluster.Generation = "other", secret.KindUser, "2"

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/base/memnet"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 )
 
@@ -138,7 +139,7 @@ func (b *Bed) Listen(address string) (ln net.Listener) {
 	} else {
 		ln, err = net.Listen("tcp", address)
 	}
-	Must(b.t, err)
+	must.OK(b.t, err)
 	b.listeners = append(b.listeners, ln)
 	return ln
 }

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 )
 
@@ -54,9 +55,9 @@ func TestCut(t *testing.T) {
 		}
 		connect := func(from, to int) net.Conn {
 			c, err := ms[from].Dial(t.Context(), ms[to].Address)
-			Must(t, err)
+			must.OK(t, err)
 			t.Cleanup(func() { _ = c.Close() })
-			Must(t, ping(c))
+			must.OK(t, ping(c))
 			return c
 		}
 		out, in, other := connect(0, 1), connect(1, 0), connect(1, 2)
@@ -69,7 +70,7 @@ func TestCut(t *testing.T) {
 				t.Errorf("link %v: %v", link, err)
 			}
 		}
-		Must(t, ping(other))
+		must.OK(t, ping(other))
 		b.Heal(ms[0].Name)
 		connect(0, 1)
 		connect(1, 0)
@@ -84,15 +85,15 @@ func TestRefusal(t *testing.T) {
 		if second := b.Add("m"); second.Address == m.Address {
 			t.Errorf("%s is used twice", m.Address)
 		}
-		Must(t, m.Listener.Close())
+		must.OK(t, m.Listener.Close())
 		_, err := m.Dial(t.Context(), m.Address)
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" || !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("got %v", err)
 		}
 		go echo(b.Listen(m.Address))
 		c, err := m.Dial(t.Context(), m.Address)
-		Must(t, err)
-		Must(t, errors.Join(ping(c), c.Close()))
+		must.OK(t, err)
+		must.OK(t, errors.Join(ping(c), c.Close()))
 		if len(b.conns) > 0 {
 			t.Error("a closed connection is kept")
 		}

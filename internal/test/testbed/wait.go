@@ -13,14 +13,6 @@ const Patience = time.Minute
 // The pause between two tries begins at firstPause and doubles up to longestPause.
 const firstPause, longestPause = time.Millisecond, 16 * time.Millisecond
 
-// Must fails the test if err is not nil.
-func Must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Context returns a context for the calls of a test. It ends in the cleanup of the test, or after
 // [Patience].
 func Context(t testing.TB) context.Context {

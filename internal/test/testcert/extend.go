@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Extend sets the remaining validity of the authority itself, and writes its file again.
@@ -11,7 +13,7 @@ func (a *Authority) Extend(validity time.Duration) {
 	a.t.Helper()
 	tmpl := *a.cert
 	tmpl.NotAfter = time.Now().Add(validity)
-	der := must(x509.CreateCertificate(rand.Reader, &tmpl, &tmpl, &a.key.PublicKey, a.key))(a.t)
-	a.cert = must(x509.ParseCertificate(der))(a.t)
+	der := must.Get(x509.CreateCertificate(rand.Reader, &tmpl, &tmpl, &a.key.PublicKey, a.key))(a.t)
+	a.cert = must.Get(x509.ParseCertificate(der))(a.t)
 	a.Trust(a.File)
 }

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // Authority is a certificate authority.
@@ -42,8 +44,8 @@ func New(t testing.TB) *Authority {
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
-	der := must(x509.CreateCertificate(rand.Reader, tmpl, tmpl, &a.key.PublicKey, a.key))(t)
-	a.cert = must(x509.ParseCertificate(der))(t)
+	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, tmpl, &a.key.PublicKey, a.key))(t)
+	a.cert = must.Get(x509.ParseCertificate(der))(t)
 	a.Trust(a.File)
 	return a
 }
@@ -68,8 +70,8 @@ func (a *Authority) Issue(dir, commonName string, hosts ...string) Pair {
 		}
 	}
 	p := Pair{filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), c.SerialNumber}
-	write(a.t, p.CertFile, "CERTIFICATE", must(x509.CreateCertificate(rand.Reader, c, a.cert, &key.PublicKey, a.key))(a.t))
-	write(a.t, p.KeyFile, "EC PRIVATE KEY", must(x509.MarshalECPrivateKey(key))(a.t))
+	write(a.t, p.CertFile, "CERTIFICATE", must.Get(x509.CreateCertificate(rand.Reader, c, a.cert, &key.PublicKey, a.key))(a.t))
+	write(a.t, p.KeyFile, "EC PRIVATE KEY", must.Get(x509.MarshalECPrivateKey(key))(a.t))
 	return p
 }
 
@@ -90,12 +92,12 @@ func (a *Authority) Revoke(file string, serials ...*big.Int) {
 	for _, s := range serials {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: s, RevocationTime: time.Now()})
 	}
-	write(a.t, file, "X509 CRL", must(x509.CreateRevocationList(rand.Reader, list, a.cert, a.key))(a.t))
+	write(a.t, file, "X509 CRL", must.Get(x509.CreateRevocationList(rand.Reader, list, a.cert, a.key))(a.t))
 }
 
 func newKey(t testing.TB) *ecdsa.PrivateKey {
 	t.Helper()
-	return must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
+	return must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 }
 
 // write replaces a file by one with the PEM blocks.
@@ -110,15 +112,5 @@ func write(t testing.TB, file, kind string, blocks ...[]byte) {
 	}
 	if err := os.Rename(file+".part", file); err != nil {
 		t.Fatal(err)
-	}
-}
-
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/member"
 )
@@ -122,6 +123,6 @@ func (g *Group) Quorum() map[int]*embed.Node {
 func (g *Group) awaitReady() {
 	g.t.Helper()
 	for _, n := range g.Quorum() {
-		Must(g.t, n.WaitReady(Context(g.t)))
+		must.OK(g.t, n.WaitReady(Context(g.t)))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 // AwaitLeaseLevel waits until a new cluster has the format level for names of leases and puts with a
@@ -17,7 +18,7 @@ func AwaitLeaseLevel(t testing.TB, c *client.Client) {
 	for { // the member waits for some time before each refusal
 		_, err := c.Txn(ctx).Else(client.OpPut("never", "", client.WithTTL(time.Hour))).Commit()
 		if !errors.Is(err, errs.ErrPutTTLUnsupported) {
-			Must(t, err)
+			must.OK(t, err)
 			return
 		}
 	}

@@ -18,14 +18,9 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/embed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 )
-
-// Must fails the test if err is not nil.
-func Must(t testing.TB, err error) {
-	t.Helper()
-	testbed.Must(t, err)
-}
 
 // Context returns a context for the calls of a test. It ends with the test, or after one minute.
 func Context(t testing.TB) context.Context { return testbed.Context(t) }
@@ -36,7 +31,7 @@ func Start(t testing.TB) *embed.Node {
 	t.Helper()
 	n := start(t, newConfig(t.TempDir()))
 	t.Cleanup(func() { stop(t, n) })
-	Must(t, n.WaitReady(Context(t)))
+	must.OK(t, n.WaitReady(Context(t)))
 	return n
 }
 

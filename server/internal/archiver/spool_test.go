@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -41,17 +42,12 @@ func (s *slowStore) Put(ctx context.Context, name string, data io.Reader, size i
 
 func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		must := func(err error) {
-			if t.Helper(); err != nil {
-				t.Fatal(err)
-			}
-		}
 		dir, m, open := t.TempDir(), new(crowded), false
 		data, err := backend.Open(filepath.Join(dir, "db"), backend.Options{OnSnapshot: func(time.Duration) { open = false }})
-		must(err)
+		must.OK(t, err)
 		defer data.Close()
 		a, err := archive.Access{URL: t.TempDir()}.Open(nil)
-		must(err)
+		must.OK(t, err)
 		store := &slowStore{Store: a.Store}
 		a.Store = store
 		s := &session{Archiver: New(Options{Archive: a, Member: m, DataDir: dir})}
@@ -77,11 +73,11 @@ func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 				}
 			}
 			image, err := data.Snapshot()
-			must(err)
+			must.OK(t, err)
 			open = true
 			var want, got bytes.Buffer
 			_, err = image.WriteTo(&want)
-			must(err)
+			must.OK(t, err)
 			ready := func(ctx context.Context) error {
 				if i%2 == 0 { // the logs lag, too
 					store.meanwhile()
@@ -95,7 +91,7 @@ func TestSlowUploadLeavesTheDiskToWrites(t *testing.T) {
 			if err := s.upload(t.Context(), b, image, ready); !errors.Is(err, step.want) {
 				t.Errorf("step %d: got %v, want %v", i, err, step.want)
 			}
-			must(image.Close())
+			must.OK(t, image.Close())
 			err = a.ReadBase(t.Context(), b, func(int64) (io.Writer, error) { return &got, nil })
 			if stored := err == nil && bytes.Equal(got.Bytes(), want.Bytes()); stored != (step.want == nil) {
 				t.Errorf("step %d: stored: %t (%v)", i, stored, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/wal"
 )
@@ -69,8 +70,8 @@ func withFiles(t *testing.T, files string, ownWALDir bool) Config {
 	d := cfg.Dir
 	if strings.Contains(files, "W") {
 		log, err := wal.Create(d.FS, d.WALDir(), wal.Metadata{MemberID: 1, ClusterID: 1}, wal.Options{SegmentBytes: 64 << 10, UnsafeNoSync: true})
-		must(t, err)
-		must(t, log.Close())
+		must.OK(t, err)
+		must.OK(t, log.Close())
 	}
 	for letter, path := range map[string]string{
 		"E": filepath.Join(d.WALDir(), "0000000000000000-0000000000000000.wal"),
@@ -78,7 +79,7 @@ func withFiles(t *testing.T, files string, ownWALDir bool) Config {
 		"F": filepath.Join(d.Member(), "forced-new-cluster"),
 	} {
 		if strings.Contains(files, letter) {
-			must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)))
+			must.OK(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)))
 		}
 	}
 	return cfg
@@ -90,7 +91,7 @@ func TestEveryCombination(t *testing.T) {
 		for _, files := range subsets("WETF") {
 			cfg := withFiles(t, files, ownWALDir)
 			facts, err := Inspect(cfg.Dir)
-			must(t, err)
+			must.OK(t, err)
 			for _, flags := range subsets("fjn") {
 				var want []Plan
 				for _, row := range plans {
@@ -116,7 +117,7 @@ func TestUnreadableDirectory(t *testing.T) {
 	for _, name := range []string{"member", "member/wal"} {
 		cfg := founder(t)
 		path := filepath.Join(cfg.Dir.Root, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.OK(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		if err := os.Symlink(path, path); err != nil { // a loop, which not even root can read
 			t.Skip(err)
 		}
@@ -140,7 +141,7 @@ func TestFailedReadCreatesNoMember(t *testing.T) {
 			hits := faults.Add(vfs.Fault{Op: vfs.OpList | vfs.OpStat | vfs.OpOpen | vfs.OpRead, After: after, Times: 1, Err: failure})
 			cfg.Dir.FS = vfs.WithFaults(disk, faults)
 			if s, err := start(t, cfg); err == nil {
-				must(t, s.Close())
+				must.OK(t, s.Close())
 			} else if hits() == 0 {
 				t.Fatal(err)
 			}

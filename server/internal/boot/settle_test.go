@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/founding"
 )
@@ -26,7 +27,7 @@ func TestFoundingStateIsDurableBeforeAnswers(t *testing.T) {
 	disk = disk.Kill()
 	id := func(disk vfs.FS) uint64 {
 		id, err := founding.StoredID(disk, cfg.Dir.WALDir())
-		must(t, err)
+		must.OK(t, err)
 		return uint64(id)
 	}
 	want := id(disk)
@@ -47,23 +48,23 @@ func TestSettle(t *testing.T) {
 	for _, walDir := range []string{"", "/elsewhere"} {
 		disk := vfs.NewMem()
 		d := datadir.Dir{Root: "/data", WAL: walDir, FS: disk}
-		must(t, errors.Join(disk.MkdirAll(d.Snap()), disk.MkdirAll(d.WALDir())))
-		must(t, settle(d, disk)) // without a data file
+		must.OK(t, errors.Join(disk.MkdirAll(d.Snap()), disk.MkdirAll(d.WALDir())))
+		must.OK(t, settle(d, disk)) // without a data file
 		db, err := disk.Create(d.Data())
-		must(t, errors.Join(err, disk.SyncDir("/"), disk.SyncDir(d.Root), disk.SyncDir(d.Snap())))
+		must.OK(t, errors.Join(err, disk.SyncDir("/"), disk.SyncDir(d.Root), disk.SyncDir(d.Snap())))
 		_, err = db.WriteAt([]byte("commit"), 0)
-		must(t, err)
+		must.OK(t, err)
 		want := map[string]int64{d.Data(): 6}
 		for _, dir := range []string{d.Member(), d.WALDir()} {
 			path := filepath.Join(dir, "new")
 			_, err := disk.Create(path)
-			must(t, err)
+			must.OK(t, err)
 			want[path] = 0
 		}
 
 		disk = disk.Kill()
 		d.FS = disk
-		must(t, settle(d, disk))
+		must.OK(t, settle(d, disk))
 		for path, size := range want {
 			if info, err := disk.Crash(nil).Stat(path); err != nil || info.Size != size {
 				t.Errorf("%s has %d bytes, want %d: %v", path, info.Size, size, err)

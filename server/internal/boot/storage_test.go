@@ -14,19 +14,13 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // founder returns the configuration of the only member of a new cluster.
 func founder(t *testing.T) Config {
@@ -57,8 +51,8 @@ func start(t *testing.T, cfg Config) (*Storage, error) {
 func startOnce(t *testing.T, cfg Config) *Storage {
 	t.Helper()
 	s, err := start(t, cfg)
-	must(t, err)
-	must(t, s.Close())
+	must.OK(t, err)
+	must.OK(t, s.Close())
 	return s
 }
 
@@ -69,25 +63,25 @@ func TestDataFileOpensWithWAL(t *testing.T) {
 	cfg := founder(t)
 	startOnce(t, cfg)
 	snaps, err := snap.Open(vfs.OS(), cfg.Dir.Snap(), snap.Options{})
-	must(t, err)
+	must.OK(t, err)
 	pos := snap.Position{Index: 1000, Term: 9}
 	for _, received := range []bool{false, true} {
-		must(t, os.WriteFile(backend.IndexPath(cfg.Dir.Data()), []byte("not valid"), 0o600))
+		must.OK(t, os.WriteFile(backend.IndexPath(cfg.Dir.Data()), []byte("not valid"), 0o600))
 		s := &Storage{Snaps: snaps}
 		_, err := s.openWAL(cfg)
-		must(t, err)
+		must.OK(t, err)
 		if (s.Machine == nil) != received {
 			t.Errorf("with a snapshot: %t, the data file is open: %t", received, s.Machine != nil)
 		}
 		if !received {
 			h := snap.Header{Position: pos, Size: 4}
-			must(t, replica.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
-			must(t, s.Log.Reset(wal.Position(pos), nil))
+			must.OK(t, replica.Receive(t.Context(), snaps, h, strings.NewReader("data"), new(pace.Pacer)))
+			must.OK(t, s.Log.Reset(wal.Position(pos), nil))
 		}
-		must(t, s.Close())
+		must.OK(t, s.Close())
 	}
 	_, err = backend.PositionOf(cfg.Dir.Data()) // needs the lock of the file
-	must(t, err)
+	must.OK(t, err)
 }
 
 // A member that stopped after it received a snapshot installs the snapshot at the next start,

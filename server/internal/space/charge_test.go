@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/internal/tables/outcome"
-	"github.com/coordd/coordd/internal/test/testbed"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
 	"github.com/coordd/coordd/internal/test/testwrites"
 	"github.com/coordd/coordd/member"
@@ -41,7 +41,7 @@ func (till) LargestValues() int64          { return 1 }
 
 func newTill(t *testing.T) till {
 	m, err := apply.Open(filepath.Join(t.TempDir(), "db"), apply.Options{Backend: backend.Options{NoSync: true}})
-	testbed.Must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = m.Close() })
 	state, u := replica.NewState(m, 1), disk(200*mb, 1000*mb, 800*mb, 800*mb, 3)
 	x := till{state, t, m, &Reserve{data: state}}
@@ -68,7 +68,7 @@ func (x till) charge(r *requestpb.InternalRaftRequest, id outcome.ID) demand {
 		return x.reserve.demand(charge{id: id, user: user}, r.DeleteRange)
 	}
 	c, _, err := new(cost.Turns).Await(x.t.Context(), x, "", r, time.Hour)
-	testbed.Must(x.t, err)
+	must.OK(x.t, err)
 	if r.Put != nil {
 		return x.reserve.demand(charge{cost: c.Bytes, id: id, user: user}, r.Put)
 	}
@@ -78,11 +78,11 @@ func (x till) charge(r *requestpb.InternalRaftRequest, id outcome.ID) demand {
 // apply returns the bytes of the rows that a request adds.
 func (x till) apply(r *requestpb.InternalRaftRequest) int64 {
 	data, err := r.MarshalVT()
-	testbed.Must(x.t, err)
+	must.OK(x.t, err)
 	index, before := x.machine.Position().Index+1, x.tables()
 	x.machine.Apply(&raftpb.Entry{Index: &index, Data: data}, nil)
 	_, events := x.machine.Publish()
-	testbed.Must(x.t, x.machine.Commit(true))
+	must.OK(x.t, x.machine.Commit(true))
 	size := max(x.tables()-before, 0)
 	for _, e := range events {
 		key := backend.EncodeRowKey(backend.RowID{Revision: e.Rev, Tombstone: e.Tombstone})
@@ -97,7 +97,7 @@ const rowHeader = 16
 // tables returns the bytes of leases and outcomes.
 func (x till) tables() (size int) {
 	for _, b := range []backend.Bucket{backend.BucketLease, backend.BucketOutcomes} {
-		testbed.Must(x.t, x.machine.Backend.ForEach(b, func(k, v []byte) error {
+		must.OK(x.t, x.machine.Backend.ForEach(b, func(k, v []byte) error {
 			size += rowHeader + len(k) + len(v)
 			return nil
 		}))

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/snapshot"
 	"github.com/coordd/coordd/tests/cluster"
@@ -33,13 +34,6 @@ var (
 
 func TestMain(m *testing.M) { cluster.Main(m) }
 
-func must(b *testing.B, err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
-
 // BenchmarkCold reports the medians of the ratios to cp and sync.
 func BenchmarkCold(b *testing.B) {
 	dir, source := b.TempDir(), *kept
@@ -50,7 +44,7 @@ func BenchmarkCold(b *testing.B) {
 		create(b, source)
 	}
 	info, err := os.Stat(source)
-	must(b, err)
+	must.OK(b, err)
 	fmt.Printf("a snapshot of %d MB\n", info.Size()/1e6)
 	var restores, backups []float64
 	for range *rounds {
@@ -67,14 +61,14 @@ func BenchmarkCold(b *testing.B) {
 		restore := measure(b, "restore", 0, cluster.Program(b), "snapshot", "restore", source, "--data-dir", m.Dir,
 			"--name", m.Name, "--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
 
-		must(b, m.Start())
-		must(b, m.WaitReady(20*time.Minute))
+		must.OK(b, m.Start())
+		must.OK(b, m.WaitReady(20*time.Minute))
 		awaitIdle(m.Pid()) // it verifies its data after the start
 		unmap(b, m.Pid(), datadir.Dir{Root: m.Dir}.Data())
 		evict(b, datadir.Dir{Root: m.Dir}.Data())
 		backup := measure(b, "backup", m.Pid(), cluster.Program(b), "snapshot", "save", copied, "--endpoints", m.ClientURL)
 		m.Kill()
-		must(b, errors.Join(os.Remove(copied), os.RemoveAll(m.Dir)))
+		must.OK(b, errors.Join(os.Remove(copied), os.RemoveAll(m.Dir)))
 
 		base = (base + cp()) / 2 // the speed of a shared disk drifts
 		restores, backups = append(restores, restore/base), append(backups, backup/base)
@@ -88,7 +82,7 @@ func BenchmarkCold(b *testing.B) {
 // the pages of old ones.
 func create(b *testing.B, path string) {
 	data, err := backend.Open(filepath.Join(b.TempDir(), "db"), backend.Options{NoSync: true})
-	must(b, err)
+	must.OK(b, err)
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, *valueBytes)
 	_, _ = random.Read(value) // never fails
@@ -98,7 +92,7 @@ func create(b *testing.B, path string) {
 	changed := func(n int) {
 		if changes += n; changes**valueBytes >= 4<<20 {
 			changes, pos.Index = 0, pos.Index+1
-			must(b, data.Commit(pos, true))
+			must.OK(b, data.Commit(pos, true))
 		}
 	}
 	for range 3 {
@@ -115,17 +109,17 @@ func create(b *testing.B, path string) {
 			main++
 			key := fmt.Appendf(nil, "/registry/pods/default/%016x", random.Uint64())
 			row, err := (&kvpb.KeyValue{Key: key, Value: value, CreateRevision: main, ModRevision: main, Version: 1}).MarshalVT()
-			must(b, err)
+			must.OK(b, err)
 			id := backend.RowID{Revision: backend.Revision{Main: main}}
 			data.AppendRow(id.Revision, false, row)
 			ids = append(ids, id)
 		}
 	}
-	must(b, data.Commit(pos, true))
+	must.OK(b, data.Commit(pos, true))
 	image, err := data.Snapshot()
-	must(b, err)
+	must.OK(b, err)
 	err = snapshot.Write(path, func(w io.Writer) error { return snapshot.WriteSum(w, image) })
-	must(b, errors.Join(err, image.Close(), data.Close(), os.Remove(data.Path())))
+	must.OK(b, errors.Join(err, image.Close(), data.Close(), os.Remove(data.Path())))
 }
 
 // measure runs a command, prints what it has taken, and returns its seconds. member is 0, or the
@@ -135,7 +129,7 @@ func measure(b *testing.B, name string, member int, program string, args ...stri
 	cmd := exec.CommandContext(b.Context(), program, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	memberTime, memberMemory, begin := processorTime(member), memory(member), time.Now()
-	must(b, cmd.Start())
+	must.OK(b, cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	for own, grown := 0, 0; ; {
@@ -182,9 +176,9 @@ func awaitIdle(pid int) {
 // unmap removes the pages of a file from the memory maps of a process. The system evicts no mapped page.
 func unmap(b *testing.B, pid int, path string) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
-	must(b, err)
+	must.OK(b, err)
 	process, err := unix.PidfdOpen(pid, 0)
-	must(b, err)
+	must.OK(b, err)
 	defer unix.Close(process)
 	for line := range strings.Lines(string(maps)) {
 		var from, to uintptr
@@ -205,11 +199,11 @@ func unmap(b *testing.B, pid int, path string) {
 // evict removes a file from the page cache, and fails if a part remains.
 func evict(b *testing.B, path string) {
 	f, err := os.Open(path)
-	must(b, err)
+	must.OK(b, err)
 	defer f.Close()
-	must(b, errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)))
+	must.OK(b, errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)))
 	info, err := f.Stat()
-	must(b, err)
+	must.OK(b, err)
 	var stat unix.Cachestat_t
 	if unix.Cachestat(uint(f.Fd()), new(unix.CachestatRange), &stat, 0) != nil {
 		return // before Linux 6.5

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func timeout(d time.Duration) (context.Context, context.CancelFunc) {
@@ -166,9 +168,7 @@ func Single(t testing.TB, flags ...string) *Member {
 // Must fails the test at once when err is not nil.
 func Must(t testing.TB, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.OK(t, err)
 }
 
 // API holds bare stubs of every service on one connection.

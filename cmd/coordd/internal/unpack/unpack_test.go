@@ -15,45 +15,40 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"go.etcd.io/bbolt"
-)
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
+	"github.com/coordd/coordd/internal/test/must"
+)
 
 func database(t testing.TB) []byte {
 	path := filepath.Join(t.TempDir(), "db")
-	db := must(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true}))
+	db := must.Value(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true}))
 	err := db.Update(func(tx *bbolt.Tx) error {
-		return must(tx.CreateBucket([]byte("key"))).Put([]byte("k"), bytes.Repeat([]byte("value"), 100_000))
+		return must.Value(tx.CreateBucket([]byte("key"))).Put([]byte("k"), bytes.Repeat([]byte("value"), 100_000))
 	})
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return must(os.ReadFile(path))
+	return must.Value(os.ReadFile(path))
 }
 
 func gz(data []byte) []byte {
 	var b bytes.Buffer
-	w := must(gzip.NewWriterLevel(&b, gzip.BestSpeed))
-	must(w.Write(data))
-	must(0, w.Close())
+	w := must.Value(gzip.NewWriterLevel(&b, gzip.BestSpeed))
+	must.Value(w.Write(data))
+	must.Value(0, w.Close())
 	return b.Bytes()
 }
 
-func zst(data []byte) []byte { return must(zstd.NewWriter(nil)).EncodeAll(data, nil) }
+func zst(data []byte) []byte { return must.Value(zstd.NewWriter(nil)).EncodeAll(data, nil) }
 
 func zipOf(files ...[]byte) []byte {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
-	must(w.Create("backup/"))
+	must.Value(w.Create("backup/"))
 	for i, data := range files {
-		must(must(w.Create("backup/" + string(rune('a'+i)))).Write(data))
+		must.Value(must.Value(w.Create("backup/" + string(rune('a'+i)))).Write(data))
 	}
-	must(0, w.Close())
+	must.Value(0, w.Close())
 	return b.Bytes()
 }
 
@@ -61,19 +56,19 @@ func tarOf(files ...[]byte) []byte {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for i, data := range files {
-		must(0, w.WriteHeader(&tar.Header{Name: "../" + string(rune('a'+i)), Size: int64(len(data))}))
-		must(w.Write(data))
+		must.Value(0, w.WriteHeader(&tar.Header{Name: "../" + string(rune('a'+i)), Size: int64(len(data))}))
+		must.Value(w.Write(data))
 	}
-	must(0, w.Close())
+	must.Value(0, w.Close())
 	return b.Bytes()
 }
 
 // unpack returns the snapshot in a file, and expects that no temporary file remains.
 func unpack(ctx context.Context, t *testing.T, file []byte, free int64) ([]byte, error) {
 	path, temp := filepath.Join(t.TempDir(), "backup"), t.TempDir()
-	must(0, os.WriteFile(path, file, 0o600))
+	must.Value(0, os.WriteFile(path, file, 0o600))
 	defer func() {
-		if left := must(os.ReadDir(temp)); len(left) > 0 {
+		if left := must.Value(os.ReadDir(temp)); len(left) > 0 {
 			t.Errorf("left: %v", left)
 		}
 	}()

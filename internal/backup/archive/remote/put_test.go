@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 func completes(r *http.Request) bool {
@@ -40,7 +41,7 @@ func TestLargeUploads(t *testing.T) {
 			}
 			return nil
 		}
-		must(t, writeBase(t.Context(), s.open(plainURL), partBytes))
+		must.OK(t, writeBase(t.Context(), s.open(plainURL), partBytes))
 		s.wantMethods("POST PUT PUT POST")
 	})
 	scenario(t, "each step fails once", func(t *testing.T, s *server) {
@@ -51,7 +52,7 @@ func TestLargeUploads(t *testing.T) {
 			return nil
 		}
 		a := s.open(plainURL)
-		must(t, errors.Join(writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
+		must.OK(t, errors.Join(writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
 	})
 	scenario(t, "the last answer is lost", func(t *testing.T, s *server) {
 		s.fault = func(r *http.Request) *http.Response {
@@ -63,7 +64,7 @@ func TestLargeUploads(t *testing.T) {
 			s.serve(r)
 			return reply(504, "timeout")
 		}
-		must(t, writeBase(t.Context(), s.open(plainURL), partBytes))
+		must.OK(t, writeBase(t.Context(), s.open(plainURL), partBytes))
 	})
 }
 
@@ -78,11 +79,11 @@ func TestWriteOnce(t *testing.T) {
 			}
 			a, ctx := s.open(plainURL), t.Context()
 			l, object, err := a.EncodeLog(archive.Header{From: base.At}, []*raftpb.Entry{{Index: new(base.At.Index + 1), Data: []byte("x")}})
-			must(t, err)
+			must.OK(t, err)
 			write := func() []error {
 				return []error{writeBase(ctx, a, partBytes+1<<20), a.Write(ctx, l.Name(), object), a.Write(ctx, "probe", []byte("text"))}
 			}
-			must(t, errors.Join(append(write(), write()...)...))
+			must.OK(t, errors.Join(append(write(), write()...)...))
 			for _, object := range s.objects {
 				object[len(object)-1]++
 			}
@@ -97,7 +98,7 @@ func TestServerSideEncryption(t *testing.T) {
 	for parameters, want := range map[string]string{"": "[] []", "&sse=AES256": "[AES256] []", "&sse=aws:kms&kms-key=alias/k": "[aws:kms] [alias/k]"} {
 		scenario(t, parameters, func(t *testing.T, s *server) {
 			a := s.open(plainURL + parameters)
-			must(t, errors.Join(writeBase(t.Context(), a, 9), writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
+			must.OK(t, errors.Join(writeBase(t.Context(), a, 9), writeBase(t.Context(), a, partBytes), a.ReadBase(t.Context(), base, nil)))
 			for i, r := range s.requests {
 				if i == 2 { // S3 accepts the headers only at the beginning of an upload
 					want = "[] []"

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 type readerFunc func() error
@@ -38,7 +39,7 @@ func TestDownloadResumes(t *testing.T) {
 	}{"broken": {}, "silent": {hang: time.Hour}, "without ranges": {ignoresRange: true}} {
 		scenario(t, name, func(t *testing.T, s *server) {
 			a := s.open(plainURL)
-			must(t, writeBase(t.Context(), a, size))
+			must.OK(t, writeBase(t.Context(), a, size))
 			s.fault = func(r *http.Request) *http.Response {
 				if c.ignoresRange && r.Header.Get("Range") != "" {
 					r.Header.Del("Range")
@@ -47,7 +48,7 @@ func TestDownloadResumes(t *testing.T) {
 				return cutAfter(r, s.serve(r), size/20, c.hang)
 			}
 			var got bytes.Buffer
-			must(t, a.ReadBase(archive.WithRetries(t.Context(), 5*time.Minute, nil), base, func(int64) (io.Writer, error) { return &got, nil }))
+			must.OK(t, a.ReadBase(archive.WithRetries(t.Context(), 5*time.Minute, nil), base, func(int64) (io.Writer, error) { return &got, nil }))
 			if !bytes.Equal(got.Bytes(), noise(size)) {
 				t.Error("the data differ")
 			}
@@ -55,7 +56,7 @@ func TestDownloadResumes(t *testing.T) {
 	}
 	scenario(t, "replaced", func(t *testing.T, s *server) {
 		a := s.open(plainURL)
-		must(t, writeBase(t.Context(), a, size))
+		must.OK(t, writeBase(t.Context(), a, size))
 		s.fault = func(r *http.Request) *http.Response {
 			answer := cutAfter(r, s.serve(r), size/2, 0)
 			s.objects[r.URL.Path] = noise(size)
@@ -68,12 +69,12 @@ func TestDownloadResumes(t *testing.T) {
 func TestCostOfHealthyCalls(t *testing.T) {
 	scenario(t, "requests", func(t *testing.T, s *server) {
 		a, ctx := s.open(plainURL), t.Context()
-		must(t, errors.Join(writeBase(ctx, a, 9), list(ctx, a), a.ReadBase(ctx, base, nil), a.Remove(ctx, "x")))
+		must.OK(t, errors.Join(writeBase(ctx, a, 9), list(ctx, a), a.ReadBase(ctx, base, nil), a.Remove(ctx, "x")))
 		s.wantMethods("PUT GET GET DELETE")
 	})
 	scenario(t, "only the head", func(t *testing.T, s *server) {
 		a, sent := s.open(plainURL), new(bytes.Buffer)
-		must(t, writeBase(t.Context(), a, 1<<20))
+		must.OK(t, writeBase(t.Context(), a, 1<<20))
 		s.fault = func(r *http.Request) *http.Response {
 			answer := s.serve(r)
 			answer.Body = io.NopCloser(io.TeeReader(answer.Body, sent))
@@ -102,7 +103,7 @@ func TestOutages(t *testing.T) {
 		} {
 			scenario(t, fmt.Sprint(name, c), func(t *testing.T, s *server) {
 				a, ctx, began, reported := s.open(plainURL), t.Context(), time.Now(), false
-				if must(t, writeBase(ctx, a, 9)); c.patient {
+				if must.OK(t, writeBase(ctx, a, 9)); c.patient {
 					ctx = archive.WithRetries(ctx, 5*time.Minute, func(error) { reported = true })
 				}
 				s.fault = func(*http.Request) *http.Response {
@@ -167,7 +168,7 @@ func TestDeletionWithStatusOK(t *testing.T) {
 			answer.Header.Set("X-Amz-Request-Id", "1")
 			return answer
 		}
-		must(t, s.open(plainURL).Remove(t.Context(), "x"))
+		must.OK(t, s.open(plainURL).Remove(t.Context(), "x"))
 	})
 }
 
@@ -206,7 +207,7 @@ func TestForeignAnswers(t *testing.T) {
 		if err := a.ReadBase(t.Context(), base, nil); !archive.Vanished(err) {
 			t.Errorf("missing: got %v", err)
 		}
-		must(t, a.Write(t.Context(), base.Name(), noise(99)))
+		must.OK(t, a.Write(t.Context(), base.Name(), noise(99)))
 		if err := a.ReadBase(t.Context(), base, nil); !errors.Is(err, archive.ErrDamaged) {
 			t.Errorf("damaged: got %v", err)
 		}

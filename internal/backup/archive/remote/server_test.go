@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const (
@@ -64,7 +65,7 @@ func (s *server) tryOpen(url string) (*archive.Archive, error) {
 		return nil, err
 	}
 	settings, err := resolve(l)
-	must(s.t, err)
+	must.OK(s.t, err)
 	store, err := settings.open(s, s)
 	return &archive.Archive{Store: store, Location: l.String()}, err
 }
@@ -72,7 +73,7 @@ func (s *server) tryOpen(url string) (*archive.Archive, error) {
 func (s *server) open(url string) *archive.Archive {
 	s.t.Helper()
 	a, err := s.tryOpen(url)
-	must(s.t, err)
+	must.OK(s.t, err)
 	return a
 }
 

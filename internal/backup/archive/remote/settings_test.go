@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 const ownKeys = "aws_access_key_id=own\naws_secret_access_key=s\n"
@@ -20,7 +21,7 @@ func writeFile(t *testing.T, variable, text string) {
 	if os.Getenv(variable) == "" {
 		t.Setenv(variable, filepath.Join(t.TempDir(), "file"))
 	}
-	must(t, os.WriteFile(os.Getenv(variable), []byte(text), 0o600))
+	must.OK(t, os.WriteFile(os.Getenv(variable), []byte(text), 0o600))
 }
 
 // signer returns the key and the region of a request's signature.
@@ -52,7 +53,7 @@ func TestEndpointsAndRegions(t *testing.T) {
 		scenario(t, c.want, func(t *testing.T, s *server) {
 			setenv(t, "AWS_PROFILE=default "+c.env)
 			writeFile(t, "AWS_CONFIG_FILE", c.config)
-			must(t, list(t.Context(), s.open("s3://backups/c?"+c.query)))
+			must.OK(t, list(t.Context(), s.open("s3://backups/c?"+c.query)))
 			if _, region := signer(s.last()); s.last().URL.Host+s.last().URL.Path+" "+region != c.want {
 				t.Errorf("got %s in %s", s.last().URL, region)
 			}
@@ -70,9 +71,9 @@ func TestEndpointsAndRegions(t *testing.T) {
 			return nil
 		}
 		a := s.open("s3://backups/c")
-		must(t, writeBase(t.Context(), a, 9))
+		must.OK(t, writeBase(t.Context(), a, 9))
 		s.requests = nil
-		must(t, list(t.Context(), a))
+		must.OK(t, list(t.Context(), a))
 		s.wantMethods("GET")
 	})
 }
@@ -88,7 +89,7 @@ func TestAnswersAboutTheRegion(t *testing.T) {
 				s.fault = nil
 				return reply(200, first)
 			}
-			must(t, list(t.Context(), s.open("s3://backups/c?endpoint=http://store.test")))
+			must.OK(t, list(t.Context(), s.open("s3://backups/c?endpoint=http://store.test")))
 			if _, region := signer(s.last()); region != want {
 				t.Errorf("got %q after %s", region, first)
 			}
@@ -156,8 +157,8 @@ func TestUnusableSettingsBesideKeys(t *testing.T) {
 			setenv(t, "AWS_PROFILE=p AWS_ACCESS_KEY_ID="+c.envKey)
 			writeFile(t, "AWS_CONFIG_FILE", "[profile p]\n"+c.config)
 			_, err := Driver{}.Bucket(archive.Location{Bucket: "backups", Endpoint: "https://127.0.0.1"}) // makes no request
-			must(t, err)
-			must(t, list(t.Context(), s.open(plainURL)))
+			must.OK(t, err)
+			must.OK(t, list(t.Context(), s.open(plainURL)))
 			if key, _ := signer(s.last()); key != c.want {
 				t.Errorf("%q: signed by %s", c.config, key)
 			}
@@ -180,10 +181,10 @@ func TestKeysChange(t *testing.T) {
 		const text = "[default]\naws_secret_access_key=s\naws_access_key_id="
 		writeFile(t, "AWS_SHARED_CREDENTIALS_FILE", text+"old")
 		a := s.open(plainURL)
-		must(t, list(t.Context(), a))
+		must.OK(t, list(t.Context(), a))
 		writeFile(t, "AWS_SHARED_CREDENTIALS_FILE", text+"new")
 		pass(t.Context(), 2*time.Second)
-		must(t, list(t.Context(), a))
+		must.OK(t, list(t.Context(), a))
 		if key, _ := signer(s.last()); key != "new" {
 			t.Errorf("signed by %s", key)
 		}
@@ -207,9 +208,9 @@ func TestRoles(t *testing.T) {
 			setenv(t, c.env)
 			a, ctx := s.open(plainURL+c.query), t.Context()
 			s.wantMethods("")
-			must(t, errors.Join(list(ctx, a), list(ctx, a)))
+			must.OK(t, errors.Join(list(ctx, a), list(ctx, a)))
 			pass(ctx, 55*time.Minute)
-			must(t, list(ctx, a))
+			must.OK(t, list(ctx, a))
 			s.wantMethods("POST GET GET POST GET")
 			proof, _ := signer(s.requests[0])
 			proof += s.requests[0].FormValue("WebIdentityToken")
