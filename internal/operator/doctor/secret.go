@@ -71,6 +71,7 @@ func (e *exam) oldSecrets(ids []string) {
 // usedCredentials is a certificate of a client, with its remaining time by the clock of a member.
 type usedCredentials struct {
 	*coorddpb.UsedCredentials
+	at   *member
 	left time.Duration // at most expiresSoon
 }
 
@@ -81,7 +82,7 @@ func (c *cluster) credentialsInUse() (all []usedCredentials) {
 	for _, m := range c.members {
 		for _, u := range m.Report.GetSetup().GetCredentials() {
 			left := millis(min(u.ExpiryUnixMs-m.Report.UnixMs, expiresSoon.Milliseconds()))
-			byUser[u.User] = append(byUser[u.User], usedCredentials{u, left})
+			byUser[u.User] = append(byUser[u.User], usedCredentials{u, m, left})
 		}
 	}
 	for _, user := range slices.Sorted(maps.Keys(byUser)) {
@@ -94,22 +95,43 @@ func (c *cluster) credentialsInUse() (all []usedCredentials) {
 	return all
 }
 
-// credentials reports used credentials that expire soon, also in relation to their lifetime.
-func (e *exam) credentials() {
-	for _, c := range slices.CompactFunc(e.credentialsInUse(), func(a, b usedCredentials) bool { return a.User == b.User }) {
-		life := millis(c.LifetimeMs)
-		if c.left >= min(expiresSoon, life/4) || c.left < -expiresUrgently && millis(c.IdleMs) > stillConnected {
-			continue
+// expiringCredentials returns, for each user, the used credentials that expire first, if that is soon in relation to
+// their lifetime. It omits those that have expired long ago and are not connected.
+func (c *cluster) expiringCredentials() []usedCredentials {
+	first := slices.CompactFunc(c.credentialsInUse(), func(a, b usedCredentials) bool { return a.User == b.User })
+	return slices.DeleteFunc(first, func(u usedCredentials) bool {
+		gone := u.left < -expiresUrgently && millis(u.IdleMs) > stillConnected
+		return gone || u.left >= min(expiresSoon, millis(u.LifetimeMs)/4)
+	})
+}
+
+// expiry returns a sentence about the end of the credentials.
+func (u usedCredentials) expiry() string {
+	when := "expire in " + Span(u.left)
+	if u.left <= 0 {
+		when = "expired " + Span(u.left) + " ago"
+	}
+	return fmt.Sprintf("A client has connected with credentials of %q that %s.", u.User, when)
+}
+
+// credentialFaults returns a fault for each user whose credentials have expired.
+func (c *cluster) credentialFaults() (all []Fault) {
+	for _, u := range c.expiringCredentials() {
+		if u.left <= 0 {
+			all = append(all, newFault("credentials-expire", []*member{u.at}, u.expiry()))
 		}
-		severity, when := Advice, "expire in "+Span(c.left)
-		if c.left < min(expiresUrgently, life/10) {
+	}
+	return all
+}
+
+// credentials reports used credentials that expire soon.
+func (e *exam) credentials() {
+	for _, u := range e.expiringCredentials() {
+		severity := Advice
+		if u.left < min(expiresUrgently, millis(u.LifetimeMs)/10) {
 			severity = Urgent
 		}
-		if c.left <= 0 {
-			when = "expired " + Span(c.left) + " ago"
-		}
-		e.add("credentials-expire", severity, fmt.Sprintf("A client has connected with credentials of %q that %s.", c.User, when),
-			"Open connections stay open after that time, but new ones fail.",
+		e.add("credentials-expire", severity, u.expiry(), "Open connections stay open after that time, but new ones fail.",
 			Step{Text: "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md). " +
 				"This finding ends when they have connected with it, or when you revoke the credentials."})
 	}

@@ -46,6 +46,10 @@ func TestSecretFindings(t *testing.T) {
 				LifetimeMs: u.life.Milliseconds(), IdleMs: u.idle.Milliseconds(),
 			}}
 		}
+		broken := name == "expired" || c.check == "secrets-differ"
+		if s := Summarize(d); (s.Condition != Healthy) != broken {
+			t.Errorf("%s: the condition is %v, with the faults %v", name, s.Condition, s.Faults)
+		}
 		got := Examine([]Answer{{Description: d}}, nil)
 		if c.check == "" && len(got) == 0 {
 			continue

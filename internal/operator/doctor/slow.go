@@ -38,7 +38,7 @@ func (c *cluster) faults() (all []Fault) {
 	for _, s := range c.slowSymptoms() {
 		all = append(all, c.slowFault(s))
 	}
-	return slices.Concat(all, c.expiryFaults(), c.restartFaults(), c.secretFaults())
+	return slices.Concat(all, c.expiryFaults(), c.restartFaults(), c.secretFaults(), c.credentialFaults())
 }
 
 // slowKinds has the check, the state of the member, and the meaning for each kind of slowness.
