@@ -2,13 +2,12 @@ package embed
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"github.com/coordd/coordd/pkg/usertext"
+	"github.com/coordd/coordd/internal/secret/credfiles"
 )
 
 // expiryWarning is how long before the end of a certificate the warnings begin.
@@ -72,16 +71,7 @@ func (s security) warnOfExpiry(now time.Time, lg *zap.Logger) {
 
 // certificatesIn returns the certificates in a file. It omits what it cannot read, which the next
 // connection reports.
-func (s security) certificatesIn(file string) (all []*x509.Certificate) {
-	rest, _ := s.files.Read(file)
-	rest = usertext.PEM(rest)
-	for {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return all
-		}
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil {
-			all = append(all, c)
-		}
-	}
+func (s security) certificatesIn(file string) []*x509.Certificate {
+	content, _ := s.files.Read(file)
+	return credfiles.Certificates(content)
 }
