@@ -8,7 +8,8 @@
 // With the build tag mutate, a further test copies the module for each mutation and applies the
 // mutation to the copy. It runs the simulation there until a seed fails or hangs. If the simulation
 // does not find the bug in its first seeds, a test of the mutated package may find it, if that test
-// passes without the bug. That does not count for the bugs of drillMutations.
+// passes without the bug. So may a test of the package above its folder internal, such as server.
+// That does not count for the bugs of drillMutations.
 //
 //	make mutations              run all mutations
 //	make mutations ONLY=fsync   run mutations whose names match the pattern

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 	"unicode"
+
+	"github.com/coordd/coordd/internal/test/must"
 )
 
 var (
@@ -37,13 +39,14 @@ func TestCaught(t *testing.T) {
 	if err := copyModule(dir); err != nil {
 		t.Fatal(err)
 	}
+	inSim := must.Get(exec.Command("go", "-C", dir, "list", "-deps", "-test", "./internal/sim").Output())(t)
 	var rows []row
 	for _, m := range Mutations() {
 		if !pattern.MatchString(m.Name) {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {
-			r := m.catch(t, dir)
+			r := m.catch(t, dir, bytes.Contains(inSim, []byte("/coordd/"+path.Dir(m.File)+"\n")))
 			r.bug = m.Name
 			t.Log(r)
 			rows = append(rows, r)
@@ -57,34 +60,51 @@ func TestCaught(t *testing.T) {
 const quickSeeds = 20
 
 // catch adds the bug to dir. It runs the first seeds, the tests of the mutated package and the other seeds, until one
-// of them fails.
-func (m Mutation) catch(t *testing.T, dir string) row {
+// of them fails. It runs no seeds if the simulation does not contain that package.
+func (m Mutation) catch(t *testing.T, dir string, simulated bool) row {
 	undo, err := m.apply(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer undo()
-	sim, drill, first := build(t, dir), slices.Contains(drillMutations(), m), 1
-	if !drill {
-		caught, r := run(sim, 1, min(*seeds, quickSeeds), false)
-		if caught {
-			return r
-		}
-		if test, took := runTests(t, dir, path.Dir(m.File), "."); test != "" {
-			undo()
-			if also, _ := runTests(t, dir, path.Dir(m.File), "^"+test+"$"); also != "" {
-				t.Fatalf("%s also fails without the bug", also)
-			}
-			return row{by: fmt.Sprintf("`%s` of `%s`", test, path.Dir(m.File)), saw: "by the simulation: " + r.saw, took: took}
-		}
+	drill, first := slices.Contains(drillMutations(), m), 1
+	sim, caught, r := "", false, row{saw: "does not contain the package"}
+	if simulated {
+		sim = build(t, dir)
+	}
+	if simulated && !drill {
+		caught, r = run(sim, 1, min(*seeds, quickSeeds), false)
 		first += quickSeeds
 	}
-	caught, r := run(sim, first, max(1, *seeds-first+1), drill)
+	if !caught && !drill {
+		if by, took := m.catchByTest(t, dir, undo); by != "" {
+			return row{by: by, saw: "the simulation: " + r.saw, took: took}
+		}
+	}
+	if !caught && simulated {
+		caught, r = run(sim, first, max(1, *seeds-first+1), drill)
+	}
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
 		r.by = "nothing"
 	}
 	return r
+}
+
+// catchByTest runs the tests of the mutated package, and then those of the package above its folder internal. If one
+// fails, it calls undo, checks that the test passes, and returns its name.
+func (m Mutation) catchByTest(t *testing.T, dir string, undo func()) (by string, took time.Duration) {
+	owner, _, _ := strings.Cut(path.Dir(m.File), "/internal/")
+	for _, pkg := range slices.Compact([]string{path.Dir(m.File), owner}) {
+		if test, took := runTests(t, dir, pkg, "."); test != "" {
+			undo()
+			if also, _ := runTests(t, dir, pkg, "^"+test+"$"); also != "" {
+				t.Fatalf("%s also fails without the bug", also)
+			}
+			return fmt.Sprintf("`%s` of `%s`", test, pkg), took
+		}
+	}
+	return "", 0
 }
 
 // copyModule copies the module to dir, with the files that its tests read.
