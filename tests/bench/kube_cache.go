@@ -22,8 +22,9 @@ const quietResources = 60
 
 // cache is the watcher of one resource in one API server.
 type cache struct {
-	store *store
-	seen  atomic.Int64 // revision of the last event
+	store  *store
+	prevKV bool         // whether changes need their previous pairs
+	seen   atomic.Int64 // revision of the last event
 
 	mu        sync.Mutex // guards the following fields
 	key       []byte     // of the last event
@@ -43,7 +44,7 @@ func (p *plane) startCaches(ctx context.Context) error {
 			continue
 		}
 		for _, client := range s.clients[:p.cachingServers] {
-			c := &cache{store: s}
+			c := &cache{store: s, prevKV: p.prevKV}
 			c.seen.Store(r.Header.Revision)
 			p.caches = append(p.caches, c)
 			p.background.Go(func() { c.follow(p, client) })
@@ -51,7 +52,7 @@ func (p *plane) startCaches(ctx context.Context) error {
 	}
 	for _, client := range p.stores[0].clients[:p.cachingServers] {
 		for i := range quietResources {
-			responses := watchPrefix(p.ctx, client, fmt.Sprintf("/registry/quiet-%d/", i), 0)
+			responses := p.watchPrefix(client, fmt.Sprintf("/registry/quiet-%d/", i), 0)
 			p.background.Go(func() {
 				for range responses {
 				}
@@ -61,15 +62,20 @@ func (p *plane) startCaches(ctx context.Context) error {
 	return nil
 }
 
-func watchPrefix(ctx context.Context, c *clientv3.Client, prefix string, from int64) clientv3.WatchChan {
-	return c.Watch(clientv3.WithRequireLeader(ctx), prefix,
-		clientv3.WithPrefix(), clientv3.WithRev(from), clientv3.WithPrevKV(), clientv3.WithProgressNotify())
+// watchPrefix watches like an API server. From Kubernetes 1.38 on, the feature WatchFromStorageWithoutPrevKV is on by
+// default.
+func (p *plane) watchPrefix(c *clientv3.Client, prefix string, from int64) clientv3.WatchChan {
+	options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(from), clientv3.WithProgressNotify()}
+	if p.prevKV {
+		options = append(options, clientv3.WithPrevKV())
+	}
+	return c.Watch(clientv3.WithRequireLeader(p.ctx), prefix, options...)
 }
 
 // follow records events until the background ends. If the watch ends, a new one continues it.
 func (c *cache) follow(p *plane, client *clientv3.Client) {
 	for from := int64(0); sleep(p.ctx, 10*time.Millisecond) == nil; {
-		for r := range watchPrefix(p.ctx, client, c.store.prefix, max(from, c.seen.Load()+1)) {
+		for r := range p.watchPrefix(client, c.store.prefix, max(from, c.seen.Load()+1)) {
 			from = max(from, r.CompactRevision)
 			now := p.now()
 			for _, e := range r.Events {
@@ -79,8 +85,8 @@ func (c *cache) follow(p *plane, client *clientv3.Client) {
 	}
 }
 
-// record records an event. A change without its previous pair counts as missed, since an API server
-// cannot use it.
+// record records an event. A change without a requested previous pair counts as missed, since an API
+// server cannot use it.
 func (c *cache) record(e *clientv3.Event, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +97,7 @@ func (c *cache) record(e *clientv3.Event, now time.Duration) {
 	}
 	c.seen.Store(e.Kv.ModRevision)
 	c.key = e.Kv.Key
-	if e.Kv.Version == 1 || e.PrevKv != nil && len(e.PrevKv.Value) == c.store.bytes {
+	if !c.prevKV || e.Kv.Version == 1 || e.PrevKv != nil && len(e.PrevKv.Value) == c.store.bytes {
 		c.revisions = append(c.revisions, e.Kv.ModRevision)
 	}
 	if e.Type == mvccpb.PUT {

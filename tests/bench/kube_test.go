@@ -23,7 +23,7 @@ import (
 func TestKubeRates(t *testing.T) {
 	t.Parallel()
 	_, results, err := bench(t.Context(), t, "-systems", testcluster.Program(t), "-members", "1", "-time", "200ms",
-		"-workloads", "kube,kube-max,kube-busy,kube-light", "-nodes", "20", "-max-nodes", "24")
+		"-workloads", "kube,kube-max,kube-busy,kube-light", "-nodes", "20", "-max-nodes", "24", "-prev-kv")
 	must.OK(t, err)
 	for _, r := range results {
 		f := r.Figures
@@ -118,7 +118,7 @@ func TestLatencyCountsFromPlannedTime(t *testing.T) {
 
 func TestCacheCountsMissedEvents(t *testing.T) {
 	pods := &store{resource: resource{bytes: 8}}
-	c, value := &cache{store: pods}, []byte(objectValue(8, 0))
+	c, value := &cache{store: pods, prevKV: true}, []byte(objectValue(8, 0))
 	whole := &mvccpb.KeyValue{Value: value}
 	for _, e := range []struct {
 		revision, version int64

@@ -46,6 +46,7 @@ type options struct {
 	// Options of Kubernetes' workloads.
 	kubeNodes, maxNodes, megabytes, putRate int
 	cachingServers                          int
+	prevKV                                  bool
 	compaction, outage, stepLimit           time.Duration
 }
 
@@ -82,7 +83,7 @@ func parse(args []string, log io.Writer) (*options, error) {
 		fmt.Fprint(log, "\nFlags:\n")
 		f.PrintDefaults()
 	}
-	systems := f.String("systems", "coordd,coordd:etcd,etcd,zookeeper", "systems, separated by commas")
+	systems := f.String("systems", "coordd,coordd:etcd,etcd,zookeeper,floor", "systems, separated by commas")
 	names := f.String("workloads", "table",
 		`workloads, separated by commas; "table" stands for those of the summary, "all" for all but kube*`)
 	f.IntVar(&o.rounds, "rounds", 5, "number of rounds")
@@ -99,6 +100,7 @@ func parse(args []string, log io.Writer) (*options, error) {
 	f.IntVar(&o.putRate, "puts", 1000, "updates of pods of 10 kB per second in kube-join and kube-day")
 	f.DurationVar(&o.compaction, "compact", 0, "interval between compactions in kube*; 0 stands for a quarter of -time")
 	f.IntVar(&o.cachingServers, "caches", apiServers, "number of API servers that have watch caches in kube*")
+	f.BoolVar(&o.prevKV, "prev-kv", false, "watch with prev_kv in kube*, like Kubernetes before 1.38")
 	f.DurationVar(&o.outage, "outage", 2*time.Minute, "time for which a follower is down in kube-day")
 	f.DurationVar(&o.stepLimit, "limit", 10*time.Minute, "time after which a step of kube-join or kube-day has failed")
 	f.StringVar(&o.dir, "dir", "", "directory for the members' data; by default the system's temporary directory")

@@ -79,7 +79,7 @@ func issueCredentials(ctx context.Context, t *trial) error {
 	return err
 }
 
-// configureCertificates gives each user a certificate that is its own authority. Members have root's.
+// configureCertificates writes a certificate for each user, which is its own authority. Members have root's.
 func configureCertificates(r *run, c *cluster) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
