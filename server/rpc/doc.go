@@ -106,8 +106,17 @@
 //
 // # Goroutines
 //
-// gRPC runs each call in a goroutine. docs/architecture.md lists the others. Stop of a server from
-// NewServer returns when the goroutines of all calls have ended.
+// gRPC runs each call in a goroutine. Stop of a server from NewServer returns when the goroutines of
+// all calls have ended. The goroutine of a stream sends its responses. These others end with the stream:
+//
+//   - A watch stream has one that receives.
+//   - A stream of batches has one that receives, and a worker for each open call, at most 2,048.
+//   - A stream of renewals has one that receives, and one for each renewal that waits for another
+//     member or for the log, at most 2,047.
+//   - A snapshot has one that reads the file, and a watch of the health service one that runs it.
+//
+// One goroutine checks for a leader while any stream requires one. A connection with lock sessions has
+// at most two that write a ping. They wait until the client reads, or until the connection ends.
 //
 // # Stopping
 //
