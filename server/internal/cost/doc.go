@@ -20,6 +20,12 @@
 // forms before the log, where other users pass it. Light writes need no turn. A heavy write runs alone,
 // and is estimated after the member has caught up.
 //
+// A compare of a revision, version or lease takes one step for each key of its range. A compare of values or a read
+// takes 4 for each key, 8 if sorted, and one for each KiB. A limit helps only without sorting and filters. A read
+// at a given revision takes one more for each key that its range has had since then. A put with ignore_value takes
+// 32 for each KiB. count_only at the current revision takes none. Without authentication, all clients share the
+// turns of one user.
+//
 // Estimates are no replicated state, and may differ between members. They miss what is written through
 // other members at the same time.
 //
