@@ -28,6 +28,15 @@
 // serves no probe for 2 s, all calls move that can be repeated, including waits for locks. If the
 // other endpoint is no better, nothing moves. [WithIdleChecks] is about watches without events.
 //
+// A slow endpoint returns after four quick probes in a row, or up to 32 after relapses. A client that only watches
+// sends a probe when the next event is a second overdue. While nothing arrives, that interval doubles up to a
+// minute. The commands and the gRPC proxy limit it to a second. Pings find a dead machine within 13 s.
+//
+// Waits of concurrency.Mutex and concurrency.Election leave a slow endpoint with the watches. Those of
+// concurrency.Semaphore and [Client.Lock] leave a silent one, and keep their place if they have a lease. Where
+// writes cannot be sent again, a Lock with a lease leaves only an endpoint that is silent or has no leader, and may
+// lose its place. Only such an endpoint loses the Hold streams and snapshots that pass through the gRPC proxy.
+//
 // A single response may also get lost. So an attempt that can be repeated ends after
 // [RetryPolicy].PerTry. Pings close a dead connection that has calls in flight ([WithKeepAlive]).
 //
@@ -45,11 +54,22 @@
 // client, the logger of [WithLogger] gets a warning with the reason after 5 s, and then every minute. If an error can
 // also have its cause in the request, such as HTTP 500 from a proxy, each endpoint is tried once.
 //
-// Put, Delete and every Txn that can write run exactly once. Each has an id, and the cluster remembers its outcome. So
-// the client repeats an interrupted write like a read, and gets the first result. docs/clients.md has the cases in
-// which that is not possible, such as an ended context, or etcd as the server. Then these writes run at most once, as
-// Compact and membership changes always do. They are repeated only if the server certainly did not run them: the
-// request was never written to a connection, or the server refused it. Otherwise the error satisfies
+// Put, Delete and every Txn that can write run exactly once. Each has an id, and the cluster remembers its outcome.
+// So the client repeats an interrupted write like a read, and gets the first result. That is not possible in these
+// cases:
+//
+//   - The context ends, [RetryPolicy].MaxAttempts is reached, or the client is closed.
+//   - The endpoint is etcd, coordd grpc-proxy or a cluster below format level 3, or the client uses [NewFromConn]
+//     with a connection of the program.
+//   - The program has set an idempotency key, and so repeats the write itself.
+//   - Between two attempts, the cluster was restored or recovered, or the response was compacted
+//     (errs.ErrResponseGone).
+//   - A member refuses the second attempt.
+//   - The cluster has dropped the result. It keeps the last result of each of about 60,000 writers.
+//
+// Then these writes run at most once, as Compact and membership changes always do. They are repeated only if the
+// server certainly did not run them: the request was never written to a connection, or the server refused it.
+// Otherwise the error satisfies
 //
 //	errors.Is(err, client.ErrUnknownOutcome)
 //
@@ -69,6 +89,10 @@
 //
 // Calls are also plain ones with [WithGRPC], with lower limits of sizes than 512 KiB for requests or the default for
 // responses, with gRPC metadata in their context, and at servers without batches.
+//
+// Writes and batches use the gRPC service coordd.Calls. If a proxy refuses that service, or drops the metadata
+// coordd-write-bin, the client uses the service KV. A proxy sees batches as one long call, and the client adapts to
+// its limits.
 //
 // # Errors
 //

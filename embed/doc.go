@@ -36,6 +36,11 @@
 // environment variable, a key in the configuration file, and a help text. Names and defaults are
 // those of etcd. [Load], [WriteHelp] and [WriteSample] use this table.
 //
+// Only settings that people type are translated. Load accepts the flags of earlier releases of etcd, replaces
+// values that etcd tolerates, and then validates. A Config that is written in Go is only validated.
+//
+// With a secret and Config.Join, Name defaults to the host name, and the member listens for peers on all addresses.
+//
 // Some settings of etcd have no effect, because coordd does not need them. The node warns if they are set.
 // docs/migration.md#differences-from-etcd lists the differences from etcd.
 //
@@ -54,7 +59,8 @@
 //
 // [Start] binds the listeners and opens the member (package server). Then it starts the goroutine
 // of Node.run, which waits until the member is ready and serves it to clients. Before that, health checks, Status
-// and metrics are answered, and other calls are refused with the reason (waiting.go). The node ends
+// and metrics are answered, and other calls are refused with the reason (waiting.go). They first wait until the
+// member has opened its data, and for two election timeouts more. The node ends
 // when [Node.Close] or [Node.Leave] is called. It also ends when the member is removed from the cluster, or cannot
 // continue because of an error, such as a failed disk. It ends in this order:
 //
@@ -65,9 +71,14 @@
 //  5. The member transfers leadership and closes.
 //  6. The remaining connections are closed.
 //
+// Without a quorum, no lock can be released, and the node gives up on that after a second.
+//
 // When the channel of [Node.Done] is closed, no goroutine, file or port of the node is in use.
 //
 // There is one more goroutine for each listener and protocol (front.go). It ends with its server.
+// Other goroutines call Config.OnState, write each output of the text log, close the connections of revoked
+// credentials, read the certificates for a report, and wait for a network address to advertise.
+//
 // drain.mu guards the set of open streams, registrations.mu the metrics of a node, and Network.mu the in-memory
 // listeners. No other lock is taken while one of them is held.
 package embed

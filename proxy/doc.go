@@ -9,6 +9,12 @@
 //	MemberList       this proxy, or all that register with the cluster (members.go)
 //	Lock, Campaign   without a lease, over connections that end with that of the client (connection.go)
 //
+// After a failure, the proxy repeats reads, and those writes that no member can have seen. A write that fails with
+// errs.ErrUnreachable was not applied. Watches resume when the members return.
+//
+// The command refuses the credentials of a user, which it would lend to every client. After SIGTERM, it ends within
+// 10 s.
+//
 // # Terms
 //
 //   - A caller is the credentials in the metadata of a call. Clients with different credentials share nothing, so the

@@ -38,6 +38,23 @@
 //   - If a resource cannot check tokens, [WithLockDelay] gives a lost holder time to stop. That
 //     makes an overlap unlikely, not impossible.
 //
+// # Periodic jobs
+//
+// [OncePer] has the rules for the rhythm of a job, which the command coordd lock --once-per shares. They have these
+// consequences:
+//
+//   - A run, or its repetition, that is over half a period late sets a new rhythm. The next run of cron can be
+//     skipped.
+//   - If a run outlasts the period, the callers that waited for it skip theirs. With --try, they do not pile up.
+//   - If cron fires more often, the job runs once per period on average.
+//   - A run soon after a long outage or a restore of the cluster can be skipped.
+//   - When summer time begins or ends, a daily job in cron still runs once a day. [Every] keeps 24 hours.
+//   - If the clock of a caller is wrong, the job may run when that machine fires, instead of when the others do.
+//   - If the clock of the leader jumps, one run can be skipped, or come a quarter of a period after the last.
+//   - A changed period counts from the last start.
+//
+// A job fails at once if its name ends with a slash.
+//
 // # Keys
 //
 // All sessions that want a lock or an election named n form a queue. Each writes the owner key n/ +

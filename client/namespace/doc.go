@@ -7,6 +7,8 @@
 // events below app/. The package rewrites the messages of package client, so everything that uses a
 // client, such as locks, elections, transactions and mirrors, works in a namespace.
 //
+// For an embedded member, pass namespace.Conn(node.Conn(), "app/") to client.NewFromConn.
+//
 // # What is rewritten
 //
 // In requests, the package rewrites the keys and ranges of Range, RangeStream, Put, DeleteRange,

@@ -56,5 +56,7 @@
 // value, except for a type such as a map or a slice. Names match in any case. A field whose type
 // encodes or decodes itself, such as time.Time, counts as one value without fields.
 //
+// With [Value.WithDefaults], Update stores the defaults, so those of a later version of the program do not apply.
+//
 // A Map has no options. To update one of its keys with options, create a Value for that key.
 package typed

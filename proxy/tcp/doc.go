@@ -18,10 +18,14 @@
 // that cannot be probed, for example for lack of a certificate, takes its turns. One that has not
 // responded to any probe keeps its connections.
 //
+// The command probes every second, and does not verify the certificates of the members. Without credentials for a
+// cluster with a secret, each member logs a refused connection every --retry-delay.
+//
 // # End
 //
 // [Forwarder.Close] accepts no more clients. A TCP connection has no message that asks a client to leave, so it
-// closes each connection at the first pause, when no response is on its way.
+// closes each connection at the first pause, when no response is on its way. After SIGTERM, the command
+// ends within 10 s.
 //
 // # Goroutines and bounds
 //

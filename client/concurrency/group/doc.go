@@ -34,6 +34,8 @@
 //	n.group/instances/lease-1f   the entry of an instance: {"shards":16,"record":...}
 //	n.group/claims/16/3          the claim of shard 3 of 16; its mod revision is the token
 //
+// The keys of a group app/workers are below app/, so they block a lock named app.
+//
 // An instance writes its entry again if somebody changes or deletes it. A claim that is changed or
 // deleted is lost.
 //

@@ -12,6 +12,8 @@
 // as entity tag (keys.go). Changes are transactions that compare this revision. Watchers send
 // server-sent events (events.go).
 //
+// A switch such as prefix may have the value true or 1, or false or 0.
+//
 // # The v3 API as JSON
 //
 // The prefix is /v3/, or /v3beta/ or /v3alpha/ for old clients. The table of paths is
@@ -27,6 +29,8 @@
 // send them in chunks while it reads responses, for example to cancel a watcher. Each response is an
 // object with the field "result", or "error" at the end. When the client disconnects, the stream and
 // its watchers end. A stream of watchers also ends after the last of them (watchers.go).
+//
+// The request {"cancel_request": {"watch_id": "7"}} cancels a watcher.
 //
 // All paths also accept WebSocket connections, with one object in each message (socket.go).
 //
