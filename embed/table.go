@@ -179,7 +179,7 @@ func maintenanceSettings(t *table, c *Config) {
 	t.add("backup-keep", unsigned(&c.Backup.Keep), "number of snapshots of this member to keep in backup-dir, at least 1")
 	t.add("auto-compaction-mode", text(&c.AutoCompactionMode).suggest("periodic", "revision"), "unit of auto-compaction-retention: periodic for time, revision for revisions")
 	t.add("auto-compaction-retention", text(&c.AutoCompactionRetention), "history to keep: hours or a duration if periodic, otherwise a number of revisions; 0 keeps all until a client compacts it")
-	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "number of rows that one step of a compaction deletes; 0 stands for 1000")
+	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "maximum number of rows that one step of a compaction deletes; 0 stands for 1000")
 	t.add("compaction-sleep-interval", duration(&c.CompactionSleep), "pause between the steps of a compaction").noEffect("compactions give way to writes")
 	t.add("corrupt-check-time", duration(&c.CorruptCheckTime), "interval between comparisons of all keys of all members, which read the whole data files; 0 disables them")
 	t.add("compact-hash-check-time", duration(&c.CompactHashCheckTime), "interval at which the keys of all members are compared, if there was a compaction; longer with much data")

@@ -16,6 +16,11 @@
 // context, and the second one ends the process at once. Function run does everything else. Its
 // arguments include the environment and the output streams, so tests can call it.
 //
+// One goroutine sends the messages to systemd. A member is ready when it serves clients, so one that
+// stands aside stays "activating". Each new status extends TimeoutStartSec to five minutes.
+//
+// The files of a member's settings may have a byte order mark, UTF-16 or Windows line ends, and may be pipes.
+//
 // # Exit codes of the server
 //
 // The exit code is 0 after --help and --version, 2 for incorrect flags, and 1 for all other errors.

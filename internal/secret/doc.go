@@ -28,6 +28,8 @@
 // All certificates are valid from 1970. Those that a holder of the secret keeps in memory never expire:
 // the secret lies beside them, so an expiry would protect nothing.
 //
+// A member's certificate covers its addresses, its host name, and the hosts in --join and --tls-san.
+//
 // # A change of the secret
 //
 // All secrets of a set are trusted. Programs get a server certificate of the oldest, which all of them
@@ -40,6 +42,8 @@
 //
 //   - No error, log entry or formatted value contains a secret.
 //   - A source never changes to a set that has nothing in common with its present one.
+//   - A member compares generations in the handshake, and for all open connections after each change of users.
+//   - A new cluster enables authentication before it gets its version, and so before any member serves.
 //
 // # Goroutines and locks
 //

@@ -24,6 +24,9 @@
 // cut, and their length is added. So the size of a line has a limit. Bytes that are not valid UTF-8 are
 // written as \xNN.
 //
+// A line has only the range of a deletion, and the first 32 operations of a transaction. A line with
+// the field dropped marks a gap after a slow or full disk.
+//
 // # Goroutines
 //
 // Any goroutine may call the methods of a [Log]. They write each line with one call to the output, which

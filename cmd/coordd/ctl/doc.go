@@ -18,6 +18,31 @@
 // one form for each format of --write-out. If the view lacks the form, the exit code is 4. All
 // output goes to the writers of the command, never directly to the standard output of the process.
 //
+// # Input
+//
+// --user splits at the first colon, unless --password is set. TLS files may be pipes. Passwords and the input of txn
+// and watch -i may have a byte order mark, UTF-16 or Windows line ends. put stores its input byte for byte.
+//
+// These inputs are errors, because etcdctl would do something unintended:
+//
+//   - in txn, typographic quotes or invisible characters outside straight quotes, and operations after its third part;
+//   - a flag with a typographic dash, which del would take for the end of a range;
+//   - in user add, a carriage return, a byte order mark, or a password beside --no-password;
+//   - snapshot save onto the data file of a member, make-mirror into its own source, and --command-timeout 0.
+//
+// A decimal id that jq or JavaScript may have rounded is an error, too.
+//
+// Under the name etcdctl, flags may precede the command, and an unknown flag has the exit code 1. Advice after an
+// error then appears only on a terminal.
+//
+// # Times
+//
+// Package spelling reads times. A period includes its last second, and can have a second more at each end. If it begins
+// on the day that --until names, it lasts to the end of that day. get selects the keys whose last change is in it.
+//
+// A time before the last compaction, the last restore or format level 4 is an error, which names the oldest time. Only
+// history --since lists what is left. A time that a jump of a clock made ambiguous is an error until that is compacted.
+//
 // # Exit codes
 //
 //	0    success; also when an interrupt ends lock or elect while they hold the lock or the leadership
@@ -27,8 +52,11 @@
 //	4    the format or feature is not supported
 //	5    the server has ended a watch
 //	6    a file or a pipe failed
+//	7    a condition of txn --fail is false
 //	128  the arguments are incorrect
 //
 // With a command, lock returns the exit code of that command. With --try, --timeout or --exit-codes, it
 // has three codes of its own (lockwait.go).
+//
+// After a signal, a command releases its lock or deletes the keys of its benchmark before it ends.
 package ctl

@@ -10,6 +10,13 @@
 // marked as out of date while that fails or is overdue. The overview and the activity need no quorum, and
 // are marked by their own polls. Every request of the page has a time limit, because a member may be frozen.
 //
+// The tab keeps the token until it is closed, and the password only in memory. An edit keeps the key's lease, and
+// asks again if the key has changed meanwhile. An undo of one revision can have about 500,000 keys.
+//
+// The page names the fields of common kinds of Kubernetes, and the metadata of all. Other fields have their protobuf
+// numbers. Any key that ends with a slash and its lease's id counts as an election, and so do service records.
+// Commands in findings have placeholders such as CA_FILE, which only "coordd console" can fill in.
+//
 // # Routes
 //
 // The page calls routes below /console/api/ with POST. They belong to the page of the same release, and

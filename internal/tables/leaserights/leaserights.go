@@ -2,6 +2,14 @@
 // receives a request use the same rules.
 //
 // A lease that isolation hides from the caller gets the same answers as a lease that does not exist.
+//
+// Isolation is a setting of a user. The apply loop checks it for grants, puts and revokes. The receiving member checks
+// it for renewals and reads, since the leader does not learn their caller. If that member lacks the lease, it catches
+// up first. The keys of a lease are sorted, so the check of their permissions seeks once for each permitted range.
+//
+// Isolating root only limits its leases, and hides them from other users. A lease without an owner is shared, but
+// isolated users cannot list it. The limit counts granted leases, and those that members create for locks: one for a
+// session, and one for a lock delay. coordd_client_calls_refused_total{flag="leases"} counts the refusals.
 package leaserights
 
 import (

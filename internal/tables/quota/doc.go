@@ -16,6 +16,9 @@
 // the data of another one. The leader reads the rows at one revision ([Table.Count]), and proposes the result. That is
 // valid whenever it arrives, since later writes only change written.
 //
+// The member that receives a put usually refuses it before it is replicated if it does not fit. Its values then reach
+// neither the WAL nor the archive.
+//
 // # Invariants
 //
 //   - The table is replicated state. It depends on the entries alone, not on how far a member has removed the rows of a
