@@ -27,6 +27,11 @@
 // No program can interrupt a system call that waits for a disk. So each use of the directory has a goroutine of its
 // own, which Run abandons if it makes no progress. At most one exists at a time. It holds nothing of the member:
 // the snapshot reaches it through a pipe, and only the goroutine of Run writes the ledger.
+//
+// # Failed attempts
+//
+// An attempt fails after a minute without progress. With a full disk, the member tries again within ten minutes. It
+// saves nothing while it stands aside, has damaged data, or has had no leader since its start.
 package backup
 
 import (

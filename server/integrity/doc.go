@@ -49,6 +49,12 @@
 // The leader sends its file to one member at a time, and only after a majority has agreed with its own
 // changes and with all of its rows since the difference was found. So wrong data cannot spread.
 //
+// # How often
+//
+// Changes are compared about once a second. Rows are compared after a compaction if, for each GB, 17 minutes have
+// passed since the last comparison or the leader's start. A member verifies its data file after its start, daily, and
+// for each backup or transfer.
+//
 // # Goroutines and locks
 //
 // [Checker.Run] is the only goroutine that lasts. It starts one for each member that it asks, and waits

@@ -11,6 +11,13 @@
 //
 // The files deprecated_*.go have [Joining], [Removal] and [Returning]. A member does not use them, and
 // they remain only because a release has exported them.
+//
+// # Changes
+//
+// Every new member joins as a learner. The leader makes it a voter when it has caught up, unless it was added as a
+// learner. The leader also adds a member without data that asks for it, and replaces a lost member at the same
+// address ([Changes.Admit]). Before the leader is removed, another member becomes the leader. Further goroutines keep
+// the version of the cluster, and raise the format level when all members accept the next one.
 package membership
 
 import (

@@ -6,6 +6,9 @@
 // with the leader's checksums. A replay up to a revision may end within an entry, see [State.Cut].
 //
 // Goroutines read and decode a few logs ahead of the replay. They have ended when a call returns. There are no locks.
+//
+// A restore replaces a damaged base by the one before it. If a clock was set back, a time can fit several states.
+// Such a time is refused, and the error names their positions.
 package replay
 
 import (

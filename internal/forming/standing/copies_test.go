@@ -123,16 +123,16 @@ func TestTwinIsStoredBeforeItIsReported(t *testing.T) {
 	})
 }
 
-func TestManualHasTheRulesInOrder(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/recovery.md")
+func TestPackageCommentHasTheRulesInOrder(t *testing.T) {
+	page, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rest := string(page)
 	for _, r := range rules {
 		var found bool
-		if _, rest, found = strings.Cut(rest, "\n| "+r.name+" |"); !found {
-			t.Fatalf("no row for the rule %q at its place", r.name)
+		if _, rest, found = strings.Cut(rest, "\n//   - "+r.name+":"); !found {
+			t.Fatalf("no item for the rule %q at its place", r.name)
 		}
 	}
 }

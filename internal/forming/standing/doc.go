@@ -3,8 +3,7 @@
 // Raft assumes that no member forgets anything, and that a cluster is founded once. Operators break both
 // assumptions: they wipe disks, return old copies, and recover a cluster whose other members boot later. So a
 // member asks the others who they are, before its Raft runs and for as long as it runs. One pure function,
-// decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival, and
-// docs/recovery.md has a row for each of its rules.
+// decide, turns its own state and their answers into a [Verdict]. The table rules decides about a rival.
 //
 // # Terms
 //
@@ -48,6 +47,38 @@
 // The file standing in the member's directory is a line of JSON after its CRC-32 in hex, see record. It is not
 // replicated, and a release that does not know it ignores it. The empty file overrule is an operator's
 // order, which the member carries out and deletes.
+//
+// # Rules
+//
+// Between the cluster of a member and a rival, the first matching rule decides:
+//
+//   - chosen twice: Both clusters were chosen with overrule, and the other serves. The member waits.
+//   - chosen: Its cluster was chosen with overrule. The member serves.
+//   - unwritten: Its cluster is empty, or an old image of a lone founder without writes since its start. The member
+//     stands aside.
+//   - outnumbered: It has no leader, and the other cluster serves at half of its voters' addresses or more. The
+//     member stands aside.
+//   - intruder: Its cluster is no successor, and is a minority of the members of one that serves. The member stands
+//     aside, even after writes.
+//   - rival unwritten: The other cluster is "unwritten". The member serves, without the alarm.
+//   - no successor: The other cluster is an intruder, or was founded anew. The member serves.
+//   - starts late: Its whole cluster has just started. The other serves, or is its successor. The member stands
+//     aside. A successor does so until most old members are restored.
+//   - replaced: It has no quorum, and its successor serves. The member stands aside.
+//   - start together: Both clusters have just started. The member waits, if its cluster is the successor, or else the
+//     smaller one.
+//   - both serve: None of the above. The member serves.
+//
+// A member that serves raises the alarm SPLIT while the other cluster serves, too.
+//
+// A member from an old disk image that only lacks entries catches up. One with committed entries that the leader
+// lacks stands aside, since it may have their only copy. Members compare the last 256 terms, but after a crash they
+// can miss the very last entries. A founder of --initial-cluster with an empty disk stops with has already been
+// bootstrapped. A member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at
+// other addresses affects nobody.
+//
+// Before they start, the founders of an empty cluster and a single member with a peer listener wait for callers, for
+// three heartbeats and at least 0.3 s.
 //
 // # Goroutines and locks
 //

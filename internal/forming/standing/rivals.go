@@ -19,7 +19,7 @@ type contest struct {
 
 // rule is one way to end a contest.
 type rule struct {
-	name    string // of its row in docs/recovery.md
+	name    string // of its item in the package comment
 	applies func(contest) bool
 	result  func(contest) decision
 }

@@ -10,6 +10,18 @@
 // The peer layer and Raft call a Place, and it calls them. So it is built in two steps: [New] needs only the opened
 // files, and [Place.Connect] adds the parts that were built with it. Nothing runs in between.
 //
+// # Failover
+//
+// The process of the leader counts as ended if its connections have closed and its peer URL refuses new ones. A
+// firewall that resets and refuses all its connections has the same effect. The quick election needs format level 3
+// and pre-vote. A new leader adds a quarter of the election timeout to each lease, so that none expires early. It
+// delays revokes by up to 250 ms and one heartbeat.
+//
+// # Addresses
+//
+// A member that starts at a new address stores it in the cluster. The stored address stays if the others still reach
+// it there, if the member cannot reach itself at the new one, or if a local address would replace one in the network.
+//
 // # Goroutines and locks
 //
 // The package starts no goroutines. The member runs each of [Place.Loops] and [Failover.Run] on one of its own.

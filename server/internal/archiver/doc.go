@@ -6,6 +6,7 @@
 // A session lasts for one term of this member's leadership. It first looks where the archive ends. If that position is
 // in this member's log, it continues there. Otherwise it begins a new period at its newest entry: the archive is new,
 // has a gap, or was written by another side. From then on it needs no listing to write the next log.
+// A new member borrows the entries that it lacks from the others.
 //
 // A period without a base gets one. So does a period whose logs since the last base are several times as large as the
 // data, or a day old. The base is written beside the logs, and only when they have its position.
@@ -17,6 +18,8 @@
 // fail or lag since. After its check, the leader replaces lost objects by a new base, notes that it has outlived a
 // seeming successor, and merges small logs.
 //
+// The verdict is the only source of the statement that the archive works. It needs no replicated state.
+//
 // # Invariants
 //
 //   - Only applied entries are archived. They are committed, so a leader that was replaced writes nothing wrong.
@@ -25,6 +28,27 @@
 //   - No object is merged or deleted in other origins.
 //   - A slow upload takes neither the free pages of the data file nor the reserve of its disk (spool.go).
 //   - A cluster without writes only reads the archive, apart from the retention, or after a fault.
+//
+// # Requests
+//
+// A check reads the ends of the base, the newest log, and one other log in turn. It lists earlier clusters and the
+// logs before the newest base in turns, about 4,000 objects a minute at most, and never reads those. On average, a
+// voter makes 4 to 10 requests a minute, and one more for each 1,000 logs since the newest base. A start lists the
+// whole archive, and a fork or several live clusters cost more. A check is old after two minutes.
+//
+// The leader puts one log in each interval with writes. Once a minute it merges logs below 256 KiB: it gets and
+// deletes each, and puts and gets the result. It uploads a base in parts, and reads it once before it deletes older
+// objects.
+//
+// # Faults
+//
+//   - A volume that is not mounted counts as a store that is down, if /etc/fstab lists it or the member has seen it
+//     before. The file member/archive-volume records that.
+//   - During a slow upload of a base, the data file grows. Before that fills the disk, the leader uploads from a
+//     compressed copy in its data directory. Without room for the copy, the base fails.
+//   - Nothing is deleted while the archive has a fork, or until most voters agree about the time. The only member
+//     trusts the clock that it starts with.
+//   - A member without recipients refuses to write to an encrypted archive.
 //
 // # Goroutines and locks
 //

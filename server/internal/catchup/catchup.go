@@ -11,6 +11,21 @@
 // catch-up by themselves. The peer layer reports the transfers. For the other phases, a look asks the partner
 // for its applied index, which all releases answer. There are no looks while all members keep up.
 //
+// # Entries or a snapshot
+//
+// Package raftnode holds entries for a member, also across restarts, a change of the leader, and the transfer of a
+// snapshot. The reports name the reason why a hold has ended:
+//
+//   - The held entries exceed the live data. A member that answers may lack 256 MiB in any case.
+//   - The disk needs the space. Held files leave 64 MiB free, or 128 MiB if the member is down, besides the reserve.
+//     A member that answers may lack 32 MiB in any case.
+//   - Other work needs the space. All holds yield to a large deletion. Those for a member that is down also yield to
+//     a defragmentation, a scheduled backup or a repair.
+//   - A held file is damaged or deleted, or a read takes 30 election timeouts.
+//   - The member is down, and --snapshot-catchup-entries is below its default.
+//
+// A snapshot is compressed if the data allow it, and slows to half its speed while it delays flushes of the WAL.
+//
 // # Goroutines and locks
 //
 // [Tracker.Run] is the only goroutine. Tracker.mu is never held during a call to another member.

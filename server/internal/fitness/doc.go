@@ -14,6 +14,8 @@
 //   - The delay of a link is its round trip less the shortest one of the last 15 to 30 minutes. So
 //     a distant site is not slow.
 //   - Slow means at least 50 ms, and four times the figure of the others.
+//   - A symptom is evidence that a voter or a link is sick.
+//   - A priority is a setting of a voter, and no replicated state.
 //   - A move is a change of the leader because of a symptom.
 //
 // # Pulses
@@ -49,6 +51,17 @@
 // leadership to a lower priority. It then waits for ten election timeouts. Each further setback
 // doubles that wait, up to 64 times. All voters count moves and setbacks, because each may be the
 // next leader. The voter itself could not: it may crash whenever it leads. A restart forgets them.
+//
+// # Candidates
+//
+// A voter gets the leadership for its priority if it has been connected for ten election timeouts, has caught up,
+// reaches as many voters as the leader, is not slow, and has no trouble with its disk or data. A sick leader also
+// hands over to a lower priority. If one voter alone has the lowest priority, it counts as the arbiter, and never
+// gets the leadership for its speed. A slow leader stays if all voters are slow, or if every majority needs it.
+//
+// Before a handover, the leader stores the remaining time of leases for at most half an election timeout, while
+// writes continue. It begins with granted leases, and then takes the keys with a TTL that have aged most. The
+// successor counts the others from their last checkpoint, as after a crash.
 //
 // # Goroutines and locks
 //

@@ -7,6 +7,10 @@
 // New requests read the state themselves, so no refusal comes late. A [Monitor] serves those that already wait.
 // The goroutines are [Monitor.Run], which starts [ContactProbe.Run], and [LagProbe.Run].
 // Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
+//
+// A voter is cut off when no leader has answered it for three election timeouts. It then sends its clients away. Mere
+// slowness refuses nobody, because some clients have only one endpoint. A replica times reads to find out whether it
+// lags, and has no leader after one election timeout without a message.
 package health
 
 import (

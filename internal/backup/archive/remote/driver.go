@@ -4,6 +4,26 @@
 // Settings come from the URL, the environment and the shared files of AWS, in that order. The cloud's metadata service
 // is asked only if the URL has credentials=iam. The package starts no goroutines, apart from those of the library and
 // of HTTP connections.
+//
+// # Settings
+//
+// The keys of a role come from AWS_ENDPOINT_URL_STS, or from sts in the profile's services. Otherwise AWS issues them
+// for a role like arn:aws:iam::123456789012:role/NAME, and the bucket's server for any other. The region of a profile
+// counts unless the server refuses it. Its addressing_style applies to its own endpoint. Otherwise the bucket is in
+// the host name for AWS, Google, Alibaba and servers that ask for that, and in the path for all others. In the shared
+// files, a comment after a value needs a space before its # or semicolon.
+//
+// # Faults
+//
+// Errors repeat the server's reason, without keys or tokens. A proxy's page is an error, even with status 200 or 404.
+//
+//   - If the server is busy or unreachable, members repeat a request for 5 s, and a part of a large upload for 20 s.
+//     Restores and commands keep trying for 5 minutes, once the server has answered.
+//   - A broken download or listing continues where it stopped. Progress renews the time for retries, and an empty
+//     page of a listing counts as progress.
+//   - The server may be silent for 30 s, for up to 64 s more during a large upload, and for 15 minutes while it joins
+//     the parts.
+//   - In a write-once bucket, a refused upload counts as done if an intact copy is there.
 package remote
 
 import (
