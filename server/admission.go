@@ -27,7 +27,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 // newFailover returns the part that times quick elections.
 func (n *Node) newFailover(r *registry) *admission.Failover {
 	count := r.counter("coordd_quick_elections_total", "Number of leaders that were replaced before the election timeout because they were gone or silent.")
-	return admission.NewFailover(n.place, n.leadership.changed, count.Inc)
+	return admission.NewFailover(n.place, n.leadership.Changed, count.Inc)
 }
 
 // ownSide is a Transport whose Info fails if a member of another cluster with the same id answers, so that its state

@@ -30,7 +30,7 @@ func (n *Node) backUp(ctx context.Context) error {
 			Origin: n.Origin(), Index: n.data.AppliedIndex(), Revision: n.Revision(),
 		},
 		CatchUp: func(ctx context.Context) (uint64, error) {
-			err := n.reads.wait(ctx)
+			err := n.reads.Wait(ctx)
 			return n.data.AppliedIndex(), err
 		},
 		Snapshot: func(ctx context.Context) (*backend.Snapshot, int64, error) {

@@ -16,13 +16,14 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/server/internal/cost"
+	"github.com/coordd/coordd/server/internal/proposal"
 )
 
 // awaitTurn returns the cost of a put or a transaction, as soon as its user may propose it. Unless there
 // is an error, the caller must end the turn when the write has its result.
 func (k *Keys) awaitTurn(ctx context.Context, req *requestpb.InternalRaftRequest) (cost.Cost, cost.Turn, error) {
 	user := auth.FromContext(ctx).User
-	c, turn, err := k.turns.Await(ctx, costMember{k}, user, req, k.proposer.timeout)
+	c, turn, err := k.turns.Await(ctx, costMember{k}, user, req, k.proposer.Timeout)
 	c.Bytes += int64(len(ttlPuts(req)) * len(user)) // each implicit lease stores its owner
 	return c, turn, err
 }
@@ -36,7 +37,7 @@ func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
 	}
 	go func() { // the turns bound the number of these
 		defer turn.End()
-		_ = k.reads.wait(context.Background()) // also ends with the member
+		_ = k.reads.Wait(context.Background()) // also ends with the member
 	}()
 }
 
@@ -62,7 +63,7 @@ type costMember struct{ k *Keys }
 
 func (m costMember) ReadKeys(f func(*mvcc.Store) error) error { return m.k.data.ReadKeys(f) }
 
-func (m costMember) CatchUp(ctx context.Context) error { return m.k.reads.wait(ctx) }
+func (m costMember) CatchUp(ctx context.Context) error { return m.k.reads.Wait(ctx) }
 
 func (m costMember) MaxSteps() int64 { return m.k.maxTxnKeys }
 
@@ -86,14 +87,14 @@ func (k *Keys) refuseEarly(ctx context.Context, req *requestpb.InternalRaftReque
 		return nil
 	}
 	id := req.Header.GetWrite()
-	if size := req.SizeVT() - identityBytes(req.Header); size > k.proposer.maxBytes || id != nil && size <= standInBytes {
+	if size := req.SizeVT() - proposal.IdentityBytes(req.Header); size > k.proposer.MaxBytes || id != nil && size <= standInBytes {
 		return nil
 	}
 	refusal := k.rehearse(ctx, req, (*apply.Machine).LacksRoom)
 	if id == nil || !errors.Is(refusal, errs.ErrPrefixQuota) {
 		return refusal
 	}
-	_, err := k.proposer.propose(ctx, &requestpb.InternalRaftRequest{
+	_, err := k.proposer.Propose(ctx, &requestpb.InternalRaftRequest{
 		Header: &requestpb.RequestHeader{Write: id, Room: k.room},
 		Put:    &rpcpb.PutRequest{Key: key[:min(len(key), standInBytes)], Value: []byte{0}, IgnoreValue: true},
 	}, false)
@@ -116,13 +117,13 @@ func (k *Keys) tightKey(req *requestpb.InternalRaftRequest, c cost.Cost) (key []
 
 // rehearse runs a check of a request in the apply loop, after catching up. So its refusal is linearizable.
 func (k *Keys) rehearse(ctx context.Context, req *requestpb.InternalRaftRequest, check func(*apply.Machine, *requestpb.InternalRaftRequest) error) error {
-	if err := k.reads.wait(ctx); err != nil {
+	if err := k.reads.Wait(ctx); err != nil {
 		return err
 	}
 	req = proto.CloneOf(req) // the apply loop may read it after this call
 	req.Header = cmp.Or(req.Header, new(requestpb.RequestHeader))
-	setCaller(ctx, req.Header)
-	limited, cancel := context.WithTimeout(ctx, k.proposer.timeout)
+	proposal.SetCaller(ctx, req.Header)
+	limited, cancel := context.WithTimeout(ctx, k.proposer.Timeout)
 	defer cancel()
 	err := k.contents.loop.Do(limited, func(m *apply.Machine) error { return cmp.Or(k.data.Trusted(), check(m, req)) })
 	if errors.Is(err, context.DeadlineExceeded) {

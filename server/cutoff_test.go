@@ -133,12 +133,12 @@ func TestWaitersFollowNextLeader(t *testing.T) {
 			_, err := n.Leases().LeaseRenew(t.Context(), id)
 			done <- err
 		}()
-		for changed := n.leadership.changed(); n.Leader() == 0 || n.Leader() == old.id; changed = n.leadership.changed() {
+		for changed := n.leadership.Changed(); n.Leader() == 0 || n.Leader() == old.id; changed = n.leadership.Changed() {
 			testbed.Await(t, changed)
 		}
 		elected := time.Now()
 		must.OK(t, errors.Join(<-done, <-done))
-		if took := time.Since(elected); took >= readRetry/2 {
+		if took := time.Since(elected); took >= 250*time.Millisecond { // half the time after which a read asks again
 			t.Errorf("they ended %v after the election", took)
 		}
 	})

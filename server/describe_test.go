@@ -185,7 +185,7 @@ func TestDescribeStuckTransfer(t *testing.T) {
 		c, away := behind(t)
 		n := sampled(c).start(away)
 		c.arrives(n)
-		c.leader().snapshots.pace.limit.SetLimit(1) // the next piece waits for hours
+		c.leader().snapshots.pace.Limit.SetLimit(1) // the next piece waits for hours
 		c.finds(n, "transfer-stuck", true)
 		for i := range c.cfgs {
 			if i != away {

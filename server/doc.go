@@ -3,59 +3,66 @@
 //
 // # Parts
 //
-// Each part is a type that owns its state, and declares what it needs of the others:
+// Each part is a type that owns its state, and declares what it needs of the others. This package connects them, in
+// the files named below or in node.go. These parts run requests:
+//
+//	Keys                 checks reads and writes of keys (kv.go), and dates their revisions (times.go)
+//	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
+//	Contents             reads the whole data file: checksums and snapshots (contents.go)
+//	access.Access        verifies the credentials of callers (users.go)
+//	rights               decides on this member what callers may do (rights.go)
+//	proposal.Proposer    replicates requests and returns their results
+//	readindex.Indexer    makes local reads linearizable
+//	replica.Loop         applies committed entries, and installs or replaces the data (replica.go)
+//	replica.State        lets the other parts read the data
+//
+// These make the member a part of its cluster:
 //
 //	boot.Storage         opens the data directory, or creates a member there (bootstrap.go). It can turn
 //	                     a member into a cluster of its own
 //	peerNetwork          reaches other members by their addresses (network.go)
-//	proposer             replicates requests and returns their results (propose.go)
-//	replica.Loop         applies committed entries, and installs or replaces the data (replica.go)
-//	replica.State        lets the other parts read the data
-//	readIndexer          makes local reads linearizable (read.go)
-//	rights               decides on this member what callers may do (rights.go)
-//	access.Access        verifies the credentials of callers
-//	Keys                 reads and writes keys (kv.go), and dates their revisions (times.go)
-//	Contents             reads the whole data file: checksums and snapshots (contents.go)
-//	handover             transfers the leadership to another voter (handover.go)
+//	peerService          answers the requests of other members (peers.go)
+//	membership           connects to the other members, and publishes this one (members.go)
 //	admission.Place      lets Raft run when this member may take part, and stores its addresses (admission.go)
 //	admission.Failover   times the election after the process of the leader has ended
-//	space.Quota          enforces the quota (space.go)
+//	leadership.Tracker   records the current leader
+//	leadership.Handover  transfers the leadership to another voter
+//	fitness.Judge        lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//	snapshots            exchanges data files with other members, at the rate of a transfer.Pacer (snapshot.go)
+//
+// These look after the data:
+//
+//	space.Quota          enforces the quota of the data file (space.go)
 //	space.Defragmenter   returns free space of the data file to the file system (space.go)
-//	snapshots            exchanges data files with other members (snapshot.go)
+//	quotacount.Counter   counts the bytes of prefixes with a quota while this member is the leader (quotas.go)
+//	retention            compacts the history automatically (compaction.go)
 //	integrity.Checker    compares the data of the members while this member is the leader (integrity.go)
 //	scrub.Scrubber       finds data that have changed on the disk
 //	repair.Repairer      replaces the data of this member if they are wrong (integrity.go)
-//	retention            compacts the history automatically (compaction.go)
 //	backup               saves snapshots at intervals (backup.go)
 //	archiver.Archiver    writes the continuous archive while this member is the leader (archive.go)
-//	lessor.Lessor        manages the leases; Leases checks what callers may do with them (leases.go)
-//	membership           connects to the other members, and publishes this one
-//	fitness.Judge        lets the fittest voter lead, and finds sick voters and links (fitness.go)
+//
+// These observe the member:
+//
 //	stall.Guard          finds disks that hang (health.go)
 //	health.State         decides what the member serves and reports (health.go)
 //	health.Monitor       passes changes of that state to watches, waiting requests and the program
 //	reporting            describes this member, and collects the reports of the others (describe.go)
-//	leadership           records the current leader (leadership.go)
-//	peerService          answers the requests of other members (peers.go)
+//	metrics              measures the other parts for Prometheus (metrics.go)
 //
-// # Writes
+// # Requests
 //
-// The proposer gives a request an id, encodes it once and passes it to Raft. Its caller waits for
-// the id in package wait. The apply loop of every member applies the committed entry. That of the
-// proposing member also returns the result to the caller. If a caller stops waiting, its request
-// may still be applied, so the outcome of the failed write is unknown.
+// [Keys] checks the permissions, the cost and the space of a write, and passes it to package proposal. If the caller
+// stops waiting, the request may still be applied, so the outcome of the failed write is unknown.
 //
-// A request that was lost with its leader is proposed again, and still applied only once. Package
-// raftnode explains why that is safe: once this member has applied an entry of a newer term, but
-// not the request, the old proposal will never be applied. The request keeps its id. So after the
-// loss of a member, only the callers of that member do not know the outcome of their writes.
+// If the quota of a prefix may refuse a write, the member catches up and runs the checks between two batches, so the
+// values reach no WAL. A refused write with an id gets a stand-in in the log: a small, malformed put with that id. Its
+// stored rejection keeps late attempts from running.
 //
-// # Reads
+// A serializable read uses the published state at once. A linearizable read first waits in package readindex.
 //
-// A serializable read uses the published state at once. A linearizable read first joins a round.
-// All readers of a round share one ReadIndex request, and continue when the member has applied the
-// returned index. A round begins after the previous one has ended, and after all of its readers
-// have arrived.
+// A member that lags does not know the latest permissions. Before it refuses a request, it catches up and checks
+// again. It may still answer a serializable read whose permission was revoked, but only from data of the same age.
 //
 // # New members
 //
@@ -74,12 +81,15 @@
 // apply.Open, as at the start of a member, and replaces one pointer. Reads of the old machine
 // finish on the old file. A snapshot that Raft refuses is deleted.
 //
-// # Goroutines
+// # Goroutines and locks
 //
-// docs/architecture.md lists the goroutines that Open starts. Close waits for all.
+// Open starts the drive loop of Raft, its ticks, the apply loop, the queue of background jobs, the loop that ends
+// the epochs of idempotency keys, and the loops of the parts, which their packages describe. The first error of one
+// of them stops the member. One more goroutine stores each received snapshot. Another keeps the turn of a costly write
+// whose caller has given up, until the member has caught up or stops, or the request times out.
 //
-// # Locks
+// Close flushes the archive, hands the leadership over, ends the loops and waits for them, and then closes the files.
+// It does not wait for a read or a backup on a disk that hangs.
 //
-// No mutex of this package is held during a blocking call of another package. readRounds.mu guards
-// the round that new readers join, and leadership.mu the current leader.
+// No mutex of this package is held during a blocking call of another package.
 package server

@@ -59,7 +59,7 @@ func TestNewLeaseWithOldIDKeepsItsTime(t *testing.T) {
 			<-time.After(123 * time.Millisecond) // between two ticks
 			renewAndWait(t, leader, id, x.age)
 			for _, r := range []*requestpb.InternalRaftRequest{end, {LeaseGrant: &rpcpb.LeaseGrantRequest{ID: id, TTL: 600}}} {
-				_, err := leader.proposer.enqueue(t.Context(), r, true) // waits for the next proposal
+				_, err := leader.proposer.Enqueue(t.Context(), r, true) // waits for the next proposal
 				must.OK(t, err)
 			}
 			<-time.After(time.Second)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"math"
 	"time"
 
@@ -19,7 +18,7 @@ func (n *Node) newJudge() *fitness.Judge {
 		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader,
 		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
 		Peers: n.transport, Flushes: n.cfg.flushes, State: n.fitnessState, Heard: heard, Replace: n.failover.ReportSilent,
-		MoveLeader: func(ctx context.Context, to uint64) error { return n.MoveLeader(ctx, to) }, // n.handover is set later
+		MoveLeader: n.MoveLeader,
 	})
 	n.AddToReports(func(r *coorddpb.MemberReport) { r.Fitness = j.Report() })
 	return j

@@ -45,7 +45,7 @@ func (n *Node) dataSource() *repair.Source {
 func (n *Node) repairer() *repair.Repairer {
 	return &repair.Repairer{
 		Data: n.data, Loop: n.applier, Leader: n.Leader, Fetch: n.fetchData,
-		Resign: n.retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
+		Resign: n.handover.Retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
 	}
 }
 
@@ -61,7 +61,7 @@ func (m checkedMember) Members() []*member.Member { return m.n.data.Members().Me
 func (m checkedMember) Alarms() *apply.Alarms { return m.n.data.Alarms() }
 
 func (m checkedMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest, later bool) error {
-	_, err := m.n.proposer.propose(auth.AsMember(ctx), r, later)
+	_, err := m.n.proposer.Propose(auth.AsMember(ctx), r, later)
 	return err
 }
 

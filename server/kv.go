@@ -18,6 +18,9 @@ import (
 	"github.com/coordd/coordd/server/internal/ahead"
 	"github.com/coordd/coordd/server/internal/cost"
 	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/proposal"
+	"github.com/coordd/coordd/server/internal/quotacount"
+	"github.com/coordd/coordd/server/internal/readindex"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/space"
 )
@@ -27,8 +30,9 @@ import (
 type Keys struct {
 	data     *replica.State
 	rights   *rights
-	reads    *readIndexer
-	proposer *proposer
+	reads    *readindex.Indexer
+	proposer *proposal.Proposer
+	counter  *quotacount.Counter
 	space    *space.Quota
 	contents *Contents
 	metrics  *metrics
@@ -51,7 +55,7 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 		return query.Result{}, err
 	}
 	if !r.Serializable {
-		if err := k.reads.wait(ctx); err != nil {
+		if err := k.reads.Wait(ctx); err != nil {
 			return query.Result{}, err
 		}
 	}
@@ -76,7 +80,7 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 // in the cluster before the call. A local read after that is linearizable. The errors are
 // ErrTimeout if there is no leader or quorum, ErrStopped if the member stops, and that of the
 // context.
-func (k *Keys) LinearizableWait(ctx context.Context) error { return k.reads.wait(ctx) }
+func (k *Keys) LinearizableWait(ctx context.Context) error { return k.reads.Wait(ctx) }
 
 // Put sets the value of a key.
 func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
@@ -169,7 +173,7 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, c 
 	if err := k.refuseEarly(ctx, req, c); err != nil {
 		return nil, err
 	}
-	resp, err := k.proposer.propose(ctx, req, later)
+	resp, err := k.proposer.Propose(ctx, req, later)
 	if req.Header.GetWrite() != nil && errors.Is(err, errStandIn) {
 		err = errs.ErrPrefixQuota
 	}
@@ -183,7 +187,7 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 		return nil, err
 	}
 	if !check.Serializable(r) {
-		if err := k.reads.wait(ctx); err != nil {
+		if err := k.reads.Wait(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -208,7 +212,7 @@ func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.Tx
 // Compact makes the history before a revision unreadable. With Physical set, it returns when the
 // rows that are no longer needed are removed from this member's data file.
 func (k *Keys) Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.CompactionResponse, error) {
-	resp, err := k.proposer.propose(ctx, &requestpb.InternalRaftRequest{Compaction: r}, false)
+	resp, err := k.proposer.Propose(ctx, &requestpb.InternalRaftRequest{Compaction: r}, false)
 	if errors.Is(err, errs.ErrFutureRev) {
 		k.ahead.Refused(r.GetRevision())
 	}
@@ -218,7 +222,7 @@ func (k *Keys) Compact(ctx context.Context, r *rpcpb.CompactionRequest) (*rpcpb.
 		}
 	}
 	if err == nil {
-		k.awaitCount(ctx) // so that a full prefix can be written at once
+		k.counter.Await(ctx) // so that a full prefix can be written at once
 	}
 	return response[*rpcpb.CompactionResponse](resp, err)
 }

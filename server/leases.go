@@ -39,7 +39,7 @@ type leaseMember struct{ n *Node }
 
 func (m leaseMember) Status() raftnode.Status { return m.n.raft.Status() }
 
-func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.changed() }
+func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.Changed() }
 
 func (m leaseMember) Leases() *lease.Table { return m.n.data.Leases() }
 
@@ -57,17 +57,17 @@ func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftReque
 }
 
 func (m leaseMember) Enqueue(ctx context.Context, r *requestpb.InternalRaftRequest) (wait func() (any, error), err error) {
-	p, err := m.n.proposer.enqueue(ctx, r, false)
+	p, err := m.n.proposer.Enqueue(ctx, r, false)
 	if err != nil {
 		return nil, err
 	}
-	return func() (any, error) { return p.wait(ctx) }, nil
+	return func() (any, error) { return p.Wait(ctx) }, nil
 }
 
 // LinearizableWait returns errs.ErrDiverged if the data of this member are wrong. A lease that is missing in them may
 // exist.
 func (m leaseMember) LinearizableWait(ctx context.Context) error {
-	if err := m.n.reads.wait(ctx); err != nil {
+	if err := m.n.reads.Wait(ctx); err != nil {
 		return err
 	}
 	return m.n.data.Trusted()
@@ -75,7 +75,7 @@ func (m leaseMember) LinearizableWait(ctx context.Context) error {
 
 // ReadIndex returns the same error.
 func (m leaseMember) ReadIndex(ctx context.Context) (uint64, error) {
-	index, err := m.n.reads.leaderIndex(ctx)
+	index, err := m.n.reads.LeaderIndex(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -88,7 +88,7 @@ func TestLeaseAgeOutlivesMoves(t *testing.T) {
 		id := grant(t, c.nodes[0], 600)
 		for range 3 {
 			leader := c.leader()
-			to := leader.successor(t.Context())
+			to := leader.handover.Successor(t.Context())
 			if err := leader.MoveLeader(within(t, testWait), to); err != nil {
 				t.Fatal(err)
 			}
@@ -112,10 +112,10 @@ func TestSuccessorOfAFreshLeader(t *testing.T) {
 			i := slices.IndexFunc(c.nodes, func(n *Node) bool { return n != leader })
 			next, moved := c.nodes[i], make(chan error, 1)
 			go func() { moved <- leader.MoveLeader(within(t, testWait), next.ID()) }()
-			for changed := next.leadership.changed(); next.Leader() != next.ID(); changed = next.leadership.changed() {
+			for changed := next.leadership.Changed(); next.Leader() != next.ID(); changed = next.leadership.Changed() {
 				testbed.Await(t, changed) // polling would let the others answer first
 			}
-			if next.successor(within(t, testWait)) == 0 {
+			if next.handover.Successor(within(t, testWait)) == 0 {
 				t.Error("no successor, though all members are there")
 			}
 			if err := <-moved; err != nil {

@@ -8,19 +8,14 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/forming/standing"
-	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/idutil"
-	"github.com/coordd/coordd/pkg/wait"
-	"github.com/coordd/coordd/raftnode"
+	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/membership"
 )
 
@@ -43,12 +38,8 @@ type Members struct {
 // newMembers returns the Members of n. n.members must be set.
 func newMembers(n *Node) *Members {
 	return &Members{decider: n.place.Keeper, changes: membership.NewChanges(n.members, membership.ChangeOptions{
-		Replicated: &changeLog{
-			raft: n.raft, member: n.id, ids: n.ids, waits: n.waits, ending: n.ending,
-			timeout: n.cfg.requestTimeout(), timedOut: n.timeoutError, repeat: n.cfg.electionTimeout() / 2,
-			snapshots: func() int { return n.proposer.applied.Load().snapshots },
-		},
-		Leader: leaderView{n}, MaxLearners: n.cfg.MaxLearners, Strict: !n.cfg.NoStrictChanges,
+		Replicated: proposal.ChangeLog{Proposer: n.proposer, Repeat: n.cfg.electionTimeout() / 2},
+		Leader:     leaderView{n}, MaxLearners: n.cfg.MaxLearners, Strict: !n.cfg.NoStrictChanges,
 		Settled: settledElections * n.cfg.electionTimeout(), Interval: n.cfg.electionTimeout() / 2, Blank: n.blank,
 		Promoted: n.metrics.promotions.record,
 	})}
@@ -96,66 +87,6 @@ func (m *Members) MemberPromote(ctx context.Context, id uint64) ([]*rpcpb.Member
 	return m.changes.Promote(ctx, id)
 }
 
-// changeRaft is the part of Raft that a changeLog uses.
-type changeRaft interface {
-	ProposeConf(p *raftnode.Proposal, cc raftpb.ConfChangeI) error
-	Withdraw(p *raftnode.Proposal)
-}
-
-// changeLog implements [membership.ChangeLog].
-type changeLog struct {
-	raft     changeRaft
-	member   uint64
-	ids      *idutil.Generator
-	waits    *wait.Wait[apply.Result]
-	timeout  time.Duration
-	timedOut func(begin time.Time) error // returns the error for a change without a result
-	repeat   time.Duration               // between two proposals of the same change
-	ending   <-chan struct{}
-	// snapshots returns the number of snapshots that were installed since the start.
-	snapshots func() int
-}
-
-// ChangeMembers proposes a change until it has a result. Raft drops a change while another one is not
-// applied, and a change can be lost with a leader. Because of its number, the change is still applied
-// only once. The result for the caller is that of the first proposal that is applied. If that may be in
-// a snapshot, the outcome is unknown, and the caller gets the error for a timeout.
-func (l *changeLog) ChangeMembers(ctx context.Context, number uint64, build func(member.Request) *raftpb.ConfChange) error {
-	begin, snapshots := time.Now(), l.snapshots()
-	r := member.Request{Proposer: member.ID(l.member), ID: l.ids.Next(), Number: number}
-	cc := build(r)
-	result := l.waits.Register(r.ID)
-	defer l.waits.Cancel(r.ID)
-	timeout, repeat := time.NewTimer(l.timeout), time.NewTicker(l.repeat)
-	defer timeout.Stop()
-	defer repeat.Stop()
-	for {
-		p := new(raftnode.Proposal)
-		if err := l.raft.ProposeConf(p, cc); err != nil {
-			return proposeErr(err)
-		}
-		var err error
-		select {
-		case r := <-result:
-			if errors.Is(r.Err, member.ErrOutdated) && l.snapshots() != snapshots {
-				return l.timedOut(begin)
-			}
-			return r.Err
-		case <-repeat.C:
-		case <-ctx.Done():
-			err = ctx.Err()
-		case <-timeout.C:
-			err = l.timedOut(begin)
-		case <-l.ending:
-			err = errs.ErrStopped
-		}
-		l.raft.Withdraw(p)
-		if err != nil {
-			return err
-		}
-	}
-}
-
 // leaderView implements [membership.Leader].
 type leaderView struct{ n *Node }
 
@@ -170,7 +101,7 @@ func (v leaderView) Promote(ctx context.Context, id uint64) error {
 	return grpcerr.FromStatus(err)
 }
 
-func (v leaderView) Depose(ctx context.Context, id uint64) { v.n.depose(ctx, id) }
+func (v leaderView) Depose(ctx context.Context, id uint64) { v.n.handover.Depose(ctx, id) }
 
 // CaughtUp looks at the progress of a member for up to half an election timeout, because the leader
 // forgets from time to time which members have answered.

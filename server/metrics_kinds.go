@@ -67,6 +67,11 @@ func (t timings) observe(kind string, begin time.Time, err error) {
 	t[kind][success].Observe(time.Since(begin).Seconds())
 }
 
+// observeRequest records the time since begin under the kind of r.
+func (t timings) observeRequest(r *requestpb.InternalRaftRequest, begin time.Time, err error) {
+	t.observe(kindOf(r), begin, err)
+}
+
 // outcomes returns the histograms of a vector for failure and success.
 func outcomes(v *prometheus.HistogramVec) [2]prometheus.Observer {
 	return [2]prometheus.Observer{v.WithLabelValues("false"), v.WithLabelValues("true")}

@@ -30,10 +30,14 @@ import (
 	"github.com/coordd/coordd/server/internal/cost"
 	"github.com/coordd/coordd/server/internal/fitness"
 	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/leadership"
+	"github.com/coordd/coordd/server/internal/proposal"
+	"github.com/coordd/coordd/server/internal/readindex"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/space"
 	"github.com/coordd/coordd/server/internal/stall"
+	"github.com/coordd/coordd/server/internal/transfer"
 	"github.com/coordd/coordd/server/internal/wallclock"
 	"github.com/coordd/coordd/server/lessor"
 	"github.com/coordd/coordd/server/membership"
@@ -44,7 +48,6 @@ import (
 type Node struct {
 	*Keys
 	*Contents
-	*handover
 	*defragmenter
 	*rights
 	*Members
@@ -64,7 +67,7 @@ type Node struct {
 	hub       *watch.Hub
 	leases    *lessor.Lessor
 	access    *access.Access
-	proposer  *proposer
+	proposer  *proposal.Proposer
 	members   *membership.Membership
 	versions  *membership.Versions
 	applier   *replica.Loop
@@ -84,8 +87,9 @@ type Node struct {
 
 	ids        *idutil.Generator
 	waits      *wait.Wait[apply.Result] // callers of proposals, by request id
-	reads      *readIndexer
-	leadership *leadership
+	reads      *readindex.Indexer
+	leadership *leadership.Tracker
+	handover   *leadership.Handover
 	failover   *admission.Failover
 	fitness    *fitness.Judge
 
@@ -142,7 +146,7 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		started: now, metrics: m, store: store,
 		ids:  idutil.New(uint16(store.Meta.MemberID), now),
 		data: replica.NewState(store.Machine, store.Meta.MemberID), waits: wait.New[apply.Result](),
-		leadership: newLeadership(), jobs: schedule.New(backgroundJobs),
+		leadership: leadership.NewTracker(), jobs: schedule.New(backgroundJobs),
 		ending: make(chan struct{}), done: make(chan struct{}),
 	}
 	n.lg = withMemberNames(cfg, n.id, n.data.Members)
@@ -153,22 +157,22 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 	}
 	n.reporting.samples.Take, n.reporting.samples.Every = n.sample, cfg.tuning.sample
 	n.Contents = &Contents{data: n.data, header: n.Header, metrics: m}
-	n.proposer = &proposer{
-		member: n.id, ids: n.ids, waits: n.waits, metrics: m, maxBytes: int(cfg.MaxRequestBytes),
-		timeout: cfg.requestTimeout(), timedOut: n.timeoutError, ending: n.ending, gone: n.place.Gone(),
-		trusted: n.data.Trusted, withdrawal: n.withdrawal, noRetry: cfg.NoWriteRetry, priorityRevoke: cfg.PriorityRevoke,
+	n.proposer = &proposal.Proposer{
+		Member: n.id, IDs: n.ids, Waits: n.waits, MaxBytes: int(cfg.MaxRequestBytes),
+		Timeout: cfg.requestTimeout(), TimedOut: n.timeoutError, Ending: n.ending, Gone: n.place.Gone(),
+		Trusted: n.data.Trusted, Withdrawal: n.withdrawal, NoRetry: cfg.NoWriteRetry, PriorityRevoke: cfg.PriorityRevoke,
+		Waiting: m.proposalsPending, Failed: m.proposalsFailed, Observe: m.request.observeRequest,
 	}
 	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Pacer: cfg.pacer, Logger: n.lg}
 	n.snapshots = &snapshots{
 		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
 		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
-		pace:   newPacer(cfg.pacer, cfg.SnapshotRate), scrub: n.scrubber,
+		pace:   transfer.NewPacer(cfg.pacer, cfg.SnapshotRate, leaderView{n}.IsSelf), scrub: n.scrubber,
 	}
-	n.snapshots.pace.leads = func() bool { return n.Leader() == n.id }
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
-	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.wait(ctx) }}
-	n.proposer.advance(appliedTerm{term: store.Machine.Position().Term})
+	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.Wait(ctx) }}
+	n.proposer.Begin(store.Machine.Position().Term)
 	return n, nil
 }
 
@@ -198,21 +202,20 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Log: n.store.Log, Start: n.store.Start,
 		HoldWhileDown: n.cfg.holdsWhileDown(), DataBytes: n.dataBytes,
 		Spare: n.space.Reserve.Spare, DownMargin: space.DownMargin, ReaderBytes: n.cfg.Archive.heldBytes(),
-		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.answer(id, index) }, OnLeader: n.onLeader,
+		Send: n.send, Snapshot: n.snapshots.latest, OnRead: func(id, index uint64) { n.reads.Answer(id, index) }, OnLeader: n.onLeader,
 		OnAppend: n.appended, OnCommit: n.place.Keeper.Commit, Floor: n.place.Keeper.Floor, Defer: n.leases.Deferred, Logger: n.lg.Named("raft"),
 		OnFailure: func() { n.cancel() }, Stamp: stamps(n.data, n.leases, n.clock.Now), Bystander: n.IsReplica,
 	}))
 	if err != nil {
 		return err
 	}
-	n.proposer.raft = n.raft
+	n.proposer.Raft = n.raft
 	n.store.Start.Entries = nil
-	n.reads = &readIndexer{
-		raft: n.raft, ids: n.ids, leadership: n.leadership, applied: n.data.Applied(),
-		timeout: n.cfg.requestTimeout(), ending: n.ending, withdrawal: n.withdrawal,
-		slow: n.metrics.readIndexSlow, fail: n.metrics.readIndexFailed, shared: n.metrics.batches.reads,
-		rounds: readRounds{wake: make(chan struct{}, 1)},
-	}
+	n.reads = readindex.New(readindex.Options{
+		Ask: n.raft.ReadIndex, IDs: n.ids, LeaderChanged: n.leadership.Changed, Applied: n.data.Applied(),
+		Timeout: n.cfg.requestTimeout(), Ending: n.ending, Withdrawal: n.withdrawal,
+		Slow: n.metrics.readIndexSlow, Failed: n.metrics.readIndexFailed, Shared: n.metrics.batches.reads,
+	})
 	n.Keys = n.newKeys()
 	n.members = membership.New(membership.Options{
 		ID: n.id, Name: n.cfg.Name, ClientURLs: n.cfg.ClientURLs, Version: n.cfg.release().Release(),
@@ -227,9 +230,10 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 		Accepted: n.cfg.acceptedLevel(),
 	}
 	n.fitness, n.reporting.handshakes = n.newJudge(), n.newHandshakes()
-	n.handover = &handover{
-		raft: n.raft, reads: n.reads, leadership: n.leadership, members: n.members, leases: n.leases, connectedTo: n.place.Connected,
-		rank: n.rank, electionTimeout: n.cfg.electionTimeout(), ending: n.ending, lg: n.lg,
+	n.handover = &leadership.Handover{
+		Raft: n.raft, Tracker: n.leadership, Leases: n.leases, Confirm: n.reads.Wait,
+		Member: n.members.Get, QuorumConnected: n.members.QuorumConnected, ConnectedTo: n.place.Connected,
+		Rank: n.rank, ElectionTimeout: n.cfg.electionTimeout(), Ending: n.ending, Logger: n.lg,
 	}
 	n.monitor, n.disks.Relieve = n.newMonitor(), n.newRelief().Relieve
 	n.applier = n.newApplier()
@@ -242,7 +246,7 @@ func (n *Node) newKeys() *Keys {
 	return &Keys{
 		data: n.data, rights: n.rights, reads: n.reads, proposer: n.proposer, space: n.space, contents: n.Contents, metrics: n.metrics,
 		withdrawal: n.withdrawal, room: n.cfg.OutcomeBytes, ahead: &ahead.Detector{},
-		turns: new(cost.Turns), maxTxnKeys: int64(n.cfg.MaxTxnKeys),
+		turns: new(cost.Turns), maxTxnKeys: int64(n.cfg.MaxTxnKeys), counter: newQuotaCounter(n),
 		times: &leaseTimes{
 			minTTL:   func() int64 { return n.leases.MinTTL() },
 			namesDue: sync.OnceValue(func() time.Time { return time.Now().Add(levelPatience) }),
@@ -262,10 +266,10 @@ func (n *Node) start() {
 		n.group.Go(func() error { return n.transport.Serve(ln) }) // returns when the transport is closed
 	}
 	for _, loop := range append(n.place.Loops(),
-		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.run, n.leases.Run, n.members.Publish, n.space.Run,
-		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.countQuotas, n.backUp, n.endEpochs,
+		n.tickLoop, n.applier.Run, n.jobs.Run, n.reads.Run, n.leases.Run, n.members.Publish, n.space.Run,
+		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.counter.Run, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
-		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.runLulls, n.runArchiver, n.fitness.Run, n.probeLag, n.compareClocks,
+		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.RunLulls, n.runArchiver, n.fitness.Run, n.probeLag, n.compareClocks,
 		n.reporting.handshakes.Run,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
@@ -299,7 +303,7 @@ func (l replicatedLog) LinearizableWait(ctx context.Context) error {
 	if why, _ := l.disks.Hanging(); why != "" {
 		return errs.Refusal(why)
 	}
-	return l.reads.wait(ctx)
+	return l.reads.Wait(ctx)
 }
 
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
@@ -336,9 +340,9 @@ func (n *Node) Close() error {
 	n.close.Do(func() {
 		n.flushArchive()
 		if len(n.data.Members().ConfState().GetVoters()) > 1 {
-			n.retire()
+			n.handover.Retire()
 		}
-		n.saveTTLs()
+		n.handover.SaveTTLs()
 		n.cancel()
 	})
 	<-n.done
@@ -382,6 +386,12 @@ func (n *Node) Leader() uint64 {
 	return n.raft.Status().Leader
 }
 
+// MoveLeader transfers the leadership to the voter target, and returns when target is the leader.
+// It returns errs.ErrNotLeader if this member is not the leader.
+func (n *Node) MoveLeader(ctx context.Context, target uint64) error {
+	return n.handover.MoveLeader(ctx, target)
+}
+
 // Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.Status().Term }
 
@@ -415,7 +425,7 @@ func (n *Node) Header(revision int64) *rpcpb.ResponseHeader {
 
 // onLeader is called by the drive loop after each change of the leader or term.
 func (n *Node) onLeader(leader, term uint64, isSelf bool) {
-	n.leadership.set(leader, term, time.Now())
+	n.leadership.Set(leader, term, time.Now())
 	n.fitness.NoteLeader(leader, term)
 	n.monitor.AnnounceLeader(leader)
 	if leader != 0 {
@@ -429,17 +439,20 @@ func (n *Node) onLeader(leader, term uint64, isSelf bool) {
 	n.lg.Info("leader changed", zap.Stringer("leader", member.ID(leader)), zap.Uint64("term", term), zap.Bool("is-self", isSelf))
 }
 
-// proposeErr converts an error of raftnode.Node.Propose to one of the API.
-func proposeErr(err error) error {
+// propose replicates a request and returns its result.
+func (n *Node) propose(ctx context.Context, req *requestpb.InternalRaftRequest) (any, error) {
+	return n.proposer.Propose(ctx, req, false)
+}
+
+// timeoutError returns the error for a request that started at begin and has no result.
+func (n *Node) timeoutError(begin time.Time) error {
 	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, raftnode.ErrOverloaded):
-		return errs.ErrTooManyRequests
-	case errors.Is(err, raftnode.ErrStopped):
-		return errs.ErrStopped
+	case n.leadership.LostSince(begin):
+		return errs.ErrTimeoutDueToLeaderFail
+	case !n.members.QuorumConnected():
+		return errs.ErrTimeoutDueToConnectionLost
 	}
-	return fmt.Errorf("propose: %w", err)
+	return errs.ErrTimeout
 }
 
 // observeSeconds returns a function that adds durations to h.

@@ -49,7 +49,7 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time
 	if reached() {
 		return nil
 	}
-	if err := k.reads.wait(ctx); err != nil { // this member may lag behind
+	if err := k.reads.Wait(ctx); err != nil { // this member may lag behind
 		return err
 	}
 	for end := time.Now().Add(patience); !reached(); {
@@ -61,15 +61,6 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time
 		}
 	}
 	return nil
-}
-
-// identityBytes returns the largest number of bytes that identify adds to an entry.
-func identityBytes(h *requestpb.RequestHeader) int {
-	if h.GetWrite() == nil && h.GetKey() == nil {
-		return 0
-	}
-	added := &requestpb.RequestHeader{Write: h.GetWrite(), Key: h.GetKey(), Room: h.GetRoom()}
-	return added.SizeVT() + 1 // the length of the header may need another byte
 }
 
 // endEpochs lets idempotency keys expire, until ctx ends. Each member measures how long it has seen the current epoch,

@@ -21,7 +21,7 @@ func (l *Leases) SetOwner(ctx context.Context, r *coorddpb.SetOwnerRequest) (*co
 	if err := l.keys.awaitLevel(ctx, member.OwnerLevel, levelPatience, errs.ErrOwnersUnsupported); err != nil {
 		return nil, err
 	}
-	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
+	return response[*coorddpb.SetOwnerResponse](l.keys.proposer.Propose(ctx, &requestpb.InternalRaftRequest{OwnerSet: r}, false))
 }
 
 // ListOwners returns the users who have leases, or whose leases are isolated. A caller without the

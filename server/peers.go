@@ -74,7 +74,7 @@ func (c Config) dialing() peer.Dialing {
 type raftEnd struct{ n *Node }
 
 // Step passes on the messages that package standing allows. Another member may ask for the leadership, see
-// handover.depose.
+// leadership.Handover.Depose.
 func (e raftEnd) Step(msgs []*raftpb.Message) {
 	if msgs = e.n.fitness.Receive(e.n.place.Keeper.Filter(msgs, e.n.Term)); len(msgs) == 0 {
 		return

@@ -1,24 +1,15 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
-	"github.com/coordd/coordd/pkg/wait"
-	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/health"
 )
 
 // Two members that use the same request ids get their own results.
@@ -75,45 +66,4 @@ func tokenOfCollision(t *testing.T, cfgs []Config) (token string, first, second 
 	}
 	t.Fatal("no token makes the ids collide")
 	return "", 0, 0
-}
-
-// laggingLog is a log whose entries are applied late.
-type laggingLog struct{ lag uint64 }
-
-func (l laggingLog) Propose(*raftnode.Proposal) error { return raftnode.ErrStopped }
-func (l laggingLog) Recall(*raftnode.Proposal) bool   { return false }
-func (l laggingLog) Withdraw(*raftnode.Proposal)      {}
-func (l laggingLog) Status() raftnode.Status          { return raftnode.Status{Commit: l.lag} }
-
-// When too many entries wait to be applied, requests are refused. Revokes with priority are refused
-// only later.
-func TestOverload(t *testing.T) {
-	t.Parallel()
-	m, _ := newMetrics(prometheus.NewRegistry())
-	revoke := &requestpb.InternalRaftRequest{LeaseRevoke: &rpcpb.LeaseRevokeRequest{ID: 1}}
-	put := &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}
-	for _, test := range []struct {
-		lag      uint64
-		priority bool
-		request  *requestpb.InternalRaftRequest
-		want     error // ErrStopped comes from the log, so the request was taken
-	}{
-		{maxApplyLag, false, put, errs.ErrStopped},
-		{maxApplyLag + 1, false, put, errs.ErrTooManyRequests},
-		{maxApplyLag + 1, false, revoke, errs.ErrTooManyRequests},
-		{maxApplyLag + 1, true, put, errs.ErrTooManyRequests},
-		{maxRevokeLag, true, revoke, errs.ErrStopped},
-		{maxRevokeLag + 1, true, revoke, errs.ErrTooManyRequests},
-	} {
-		p := &proposer{
-			withdrawal: health.NewWithdrawal(health.Of(nil)),
-
-			raft: laggingLog{test.lag}, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](),
-			metrics: m, maxBytes: 1 << 20, priorityRevoke: test.priority,
-		}
-		p.advance(appliedTerm{})
-		if _, err := p.enqueue(t.Context(), test.request, false); !errors.Is(err, test.want) {
-			t.Errorf("lag %d, priority %t, %v: %v, want %v", test.lag, test.priority, test.request, err, test.want)
-		}
-	}
 }

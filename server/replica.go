@@ -17,7 +17,7 @@ const backgroundJobs = 16
 // newApplier returns the apply loop. n.raft and n.hub must be set.
 func (n *Node) newApplier() *replica.Loop {
 	return replica.NewLoop(n.data, replica.Options{
-		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.caller,
+		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.Caller,
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,
 		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
@@ -54,7 +54,7 @@ func (a applied) UsersChanged(st *auth.State) {
 }
 
 func (a applied) Reached(index, term uint64) {
-	a.n.proposer.reached(term)
+	a.n.proposer.Reached(term)
 	a.n.leases.Applied(index, term)
 }
 
@@ -69,7 +69,7 @@ func (a applied) MembersChanged() {
 func (a applied) TrustChanged() { a.n.monitor.Announce() }
 
 func (a applied) Replaced(term uint64) {
-	a.n.proposer.skipped(term)
+	a.n.proposer.Skipped(term)
 	a.n.checker.Windows.Forget()
 	a.n.leases.Demote()
 	a.n.access.Forget()
@@ -81,7 +81,7 @@ type applyMeter struct{ *metrics }
 
 func (m applyMeter) Entry(res apply.Result) {
 	if res.Request != nil {
-		m.apply.observe(kindOf(res.Request), res.Begin, res.Err)
+		m.apply.observeRequest(res.Request, res.Begin, res.Err)
 	}
 	m.count(res)
 }

@@ -15,7 +15,7 @@ import (
 type rights struct {
 	data   *replica.State
 	leader func() uint64
-	wait   func(ctx context.Context) error // see readIndexer.wait
+	wait   func(ctx context.Context) error // see readindex.Indexer.Wait
 }
 
 // Users returns the published users and roles.

@@ -1,6 +1,8 @@
 package server
 
-import "context"
+import (
+	"context"
+)
 
 // IsReplica reports whether this member is a learner that serves clients.
 func (n *Node) IsReplica() bool { return n.members.IsReplica() }
@@ -27,7 +29,7 @@ func (n *Node) probeLag(ctx context.Context) error {
 		if !n.IsReplica() {
 			promoted()
 		}
-		return n.reads.wait(ctx)
+		return n.reads.Wait(ctx)
 	})
 	return nil
 }

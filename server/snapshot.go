@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync/atomic"
 	"time"
@@ -16,8 +17,12 @@ import (
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
+	"github.com/coordd/coordd/server/internal/transfer"
 	"github.com/coordd/coordd/snap"
 )
+
+// errReceiving refuses a data file while another one arrives. The leader tries again later.
+var errReceiving = errors.New("server: this member is still receiving another snapshot")
 
 // snapshots sends data files to other members and receives them.
 type snapshots struct {
@@ -26,7 +31,7 @@ type snapshots struct {
 	saved  prometheus.Histogram
 	commit func() uint64      // returns Raft's commit index
 	settle func(index uint64) // see replica.Loop.SettleSnapshot
-	pace   pacer
+	pace   transfer.Pacer
 	scrub  *scrub.Scrubber
 	// arriving is the data file that this member is receiving, or nil. There is at most one, since each
 	// takes as much disk space as the data.
@@ -71,7 +76,7 @@ func (s *snapshots) prepare(ctx context.Context, of replica.File, file *backend.
 		return nil, errors.Join(err, file.Close())
 	}
 	s.scrub.VerifyOnWrite(ctx, of, file)
-	data := pacedFile{file, ctx, s.pace}
+	data := s.pace.File(ctx, file)
 	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: data, Close: file.Close}, nil
 }
 
@@ -91,7 +96,7 @@ func (s *snapshots) store(ctx context.Context, meta *raftpb.SnapshotMetadata, si
 	defer s.arriving.Store(nil)
 	h := snap.Header{Position: snap.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}, Size: size}
 	begin := time.Now()
-	if err := replica.Receive(ctx, s.files, h, file, s.pace.disk); err != nil {
+	if err := replica.Receive(ctx, s.files, h, file, s.pace.Disk); err != nil {
 		return err
 	}
 	s.saved.Observe(time.Since(begin).Seconds())
@@ -106,4 +111,23 @@ func positionSnapshot(pos backend.Position) (*raftpb.Snapshot, error) {
 		return nil, err
 	}
 	return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &pos.Index, Term: &pos.Term, ConfState: cs}}, nil
+}
+
+// arrival is a data file that this member is receiving.
+type arrival struct {
+	io.Reader
+	size int64
+	read atomic.Int64
+}
+
+// Read reads the next part of the data file.
+func (a *arrival) Read(p []byte) (int, error) {
+	n, err := a.Reader.Read(p)
+	a.read.Add(int64(n))
+	return n, err
+}
+
+// String describes the progress, for the status of the member.
+func (a *arrival) String() string {
+	return fmt.Sprintf("receiving a snapshot of the leader: %d of %d MB", a.read.Load()>>20, a.size>>20)
 }

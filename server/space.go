@@ -6,6 +6,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/pkg/vfs"
+	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/internal/space"
 )
 
@@ -59,7 +60,7 @@ func (m spaceMember) Flush(ctx context.Context) error { return m.n.applier.Flush
 func (m spaceMember) WaitCompacted(ctx context.Context) error { return m.n.applier.WaitCompacted(ctx) }
 
 func (m spaceMember) ReleaseWAL(keep int64) error {
-	return proposeErr(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
+	return proposal.APIError(m.n.raft.CompactWithin(m.n.data.File().Position().Index, uint64(keep)))
 }
 
 func (m spaceMember) HeldBytes() int64 { return m.n.store.Log.HeldBytes() }

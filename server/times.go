@@ -75,7 +75,7 @@ func (k *Keys) RevisionAt(ctx context.Context, t time.Time) (int64, error) {
 func (k *Keys) timeline(ctx context.Context, linearizable bool) (timeline.View, error) {
 	err := cmp.Or(k.withdrawal.Err(), k.data.Trusted())
 	if err == nil && linearizable {
-		err = k.reads.wait(ctx)
+		err = k.reads.Wait(ctx)
 	}
 	return k.data.Timeline(), err
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,60 +15,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/snap"
 )
-
-// A data file is sent at the configured rate, and yields to the WAL. Sending ends with the leadership.
-func TestPacer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		leads := true
-		p := newPacer(new(pace.Pacer), 1<<20)
-		p.leads = func() bool { return leads }
-		send := func(ctx context.Context) (time.Duration, int, error) {
-			begin := time.Now()
-			var got bytes.Buffer
-			n, err := pacedFile{bytes.NewReader(make([]byte, 11<<20)), ctx, p}.WriteTo(&got)
-			if int(n) != got.Len() {
-				t.Errorf("%d bytes reported, %d written", n, got.Len())
-			}
-			return time.Since(begin), got.Len(), err
-		}
-		const want = 11*time.Second - time.Second/piecesPerSecond // the first piece does not wait
-		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != want {
-			t.Errorf("sent %d bytes in %v: %v", n, took, err)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
-		defer cancel()
-		if _, n, err := send(ctx); err == nil || n > 3<<20 {
-			t.Errorf("sent %d bytes for a caller that had gone: %v", n, err)
-		}
-		p.limit = nil
-		if took, n, err := send(t.Context()); err != nil || n != 11<<20 || took != 0 {
-			t.Errorf("without a limit: sent %d bytes in %v: %v", n, took, err)
-		}
-		begin := time.Now()
-		_, err := pacedFile{bytes.NewReader(make([]byte, 11<<20)), t.Context(), p}.WriteTo(delaysWAL{p.disk})
-		if took := time.Since(begin); err != nil || took != (11+10)*10*time.Millisecond {
-			t.Errorf("beside slow flushes: sent in %v: %v", took, err)
-		}
-		leads = false
-		if _, n, err := send(t.Context()); !errors.Is(err, errs.ErrLeaderChanged) || n != 0 {
-			t.Errorf("not the leader: sent %d bytes: %v", n, err)
-		}
-	})
-}
-
-// delaysWAL is a writer that takes 10 ms, and delays a flush of the WAL by more than that.
-type delaysWAL struct{ disk *pace.Pacer }
-
-func (d delaysWAL) Write(p []byte) (int, error) {
-	<-time.After(10 * time.Millisecond)
-	d.disk.Flushed(20 * time.Millisecond)
-	return len(p), nil
-}
 
 // behind starts a cluster whose last member is down and needs a snapshot, which the others send slowly.
 func behind(t *testing.T) (c *cluster, away int) { return behindAt(t, 64<<10) }
@@ -129,7 +78,7 @@ func (c *cluster) arrives(n *Node) {
 func (c *cluster) hasten() {
 	for _, n := range c.nodes {
 		if n != nil {
-			n.snapshots.pace.limit.SetLimit(rate.Inf)
+			n.snapshots.pace.Limit.SetLimit(rate.Inf)
 		}
 	}
 }
@@ -235,8 +184,8 @@ func TestLowSnapshotRate(t *testing.T) {
 			}
 			leader := c.leader()
 			next := c.nodes[slices.IndexFunc(c.nodes, func(o *Node) bool { return o != n && o != leader })]
-			next.snapshots.pace.limit.SetLimit(rate.Inf)
-			next.snapshots.pace.limit.SetBurst(maxPiece)
+			next.snapshots.pace.Limit.SetLimit(rate.Inf)
+			next.snapshots.pace.Limit.SetBurst(1 << 20)
 			if err := leader.MoveLeader(within(t, testWait), next.ID()); err != nil {
 				t.Fatal(err)
 			}

@@ -35,7 +35,7 @@ func (m accessMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequ
 	return m.n.propose(ctx, r)
 }
 
-func (m accessMember) LinearizableWait(ctx context.Context) error { return m.n.reads.wait(ctx) }
+func (m accessMember) LinearizableWait(ctx context.Context) error { return m.n.reads.Wait(ctx) }
 
 func (m accessMember) Applied() uint64 { return m.n.data.AppliedIndex() }
 

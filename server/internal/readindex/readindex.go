@@ -1,4 +1,20 @@
-package server
+// Package readindex makes local reads linearizable, with Raft's ReadIndex requests.
+//
+// A reader calls [Indexer.Wait], and then reads the published state of its member. Readers wait in rounds. In a round,
+// the member asks the leader for its commit index, and waits until it has applied that index. So many readers cost one
+// exchange with the leader. Serializable reads do not use this package.
+//
+// # Invariants
+//
+//   - A round begins after all of its readers have arrived, and after the previous round has ended. A reader never
+//     joins a running round, whose index may lack a write that was acknowledged before the reader came.
+//   - All readers that wait until the end of a round get the same result. One that gives up does not end the round.
+//
+// # Goroutines and locks
+//
+// One goroutine runs the rounds in [Indexer.Run]. Raft's drive loop calls [Indexer.Answer], and any goroutine may call
+// the other methods. One mutex guards the round that new readers join. Nothing blocks while it is held.
+package readindex
 
 import (
 	"context"
@@ -18,36 +34,37 @@ import (
 // to or from the leader may be lost.
 const readRetry = 500 * time.Millisecond
 
-// readRaft is the part of Raft that linearizable reads use.
-type readRaft interface {
-	// ReadIndex asks the leader for its commit index. The answer arrives in readIndexer.answer.
-	ReadIndex(id uint64) error
+// Options are what an Indexer needs of its member. All are required.
+type Options struct {
+	Ask           func(id uint64) error // sends a ReadIndex request, whose answer arrives in [Indexer.Answer]
+	IDs           *idutil.Generator
+	LeaderChanged func() <-chan struct{} // returns a channel that is closed at the next change of the leader
+	Applied       *wait.WaitTime         // the applied index
+	Timeout       time.Duration          // of a round
+	Ending        <-chan struct{}        // closed when the member begins to stop
+	Withdrawal    *health.Withdrawal
+	Slow, Failed  prometheus.Counter  // requests that were repeated for lack of an answer, and rounds without one
+	Shared        prometheus.Observer // number of readers of each round
 }
 
-// readIndexer makes local reads linearizable. It asks the leader for its commit index, and waits
-// until this member has applied that index. Readers that arrive during a round share the next one.
-// Any goroutine may call wait and leaderIndex.
-type readIndexer struct {
-	raft       readRaft
-	ids        *idutil.Generator
-	leadership *leadership
-	applied    *wait.WaitTime  // the applied index
-	timeout    time.Duration   // of a round
-	ending     <-chan struct{} // closed when the member begins to stop
-	withdrawal *health.Withdrawal
-	slow, fail prometheus.Counter
-	shared     prometheus.Observer // number of readers of each round
-
+// Indexer makes the reads of one member linearizable.
+type Indexer struct {
+	o       Options
 	rounds  readRounds
 	answers sync.Map // ReadIndex request id -> chan uint64
 }
 
-// wait waits until this member has applied and published everything that was committed in the
+// New returns an Indexer. Its readers wait until Run is called.
+func New(o Options) *Indexer {
+	return &Indexer{o: o, rounds: readRounds{wake: make(chan struct{}, 1)}}
+}
+
+// Wait waits until this member has applied and published everything that was committed in the
 // cluster before the call. The errors are ErrTimeout if there is no leader or quorum, ErrStopped if
 // the member stops, that of the withdrawal, and that of ctx.
-func (r *readIndexer) wait(ctx context.Context) error {
+func (r *Indexer) Wait(ctx context.Context) error {
 	defer trace.Step(ctx, "linearize", time.Now())
-	if err := r.withdrawal.Err(); err != nil {
+	if err := r.o.Withdrawal.Err(); err != nil {
 		return err
 	}
 	round := r.rounds.join()
@@ -55,8 +72,8 @@ func (r *readIndexer) wait(ctx context.Context) error {
 		select {
 		case <-round.done:
 			return round.err
-		case <-r.withdrawal.Wakeup():
-			if err := r.withdrawal.Err(); err != nil {
+		case <-r.o.Withdrawal.Wakeup():
+			if err := r.o.Withdrawal.Err(); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -65,11 +82,11 @@ func (r *readIndexer) wait(ctx context.Context) error {
 	}
 }
 
-// leaderIndex returns the commit index of the leader. A majority has confirmed the leader after the
-// call. leaderIndex does not wait until this member has applied that index. Its errors are those of
-// wait.
-func (r *readIndexer) leaderIndex(ctx context.Context) (uint64, error) {
-	timeout := time.NewTimer(r.timeout)
+// LeaderIndex returns the commit index of the leader. A majority has confirmed the leader after the
+// call. LeaderIndex does not wait until this member has applied that index. Its errors are those of
+// Wait.
+func (r *Indexer) LeaderIndex(ctx context.Context) (uint64, error) {
+	timeout := time.NewTimer(r.o.Timeout)
 	defer timeout.Stop()
 	index, err := r.readIndex(ctx, timeout.C)
 	if err != nil && ctx.Err() != nil {
@@ -78,8 +95,8 @@ func (r *readIndexer) leaderIndex(ctx context.Context) (uint64, error) {
 	return index, err
 }
 
-// run runs one round after the other until ctx ends.
-func (r *readIndexer) run(ctx context.Context) error {
+// Run runs one round after the other until ctx ends.
+func (r *Indexer) Run(ctx context.Context) error {
 	defer r.rounds.stop(errs.ErrStopped)
 	for {
 		select {
@@ -88,23 +105,23 @@ func (r *readIndexer) run(ctx context.Context) error {
 			return nil
 		}
 		if round := r.rounds.take(); round != nil {
-			r.shared.Observe(float64(round.readers))
+			r.o.Shared.Observe(float64(round.readers))
 			round.finish(r.catchUp(ctx))
 		}
 	}
 }
 
 // catchUp asks for the leader's commit index, and waits until this member has applied it.
-func (r *readIndexer) catchUp(ctx context.Context) error {
-	timeout := time.NewTimer(r.timeout)
+func (r *Indexer) catchUp(ctx context.Context) error {
+	timeout := time.NewTimer(r.o.Timeout)
 	defer timeout.Stop()
 	index, err := r.readIndex(ctx, timeout.C)
 	if err != nil {
-		r.fail.Inc()
+		r.o.Failed.Inc()
 		return err
 	}
 	select {
-	case <-r.applied.Wait(index):
+	case <-r.o.Applied.Wait(index):
 		return nil
 	case <-timeout.C:
 		return errs.ErrTimeout
@@ -116,7 +133,7 @@ func (r *readIndexer) catchUp(ctx context.Context) error {
 // readIndex returns the leader's commit index. It repeats the request when there is no answer and
 // when the leader changes, since a former leader does not answer. It accepts the answer to any of
 // these requests: all were made after the readers of the round had arrived.
-func (r *readIndexer) readIndex(ctx context.Context, timeout <-chan time.Time) (uint64, error) {
+func (r *Indexer) readIndex(ctx context.Context, timeout <-chan time.Time) (uint64, error) {
 	answer := make(chan uint64, 1)
 	var ids []uint64
 	defer func() {
@@ -127,33 +144,33 @@ func (r *readIndexer) readIndex(ctx context.Context, timeout <-chan time.Time) (
 	retry := time.NewTimer(readRetry)
 	defer retry.Stop()
 	for {
-		if err := r.withdrawal.Err(); err != nil {
+		if err := r.o.Withdrawal.Err(); err != nil {
 			return 0, err
 		}
-		id, changed := r.ids.Next(), r.leadership.changed()
+		id, changed := r.o.IDs.Next(), r.o.LeaderChanged()
 		ids = append(ids, id)
 		r.answers.Store(id, answer)
-		_ = r.raft.ReadIndex(id) // fails only if Raft has stopped; then ctx ends
+		_ = r.o.Ask(id) // fails only if Raft has stopped; then ctx ends
 		select {
 		case index := <-answer:
 			return index, nil
 		case <-retry.C:
-			r.slow.Inc()
+			r.o.Slow.Inc()
 			retry.Reset(readRetry)
 		case <-changed:
 		case <-timeout:
 			return 0, errs.ErrTimeout
 		case <-ctx.Done():
 			return 0, errs.ErrStopped
-		case <-r.ending:
+		case <-r.o.Ending:
 			return 0, errs.ErrStopped
 		}
 	}
 }
 
-// answer receives Raft's answer to the ReadIndex request id. The drive loop calls it, so it must
+// Answer receives Raft's answer to the ReadIndex request id. The drive loop calls it, so it must
 // not block.
-func (r *readIndexer) answer(id, index uint64) {
+func (r *Indexer) Answer(id, index uint64) {
 	if c, ok := r.answers.Load(id); ok {
 		select {
 		case c.(chan uint64) <- index:

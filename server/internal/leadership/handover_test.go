@@ -1,4 +1,4 @@
-package server
+package leadership
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 // scriptedRaft answers with one progress after the other, and repeats the last one.
 type scriptedRaft struct {
-	transferRaft
+	Raft
 	answers []map[uint64]tracker.Progress
 }
 
@@ -56,12 +56,12 @@ func TestSuccessorWaitsForHigherRank(t *testing.T) {
 		"forgotten meanwhile": {[]voters{{1: active, 2: silent}, {1: silent, 2: silent}}, 1, 200 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := &handover{
-				raft: &scriptedRaft{answers: x.answers}, electionTimeout: time.Second,
-				connectedTo: func(uint64) bool { return true }, rank: func(id uint64) int64 { return ranks[id] },
+			h := &Handover{
+				Raft: &scriptedRaft{answers: x.answers}, ElectionTimeout: time.Second,
+				ConnectedTo: func(uint64) bool { return true }, Rank: func(id uint64) int64 { return ranks[id] },
 			}
 			begin := time.Now()
-			if got := h.successor(t.Context()); got != x.want || time.Since(begin) != x.waits {
+			if got := h.Successor(t.Context()); got != x.want || time.Since(begin) != x.waits {
 				t.Errorf("%s: chose %d after %v, want %d after %v", name, got, time.Since(begin), x.want, x.waits)
 			}
 		})

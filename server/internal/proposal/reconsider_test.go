@@ -1,4 +1,4 @@
-package server
+package proposal
 
 import (
 	"bytes"
@@ -6,15 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/pkg/idutil"
-	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
-	"github.com/coordd/coordd/server/internal/health"
 )
 
 // proposals is a log that records the proposals.
@@ -24,6 +20,10 @@ func (l *proposals) Propose(p *raftnode.Proposal) error { *l = append(*l, p); re
 func (l *proposals) Recall(*raftnode.Proposal) bool     { return false }
 func (l *proposals) Withdraw(*raftnode.Proposal)        {}
 func (l *proposals) Status() raftnode.Status            { return raftnode.Status{} }
+
+func (l *proposals) ProposeConf(p *raftnode.Proposal, _ raftpb.ConfChangeI) error {
+	return l.Propose(p)
+}
 
 // A request without a result is proposed again only if its old proposal can never be applied. If a
 // snapshot may contain its effect, the outcome is unknown.
@@ -48,25 +48,19 @@ func TestReconsider(t *testing.T) {
 		"repeated after the snapshot": {{bound: 0, applied: 6, snapshot: true}, {bound: 6, applied: 7, again: true}, {bound: 7, applied: 8, again: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, _ := newMetrics(prometheus.NewRegistry())
 			var log proposals
-			p := &proposer{
-				withdrawal: health.NewWithdrawal(health.Of(nil)),
-
-				raft: &log, member: 1, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](), metrics: m,
-				maxBytes: 1000, timedOut: func(time.Time) error { return unknown },
-			}
-			p.advance(appliedTerm{term: 5})
-			w, err := p.enqueue(t.Context(), &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}, false)
+			p := newProposer(&log)
+			p.TimedOut = func(time.Time) error { return unknown }
+			w, err := p.Enqueue(t.Context(), &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for i, s := range steps {
 				before := len(log)
 				if s.snapshot {
-					p.skipped(s.applied)
+					p.Skipped(s.applied)
 				} else {
-					p.reached(s.applied)
+					p.Reached(s.applied)
 				}
 				w.seen = p.applied.Load()
 				if err := w.reconsider(s.bound); !errors.Is(err, s.err) {

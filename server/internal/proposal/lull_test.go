@@ -1,4 +1,4 @@
-package server
+package proposal
 
 import (
 	"context"
@@ -8,14 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/pkg/idutil"
-	"github.com/coordd/coordd/pkg/wait"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/health"
 )
@@ -35,16 +30,12 @@ func TestRequestsInLull(t *testing.T) {
 				var state atomic.Pointer[health.State]
 				state.Store(new(health.State))
 				ending, aside := make(chan struct{}), &health.State{Aside: "another cluster has its place"}
-				m, _ := newMetrics(prometheus.NewRegistry())
-				p := &proposer{
-					raft: silentLog{}, ids: idutil.New(1, time.Now()), waits: wait.New[apply.Result](), metrics: m, maxBytes: 1 << 20,
-					withdrawal: health.NewWithdrawal(func() health.State { return *state.Load() }), trusted: func() error { return nil },
-					timeout: timeout, timedOut: func(time.Time) error { return errs.ErrTimeout }, ending: ending,
-				}
-				p.advance(appliedTerm{})
+				p := newProposer(silentLog{})
+				p.Timeout, p.Ending = timeout, ending
+				p.Withdrawal = health.NewWithdrawal(func() health.State { return *state.Load() })
 				running, stop := context.WithCancel(t.Context())
 				defer stop()
-				go func() { _ = p.runLulls(running) }()
+				go func() { _ = p.RunLulls(running) }()
 				synctest.Wait()
 				if _, ok := p.lullSince(p.applied.Load()); !ok {
 					t.Fatal("there is no lull")
@@ -59,7 +50,7 @@ func TestRequestsInLull(t *testing.T) {
 						if want == nil {
 							want, at = errs.ErrTimeout, time.Now().Add(timeout)
 						}
-						_, err := p.propose(ctx, &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}, false)
+						_, err := p.Propose(ctx, &requestpb.InternalRaftRequest{Put: &rpcpb.PutRequest{Key: []byte("k")}}, false)
 						if late := time.Since(at); late != 0 || fmt.Sprint(err) != want.Error() {
 							t.Errorf("%s after %v: %v, %v late, want %v", event, after, err, late, want)
 						}
@@ -73,11 +64,11 @@ func TestRequestsInLull(t *testing.T) {
 					close(ending)
 				case "withdrawal":
 					state.Store(aside)
-					p.withdrawal.Wake()
+					p.Withdrawal.Wake()
 				case "cancel":
 					cancel()
 				case "term":
-					p.reached(2)
+					p.Reached(6)
 				}
 				if event != "stop" { // after a stop, the goroutine of the lull must not need time to end
 					time.Sleep(timeout)

@@ -1,4 +1,4 @@
-package server
+package proposal
 
 import (
 	"context"
@@ -18,19 +18,19 @@ type lull struct {
 
 // lullSince returns a channel that is closed when the progress is no longer seen, when this member is withdrawn or
 // stops, and long before a new request times out. It returns false if there is no such lull.
-func (p *proposer) lullSince(seen *appliedTerm) (<-chan struct{}, bool) {
+func (p *Proposer) lullSince(seen *appliedTerm) (<-chan struct{}, bool) {
 	if l := p.lull.Load(); l != nil && l.seen == seen {
 		return l.over, true
 	}
 	return nil, false
 }
 
-// runLulls begins one lull after the other, until ctx ends. Without it, each request watches for all events itself.
-func (p *proposer) runLulls(ctx context.Context) error {
-	tick := time.NewTicker(p.timeout / lullsPerTimeout)
+// RunLulls begins one lull after the other, until ctx ends. Without it, each request watches for all events itself.
+func (p *Proposer) RunLulls(ctx context.Context) error {
+	tick := time.NewTicker(p.Timeout / lullsPerTimeout)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		l, withdrawn := &lull{p.applied.Load(), make(chan struct{})}, p.withdrawal.Wakeup()
+		l, withdrawn := &lull{p.applied.Load(), make(chan struct{})}, p.Withdrawal.Wakeup()
 		p.lull.Store(l)
 		select {
 		case <-l.seen.next:
