@@ -93,7 +93,7 @@ func (n *Node) archiveReport() *coorddpb.Archive {
 }
 
 // registerArchive registers the metrics of the archive. They are 0 if there is none.
-func (n *Node) registerArchive(r *registry) {
+func registerArchive(r *registry, n *Node) {
 	gauge := func(name, help string, value func(*coorddpb.Archive) float64) {
 		r.gaugeFunc("coordd_archive_"+name, help, func() float64 { return value(n.archiveReport()) })
 	}

@@ -104,7 +104,7 @@ func (n *Node) isolated() bool {
 }
 
 // registerHealth registers the metrics of the state. Alarms have their own.
-func (n *Node) registerHealth(r *registry) {
+func registerHealth(r *registry, n *Node) {
 	r.gaugeFunc("coordd_disk_hangs", "1 while a write to a disk of this member does not finish.",
 		func() float64 { return bit(n.Health().Disk != "") })
 	r.gaugeFunc("coordd_cut_off", "1 while this voter sends its clients away because no leader answers it.",

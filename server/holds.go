@@ -5,7 +5,6 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -82,28 +81,13 @@ func (n *Node) holds() (list []*coorddpb.Hold) {
 }
 
 // registerHolds registers the metrics of members that catch up.
-func (n *Node) registerHolds(r *registry) {
-	r.add(followerLag{n.raft})
+func registerHolds(r *registry, n *Node) {
+	const help = "Size of the entries that another member lacks, by their source: memory, disk or snapshot. Only the leader has it."
+	r.gaugeVecFunc("coordd_follower_behind_bytes", help, []string{"To", "source"}, func(emit emitFunc) {
+		for _, f := range n.raft.Followers() {
+			emit(float64(f.BehindBytes), member.ID(f.ID).String(), string(f.Source))
+		}
+	})
 	r.gaugeFunc("coordd_wal_held_bytes", "Size of the WAL segments that are kept only for other members.",
 		func() float64 { return float64(n.store.Log.HeldBytes()) })
-}
-
-// followerLag collects how far the other members are behind a leader.
-type followerLag struct{ raft *raftnode.Node }
-
-func followerLagDesc() *prometheus.Desc {
-	return prometheus.NewDesc("coordd_follower_behind_bytes",
-		"Size of the entries that another member lacks, by their source: memory, disk or snapshot. Only the leader has it.",
-		[]string{"To", "source"}, nil)
-}
-
-// Describe implements prometheus.Collector.
-func (c followerLag) Describe(out chan<- *prometheus.Desc) { out <- followerLagDesc() }
-
-// Collect implements prometheus.Collector.
-func (c followerLag) Collect(out chan<- prometheus.Metric) {
-	for _, f := range c.raft.Followers() {
-		out <- prometheus.MustNewConstMetric(followerLagDesc(), prometheus.GaugeValue, float64(f.BehindBytes),
-			member.ID(f.ID).String(), string(f.Source))
-	}
 }

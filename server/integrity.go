@@ -65,10 +65,7 @@ func (m checkedMember) Propose(ctx context.Context, r *requestpb.InternalRaftReq
 	return err
 }
 
-func (m checkedMember) DataBytes() int64 {
-	_, used := m.n.data.File().Size()
-	return used
-}
+func (m checkedMember) DataBytes() int64 { return m.n.dataBytes() }
 
 func (m checkedMember) Copied() uint64 { return m.n.data.File().Copied() }
 

@@ -51,13 +51,8 @@ type Keys struct {
 func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (res query.Result, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("Range", begin, err) }()
-	if err := cmp.Or(k.withdrawal.Err(), k.data.Trusted()); err != nil {
+	if err := k.awaitRead(ctx, !r.Serializable); err != nil {
 		return query.Result{}, err
-	}
-	if !r.Serializable {
-		if err := k.reads.Wait(ctx); err != nil {
-			return query.Result{}, err
-		}
 	}
 	k.metrics.ranges.Inc()
 	reading := time.Now()
@@ -76,6 +71,14 @@ func (k *Keys) Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row 
 	return res, err
 }
 
+// awaitRead returns nil as soon as this member may answer a read from its published state.
+func (k *Keys) awaitRead(ctx context.Context, linearizable bool) error {
+	if err := cmp.Or(k.withdrawal.Err(), k.data.Trusted()); err != nil || !linearizable {
+		return err
+	}
+	return k.reads.Wait(ctx)
+}
+
 // LinearizableWait waits until this member has applied and published everything that was committed
 // in the cluster before the call. A local read after that is linearizable. The errors are
 // ErrTimeout if there is no leader or quorum, ErrStopped if the member stops, and that of the
@@ -84,22 +87,7 @@ func (k *Keys) LinearizableWait(ctx context.Context) error { return k.reads.Wait
 
 // Put sets the value of a key.
 func (k *Keys) Put(ctx context.Context, r *rpcpb.PutRequest) (*rpcpb.PutResponse, error) {
-	req := &requestpb.InternalRaftRequest{Put: r}
-	if err := k.prepareTTLs(ctx, req); err != nil {
-		return nil, err
-	}
-	if err := k.rights.mayPropose(ctx, req); err != nil {
-		return nil, err
-	}
-	c, turn, err := k.awaitTurn(ctx, req)
-	if err != nil {
-		return nil, k.unlessApplied(ctx, req, err)
-	}
-	defer k.endTurn(ctx, turn)
-	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
-		return nil, k.unlessApplied(ctx, req, err)
-	}
-	return response[*rpcpb.PutResponse](k.write(ctx, req, c, false))
+	return response[*rpcpb.PutResponse](k.writeInTurn(ctx, &requestpb.InternalRaftRequest{Put: r}, r, false))
 }
 
 // DeleteRange deletes keys. See Txn for responses that need much memory.
@@ -139,7 +127,11 @@ func (k *Keys) TxnLater(ctx context.Context, r *rpcpb.TxnRequest) (*rpcpb.TxnRes
 }
 
 func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*rpcpb.TxnResponse, error) {
-	req := &requestpb.InternalRaftRequest{Txn: r}
+	return response[*rpcpb.TxnResponse](k.writeInTurn(ctx, &requestpb.InternalRaftRequest{Txn: r}, r, later))
+}
+
+// writeInTurn checks the put or transaction r, which req contains, and replicates it when it is its user's turn.
+func (k *Keys) writeInTurn(ctx context.Context, req *requestpb.InternalRaftRequest, r interface{ SizeVT() int }, later bool) (any, error) {
 	if err := k.prepareTTLs(ctx, req); err != nil {
 		return nil, err
 	}
@@ -151,17 +143,20 @@ func (k *Keys) writeTxn(ctx context.Context, r *rpcpb.TxnRequest, later bool) (*
 		return nil, k.unlessApplied(ctx, req, err)
 	}
 	defer k.endTurn(ctx, turn)
-	if err := k.data.Reserve(ctx, r); err != nil {
-		return nil, err
+	txn, isTxn := r.(*rpcpb.TxnRequest)
+	if isTxn {
+		if err := k.data.Reserve(ctx, txn); err != nil {
+			return nil, err
+		}
 	}
 	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
 		return nil, k.unlessApplied(ctx, req, err)
 	}
 	resp, err := k.write(ctx, req, c, later)
-	if errors.Is(err, errs.ErrFutureRev) {
-		k.ahead.RefusedTxn(r)
+	if isTxn && errors.Is(err, errs.ErrFutureRev) {
+		k.ahead.RefusedTxn(txn)
 	}
-	return response[*rpcpb.TxnResponse](resp, err)
+	return resp, err
 }
 
 // write replicates a write of keys, and returns its result.
@@ -183,13 +178,8 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, c 
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {
 	begin := time.Now()
 	defer func() { k.metrics.request.observe("ReadonlyTxn", begin, err) }()
-	if err := cmp.Or(k.withdrawal.Err(), k.data.Trusted()); err != nil {
+	if err := k.awaitRead(ctx, !check.Serializable(r)); err != nil {
 		return nil, err
-	}
-	if !check.Serializable(r) {
-		if err := k.reads.Wait(ctx); err != nil {
-			return nil, err
-		}
 	}
 	defer trace.Step(ctx, "read", time.Now())
 	req := &requestpb.InternalRaftRequest{Txn: r}

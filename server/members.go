@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
@@ -15,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/proposal"
 	"github.com/coordd/coordd/server/membership"
 )
@@ -123,9 +123,7 @@ func (v leaderView) CaughtUp(ctx context.Context, id uint64) (bool, error) {
 		case try >= v.n.cfg.ElectionTicks/2:
 			return false, nil
 		}
-		select {
-		case <-time.After(v.n.cfg.Tick):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, v.n.cfg.Tick) != nil {
 			return false, ctx.Err()
 		}
 	}

@@ -57,6 +57,12 @@ func (r *registry) counter(name, help string) prometheus.Counter {
 	return c
 }
 
+func (r *registry) counterVec(name, help string, labels ...string) *prometheus.CounterVec {
+	c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	r.add(c)
+	return c
+}
+
 func (r *registry) gauge(name, help string) prometheus.Gauge {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	r.add(g)
@@ -65,6 +71,35 @@ func (r *registry) gauge(name, help string) prometheus.Gauge {
 
 func (r *registry) gaugeFunc(name, help string, f func() float64) {
 	r.add(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f))
+}
+
+// collector reads its series at each scrape. So those of a member or quota disappear when it is removed.
+type collector struct {
+	descs   []*prometheus.Desc
+	collect func(out chan<- prometheus.Metric)
+}
+
+// Describe implements prometheus.Collector.
+func (c *collector) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range c.descs {
+		out <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(out chan<- prometheus.Metric) { c.collect(out) }
+
+// emitFunc adds one series to a scrape.
+type emitFunc func(value float64, labels ...string)
+
+// gaugeVecFunc registers a gauge with labels, whose series f emits at each scrape.
+func (r *registry) gaugeVecFunc(name, help string, labels []string, f func(emitFunc)) {
+	desc := prometheus.NewDesc(name, help, labels, nil)
+	r.add(&collector{[]*prometheus.Desc{desc}, func(out chan<- prometheus.Metric) {
+		f(func(value float64, labels ...string) {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
+		})
+	}})
 }
 
 // info registers a gauge with the value 1, whose information is in a label.
@@ -122,19 +157,23 @@ func newMetrics(to prometheus.Registerer) (*metrics, *registry) {
 }
 
 // registerNode registers the metrics that are read from the running node.
-func (n *Node) registerNode(r *registry) error {
-	r.add(peersCollector{n})
-	r.add(alarmsCollector{n})
-	r.add(versionCollector{n})
-	r.add(quotaCollector{n})
-	r.add(newFitnessCollector(n))
-	n.registerQueues(r)
-	n.registerHolds(r)
-	n.registerArchive(r)
-	n.registerBackups(r)
-	n.registerHealth(r)
+func registerNode(r *registry, n *Node) error {
+	registerPeers(r, n)
+	registerAlarms(r, n)
+	registerQuotas(r, n)
+	registerFitness(r, n)
+	registerQueues(r, n)
+	registerHolds(r, n)
+	registerArchive(r, n)
+	registerBackups(r, n)
+	registerHealth(r, n)
 	registerProcess(r)
 	registerUnused(r)
+	r.gaugeVecFunc("etcd_cluster_version", "Version of the cluster.", []string{"cluster_version"}, func(emit emitFunc) {
+		if v, err := member.ParseVersion(n.ClusterVersion()); err == nil { // there is none until the members agree
+			emit(1, v.String())
+		}
+	})
 	r.info("etcd_server_id", "Id of this member.", "server_id", member.ID(n.id).String())
 	r.info("etcd_server_version", "Version of the API.", "server_version", APIVersion)
 	r.info("etcd_server_go_version", "Version of Go that this program was built with.", "server_go_version", runtime.Version())
@@ -164,23 +203,6 @@ func (n *Node) registerNode(r *registry) error {
 		return fmt.Errorf("server: register metrics: %w (each node in a program needs its own registerer)", r.err)
 	}
 	return nil
-}
-
-// versionCollector collects the version of the cluster. There is none until the members have agreed on it.
-type versionCollector struct{ n *Node }
-
-func clusterVersionDesc() *prometheus.Desc {
-	return prometheus.NewDesc("etcd_cluster_version", "Version of the cluster.", []string{"cluster_version"}, nil)
-}
-
-// Describe implements prometheus.Collector.
-func (c versionCollector) Describe(out chan<- *prometheus.Desc) { out <- clusterVersionDesc() }
-
-// Collect implements prometheus.Collector.
-func (c versionCollector) Collect(out chan<- prometheus.Metric) {
-	if v, err := member.ParseVersion(c.n.ClusterVersion()); err == nil {
-		out <- prometheus.MustNewConstMetric(clusterVersionDesc(), prometheus.GaugeValue, 1, v.String())
-	}
 }
 
 func bit(b bool) float64 {

@@ -19,26 +19,19 @@ type fitnessCollector struct {
 	symptom, delay, moves *prometheus.Desc
 }
 
-func newFitnessCollector(n *Node) fitnessCollector {
+func registerFitness(r *registry, n *Node) {
 	labels := []string{"kind", "member", "other"}
-	return fitnessCollector{
+	c := fitnessCollector{
 		n: n,
 		symptom: prometheus.NewDesc("coordd_symptom",
 			"1 while a member, or its link to the other one, is sick. 0 for a voter that was compared and is not.", labels, nil),
 		delay: prometheus.NewDesc("coordd_symptom_delay_seconds", "Measured delay of a slow voter or link.", labels, nil),
 		moves: prometheus.NewDesc("coordd_leader_moves_total", "Number of changes of the leader because of a symptom.", []string{"kind"}, nil),
 	}
+	r.add(&collector{[]*prometheus.Desc{c.symptom, c.delay, c.moves}, c.collect})
 }
 
-// Describe implements prometheus.Collector.
-func (c fitnessCollector) Describe(out chan<- *prometheus.Desc) {
-	out <- c.symptom
-	out <- c.delay
-	out <- c.moves
-}
-
-// Collect implements prometheus.Collector.
-func (c fitnessCollector) Collect(out chan<- prometheus.Metric) {
+func (c fitnessCollector) collect(out chan<- prometheus.Metric) {
 	// The maps hold one series for members with the same name. Two would fail the whole scrape.
 	symptoms, delays := map[[3]string]float64{}, map[[3]string]float64{}
 	report := c.n.fitness.Report()

@@ -34,29 +34,24 @@ func newNetwork(all *registry) network {
 	removed := new(atomic.Pointer[func() []member.ID])
 	r := &registry{to: pruning{all.to, removed}}
 	defer func() { all.err = errors.Join(all.err, r.err) }()
-	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		c := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-		r.add(c)
-		return c
-	}
 	transfer := func(what, label string) transfers {
 		name := "etcd_network_snapshot_" + what
 		inflight := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name + "_inflights_total", Help: "Number of snapshots that are being transferred."}, []string{label})
 		r.add(inflight)
 		return transfers{
 			inflight: inflight,
-			fine:     counter(name+"_success", "Number of snapshots transferred.", label),
-			failed:   counter(name+"_failures", "Number of snapshots whose transfer failed.", label),
+			fine:     r.counterVec(name+"_success", "Number of snapshots transferred.", label),
+			failed:   r.counterVec(name+"_failures", "Number of snapshots whose transfer failed.", label),
 			seconds:  r.histogramVec(name+"_total_duration_seconds", "Time to transfer a snapshot.", 0.1, 2, 10, label),
 		}
 	}
 	return network{
 		removed:      removed,
-		sent:         counter("etcd_network_peer_sent_bytes_total", "Number of bytes sent to another member.", "To"),
-		received:     counter("etcd_network_peer_received_bytes_total", "Number of bytes received from another member.", "From"),
-		sendFailures: counter("etcd_network_peer_sent_failures_total", "Number of messages to another member that were dropped.", "To"),
-		recvFailures: counter("etcd_network_peer_received_failures_total", "Number of connections from another member that broke.", "From"),
-		disconnected: counter("etcd_network_disconnected_peers_total", "Number of connections to another member that broke.", "Local", "Remote"),
+		sent:         r.counterVec("etcd_network_peer_sent_bytes_total", "Number of bytes sent to another member.", "To"),
+		received:     r.counterVec("etcd_network_peer_received_bytes_total", "Number of bytes received from another member.", "From"),
+		sendFailures: r.counterVec("etcd_network_peer_sent_failures_total", "Number of messages to another member that were dropped.", "To"),
+		recvFailures: r.counterVec("etcd_network_peer_received_failures_total", "Number of connections from another member that broke.", "From"),
+		disconnected: r.counterVec("etcd_network_disconnected_peers_total", "Number of connections to another member that broke.", "Local", "Remote"),
 		roundTrip:    r.histogramVec("etcd_network_peer_round_trip_time_seconds", "Round-trip time to another member.", 0.0001, 2, 16, "To"),
 		snapSent:     transfer("send", "To"),
 		snapReceived: transfer("receive", "From"),
@@ -163,66 +158,42 @@ func (n *Node) send(msgs []*raftpb.Message) {
 	}
 }
 
-// peersCollector collects the members, and which of them are connected. It reads them from the
-// node, so removed members disappear.
-type peersCollector struct{ n *Node }
-
-func peerDesc(name, help string) *prometheus.Desc {
-	return prometheus.NewDesc(name, help, []string{"Local", "Remote"}, nil)
-}
-
-func knownDesc() *prometheus.Desc {
-	return peerDesc("etcd_network_known_peers", "1 for each member, including this one.")
-}
-
-func activeDesc() *prometheus.Desc {
-	return peerDesc("etcd_network_active_peers", "1 if this member is connected to the other one, else 0.")
-}
-
-// Describe implements prometheus.Collector.
-func (c peersCollector) Describe(out chan<- *prometheus.Desc) {
-	out <- knownDesc()
-	out <- activeDesc()
-}
-
-// Collect implements prometheus.Collector.
-func (c peersCollector) Collect(out chan<- prometheus.Metric) {
-	local := member.ID(c.n.id)
-	known, active := knownDesc(), activeDesc()
-	for _, m := range c.n.data.Members().Members() {
-		out <- prometheus.MustNewConstMetric(known, prometheus.GaugeValue, 1, local.String(), m.ID.String())
-		if m.ID != local {
-			on := bit(!c.n.transport.ActiveSince(uint64(m.ID)).IsZero())
-			out <- prometheus.MustNewConstMetric(active, prometheus.GaugeValue, on, local.String(), m.ID.String())
+// registerPeers registers the metrics of the members, and of the connections to them.
+func registerPeers(r *registry, n *Node) {
+	local, labels := member.ID(n.id), []string{"Local", "Remote"}
+	r.gaugeVecFunc("etcd_network_known_peers", "1 for each member, including this one.", labels, func(emit emitFunc) {
+		for _, m := range n.data.Members().Members() {
+			emit(1, local.String(), m.ID.String())
 		}
-	}
+	})
+	const help = "1 if this member is connected to the other one, else 0."
+	r.gaugeVecFunc("etcd_network_active_peers", help, labels, func(emit emitFunc) {
+		for _, m := range n.data.Members().Members() {
+			if m.ID != local {
+				emit(bit(!n.transport.ActiveSince(uint64(m.ID)).IsZero()), local.String(), m.ID.String())
+			}
+		}
+	})
 }
 
-// alarmsCollector collects the alarms. It reports this member's alarms even when they are not
+// registerAlarms registers the metric of alarms. It has this member's alarms even when they are not
 // active, and those of other members only while they are.
-type alarmsCollector struct{ n *Node }
-
-func alarmDesc() *prometheus.Desc {
-	return prometheus.NewDesc("etcd_debugging_server_alarms", "1 if the member has raised the alarm.", []string{"server_id", "alarm_type"}, nil)
-}
-
-// Describe implements prometheus.Collector.
-func (c alarmsCollector) Describe(out chan<- *prometheus.Desc) { out <- alarmDesc() }
-
-// Collect implements prometheus.Collector.
-func (c alarmsCollector) Collect(out chan<- prometheus.Metric) {
-	type alarm struct{ member, typ string }
-	own := member.ID(c.n.id).String()
-	raised := map[alarm]bool{
-		{own, rpcpb.AlarmType_NOSPACE.String()}: false, {own, rpcpb.AlarmType_CORRUPT.String()}: false,
-	}
-	for _, a := range c.n.data.Alarms().List() {
-		raised[alarm{member.ID(a.Member).String(), a.Type.String()}] = true
-	}
-	for _, typ := range c.n.Health().Alarms() {
-		raised[alarm{own, typ.String()}] = true
-	}
-	for a, on := range raised {
-		out <- prometheus.MustNewConstMetric(alarmDesc(), prometheus.GaugeValue, bit(on), a.member, a.typ)
-	}
+func registerAlarms(r *registry, n *Node) {
+	const help = "1 if the member has raised the alarm."
+	r.gaugeVecFunc("etcd_debugging_server_alarms", help, []string{"server_id", "alarm_type"}, func(emit emitFunc) {
+		type alarm struct{ member, typ string }
+		own := member.ID(n.id).String()
+		raised := map[alarm]bool{
+			{own, rpcpb.AlarmType_NOSPACE.String()}: false, {own, rpcpb.AlarmType_CORRUPT.String()}: false,
+		}
+		for _, a := range n.data.Alarms().List() {
+			raised[alarm{member.ID(a.Member).String(), a.Type.String()}] = true
+		}
+		for _, typ := range n.Health().Alarms() {
+			raised[alarm{own, typ.String()}] = true
+		}
+		for a, on := range raised {
+			emit(bit(on), a.member, a.typ)
+		}
+	})
 }

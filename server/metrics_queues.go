@@ -35,32 +35,20 @@ func (n *Node) appended(entries []*raftpb.Entry) {
 }
 
 // registerQueues registers the metrics of queues.
-func (n *Node) registerQueues(r *registry) {
-	r.add(peerQueues{n})
+func registerQueues(r *registry, n *Node) {
+	const help = "Size of the messages that wait to be sent to another member."
+	r.gaugeVecFunc("coordd_peer_queue_bytes", help, []string{"To"}, func(emit emitFunc) {
+		for _, m := range n.data.Members().Members() {
+			if uint64(m.ID) != n.id {
+				emit(float64(n.transport.Queued(uint64(m.ID))), m.ID.String())
+			}
+		}
+	})
 	r.gaugeFunc("coordd_proposals_queued", "Number of proposals that Raft has not accepted yet.", func() float64 { count, _ := n.raft.Waiting(); return float64(count) })
 	r.gaugeFunc("coordd_proposals_queued_bytes", "Size of the proposals that Raft has not accepted yet.", func() float64 { _, bytes := n.raft.Waiting(); return float64(bytes) })
 	r.gaugeFunc("coordd_data_file_lag_entries", "Number of applied entries that are not in the data file yet. A restart applies them again.", func() float64 {
 		return float64(n.data.AppliedIndex()) - float64(n.data.File().Position().Index)
 	})
-}
-
-// peerQueues collects the sizes of the queues of messages for other members.
-type peerQueues struct{ n *Node }
-
-func peerQueueDesc() *prometheus.Desc {
-	return prometheus.NewDesc("coordd_peer_queue_bytes", "Size of the messages that wait to be sent to another member.", []string{"To"}, nil)
-}
-
-// Describe implements prometheus.Collector.
-func (c peerQueues) Describe(out chan<- *prometheus.Desc) { out <- peerQueueDesc() }
-
-// Collect implements prometheus.Collector.
-func (c peerQueues) Collect(out chan<- prometheus.Metric) {
-	for _, m := range c.n.data.Members().Members() {
-		if uint64(m.ID) != c.n.id {
-			out <- prometheus.MustNewConstMetric(peerQueueDesc(), prometheus.GaugeValue, float64(c.n.transport.Queued(uint64(m.ID))), m.ID.String())
-		}
-	}
 }
 
 // promotions are the metrics of learners that become voters. The leader counts.
@@ -70,8 +58,7 @@ type promotions struct {
 }
 
 func newPromotions(r *registry) promotions {
-	failed := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "etcd_server_learner_promote_failures", Help: "Number of learners that could not be promoted, by the reason."}, []string{"Reason"})
-	r.add(failed)
+	failed := r.counterVec("etcd_server_learner_promote_failures", "Number of learners that could not be promoted, by the reason.", "Reason")
 	return promotions{fine: r.counter("etcd_server_learner_promote_successes", "Number of promoted learners."), failed: failed}
 }
 

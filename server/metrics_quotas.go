@@ -9,9 +9,6 @@ import (
 	"github.com/coordd/coordd/internal/tables/quota"
 )
 
-// quotaCollector collects the metrics of quotas.
-type quotaCollector struct{ n *Node }
-
 // quotaMetric is a metric with a value for each quota.
 type quotaMetric struct {
 	desc  *prometheus.Desc
@@ -19,11 +16,14 @@ type quotaMetric struct {
 	value func(quota.Usage) (value int64, exists bool)
 }
 
-func quotaMetrics() []quotaMetric {
+// registerQuotas registers the metrics of quotas.
+func registerQuotas(r *registry, n *Node) {
+	var descs []*prometheus.Desc
 	desc := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc(name, help, []string{"prefix"}, nil)
+		descs = append(descs, prometheus.NewDesc(name, help, []string{"prefix"}, nil))
+		return descs[len(descs)-1]
 	}
-	return []quotaMetric{
+	metrics := []quotaMetric{
 		{desc("coordd_quota_keys", "Number of keys below a prefix that has a quota."),
 			prometheus.GaugeValue, func(q quota.Usage) (int64, bool) { return q.Keys, true }},
 		{desc("coordd_quota_bytes", "Size of the keys below a prefix that has a quota, with their history."),
@@ -35,27 +35,17 @@ func quotaMetrics() []quotaMetric {
 		{desc("coordd_quota_refusals_total", "Number of writes that the quota of a prefix has refused, at this member or after replication."),
 			prometheus.CounterValue, func(q quota.Usage) (int64, bool) { return q.Refused, true }},
 	}
-}
-
-// Describe implements prometheus.Collector.
-func (c quotaCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, m := range quotaMetrics() {
-		out <- m.desc
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c quotaCollector) Collect(out chan<- prometheus.Metric) {
-	metrics := quotaMetrics()
-	for _, q := range c.n.data.Quotas().List() {
-		label := string(q.Prefix)
-		if !utf8.ValidString(label) || label[0] == '"' { // so no two prefixes have the same label
-			label = strconv.Quote(label)
-		}
-		for _, m := range metrics {
-			if value, exists := m.value(q); exists {
-				out <- prometheus.MustNewConstMetric(m.desc, m.kind, float64(value), label)
+	r.add(&collector{descs, func(out chan<- prometheus.Metric) {
+		for _, q := range n.data.Quotas().List() {
+			label := string(q.Prefix)
+			if !utf8.ValidString(label) || label[0] == '"' { // so no two prefixes have the same label
+				label = strconv.Quote(label)
+			}
+			for _, m := range metrics {
+				if value, exists := m.value(q); exists {
+					out <- prometheus.MustNewConstMetric(m.desc, m.kind, float64(value), label)
+				}
 			}
 		}
-	}
+	}})
 }

@@ -239,7 +239,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.applier = n.newApplier()
 	n.Contents.loop = n.applier
 	n.checker, n.archiver = n.newChecker(), n.newArchiver()
-	return n.registerNode(reg)
+	return registerNode(reg, n)
 }
 
 func (n *Node) newKeys() *Keys {

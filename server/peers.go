@@ -57,15 +57,13 @@ func (n *Node) peerConfig() peer.Config {
 		Called:  n.place.Keeper.Called,
 		Level:   n.FormatLevel,
 		Gone:    n.failover.ReportGone,
-		Dialing: n.dialing(), QueueBytes: n.cfg.fit(64 << 20),
+		Dialing: n.cfg.dialing(), QueueBytes: n.cfg.fit(64 << 20),
 		Hooks:  n.peerHooks(),
 		Logger: n.lg.Named("peer"),
 	}
 }
 
 // dialing returns how to connect to other members.
-func (n *Node) dialing() peer.Dialing { return n.cfg.dialing() }
-
 func (c Config) dialing() peer.Dialing {
 	return peer.Dialing{ClientTLS: c.PeerClientTLS, OnlyTLS: c.PeerOnlyTLS, Dialer: c.PeerDialer, PlainSockets: c.PlainSockets}
 }

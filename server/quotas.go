@@ -43,11 +43,7 @@ func (k *Keys) changeQuota(ctx context.Context, req *requestpb.InternalRaftReque
 
 // ListQuotas returns the quotas whose keys the caller may read.
 func (k *Keys) ListQuotas(ctx context.Context, serializable bool) ([]*coorddpb.Quota, error) {
-	err := cmp.Or(k.withdrawal.Err(), k.data.Trusted())
-	if err == nil && !serializable {
-		err = k.reads.Wait(ctx)
-	}
-	if err != nil {
+	if err := k.awaitRead(ctx, !serializable); err != nil {
 		return nil, err
 	}
 	return k.ReadableQuotas(ctx), nil

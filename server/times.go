@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -73,9 +72,6 @@ func (k *Keys) RevisionAt(ctx context.Context, t time.Time) (int64, error) {
 
 // timeline returns the times of the published revisions.
 func (k *Keys) timeline(ctx context.Context, linearizable bool) (timeline.View, error) {
-	err := cmp.Or(k.withdrawal.Err(), k.data.Trusted())
-	if err == nil && linearizable {
-		err = k.reads.Wait(ctx)
-	}
+	err := k.awaitRead(ctx, linearizable)
 	return k.data.Timeline(), err
 }

@@ -74,18 +74,14 @@ func (h *Handover) MoveLeader(ctx context.Context, target uint64) error {
 		if err := h.Raft.TransferLeader(target); err != nil {
 			return errs.ErrStopped
 		}
-		again := time.NewTimer(h.ElectionTimeout) // Raft gives up a transfer after this time
 		select {
 		case <-changed:
-		case <-again.C:
+		case <-time.After(h.ElectionTimeout): // Raft gives up a transfer after this time
 		case <-ctx.Done():
-			again.Stop()
 			return errTransferTooLong
 		case <-h.Ending:
-			again.Stop()
 			return errs.ErrStopped
 		}
-		again.Stop()
 		if leader := h.Raft.Status().Leader; leader != 0 && leader != st.ID && leader != target {
 			return errs.ErrLeaderChanged
 		}
