@@ -14,11 +14,13 @@ import (
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 var (
 	errClosed  = errors.New("closed")
-	errDamaged = errors.New("damaged, or not a data file")
+	errDamaged = pages.ErrDamaged
 )
 
 // DamagedError is the error for a file that is damaged, or not a data file.

@@ -1,5 +1,7 @@
 package backend
 
+import "github.com/coordd/coordd/mvcc/backend/internal/pages"
+
 // Bucket identifies a table of the file. [Backend.Put] and [Backend.Delete] accept all but BucketKey, which
 // holds the rows.
 type Bucket uint8
@@ -24,7 +26,7 @@ const (
 
 // bucketNames are the names in the file.
 var bucketNames = [bucketCount]string{
-	BucketKey:            "key",
+	BucketKey:            pages.RowBucket,
 	BucketMeta:           "meta",
 	BucketLease:          "lease",
 	BucketAlarm:          "alarm",

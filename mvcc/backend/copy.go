@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // maxLogged limits the memory of a changeLog, in bytes.
@@ -64,15 +66,14 @@ func (l *changeLog) take() (removed []RowID, changes []change, err error) {
 // fileCopy is an incomplete copy of the data file.
 type fileCopy struct {
 	to      *bbolt.DB
-	file    *os.File   // of to
-	mapped  int64      // size of the memory map of to
-	copied  int64      // size of to
-	log     *changeLog // changes to repeat in to
-	buckets [][]byte   // names of the buckets that are not complete, in the order of copying
-	last    []byte     // the last key that was copied from the first of them
-	ahead   lookahead  // of that bucket
-	pages   checker    // of the file during the current step
-	// looking counts the goroutine that has ahead and pages. With small leaves, it takes as long as the rest of a step.
+	file    *os.File        // of to
+	mapped  int64           // size of the memory map of to
+	copied  int64           // size of to
+	log     *changeLog      // changes to repeat in to
+	buckets [][]byte        // names of the buckets that are not complete, in the order of copying
+	last    []byte          // the last key that was copied from the first of them
+	ahead   pages.Lookahead // of that bucket
+	// looking counts the goroutine that has ahead. With small leaves, it takes as long as the rest of a step.
 	looking sync.WaitGroup
 	done    chan error // receives the result of the committer
 	// room returns an error unless a step may take so many bytes of the disk.
@@ -150,7 +151,7 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		}
 		// Those of several compactions may share leaves, which only an estimate in the order of rows sees.
 		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) })
-		c.fetchRemovals(to, removed)
+		rowTree(to).FetchRemovals(pageKeys(removed)) // the beginning of the copy may have left the page cache
 		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
 		}
@@ -181,19 +182,6 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	return complete, err
 }
 
-// fetchRemovals has the system read what the removal of rows from the copy needs. Its beginning may have left the page
-// cache long ago.
-func (c *fileCopy) fetchRemovals(to *bbolt.Tx, rows []RowID) {
-	root := uint64(to.Bucket([]byte(BucketKey.String())).Root())
-	if len(rows) == 0 || root == 0 {
-		return
-	}
-	pages := txPages(newDataFile(c.to, c.file), to)
-	for fetch := pages.removalFetcher(root); len(rows) > 0; {
-		rows = rows[fetch(rows):]
-	}
-}
-
 // written returns the number of bytes that all steps have written. Removals make that more than the size of the copy.
 func (c *fileCopy) written() int64 {
 	stats := c.to.Stats()
@@ -211,9 +199,9 @@ func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes [
 		return nil
 	}
 	var copies int64
-	pages := txPages(newDataFile(c.to, c.file), to)
-	for r := range pages.removals(uint64(to.Bucket([]byte(BucketKey.String())).Root()), removed) {
-		copies += r.copies
+	err := rowTree(to).Removals(pageKeys(removed), func(r pages.Removal) bool { copies += r.Copies; return true })
+	if err != nil {
+		return err
 	}
 	return c.room(need + min(copies, c.copied))
 }
@@ -224,8 +212,8 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
 		source := from.Bucket(c.buckets[0])
-		root, last := uint64(source.Root()), bytes.Clone(c.last)
-		c.looking.Go(func() { c.ahead.advance(&c.pages, root, last) })
+		tree, last := pages.TreeOf(source), bytes.Clone(c.last)
+		c.looking.Go(func() { c.ahead.Advance(tree, last) })
 		cursor := source.Cursor()
 		k, v := cursor.Seek(c.last)
 		if c.last != nil && bytes.Equal(k, c.last) {
@@ -246,6 +234,6 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 			return added, true, nil
 		}
 		c.looking.Wait()
-		c.buckets, c.last, c.ahead = c.buckets[1:], nil, lookahead{}
+		c.buckets, c.last, c.ahead = c.buckets[1:], nil, pages.Lookahead{}
 	}
 }

@@ -164,15 +164,6 @@ func TestDamageIsAnErrorNotAPanic(t *testing.T) {
 	}
 }
 
-func FuzzCheckData(f *testing.F) {
-	f.Add(imageOf(f, open(f, newPath(f), Options{NoSync: true})))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		if err := checkData(data); err != nil && !strings.Contains(err.Error(), errDamaged.Error()) {
-			t.Fatal(err)
-		}
-	})
-}
-
 // A power cut leaves the file as of some commit, with the position of that commit: after each commit the file is
 // looked at as if the power had gone after it, and as if it had gone before or while the meta page was written,
 // which comes last.

@@ -1,12 +1,15 @@
 package backend
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // dataFile is an open bbolt file that counts its read transactions.
@@ -20,8 +23,8 @@ type dataFile struct {
 	pageSize int
 	unused   chan struct{} // closed when retired is set and reads is 0
 
-	usualBlocks atomic.Uint64 // of the leaves that readers have fetched last
-	size        atomic.Int64  // of the data in a recent read transaction; the memory map is never smaller
+	fetcher pages.Fetcher
+	size    atomic.Int64 // of the data in a recent read transaction; the memory map is never smaller
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions
@@ -81,15 +84,20 @@ func (f *dataFile) close() error {
 	}
 	f.mu.Unlock()
 	<-f.unused
-	_ = guard(func() error { // bbolt has no map after it has failed to move it
-		adviseDone(f.mapped(f.size.Load()))
-		return nil
-	})
+	pages.EmptyMap(f.DB, f.size.Load())
 	return f.Close()
 }
 
-// mapped returns the first bytes of bbolt's memory map. It does not move while a read transaction is open.
-func (f *dataFile) mapped(size int64) []byte {
-	address := f.Info().Data
-	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), size)
+// errSync marks a failed fsync. Nothing may continue after it: Linux reports a failed write only once, so
+// the next fsync succeeds although the data are not on the disk.
+var errSync = errors.New("the disk may not have stored the data")
+
+func syncFile(f *os.File, noSync bool) error {
+	if noSync {
+		return nil
+	}
+	if err := f.Sync(); err != nil {
+		return fmt.Errorf("%w: %w", errSync, err)
+	}
+	return nil
 }

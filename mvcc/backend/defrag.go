@@ -178,7 +178,6 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 		return false, err
 	}
 	defer db.end(from)
-	c.pages = txPages(db, from)
 	return c.step(from, limit)
 }
 

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 var defragMB = flag.Int("defrag-mb", 800, "size of the rows for BenchmarkDefragment, in MB")
@@ -59,47 +59,8 @@ func dropCache(t testing.TB, b *Backend) {
 	db, tx, err := b.beginRead()
 	must.OK(t, err)
 	defer db.end(tx)
-	must.OK(t, errors.Join(db.file.Sync(), unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED),
-		unix.Fadvise(int(db.file.Fd()), 0, 0, unix.FADV_DONTNEED)))
-}
-
-// Each leaf is requested before a cursor reaches it, and never more than both stages allow.
-func TestLookahead(t *testing.T) {
-	for _, size := range []int{500, 10_000, 200_000} {
-		b := open(t, newPath(t), Options{NoSync: true})
-		scatter(t, b, 8<<20, size)
-		db, tx, err := b.beginRead()
-		must.OK(t, err)
-		c, bucket := txChecker(db, tx), tx.Bucket([]byte(BucketKey.String()))
-		f := finder{root: uint64(bucket.Root())}
-		f.height, err = c.height(f.root)
-		must.OK(t, err)
-		var a lookahead
-		steps, read := 0, copyStep
-		must.OK(t, bucket.ForEach(func(k, v []byte) error {
-			if read >= copyStep {
-				a.advance(&c, f.root, k)
-				steps, read = steps+1, 0
-				if n := requested(a.queue); n > 2*lookaheadBlocks+200 {
-					return fmt.Errorf("rows of %d bytes: %d blocks are requested", size, n)
-				}
-			}
-			if read += len(v); steps == 1 { // only the first stage has run
-				return nil
-			}
-			parent, i, err := f.find(&c, k)
-			for _, l := range a.queue[:a.whole] {
-				if l.high == nil || bytes.Compare(k, l.high) < 0 {
-					if l.id == parent.child(i).id && l.blocks == c.blocksOf(l.id) {
-						return err
-					}
-					break
-				}
-			}
-			return fmt.Errorf("rows of %d bytes: the leaf of %x was not requested", size, k)
-		}))
-		db.end(tx)
-	}
+	pages.EmptyMap(db.DB, tx.Size())
+	must.OK(t, errors.Join(db.file.Sync(), unix.Fadvise(int(db.file.Fd()), 0, 0, unix.FADV_DONTNEED)))
 }
 
 // BenchmarkDefragment compares a defragmentation with cp and sync, both with a cold page cache. A commit is written

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -119,16 +120,13 @@ func (b *Backend) removable(rows []RowID, limit int64) int {
 		return len(rows)
 	}
 	defer db.end(tx)
-	c, n := txPages(db, tx), 0
-	err = guard(func() error {
-		var removed int64
-		for r := range c.removals(uint64(tx.Bucket([]byte(BucketKey.String())).Root()), rows) {
-			if limit -= r.copies; n > 0 && (r.restarts || limit < 0 || removed >= maxRemoved) {
-				break
-			}
-			n, removed = n+r.rows, removed+r.size
+	n, removed := 0, int64(0)
+	err = rowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+		if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= maxRemoved) {
+			return false
 		}
-		return nil
+		n, removed = n+r.Rows, removed+r.Size
+		return true
 	})
 	if err != nil || n == 0 { // the commit reports a damaged file
 		return len(rows)

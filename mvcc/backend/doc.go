@@ -25,6 +25,9 @@
 // The writer waits for the disk in two cases only: when it calls Commit with wait set, and when the tail
 // has reached [Options].MaxTailBytes because the data file is slower than the WAL.
 //
+// With large rows, or on a nearly full disk, the committer removes the compacted rows of a batch in several
+// transactions. The first one has the new rows and the position (divide.go).
+//
 // # How readers see a consistent state
 //
 // A state is immutable. It consists of the published part of the active batch, the sealed batch, and a read
@@ -40,20 +43,12 @@
 //
 // # Sweeps
 //
-// Everything that reads all rows does so in a sweep (sweep.go): Open, [Snapshot.Verify], a snapshot that is verified
-// while it is written, the hashes and a trim. After some churn, the leaves lie in no order. A cursor would then wait
-// for the disk at each page.
+// Package internal/pages contains all that depends on the layout of bbolt's pages, and lists its assumptions.
 //
-//  1. The sweep checks the small buckets and the branch pages of the bucket key, about 1 % of the file. It notes
-//     the first page of each leaf.
-//  2. It reads the file from its beginning, in pieces of 1 MiB that end with a leaf. It checks each leaf, visits
-//     its rows, and may then pass the piece on. If it needs only a small part of the file, it asks the system for
-//     just those blocks, many at a time. If a piece cannot be read, it reads the leaves one by one, since a fault
-//     in a free page is no damage.
-//
-// A search for the first key of a leaf must end at that leaf, and finds its bounds. So a sweep needs two bits for
-// each page, and three buffers. The checksum of the contents does not depend on the order of rows. The hashes do:
-// they keep 8 bytes for each leaf, and combine them at the end (rows.go).
+// Everything that reads all rows does so in a sweep: Open, [Snapshot.Verify], a snapshot that is verified while it is
+// written, the hashes and a trim. A sweep checks the leaves in the order of the file, so it visits the rows in no order.
+// The checksum of the contents does not depend on that order. The hashes do: they keep 8 bytes for each leaf, and
+// combine them at the end (rows.go).
 //
 // Open also passes the rows to the index, computes a missing checksum, notes the sizes of the leaves for the saved
 // index, and writes the free pages of a large file as bbolt's freelist. So it reads the file once.
@@ -64,7 +59,8 @@
 //
 // bbolt tells the system not to read ahead. So a reader of rows that have left the page cache waits for each page in
 // turn. [Backend.Cold] guesses from the page faults of the process whether that happens (cold.go). If so, readers of
-// several rows first request their leaves together (fetch.go). This is only advice, and changes no result.
+// several rows first request their leaves together (fetch.go). This is only advice, and changes no result. These
+// readers are ranges, watchers (for the history and for previous pairs) and the apply loop (for a run of entries).
 //
 // # Defragmentation
 //
@@ -73,7 +69,7 @@
 //
 //  1. The goroutine of the caller copies the data in small steps, in the order of keys, and rows last. Each
 //     step has a short read transaction of the file, since a long one would keep pages from being reused.
-//     Another goroutine, which ends with the step, requests the leaves of the next ones (lookahead.go).
+//     Another goroutine, which ends with the step, requests the leaves of the next ones (pages.Lookahead).
 //  2. Meanwhile, the committer records what it removes and what it changes in small buckets (changeLog).
 //     After each step, these changes are repeated in the copy. New rows need no record, because they are
 //     appended, so the copying reaches them at the end. Further removals wait until the last ones were repeated
@@ -86,7 +82,7 @@
 // up to a later position only after a commit to the new file, whose name is durable by then. Open deletes a
 // copy that is left over.
 //
-// Readers of the old file finish there. It is closed after the last one, and its space is freed in pieces.
+// Readers of the old file finish there. A goroutine closes it after the last one, and frees its space in pieces.
 // Only then may the next defragmentation begin, so there are never more than three files.
 //
 // A copy that fails, for example because the disk gets full, has no other effect. Defragment stops before it
@@ -111,8 +107,8 @@
 // data file names it by its checksum (mark.go). With a valid mark and [Options].CheckRow, Open skips most
 // leaves of the bucket key:
 //
-//  1. A survey reads the branch pages, and as few leaves as it needs to find the free pages (survey.go).
-//  2. Open writes these as bbolt's freelist (freelist.go), since bbolt would read all leaves otherwise.
+//  1. A survey reads the branch pages, and as few leaves as it needs to find the free pages (pages.Survey).
+//  2. Open writes these as bbolt's freelist, since bbolt would read all leaves otherwise.
 //  3. Each other leaf is checked before bbolt reads it, or by [Backend.Check] (unchecked.go).
 //
 // These invariants hold until Check has ended:
@@ -168,6 +164,6 @@
 // on.
 //
 // bbolt trusts its file. It would panic on a damaged one, partly in goroutines of its own. So Open first
-// checks the structure of all pages (see check.go) and returns an error that names the file. With a saved
+// checks the structure of all pages and returns an error that names the file. With a saved
 // index, most leaves are checked later.
 package backend

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -22,7 +22,7 @@ type opening struct {
 	swept  bool // all rows were visited
 	summed bool // sum is that of the contents
 	sum    contentSum
-	sizes  *leafSizes // for the first saved index; nil if none will be saved
+	sizes  *pages.Sizes // for the first saved index; nil if none will be saved
 }
 
 // Swept reports whether Open has called [Options].OnRow for all rows.
@@ -39,70 +39,76 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 	if size == 0 {
 		return opening{swept: true}, nil
 	}
-	if o.ReadOnly && o.TablesOnly {
-		s := newSweep(context.Background(), checker{from: f, size: uint64(size)}, o.Sweep)
-		return opening{}, guard(s.file)
+	tablesOnly := o.ReadOnly && o.TablesOnly
+	var file pages.File
+	var unmap func()
+	if !tablesOnly {
+		if file, unmap, err = pages.Map(f, size); err == nil {
+			defer unmap()
+		}
 	}
-	c, release, err := fileChecker(f, size)
+	if tablesOnly || errors.Is(err, errors.ErrUnsupported) {
+		file, err = pages.Open(f, size, nil)
+	}
 	if err != nil {
 		return opening{}, err
 	}
-	defer release()
-	s := newSweep(context.Background(), c, o.Sweep)
-	if found, err = s.open(o); err != nil {
-		return opening{}, err
+	s := pages.NewSweep(context.Background(), file, pages.Hooks(o.Sweep))
+	if tablesOnly {
+		return opening{}, s.Check()
 	}
-	return found, guard(func() error {
-		if o.ReadOnly || size < freelistFrom || native.Uint64(s.record[32:]) != noFreelist {
-			return nil
-		}
-		err := vfs.CheckFree(o.FreeSpace, filepath.Dir(f.Name()), vfs.Reserve(size))
-		if err == nil {
-			err = s.putFreelist(f, o.NoSync)
-		}
-		if errors.Is(err, errSync) {
-			return err
-		}
-		if err != nil {
-			o.Logger.Info("cannot write the list of free pages; reading all leaves again", zap.Error(err))
-		}
-		return nil
-	})
+	if found, err = sweepAtOpen(s, o); err != nil || o.ReadOnly || size < freelistFrom || s.HasFreelist() {
+		return found, err
+	}
+	if err = vfs.CheckFree(o.FreeSpace, filepath.Dir(f.Name()), vfs.Reserve(size)); err == nil {
+		err = s.WriteFreelist(f, func() error { return syncFile(f, o.NoSync) })
+	}
+	if err != nil && !errors.Is(err, errSync) && !errors.Is(err, errDamaged) {
+		o.Logger.Info("cannot write the list of free pages; reading all leaves again", zap.Error(err))
+		return found, nil
+	}
+	return found, err
 }
 
-// open runs the sweep of sweepFile. It reads the values of rows only if their checksum is needed.
-func (s *sweep) open(o Options) (found opening, err error) {
-	meta := map[string][]byte{}
-	s.values = true // of small buckets, and of rows that are inline
-	s.each = func(b Bucket, key, value []byte) error {
-		switch {
-		case b == BucketMeta:
-			meta[string(key)] = bytes.Clone(value)
-		case s.values:
-			found.sum.add(b, key, value)
+// metaValues is a copy of BucketMeta.
+type metaValues map[string][]byte
+
+func (m metaValues) get(key string) []byte { return m[key] }
+
+// addEntry copies a key if it belongs to BucketMeta. It never fails.
+func (m metaValues) addEntry(bucket, key, value []byte) error {
+	if string(bucket) == BucketMeta.String() {
+		m[string(key)] = bytes.Clone(value)
+	}
+	return nil
+}
+
+// sweepAtOpen runs the sweep of sweepFile. It reads the values of rows only if their checksum is needed.
+func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
+	meta := metaValues{}
+	s.Entry = func(bucket, key, value []byte) error {
+		return errors.Join(meta.addEntry(bucket, key, value), found.sum.addEntry(bucket, key, value))
+	}
+	s.Values = true // of rows that are inline
+	s.Row = func(key, row []byte) error {
+		if s.Values {
+			found.sum.add(BucketKey, key, row)
 		}
-		if b == BucketKey && o.OnRow != nil {
-			o.OnRow(key, value)
+		if o.OnRow != nil {
+			o.OnRow(key, row)
 		}
 		return nil
 	}
-	if err := s.walk(); err != nil {
+	if err := s.ListLeaves(); err != nil {
 		return opening{}, err
 	}
-	_, valid := sumIn(func(key string) []byte { return meta[key] })
+	_, valid := sumIn(meta.get)
 	valid = valid && (o.Adopt || !isForeign(meta[metaWindow], o.Member)) // see forgetSum
-	s.values = o.ReadValues || !o.ReadOnly && !valid
-	found.swept, found.summed = true, s.values
-	var sizes leafSizes
+	s.Values = o.ReadValues || !o.ReadOnly && !valid
 	if o.CheckRow != nil && !o.ReadOnly {
-		found.sizes = &sizes
-		s.onLeaf = func(id uint64, pages uint32, low, high []byte) {
-			if pages > 1 {
-				sizes = append(sizes, leafNumber(id, pages, low, high))
-			}
-		}
+		s.Sizes = new(pages.Sizes)
 	}
-	err = s.readLeaves()
-	slices.Sort(sizes)
+	found.swept, found.summed, found.sizes = true, s.Values, s.Sizes
+	err = s.ReadLeaves()
 	return found, err
 }

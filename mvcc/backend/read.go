@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // PositionOf returns the position of a file that is not open. The error is os.ErrNotExist if the file does not
@@ -30,6 +32,10 @@ func HasRows(path string) (found bool, err error) {
 	})
 	return found, err
 }
+
+// DeclaredSize returns the size of the data in a file, as its first bytes declare it, and whether these look like a
+// data file. head should have 65 KiB, unless the file is shorter. Nothing is verified.
+func DeclaredSize(head []byte) (size int64, ok bool) { return pages.DeclaredSize(head) }
 
 // read checks the structure of a file that is not open, and calls f with a read transaction. It does not call
 // f for a file without any content. It returns a panic of bbolt, which means a damaged file, as an error.

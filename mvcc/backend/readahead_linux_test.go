@@ -66,11 +66,11 @@ func cached(t *testing.T, f *os.File) float64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, unmap, err := mapFile(f, info.Size())
+	data, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unmap()
+	defer func() { must.OK(t, unix.Munmap(data)) }()
 	pages := make([]byte, (len(data)+os.Getpagesize()-1)/os.Getpagesize())
 	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&data[0])), uintptr(len(data)), uintptr(unsafe.Pointer(&pages[0]))); errno != 0 {
 		t.Fatal(errno)

@@ -7,20 +7,20 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // estimate returns the sum of the estimates for removing some rows.
-func estimate(t *testing.T, b *Backend, rows []RowID) (sum removal) {
+func estimate(t *testing.T, b *Backend, rows []RowID) (sum pages.Removal) {
 	db := b.db.Load()
 	must.OK(t, db.View(func(tx *bbolt.Tx) error {
-		c := txPages(db, tx)
-		for r := range c.removals(uint64(tx.Bucket([]byte(BucketKey.String())).Root()), rows) {
-			sum = removal{rows: sum.rows + r.rows, size: sum.size + r.size, copies: sum.copies + r.copies}
-		}
-		return nil
+		return rowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+			sum = pages.Removal{Rows: sum.Rows + r.Rows, Size: sum.Size + r.Size, Copies: sum.Copies + r.Copies}
+			return true
+		})
 	}))
-	if sum.rows != len(rows) {
-		t.Errorf("the estimates cover %d of %d rows", sum.rows, len(rows))
+	if sum.Rows != len(rows) {
+		t.Errorf("the estimates cover %d of %d rows", sum.Rows, len(rows))
 	}
 	return sum
 }
@@ -37,11 +37,11 @@ func TestRemovalEstimate(t *testing.T) {
 			must.OK(t, advance(b))
 			after := b.db.Load().Stats().TxStats
 			wrote, slack := after.GetPageAlloc()-before.GetPageAlloc(), int64(32*b.db.Load().pageSize)
-			if wrote > want.copies*3/2+slack || want.copies > 8*wrote || want.size != int64(len(doomed)*(size+1)) {
+			if wrote > want.Copies*3/2+slack || want.Copies > 8*wrote || want.Size != int64(len(doomed)*(size+1)) {
 				t.Errorf("%d %% of the rows of %d bytes: estimated %+v, wrote %d bytes", percent, size, want, wrote)
 			}
-			if again := estimate(t, b, slices.Concat(doomed, doomed)); again.size != 0 {
-				t.Errorf("rows that are gone have %d bytes", again.size)
+			if again := estimate(t, b, slices.Concat(doomed, doomed)); again.Size != 0 {
+				t.Errorf("rows that are gone have %d bytes", again.Size)
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func TestRemovalBesideLargeLeaf(t *testing.T) {
 		"the next leaf": rows(70), "after an empty leaf": rows(70, 80, 90), "after a row that is gone": rows(55, 70),
 		"the new first leaf": rows(10, 20, 30),
 	} {
-		if got := estimate(t, b, ids).copies; got < large {
+		if got := estimate(t, b, ids).Copies; got < large {
 			t.Errorf("%s: %d bytes are copied", name, got)
 		}
 	}

@@ -7,15 +7,16 @@ import (
 	"hash/crc32"
 	"math"
 
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are
 // valid during the call only. It is fast if visit reads no value. The error names a damaged page.
 func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error {
-	err := v.sweep(ctx, nil, func(s *sweep) error {
-		s.each = func(_ Bucket, key, row []byte) error { visit(key, row); return nil }
-		return s.run()
+	err := v.sweep(ctx, nil, func(s *pages.Sweep) error {
+		s.Row = func(key, row []byte) error { visit(key, row); return nil }
+		return s.Run()
 	})
 	if err != nil {
 		return err
@@ -31,15 +32,15 @@ func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error
 
 // EachRow is like SweepRows, but ends with the first error of visit. pauses may be nil.
 func (v *View) EachRow(ctx context.Context, pauses *schedule.Pauses, visit func(id RowID, row []byte) error) error {
-	err := v.sweep(ctx, pauses, func(s *sweep) error {
-		s.each = func(_ Bucket, key, row []byte) error {
+	err := v.sweep(ctx, pauses, func(s *pages.Sweep) error {
+		s.Row = func(key, row []byte) error {
 			id, err := ParseRowKey(key)
 			if err != nil {
 				return err
 			}
 			return visit(id, row)
 		}
-		return s.run()
+		return s.Run()
 	})
 	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(id RowID, row []byte) bool {
 		if err == nil {
@@ -56,9 +57,9 @@ func (v *View) EachRow(ctx context.Context, pauses *schedule.Pauses, visit func(
 func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *schedule.Pauses,
 	counts func(id RowID, row []byte) (bool, error),
 ) (uint32, error) {
-	err := v.sweep(ctx, pauses, func(s *sweep) error {
+	err := v.sweep(ctx, pauses, func(s *pages.Sweep) error {
 		until := EncodeRowKey(RowID{last, true})
-		s.until = until.Bytes()
+		s.Until = until.Bytes()
 		parts, err := checksumRows(s, func(key, row []byte) (bool, error) {
 			id, err := ParseRowKey(key)
 			if err != nil || id.Compare(last) > 0 {
@@ -88,7 +89,7 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 }
 
 // sweep calls run with a sweep of the rows in the file, unless the view is closed.
-func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *sweep) error) (err error) {
+func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *pages.Sweep) error) (err error) {
 	if err := context.Cause(ctx); err != nil || v.file == nil {
 		return err
 	}
@@ -96,8 +97,8 @@ func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *s
 		err = v.unchecked.checkAll(ctx, pauses)
 	}
 	if err == nil {
-		s := newSweep(ctx, txChecker(v.file.db, v.file.tx), paused(ctx, pauses))
-		s.skipTables = true
+		s := newSweep(ctx, v.file.db, v.file.tx, paused(ctx, pauses))
+		s.SkipTables = true
 		err = run(s)
 	}
 	if errors.Is(err, errDamaged) {
@@ -127,26 +128,26 @@ func (parts crcParts) after(crc uint32) uint32 {
 
 // checksumRows runs s, and returns one part for each leaf, with the keys and the bytes of its rows.
 // counts may be nil for all rows.
-func checksumRows(s *sweep, counts func(key, row []byte) (bool, error)) (crcParts, error) {
+func checksumRows(s *pages.Sweep, counts func(key, row []byte) (bool, error)) (crcParts, error) {
 	parts := make(crcParts, 1) // for rows that are inline
-	s.values, s.ordinals = true, map[uint64]int{}
-	s.each = func(b Bucket, key, row []byte) (err error) {
-		ok := b == BucketKey
-		if ok && counts != nil {
+	s.Values = true
+	s.Row = func(key, row []byte) (err error) {
+		ok := true
+		if counts != nil {
 			ok, err = counts(key, row)
 		}
 		if ok {
-			p := &parts[s.ordinal]
+			p := &parts[s.Ordinal]
 			p.crc = crc32.Update(crc32.Update(p.crc, castagnoli, key), castagnoli, row)
 			p.size += uint32(len(key) + len(row))
 		}
 		return err
 	}
-	if err := s.walk(); err != nil {
+	if err := s.ListLeaves(); err != nil {
 		return nil, err
 	}
-	if s.count > 0 {
-		parts = make(crcParts, s.count)
+	if s.Count > 0 {
+		parts = make(crcParts, s.Count)
 	}
-	return parts, s.readLeaves()
+	return parts, s.ReadLeaves()
 }

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -21,7 +22,7 @@ import (
 // This file stores the saved index. Numbers have 8 bytes, big endian.
 //
 //	indexMagic
-//	the number of leaf sizes, and the sizes (leafSizes)
+//	the number of leaf sizes, and the sizes (pages.Sizes)
 //	the index, in a format of the caller
 //	the checksum of all bytes before (indexSum)
 const (
@@ -46,11 +47,11 @@ func IndexPath(path string) string { return path + indexSuffix }
 
 // indexFile is what a backend knows about its saved index.
 type indexFile struct {
-	opened  uint64                    // the mark when the file was opened
-	exists  atomic.Bool               // there may be files to delete
-	current atomic.Bool               // the next Open can use the saved index, and its leaf sizes
-	sizes   atomic.Pointer[leafSizes] // at the last survey, or nil
-	of      *dataFile                 // the file of the last WriteIndex; belongs to its caller
+	opened  uint64                      // the mark when the file was opened
+	exists  atomic.Bool                 // there may be files to delete
+	current atomic.Bool                 // the next Open can use the saved index, and its leaf sizes
+	sizes   atomic.Pointer[pages.Sizes] // at the last survey, or nil
+	of      *dataFile                   // the file of the last WriteIndex; belongs to its caller
 
 	defragmented atomic.Bool // since the last survey
 }
@@ -109,8 +110,8 @@ func openIndex(path string, mark uint64) (f *os.File, size int64, err error) {
 }
 
 // readSizes returns the leaf sizes in the saved index with the checksum mark. It does not verify
-// them, since wrong ones do no harm. pages is the size of the data file.
-func (b *Backend) readSizes(mark, pages uint64) (leafSizes, error) {
+// them, since wrong ones do no harm. limit is the number of pages of the data file.
+func (b *Backend) readSizes(mark, limit uint64) (pages.Sizes, error) {
 	if f, _, err := openIndex(b.path+newIndexSuffix, mark); err == nil { // the process has ended before InstallIndex
 		if err := errors.Join(f.Close(), b.InstallIndex()); err != nil {
 			return nil, err
@@ -129,7 +130,7 @@ func (b *Backend) readSizes(mark, pages uint64) (leafSizes, error) {
 	if err != nil {
 		return nil, err
 	}
-	sizes := make(leafSizes, min(n, pages))
+	sizes := make(pages.Sizes, min(n, limit))
 	if err := binary.Read(r, binary.BigEndian, []uint64(sizes)); err != nil {
 		return nil, err
 	}
@@ -226,7 +227,7 @@ func (b *Backend) roomForIndex(more int64) error {
 // [Backend.Err].
 func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error) (mark uint64, err error) {
 	w := &indexWriter{ctx: ctx, b: b}
-	var known leafSizes
+	var known pages.Sizes
 	if s := b.index.sizes.Load(); s != nil {
 		known = *s
 	}
@@ -262,7 +263,7 @@ type indexWriter struct {
 }
 
 // write writes the whole file, and returns its checksum.
-func (w *indexWriter) write(sizes leafSizes, encode func(w io.Writer) error) (uint64, error) {
+func (w *indexWriter) write(sizes pages.Sizes, encode func(w io.Writer) error) (uint64, error) {
 	buffered := bufio.NewWriterSize(w, indexBuffer)
 	// Flush returns the first error of these writes.
 	_, _ = buffered.Write(binary.BigEndian.AppendUint64([]byte(indexMagic), uint64(len(sizes))))

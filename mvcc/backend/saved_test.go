@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // quick returns options with which Open uses a saved index. A row that begins with '!' cannot be read.
@@ -130,12 +131,12 @@ func sameFreePages(t *testing.T, b *Backend) {
 				bad = err
 			}
 		}
+		l := b.unchecked.Load().rows.List
+		for i := range l {
+			lost -= int(l[i].Size()) - 1 - must.Value(tx.Page(int(l[i].Page))).OverflowCount
+		}
 		return bad
 	}))
-	l := b.unchecked.Load().rows
-	for i := range l.list {
-		lost -= int(l.list[i].size()) - 1 - int(native.Uint32(l.data[l.list[i].id*l.pageSize+12:]))
-	}
 	if lost != 0 {
 		t.Fatalf("%d free pages are lost", lost)
 	}
@@ -273,7 +274,7 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 func TestSaveFindsDamage(t *testing.T) {
 	path := savedFile(t, 1000, func(int64) int { return 1000 })
 	b := open(t, path, quick())
-	page := b.unchecked.Load().rows.list[0].id // each survey reads the first leaf
+	page := b.unchecked.Load().rows.List[0].Page // each survey reads the first leaf
 	must.OK(t, b.Check(t.Context(), nil))
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	must.OK(t, err)
@@ -293,7 +294,7 @@ func TestSaveFindsDamage(t *testing.T) {
 
 // Readers, commits and two checks use the skipped leaves at the same time.
 func TestUseDuringCheck(t *testing.T) {
-	const rows = 4 * 3 * leafBatch
+	const rows = 4 * 3 * pages.Batch
 	b := open(t, savedFile(t, rows, func(int64) int { return 1000 }), quick())
 	var wg sync.WaitGroup
 	for i := range int64(2) {
@@ -432,22 +433,4 @@ func TestSavedIndexLeavesTheReserve(t *testing.T) {
 	if text, err := savedText(b); text != "index" || err != nil {
 		t.Errorf("index %q: %v", text, err)
 	}
-}
-
-func FuzzSurvey(f *testing.F) {
-	b := open(f, savedFile(f, 12, func(int64) int { return 1500 }), quick())
-	f.Add(imageOf(f, b))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		s := &survey{checker: checker{data: data, size: uint64(len(data)), skipRows: true, skipFree: true}}
-		err := guard(s.file)
-		if err == nil {
-			err = s.surveyRows(t.Context(), s.rowsRoot, nil, nil)
-		}
-		for i := 0; err == nil && i < len(s.rows.list); i++ {
-			err = s.rows.check([]int{i})
-		}
-		if full := checkData(data); err == nil && full != nil && native.Uint64(s.record[32:]) == noFreelist {
-			t.Fatalf("only the full check finds this: %v", full)
-		}
-	})
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // Snapshot is an image of the file as of one commit. It belongs to one goroutine, which must close it. While
@@ -89,7 +91,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		}
 	}
 	rest := s.Size() - out.n
-	_, err := io.CopyBuffer(out, io.NewSectionReader(s.db.file, out.n, rest), make([]byte, min(rest, pieceSize)))
+	_, err := io.CopyBuffer(out, io.NewSectionReader(s.db.file, out.n, rest), make([]byte, min(rest, pages.PieceSize)))
 	if err == nil && out.n < s.Size() {
 		err = fmt.Errorf("data file %s: %w", s.db.Path(), io.ErrUnexpectedEOF)
 	}
@@ -176,7 +178,7 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
 	}
 	defer db.end(tx)
-	rows, err := checksumRows(newSweep(ctx, txChecker(db, tx), Sweep{}), nil)
+	rows, err := checksumRows(newSweep(ctx, db, tx, Sweep{}), nil)
 	if err != nil {
 		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
 	}

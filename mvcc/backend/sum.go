@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -27,6 +28,14 @@ type contentSum uint64
 // add adds a key with its value, and remove removes it.
 func (s *contentSum) add(b Bucket, key, value []byte)    { *s += contentSum(numberOf(b, key, value)) }
 func (s *contentSum) remove(b Bucket, key, value []byte) { *s -= contentSum(numberOf(b, key, value)) }
+
+// addEntry is add for a bucket with a name. It ignores BucketMeta and unknown buckets, and never fails.
+func (s *contentSum) addEntry(bucket, key, value []byte) error {
+	if b := slices.Index(bucketNames[:], string(bucket)); b >= 0 && Bucket(b) != BucketMeta {
+		s.add(Bucket(b), key, value)
+	}
+	return nil
+}
 
 // numberOf returns the number of a key with its value: a bijective function of their CRC-32, which makes sums
 // of similar checksums differ.
@@ -77,15 +86,10 @@ func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 
 // sumOf checks all pages of a read transaction, and computes its contentSum. head is for hooks.To.
 func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (sum contentSum, err error) {
-	s := newSweep(ctx, txChecker(db, tx), hooks)
-	s.values, s.head = true, head
-	s.each = func(b Bucket, key, value []byte) error {
-		if b != BucketMeta {
-			sum.add(b, key, value)
-		}
-		return nil
-	}
-	err = s.run()
+	s := newSweep(ctx, db, tx, hooks)
+	s.Values, s.Head, s.Entry = true, head, sum.addEntry
+	s.Row = func(key, row []byte) error { sum.add(BucketKey, key, row); return nil }
+	err = s.Run()
 	return sum, err
 }
 

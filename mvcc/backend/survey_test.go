@@ -31,8 +31,8 @@ func TestSurveyFallsBackToFullCheck(t *testing.T) {
 
 	data, err := os.ReadFile(path)
 	must.OK(t, err)
-	e, key, err := element(root, data[root*size:][:size], 1, 0)
-	must.OK(t, err)
+	e := data[root*size+pageHeader+16:] // the second element
+	key := e[native.Uint32(e):]
 	if native.Uint16(data[native.Uint64(e[8:])*size+8:]) != flagBranch {
 		t.Skip("with pages of this size, the tree has only one branch")
 	}

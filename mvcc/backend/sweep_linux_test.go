@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // evict removes the file of b from the page cache. b may be closed.
 func evict(t *testing.T, b *Backend) *os.File {
 	if db, tx, err := b.beginRead(); err == nil {
-		must.OK(t, unix.Madvise(txChecker(db, tx).data, unix.MADV_DONTNEED))
+		pages.EmptyMap(db.DB, tx.Size())
 		db.end(tx)
 	}
 	f, err := os.Open(b.Path())
@@ -58,7 +59,7 @@ func TestColdSweepsTakeFewFaults(t *testing.T) {
 // That also holds for a leaf that is larger than a piece may be.
 func TestColdLargeLeafTakesFewFaults(t *testing.T) {
 	b := open(t, newPath(t), Options{NoSync: true})
-	row := make([]byte, maxPiece+pieceSize)
+	row := make([]byte, 17*pages.PieceSize)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(row) // a file system cannot compress it
 	b.AppendRow(rev(2), false, row)
 	must.OK(t, advance(b))
@@ -68,29 +69,6 @@ func TestColdLargeLeafTakesFewFaults(t *testing.T) {
 	must.OK(t, errors.Join(verified(t, b), unix.Getrusage(unix.RUSAGE_SELF, &after)))
 	if faults, pages := int(after.Majflt-before.Majflt), len(row)/os.Getpagesize(); faults > pages/8 {
 		t.Errorf("Verify has waited for %d of %d pages", faults, pages)
-	}
-}
-
-// Before rows are removed, the system is asked for their leaves, a bounded amount at a time.
-func TestRemovalsAreFetched(t *testing.T) {
-	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 20_000 })
-	evict(t, b)
-	var before, after unix.Rusage
-	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
-	db, tx, err := b.beginRead()
-	must.OK(t, err)
-	defer db.end(tx)
-	c := txChecker(db, tx)
-	n := c.removalFetcher(uint64(tx.Bucket([]byte(BucketKey.String())).Root()))(ids)
-	if n*20_000 < maxAhead*block/2 || n*20_000 > maxAhead*block*9/8 {
-		t.Fatalf("%d of %d rows were fetched", n, len(ids))
-	}
-	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &after))
-	if after.Inblock == 0 {
-		t.Skip("the system does not count what is read")
-	}
-	if asked := int(after.Inblock-before.Inblock) * 512; asked < n*20_000*9/10 {
-		t.Errorf("the disk was asked for %d bytes of %d rows", asked, n)
 	}
 }
 
@@ -133,7 +111,7 @@ func TestOpenTablesOnly(t *testing.T) {
 
 // After a fetch, a reader of some rows hardly waits for the disk.
 func TestFetchedRowsTakeFewFaults(t *testing.T) {
-	b, ids := scattered(t, newRand(t), 2*maxAhead*block, func() int { return 10_000 })
+	b, ids := scattered(t, newRand(t), 16<<20, func() int { return 10_000 })
 	rows := []Revision{{}, {Main: 1 << 60}} // not in the file
 	for i := 0; i < len(ids); i += 5 {
 		rows = append(rows, ids[i].Revision)

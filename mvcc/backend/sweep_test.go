@@ -3,21 +3,21 @@ package backend
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"os"
-	"runtime"
 	"slices"
-	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testseed"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 func newRand(t testing.TB) *rand.Rand { return rand.New(rand.NewPCG(testseed.Or(t, 0), 0)) }
@@ -69,54 +69,27 @@ func mixed(rng *rand.Rand) func() int {
 	}
 }
 
-// walked is the model of a sweep: it checks the pages in the order of keys. It returns the checksum of
-// the contents, and the pages in use.
-func walked(data []byte) (sum contentSum, used pageSet, err error) {
-	c := &checker{data: data, size: uint64(len(data))}
-	c.visit = func(name, key, value []byte) error {
-		if b := slices.Index(bucketNames[:], string(name)); b >= 0 && Bucket(b) != BucketMeta {
-			sum.add(Bucket(b), key, value)
-		}
-		return nil
+// These are facts about pages that tests need in order to damage a file, or to size it.
+const (
+	pageHeader = 16
+	flagBranch = 1
+	block      = 4 << 10
+)
+
+var native = binary.NativeEndian
+
+// walked checks the pages in the order of keys, and returns the checksum of the contents.
+func walked(data []byte) (sum contentSum, err error) {
+	w := pages.Walk{Entry: sum.addEntry, Row: func(key, row []byte) error { sum.add(BucketKey, key, row); return nil }}
+	if w.File, err = pages.Open(nil, int64(len(data)), data); err == nil {
+		err = w.Check()
 	}
-	err = guard(c.file)
-	return sum, c.seen, err
+	return sum, err
 }
 
 func checkData(data []byte) error {
-	_, _, err := walked(data)
+	_, err := walked(data)
 	return err
-}
-
-// sweepWays are the ways in which a sweep reads a file.
-var sweepWays = map[string]func(s *sweep){
-	"blocks":     func(s *sweep) { s.piece = s.size },
-	"pieces":     func(s *sweep) { s.piece = 20 << 10 },
-	"copy":       func(s *sweep) { s.piece, s.hooks.To = 12<<10, io.Discard },
-	"not mapped": func(s *sweep) { s.piece, s.data = 20<<10, nil },
-}
-
-// compareWithModel fails unless each way finds the damage that the model finds, or the same contents. A sweep
-// also refuses leaves at different depths, which bbolt never writes. It returns the error of the model.
-func compareWithModel(t testing.TB, data []byte) error {
-	t.Helper()
-	sum, used, damage := walked(data)
-	for name, way := range sweepWays {
-		c := checker{data: data, from: bytes.NewReader(data), size: uint64(len(data))}
-		s := newSweep(context.Background(), c, Sweep{})
-		way(s)
-		found, err := s.open(Options{ReadValues: true})
-		text := fmt.Sprint(err)
-		switch uneven := strings.HasSuffix(text, "is not a leaf") || strings.HasSuffix(text, "is not a branch"); {
-		case err != nil && !errors.Is(err, errDamaged), strings.Contains(text, "runtime error"):
-			t.Fatalf("%s: %v", name, err)
-		case damage != nil && err == nil, damage == nil && err != nil && !uneven:
-			t.Fatalf("%s: the sweep finds %v, the model %v", name, err, damage)
-		case err == nil && (found.sum != sum || !slices.Equal(s.seen, used)):
-			t.Fatalf("%s: the checksum is %x instead of %x, or other pages are in use", name, found.sum, sum)
-		}
-	}
-	return damage
 }
 
 // harm damages one page of data, as a disk might.
@@ -143,30 +116,6 @@ func harm(rng *rand.Rand, data []byte) (at int, page []byte) {
 		copy(page[8:], data[pick()+8:])
 	}
 	return at, page
-}
-
-func TestSweepAgainstModel(t *testing.T) {
-	rng := newRand(t)
-	b, _ := scattered(t, rng, 600<<10, mixed(rng))
-	good := imageOf(t, b)
-	must.OK(t, compareWithModel(t, good))
-	refused := 0
-	for range 500 {
-		data := bytes.Clone(good)
-		at, page := harm(rng, data)
-		if copy(data[at:], page); compareWithModel(t, data) != nil {
-			refused++
-		}
-	}
-	if refused < 50 {
-		t.Errorf("only %d files were damaged", refused)
-	}
-}
-
-func FuzzSweep(f *testing.F) {
-	b := open(f, savedFile(f, 12, func(int64) int { return 1500 }), quick())
-	f.Add(imageOf(f, b))
-	f.Fuzz(func(t *testing.T, data []byte) { _ = compareWithModel(t, data) })
 }
 
 // written returns what an image writes if it is verified meanwhile.
@@ -196,7 +145,7 @@ func TestVerifyOnWrite(t *testing.T) {
 	if err != nil || !bytes.Equal(got, good.Bytes()) || !bytes.Equal(imageOf(t, b), got) {
 		t.Fatalf("the image differs from that of bbolt: %v", err)
 	}
-	want, _, err := walked(got)
+	want, err := walked(got)
 	must.OK(t, err)
 	f, err := os.OpenFile(b.Path(), os.O_WRONLY, 0)
 	must.OK(t, err)
@@ -209,7 +158,7 @@ func TestVerifyOnWrite(t *testing.T) {
 			continue // bbolt reads it to open an image
 		}
 		data := slices.Concat(good.Bytes()[:at], page, good.Bytes()[at+len(page):])
-		sum, _, damage := walked(data)
+		sum, damage := walked(data)
 		_, err := f.WriteAt(page, int64(at))
 		must.OK(t, err)
 		got, err := written(t, b, Sweep{}, refuse)
@@ -254,13 +203,13 @@ func TestSweepHooks(t *testing.T) {
 	data, err := written(t, b, Sweep{
 		Pace: func(n int) error { paced += int64(n); return nil },
 		Progress: func(now, size int64) {
-			if now < done || now > size || now > done+2*pieceSize {
+			if now < done || now > size || now > done+2*pages.PieceSize {
 				t.Errorf("%d of %d bytes after %d", now, size, done)
 			}
 			done = now
 		},
 	}, refuse)
-	if size := int64(len(data)); err != nil || done != size || paced < size-paceStep || paced > size+size/10 {
+	if size := int64(len(data)); err != nil || done != size || paced < size-128<<10 || paced > size+size/10 {
 		t.Errorf("of %d bytes, %d were paced and %d reported: %v", size, paced, done, err)
 	}
 
@@ -279,100 +228,6 @@ func TestSweepHooks(t *testing.T) {
 	} {
 		if !errors.Is(err, stop) || errors.Is(err, ErrChanged) {
 			t.Errorf("%s: %v", name, err)
-		}
-	}
-}
-
-// recorded is a file that records its reads.
-type recorded struct {
-	io.ReaderAt
-	reads, back  int
-	end, largest int64
-}
-
-func (r *recorded) ReadAt(p []byte, at int64) (int, error) {
-	if r.reads++; at < r.end {
-		r.back++
-	}
-	r.end, r.largest = at+int64(len(p)), max(r.largest, int64(len(p)))
-	return r.ReaderAt.ReadAt(p, at)
-}
-
-// A sweep reads forwards and in large pieces, with memory that does not depend on the file. One leaf is
-// larger than a piece may be.
-func TestSweepReadsPieces(t *testing.T) {
-	rng := newRand(t)
-	b, ids := scattered(t, rng, 12<<20, mixed(rng))
-	b.AppendRow(rev(ids[len(ids)-1].Main+1), false, make([]byte, maxPiece+1))
-	must.OK(t, advance(b))
-	db, tx, err := b.beginRead()
-	must.OK(t, err)
-	defer db.end(tx)
-	run := func(file *recorded) error {
-		s := newSweep(t.Context(), txChecker(db, tx), Sweep{To: io.Discard})
-		s.from = file
-		return s.run()
-	}
-	var before, after runtime.MemStats
-	file := &recorded{ReaderAt: db.file}
-	runtime.ReadMemStats(&before)
-	must.OK(t, run(file))
-	runtime.ReadMemStats(&after)
-	if file.back > 0 || file.end != tx.Size() || file.reads > 2*int(tx.Size()/pieceSize+1) || file.largest > pieceSize {
-		t.Errorf("%d bytes were read in this way: %+v", tx.Size(), file)
-	}
-	if used := after.TotalAlloc - before.TotalAlloc; used > 5*piecesAhead*pieceSize {
-		t.Errorf("%d bytes were allocated for a file of %d", used, tx.Size())
-	}
-}
-
-// faulty is a file with pages that cannot be read.
-type faulty struct {
-	io.ReaderAt
-	bad func(page uint64) bool
-}
-
-var errFaulty = errors.New("input/output error")
-
-func (f *faulty) ReadAt(p []byte, at int64) (int, error) {
-	size := int64(os.Getpagesize())
-	for page := at / size; page*size < at+int64(len(p)); page++ {
-		if f.bad(uint64(page)) {
-			return 0, errFaulty
-		}
-	}
-	return f.ReaderAt.ReadAt(p, at)
-}
-
-// A page that cannot be read is damage only if it is in use. A copy fails in both cases.
-func TestSweepOfUnreadablePages(t *testing.T) {
-	rng := newRand(t)
-	b, ids := scattered(t, rng, 600<<10, mixed(rng))
-	b.DeleteRows(ids[len(ids)/3 : len(ids)/2])
-	must.OK(t, advance(b))
-	data := imageOf(t, b)
-	sum, used, err := walked(data)
-	must.OK(t, err)
-	for name, way := range sweepWays {
-		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(id uint64) bool { return id >= 2 && !used.has(id) }}
-		s := newSweep(t.Context(), checker{data: data, from: file, size: uint64(len(data))}, Sweep{})
-		way(s)
-		found, err := s.open(Options{ReadValues: true})
-		if s.hooks.To == nil && (err != nil || found.sum != sum) {
-			t.Errorf("%s, free pages: checksum %x instead of %x: %v", name, found.sum, sum, err)
-		}
-		if s.hooks.To != nil && (!errors.Is(err, errFaulty) || errors.Is(err, errDamaged)) {
-			t.Errorf("%s, free pages: %v", name, err)
-		}
-	}
-	for _, to := range []io.Writer{nil, io.Discard} {
-		file := &faulty{ReaderAt: bytes.NewReader(data), bad: func(uint64) bool { return false }}
-		s := newSweep(t.Context(), checker{from: file, size: uint64(len(data))}, Sweep{To: to})
-		must.OK(t, s.walk())
-		leaf := s.leaves.next(s.unused/2, s.unused)
-		s.piece, file.bad = 20<<10, func(id uint64) bool { return id == leaf }
-		if err := s.readLeaves(); !errors.Is(err, errDamaged) {
-			t.Errorf("a leaf, copied to %T: %v", to, err)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 const (
@@ -125,14 +127,19 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 	if err := punchHole(db.file, total, max(info.Size()-total, 1)); err != nil {
 		return err
 	}
-	used, end, err := usedPages(db)
+	tx, err := db.begin()
+	if err != nil {
+		return err
+	}
+	used, end, err := pages.Used(tx, db.file)
+	db.end(tx)
 	if err != nil {
 		return err
 	}
 	size := int64(db.pageSize)
-	for holes, id := 0, uint64(2); id < end; id++ {
+	for holes, id := 0, pages.First; id < end; id++ {
 		first := id
-		id = used.next(id, end)
+		id = used.Next(id, end)
 		if id == first {
 			continue
 		}
@@ -145,32 +152,4 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 	}
 	b.trims.freed = 0
 	return nil
-}
-
-// usedPages checks all pages of the last commit, and returns those in use, and the first page after them. It does
-// not use a survey, because a wrong result destroys data.
-func usedPages(db *dataFile) (used pageSet, end uint64, err error) {
-	tx, err := db.begin()
-	if err != nil {
-		return nil, 0, err
-	}
-	defer db.end(tx)
-	s := newSweep(context.Background(), txChecker(db, tx), Sweep{})
-	err = guard(func() error {
-		freelist, err := s.meta()
-		if err != nil {
-			return err
-		}
-		if native.Uint64(s.record[48:]) != uint64(tx.ID()) {
-			return damaged("the meta page of its last commit is not valid")
-		}
-		if freelist != noFreelist {
-			_, err = s.page(freelist)
-		}
-		return err
-	})
-	if err == nil {
-		err = s.run()
-	}
-	return s.seen, s.unused, err
 }

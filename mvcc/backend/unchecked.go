@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/vfs"
 )
@@ -29,8 +31,8 @@ const (
 type unchecked struct {
 	b *Backend
 
-	mu    sync.RWMutex // held for reading while the mapped file is used
-	rows  *leaves      // guarded by mu; nil after the end
+	mu    sync.RWMutex  // held for reading while the mapped file is used
+	rows  *pages.Leaves // guarded by mu; nil after the end
 	unmap func()
 	ended error // guarded by mu; nil if all leaves were good
 }
@@ -55,7 +57,7 @@ func (b *Backend) checkAtOpen(f *os.File, size int64) (err error) {
 
 // skipLeaves surveys f with the saved index, and prepares it for bbolt.
 func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
-	data, unmap, err := mapFile(f, size)
+	file, unmap, err := pages.Map(f, size)
 	if err != nil {
 		return err
 	}
@@ -64,37 +66,22 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 			unmap()
 		}
 	}()
-	meta := map[string][]byte{}
-	adviseRandom(data)
-	s := &survey{checker: checker{data: data, size: uint64(size), skipRows: true, skipFree: true}}
-	s.rows.checkRow = b.o.CheckRow
-	s.visit = func(bucket, key, value []byte) error {
-		if string(bucket) == BucketMeta.String() {
-			meta[string(key)] = value
-		}
-		return nil
-	}
-	var mark uint64
-	err = guard(func() error {
-		err := s.file()
-		mark = readMark(func(key string) []byte { return meta[key] })
+	s, meta := b.newSurvey(file), metaValues{}
+	s.Entry = meta.addEntry
+	if err := s.Check(); err != nil {
 		return err
-	})
+	}
+	if s.Known, err = b.readSizes(readMark(meta.get), s.End); err != nil {
+		return err
+	}
+	rows, err := s.Leaves(func(int) error { return nil })
 	if err != nil {
 		return err
 	}
-	known, err := b.readSizes(mark, s.unused)
-	if err != nil {
+	if err := s.WriteFreelist(f, func() error { return syncFile(f, b.o.NoSync) }); err != nil {
 		return err
 	}
-	if err := s.surveyRows(context.Background(), s.rowsRoot, known, nil); err != nil {
-		return err
-	}
-	if err := guard(func() error { return s.putFreelist(f, b.o.NoSync) }); err != nil {
-		return err
-	}
-	rows := s.rows // without the survey's memory
-	b.unchecked.Store(&unchecked{b: b, rows: &rows, unmap: unmap})
+	b.unchecked.Store(&unchecked{b: b, rows: rows, unmap: unmap})
 	return nil
 }
 
@@ -144,22 +131,18 @@ func (b *Backend) dropUnchecked() {
 // checkAll checks all leaves in the order of the file, and ends u if they are good.
 func (u *unchecked) checkAll(ctx context.Context, pauses *schedule.Pauses) error {
 	var todo []int
-	err := u.use(func(l *leaves) error {
-		todo = l.unchecked(0, len(l.list))
-		l.sortByPage(todo)
+	err := u.use(func(l *pages.Leaves) error {
+		todo = l.Unchecked(0, len(l.List))
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(todo, leafBatch) {
+	for batch := range slices.Chunk(todo, pages.Batch) {
 		if err := pause(ctx, pauses); err != nil {
 			return err
 		}
-		err := u.use(func(l *leaves) error { // readers, or another call, may have checked some meanwhile
-			return u.check(l, slices.DeleteFunc(batch, func(i int) bool { return l.list[i].pages.Load() != 0 }))
-		})
-		if err != nil {
+		if err := u.use(func(l *pages.Leaves) error { return u.check(l, batch) }); err != nil {
 			return err
 		}
 	}
@@ -173,18 +156,19 @@ func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
 	if u == nil {
 		return safe, nil
 	}
-	err = u.use(func(l *leaves) error {
+	err = u.use(func(l *pages.Leaves) error {
 		// A tombstone comes after the key that a cursor seeks for its revision.
-		after := sort.Search(len(l.list), func(i int) bool { return l.list[i].low.Compare(rev) > 0 })
-		from := max(after-1, 0)
-		if from > 0 && l.list[from].low == (RowID{rev, true}) {
+		key := pageKey(RowID{rev, true})
+		after := sort.Search(len(l.List), func(i int) bool { return bytes.Compare(l.List[i].Low.Bytes(), key.Bytes()) > 0 })
+		from, last := max(after-1, 0), max(after-1, 0)+n
+		if from > 0 && l.List[from].Low == key {
 			from--
 		}
-		last := max(after-1, 0) + n
-		if last < len(l.list)-1 {
-			safe = l.list[last].low.Revision
+		if last < len(l.List)-1 {
+			low, _ := DecodeRowKey(l.List[last].Low.Bytes())
+			safe = low.Revision
 		}
-		return u.check(l, l.unchecked(from, last+1))
+		return u.check(l, l.Unchecked(from, last+1))
 	})
 	if errors.Is(err, errDamaged) {
 		err = fmt.Errorf("%w; %s", err, adviceDamaged)
@@ -193,7 +177,7 @@ func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
 }
 
 // use calls f with the leaves, unless u has ended.
-func (u *unchecked) use(f func(l *leaves) error) error {
+func (u *unchecked) use(f func(l *pages.Leaves) error) error {
 	u.mu.RLock()
 	defer u.mu.RUnlock()
 	if u.rows == nil {
@@ -202,22 +186,12 @@ func (u *unchecked) use(f func(l *leaves) error) error {
 	return f(u.rows)
 }
 
-// unchecked returns the indexes of the leaves with from ≤ index < to that have not been checked.
-func (l *leaves) unchecked(from, to int) (todo []int) {
-	for i := from; i < min(to, len(l.list)); i++ {
-		if l.list[i].pages.Load() == 0 {
-			todo = append(todo, i)
-		}
-	}
-	return todo
-}
-
 // check checks the leaves with the given indexes. Damage stops the backend.
-func (u *unchecked) check(l *leaves, todo []int) error {
+func (u *unchecked) check(l *pages.Leaves, todo []int) error {
 	if len(todo) == 0 {
 		return nil
 	}
-	err := l.check(todo)
+	err := l.Check(todo)
 	if err != nil {
 		u.b.failDamaged(err)
 	}
@@ -242,7 +216,7 @@ func (u *unchecked) end(reason error) error {
 		return u.ended
 	}
 	if u.ended = reason; reason == nil {
-		sizes := u.rows.sizes()
+		sizes := u.rows.Sizes()
 		u.b.index.sizes.Store(&sizes)
 		u.b.unchecked.Store(nil)
 	}

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // tailRow is a row that is in memory.
@@ -258,7 +260,7 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 			return false, nil
 		}
 		if id.Compare(safe) >= 0 {
-			if safe, err = v.unchecked.admit(id.Revision, leafBatch); err != nil {
+			if safe, err = v.unchecked.admit(id.Revision, pages.Batch); err != nil {
 				return false, err
 			}
 		}

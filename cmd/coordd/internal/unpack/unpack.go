@@ -15,7 +15,6 @@ import (
 	"cmp"
 	"compress/bzip2"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +24,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -41,20 +41,18 @@ const (
 )
 
 const (
-	maxPage   = 64 << 10     // of a data file
-	metaBytes = 64           // of a meta page, up to the number of pages
-	headBytes = maxPage + 80 // the beginning of a file, with both meta pages
-	maxDepth  = 4            // of formats within each other
-	maxWindow = 1 << 30      // memory for zstd, which only --long=31 exceeds
-	slack     = 64 << 20     // a data file grows in steps, and a snapshot ends with its checksum
+	headBytes = 65 << 10 // the beginning of a file, with both meta pages
+	maxDepth  = 4        // of formats within each other
+	maxWindow = 1 << 30  // memory for zstd, which only --long=31 exceeds
+	slack     = 64 << 20 // a data file grows in steps, and a snapshot ends with its checksum
 )
 
 func formatOf(head []byte) format {
 	at := func(offset int, magic string) bool {
 		return len(head) >= offset && bytes.HasPrefix(head[offset:], []byte(magic))
 	}
-	switch {
-	case at(0, "\x00\x00\x00\x00\x00\x00\x00\x00") && at(16, "\xed\xda\x0c\xed"):
+	switch _, isData := backend.DeclaredSize(head); {
+	case isData:
 		return dataFile
 	case at(257, "ustar"):
 		return inTar
@@ -156,7 +154,8 @@ func (u *unpacker) stream(r io.Reader, name string, depth int) error {
 	}
 	switch kind := formatOf(head); {
 	case kind == dataFile:
-		return u.write(in, name, declaredSize(head))
+		size, _ := backend.DeclaredSize(head)
+		return u.write(in, name, size)
 	case depth == maxDepth:
 	case kind == inTar:
 		if err := u.tar(tar.NewReader(in), depth); err != nil {
@@ -220,20 +219,6 @@ func (u *unpacker) zip(f io.ReaderAt, size int64) error {
 		}
 	}
 	return nil
-}
-
-// declaredSize returns the size of the pages in use, by the meta page that declares more.
-func declaredSize(head []byte) (size int64) {
-	if len(head) < metaBytes {
-		return 0
-	}
-	page := int(min(binary.LittleEndian.Uint32(head[24:]), maxPage))
-	for _, meta := range [][]byte{head, head[min(page, len(head)):]} {
-		if len(meta) >= metaBytes {
-			size = max(size, int64(min(binary.LittleEndian.Uint64(meta[56:]), 1<<44))*int64(page))
-		}
-	}
-	return size
 }
 
 // write writes a snapshot to the temporary file.

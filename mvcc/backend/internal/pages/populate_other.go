@@ -1,6 +1,6 @@
 //go:build !linux
 
-package backend
+package pages
 
 // populate does nothing, so the reader of the data waits in page faults.
 func populate([]byte) {}

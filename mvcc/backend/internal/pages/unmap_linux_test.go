@@ -1,18 +1,20 @@
-package backend
+package pages
 
 import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
 
+
 // After adviseDone, munmap finds no page in the map, and the contents are unchanged.
 func TestAdviseDone(t *testing.T) {
-	path, want := newPath(t), bytes.Repeat([]byte("x"), unmapStep+5000)
+	path, want := filepath.Join(t.TempDir(), "db"), bytes.Repeat([]byte("x"), unmapStep+5000)
 	must.OK(t, os.WriteFile(path, want, 0o600))
 	f, err := os.Open(path)
 	must.OK(t, err)

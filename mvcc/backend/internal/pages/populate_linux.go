@@ -1,4 +1,4 @@
-package backend
+package pages
 
 import "golang.org/x/sys/unix"
 

@@ -1,0 +1,58 @@
+// Package pages reads the pages of a bbolt file without bbolt. It checks them, finds the free ones, reads ahead, and
+// estimates the cost of removals. Its only write is [Walk.WriteFreelist].
+//
+// # Terms
+//
+// The rows are the contents of the bucket [RowBucket], which fills most of the file. All other buckets are tables. A
+// bucket is a tree of branches and leaves. Each of these is a page, together with the overflow pages that follow it. A
+// block is the unit in which the system reads a file.
+//
+// # Parts
+//
+//	layout.go  the types page, element and meta; no other file contains an offset
+//	File       returns pages, after a check of their headers
+//	node       checks the elements of one page
+//	Tree       finds leaves from the branches alone
+//	Walk       checks pages in the order of keys, and records which are in use
+//	Sweep      continues a walk: checks all leaves of the rows, in the order of the file
+//	Survey     continues a walk: checks only the leaves that precede free pages
+//	Leaves     checks the leaves that a survey has skipped
+//	planner    asks the system for the blocks of many leaves at a time
+//
+// # Assumptions about bbolt
+//
+// bbolt promises none of these. TestVersionOfBbolt fails for another version, until someone has compared this list
+// with the source. The names in parentheses are those of bbolt.
+//
+// The safety of the data depends on these:
+//
+//   - Pages have the layout in layout.go (internal/common).
+//   - Pages 0 and 1 are meta pages. The valid one with the higher transaction counts (DB.meta). Transaction n writes
+//     page n%2 (Meta.Write).
+//   - A page is in use only if it belongs to a bucket or to the freelist of that meta page. bbolt reads no other page
+//     once the readers of earlier commits have ended.
+//   - A commit changes no page in use. It reads and frees only the pages on the paths to the changed keys, and after a
+//     removal their siblings (node.spill, node.rebalance).
+//   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
+//     file and after a failed commit (DB.loadFreelist, Tx.rollback).
+//   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
+//   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
+//     transaction moves it only when it commits.
+//   - All leaves of a bucket have the same depth. Otherwise a sweep reports damage.
+//
+// Only speed and estimates depend on these:
+//
+//   - Each key of a branch is the first key of its child, and no leaf below a branch is empty (node.spill). Otherwise a
+//     survey may fail, and a sweep must decide whether the file is damaged.
+//   - A leaf that keeps one row, or less than about half a page, is merged with its left sibling. The first child of a
+//     branch is merged with its right sibling (node.rebalance).
+//   - The system does not read ahead in the memory map (MADV_RANDOM in mmap).
+//
+// # Errors and goroutines
+//
+// bbolt checks only the meta pages, and panics on other damage. This package returns [ErrDamaged], also for a fault in
+// the memory map. Reading ahead is advice: it changes no result, and leaves damage to the reader.
+//
+// There are no locks. Any goroutine may use a File or Leaves. The other types belong to one goroutine. A sweep starts
+// a goroutine that reads ahead, and waits for its end.
+package pages

@@ -1,0 +1,118 @@
+package pages
+
+import (
+	"encoding/binary"
+	"hash/fnv"
+)
+
+// This file contains bbolt's layout. Sizes are in bytes, and numbers are in the byte order of the machine.
+//
+//	page      id 8, kind 2, count 2, overflow 4 (further pages that belong to it), then the elements
+//	leaf      flags 4 (1 = a bucket), pos 4 (from the start of the element to its key), key size 4, value size 4
+//	branch    pos 4, key size 4, page 8
+//	bucket    root page 8 (0 = the page follows inline), sequence 8
+//	freelist  page 8; if the count is 0xFFFF, the first element is the real count
+//	meta      magic 4, version 4, page size 4, flags 4, root bucket 16, freelist page 8,
+//	          first unused page 8, transaction 8, FNV-1a of all before 8
+const (
+	pageHeader     = 16
+	elementSize    = 16
+	bucketHeader   = 16
+	metaSize       = 64
+	metaMagic      = 0xED0CDAED
+	metaVersion    = 2
+	kindBranch     = 0x01
+	kindLeaf       = 0x02
+	kindMeta       = 0x04
+	kindFreelist   = 0x10
+	noFreelist     = ^uint64(0)
+	minPageSize    = 1 << 10
+	maxPageSize    = 1 << 24
+	maxFreeInCount = 0xFFFF
+)
+
+// First is the first page after the meta pages.
+const First uint64 = 2
+
+var native = binary.NativeEndian
+
+// page begins with the header of a page. The accessors of this file check nothing, and panic beyond the bytes.
+type page []byte
+
+func (p page) id() uint64   { return native.Uint64(p) }
+func (p page) kind() uint16 { return native.Uint16(p[8:]) }
+func (p page) count() int   { return int(native.Uint16(p[10:])) }
+
+// span returns the number of pages, with the overflow.
+func (p page) span() uint64 { return 1 + uint64(native.Uint32(p[12:])) }
+
+// capacity returns the number of elements that fit into p.
+func (p page) capacity() int { return (len(p) - pageHeader) / elementSize }
+
+func (p page) branch(i int) branchElement { return branchElement(p[pageHeader+elementSize*i:]) }
+func (p page) leaf(i int) leafElement     { return leafElement(p[pageHeader+elementSize*i:]) }
+func (p page) meta() meta                 { return meta(p[pageHeader:]) }
+
+// keyOffset returns the distance from the start of the leaf p to its key i.
+func (p page) keyOffset(i int) uint64 { return uint64(pageHeader+elementSize*i) + p.leaf(i).pos() }
+
+// branchElement is a branch from one of its elements on.
+type branchElement []byte
+
+func (e branchElement) pos() uint64     { return uint64(native.Uint32(e)) }
+func (e branchElement) keySize() uint64 { return uint64(native.Uint32(e[4:])) }
+func (e branchElement) child() uint64   { return native.Uint64(e[8:]) }
+func (e branchElement) fits() bool      { return e.pos()+e.keySize() <= uint64(len(e)) }
+func (e branchElement) key() []byte     { return e[e.pos():][:e.keySize()] }
+
+// leafElement is a leaf from one of its elements on.
+type leafElement []byte
+
+func (e leafElement) isBucket() bool    { return native.Uint32(e)&1 != 0 }
+func (e leafElement) pos() uint64       { return uint64(native.Uint32(e[4:])) }
+func (e leafElement) keySize() uint64   { return uint64(native.Uint32(e[8:])) }
+func (e leafElement) valueSize() uint64 { return uint64(native.Uint32(e[12:])) }
+func (e leafElement) fits() bool        { return e.pos()+e.keySize()+e.valueSize() <= uint64(len(e)) }
+func (e leafElement) key() []byte       { return e[e.pos():][:e.keySize()] }
+func (e leafElement) value() []byte     { return e[e.pos()+e.keySize():][:e.valueSize()] }
+
+// bucketRecord is the value of an element that is a bucket.
+type bucketRecord []byte
+
+func (b bucketRecord) root() uint64 { return native.Uint64(b) }
+func (b bucketRecord) inline() page { return page(b[bucketHeader:]) }
+
+// freelist is a list of page numbers.
+type freelist []byte
+
+func (l freelist) capacity() uint64   { return uint64(len(l)) / 8 }
+func (l freelist) at(i uint64) uint64 { return native.Uint64(l[8*i:]) }
+
+// freelist returns the entries of a freelist page, and their number.
+func (p page) freelist() (freelist, uint64) {
+	l := freelist(p[pageHeader:])
+	if p.count() == maxFreeInCount {
+		return l[8:], l.at(0)
+	}
+	return l, uint64(p.count())
+}
+
+// meta is the record in a meta page.
+type meta []byte
+
+func (m meta) hasMagic() bool   { return len(m) >= 4 && native.Uint32(m) == metaMagic }
+func (m meta) pageSize() uint64 { return uint64(native.Uint32(m[8:])) }
+func (m meta) root() uint64     { return native.Uint64(m[16:]) }
+func (m meta) freelist() uint64 { return native.Uint64(m[32:]) }
+func (m meta) end() uint64      { return native.Uint64(m[40:]) }
+func (m meta) txid() uint64     { return native.Uint64(m[48:]) }
+
+func (m meta) valid() bool {
+	return m.hasMagic() && native.Uint32(m[4:]) == metaVersion && native.Uint64(m[56:]) == m.checksum()
+}
+
+func (m meta) checksum() uint64 {
+	sum := fnv.New64a()
+	sum.Write(m[:56])
+	return sum.Sum64()
+}

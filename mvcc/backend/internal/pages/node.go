@@ -1,0 +1,83 @@
+package pages
+
+import (
+	"bytes"
+	"sort"
+)
+
+// node is a branch or a leaf whose keys must be ≥ low, and < high unless that is nil.
+type node struct {
+	id        uint64
+	page      page // nil if it has not been read
+	low, high []byte
+}
+
+// below reports whether key is less than the upper bound of n.
+func (n *node) below(key []byte) bool { return n.high == nil || bytes.Compare(key, n.high) < 0 }
+
+// check checks that the elements of n lie within its page, and that their keys are in order. It reads no value.
+func (n *node) check() error {
+	p, before := n.page, n.low
+	branch := p.kind() == kindBranch
+	switch {
+	case !branch && p.kind() != kindLeaf:
+		return damaged("page %d is neither branch nor leaf", n.id)
+	case branch && p.count() == 0:
+		return damaged("page %d is a branch without elements", n.id)
+	case p.count() > p.capacity():
+		return damaged("page %d has too many elements", n.id)
+	}
+	for i := range p.count() {
+		var key []byte
+		if branch && p.branch(i).fits() {
+			key = p.branch(i).key()
+		} else if !branch && p.leaf(i).fits() {
+			key = p.leaf(i).key()
+		} else {
+			return damaged("page %d: element %d is out of bounds", n.id, i)
+		}
+		if order := bytes.Compare(before, key); len(key) == 0 || order > 0 || order == 0 && i > 0 || !n.below(key) {
+			return damaged("page %d: key %d is out of order", n.id, i)
+		}
+		before = key
+	}
+	return nil
+}
+
+// eachRow checks that n is a leaf with rows, and calls visit for each of them, unless visit is nil.
+func (n *node) eachRow(visit func(key, row []byte) error) error {
+	if n.page.kind() != kindLeaf {
+		return damaged("page %d is not a leaf", n.id)
+	}
+	err := n.check()
+	for i := 0; err == nil && i < n.page.count(); i++ {
+		if e := n.page.leaf(i); e.isBucket() {
+			err = damaged("page %d: element %d is a bucket instead of a row", n.id, i)
+		} else if visit != nil {
+			err = visit(e.key(), e.value())
+		}
+	}
+	return err
+}
+
+// eachChild calls visit for the children of the branch n, up to the first error.
+func (n *node) eachChild(visit func(node) error) (err error) {
+	for i := 0; err == nil && i < n.page.count(); i++ {
+		err = visit(n.child(i))
+	}
+	return err
+}
+
+// child returns child i of the branch n.
+func (n *node) child(i int) node {
+	c := node{id: n.page.branch(i).child(), low: n.page.branch(i).key(), high: n.high}
+	if i+1 < n.page.count() {
+		c.high = n.page.branch(i + 1).key()
+	}
+	return c
+}
+
+// search returns the index of the child of the branch n in which key belongs.
+func (n *node) search(key []byte) int {
+	return max(sort.Search(n.page.count(), func(i int) bool { return bytes.Compare(n.page.branch(i).key(), key) > 0 })-1, 0)
+}

@@ -1,0 +1,84 @@
+package pages
+
+import (
+	"bytes"
+
+	"go.etcd.io/bbolt"
+)
+
+// maxHeight is more levels of branches than any file has.
+const maxHeight = 32
+
+// Tree finds the leaves of a bucket from its branches, which must have been checked.
+type Tree struct {
+	file   File
+	root   uint64 // 0 if the bucket is inline
+	height int    // branches above each leaf; set by measure
+	near   node   // the lowest branch of the last search
+}
+
+// TreeOf returns the tree of b, without the changes of its transaction. It is valid until that transaction ends.
+func TreeOf(b *bbolt.Bucket) *Tree { return &Tree{file: OfTx(b.Tx(), nil), root: uint64(b.Root())} }
+
+// measure sets t.height.
+func (t *Tree) measure() error {
+	if t.root == 0 {
+		return nil
+	}
+	id := t.root
+	for t.height = 0; t.height < maxHeight; t.height++ {
+		p, err := t.file.page(id, nil)
+		if err != nil || p.kind() != kindBranch {
+			return err
+		}
+		id = p.branch(0).child()
+	}
+	return damaged("page %d is below too many branches", id)
+}
+
+// find returns the lowest branch in which key belongs, and the index of its child for key. The height must be at least
+// 1. It panics if a branch has been damaged since its check, so it needs a guard.
+func (t *Tree) find(key []byte) (n node, i int) {
+	if n = t.near; n.page != nil && bytes.Compare(key, n.low) >= 0 && n.below(key) {
+		return n, n.search(key)
+	}
+	n = node{id: t.root}
+	for height := t.height; ; height-- {
+		var err error
+		if n.page, err = t.file.page(n.id, nil); err != nil {
+			panic(err)
+		}
+		if i = n.search(key); height == 1 {
+			t.near = n
+			return n, i
+		}
+		n = n.child(i)
+	}
+}
+
+// leaf is like find, but returns the child.
+func (t *Tree) leaf(key []byte) node {
+	parent, i := t.find(key)
+	return parent.child(i)
+}
+
+// Key is a copy of the key of a row. It has a fixed size, so that it needs no allocation.
+type Key struct {
+	buf [23]byte
+	n   uint8
+}
+
+// KeyOf returns a copy of key, which may have up to 23 bytes.
+func KeyOf(key []byte) (k Key) {
+	k.n = uint8(copy(k.buf[:], key))
+	return k
+}
+
+// Bytes returns the key, which is a part of k.
+func (k *Key) Bytes() []byte { return k.buf[:k.n] }
+
+// Keys is a list of keys that are encoded on demand.
+type Keys struct {
+	Len int
+	At  func(i int) Key
+}
