@@ -39,6 +39,15 @@ var native = binary.NativeEndian
 // page begins with the header of a page. The accessors of this file check nothing, and panic beyond the bytes.
 type page []byte
 
+// newPage returns span pages without elements.
+func newPage(id uint64, kind uint16, span, pageSize uint64) page {
+	p := make(page, span*pageSize)
+	native.PutUint64(p, id)
+	native.PutUint16(p[8:], kind)
+	native.PutUint32(p[12:], uint32(span-1))
+	return p
+}
+
 func (p page) id() uint64   { return native.Uint64(p) }
 func (p page) kind() uint16 { return native.Uint16(p[8:]) }
 func (p page) count() int   { return int(native.Uint16(p[10:])) }
@@ -97,6 +106,17 @@ func (p page) freelist() (freelist, uint64) {
 	return l, uint64(p.count())
 }
 
+// freelistSpan returns a number of pages that is enough for n entries.
+func freelistSpan(n, pageSize uint64) uint64 { return (pageHeader+8*(1+n))/pageSize + 1 }
+
+// addFree appends an entry to a freelist from newPage.
+func (p page) addFree(id uint64) {
+	native.PutUint16(p[10:], maxFreeInCount)
+	l, n := p.freelist()
+	native.PutUint64(l[8*n:], id)
+	native.PutUint64(p[pageHeader:], n+1)
+}
+
 // meta is the record in a meta page.
 type meta []byte
 
@@ -115,4 +135,17 @@ func (m meta) checksum() uint64 {
 	sum := fnv.New64a()
 	sum.Write(m[:56])
 	return sum.Sum64()
+}
+
+// next returns the meta page of the transaction after m, with another freelist and another end.
+func (m meta) next(freelist, end uint64) page {
+	txid := m.txid() + 1
+	p := newPage(txid%2, kindMeta, 1, m.pageSize())
+	next := p.meta()
+	copy(next, m[:metaSize])
+	native.PutUint64(next[32:], freelist)
+	native.PutUint64(next[40:], end)
+	native.PutUint64(next[48:], txid)
+	native.PutUint64(next[56:], next.checksum())
+	return p
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-
 // After adviseDone, munmap finds no page in the map, and the contents are unchanged.
 func TestAdviseDone(t *testing.T) {
 	path, want := filepath.Join(t.TempDir(), "db"), bytes.Repeat([]byte("x"), unmapStep+5000)
