@@ -46,7 +46,7 @@
 // Package internal/pages contains all that depends on the layout of bbolt's pages, and lists its assumptions.
 //
 // Everything that reads all rows does so in a sweep: Open, [Snapshot.Verify], a snapshot that is verified while it is
-// written, the hashes and a trim. A sweep checks the leaves in the order of the file, so it visits the rows in no order.
+// written, the hashes and a trim. A sweep checks the leaves in the order of the file, so it visits rows in no order.
 // The checksum of the contents does not depend on that order. The hashes do: they keep 8 bytes for each leaf, and
 // combine them at the end (rows.go).
 //

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -159,7 +158,7 @@ func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
 	err = u.use(func(l *pages.Leaves) error {
 		// A tombstone comes after the key that a cursor seeks for its revision.
 		key := pageKey(RowID{rev, true})
-		after := sort.Search(len(l.List), func(i int) bool { return bytes.Compare(l.List[i].Low.Bytes(), key.Bytes()) > 0 })
+		after := sort.Search(len(l.List), func(i int) bool { return string(l.List[i].Low.Bytes()) > string(key.Bytes()) })
 		from, last := max(after-1, 0), max(after-1, 0)+n
 		if from > 0 && l.List[from].Low == key {
 			from--

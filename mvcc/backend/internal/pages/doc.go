@@ -15,7 +15,7 @@
 //	Tree       finds leaves from the branches alone
 //	Walk       checks pages in the order of keys, and records which are in use
 //	Sweep      continues a walk: checks all leaves of the rows, in the order of the file
-//	Survey     continues a walk: checks only the leaves that precede free pages
+//	Survey     continues a walk: checks as few leaves as it needs to find the free pages
 //	Leaves     checks the leaves that a survey has skipped
 //	planner    asks the system for the blocks of many leaves at a time
 //

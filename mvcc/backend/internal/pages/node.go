@@ -79,5 +79,6 @@ func (n *node) child(i int) node {
 
 // search returns the index of the child of the branch n in which key belongs.
 func (n *node) search(key []byte) int {
-	return max(sort.Search(n.page.count(), func(i int) bool { return bytes.Compare(n.page.branch(i).key(), key) > 0 })-1, 0)
+	after := func(i int) bool { return bytes.Compare(n.page.branch(i).key(), key) > 0 }
+	return max(sort.Search(n.page.count(), after)-1, 0)
 }

@@ -132,7 +132,8 @@ func fileOf(data []byte) (File, error) { return Open(bytes.NewReader(data), int6
 // summed calls run, and returns a checksum of what w visits meanwhile, in any order.
 func summed(w *Walk, run func() error) (sum uint64, err error) {
 	w.Entry = func(bucket, key, value []byte) error {
-		sum += uint64(crc32.Update(crc32.Update(crc32.Checksum(bucket, castagnoli), castagnoli, key), castagnoli, value))
+		crc := crc32.Update(crc32.Checksum(bucket, castagnoli), castagnoli, key)
+		sum += uint64(crc32.Update(crc, castagnoli, value))
 		return nil
 	}
 	w.Row = func(key, row []byte) error { return w.Entry(nil, key, row) }
@@ -167,7 +168,7 @@ func TestVersionOfBbolt(t *testing.T) {
 	const compared = "go.etcd.io/bbolt v1.5.0"
 	mod := string(must.Value(os.ReadFile("../../../../go.mod")))
 	if !strings.Contains(mod, compared+"\n") || strings.Count(mod, "go.etcd.io/bbolt") != 1 {
-		t.Fatalf("go.mod does not use %s: compare the assumptions in doc.go with the new source, then change this test", compared)
+		t.Fatalf("go.mod does not use %s: compare the assumptions in doc.go with the new source", compared)
 	}
 }
 
