@@ -5,11 +5,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/idutil"
 )
 
 // Two members that use the same request ids get their own results.
@@ -26,8 +24,13 @@ func TestMembersWithEqualRequestIDs(t *testing.T) {
 		if a.id == b.id || uint16(a.id) != uint16(b.id) {
 			t.Fatalf("the members' ids are %x and %x", a.id, b.id)
 		}
-		start := time.Now()
-		a.ids, b.ids = idutil.New(uint16(a.id), start), idutil.New(uint16(b.id), start)
+		for x, y := a.ids.Next(), b.ids.Next(); x != y; {
+			if x < y {
+				x = a.ids.Next()
+			} else {
+				y = b.ids.Next()
+			}
+		}
 		for range 300 {
 			var wg sync.WaitGroup
 			for _, n := range []*Node{a, b} {
