@@ -92,16 +92,18 @@ func (p *planner) add(at, from, to uint64) {
 // submit has the system read the blocks that were added.
 func (p *planner) submit() {
 	slices.Sort(p.blocks)
-	if p.eachRun(adviseSoon); p.wait {
-		p.eachRun(populate)
+	if p.eachRun(os.Getpagesize(), adviseSoon); p.wait {
+		p.eachRun(os.Getpagesize(), populate)
 	}
 	p.blocks = p.blocks[:0]
 }
 
-// eachRun calls f with the data of neighbouring blocks.
-func (p *planner) eachRun(f func(data []byte)) {
+// eachRun calls f with the data of neighbouring blocks. The data begin at a multiple of systemPage bytes, because
+// madvise refuses other addresses. On arm64, a page of the system may have several blocks.
+func (p *planner) eachRun(systemPage int, f func(data []byte)) {
+	align := uint64(max(systemPage/block, 1))
 	for i := 0; i < len(p.blocks); {
-		from, end := p.blocks[i], p.blocks[i]+1
+		from, end := p.blocks[i]/align*align, p.blocks[i]+1
 		for i++; i < len(p.blocks) && p.blocks[i] <= end && end-from < maxAdvice; i++ {
 			end = p.blocks[i] + 1
 		}
