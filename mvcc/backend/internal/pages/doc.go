@@ -28,7 +28,8 @@
 //
 //   - Pages have the layout in layout.go (internal/common).
 //   - Pages 0 and 1 are meta pages. The valid one with the higher transaction counts (DB.meta). Transaction n writes
-//     page n%2 (Meta.Write).
+//     page n%2 (Meta.Write). In a snapshot, page 0 is always the newer one, but both describe the same contents
+//     (Tx.WriteTo).
 //   - A page is in use only if it belongs to a bucket or to the freelist of that meta page. bbolt reads no other page
 //     once the readers of earlier commits have ended.
 //   - A commit changes no page in use. It reads and frees only the pages on the paths to the changed keys, and after a
@@ -39,13 +40,14 @@
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
 //     transaction moves it only when it commits.
 //   - All leaves of a bucket have the same depth. Otherwise a sweep reports damage.
+//   - No leaf below a branch is empty (node.rebalance). Otherwise [Leaves.Check] reports damage.
 //
 // Only speed and estimates depend on these:
 //
-//   - Each key of a branch is the first key of its child, and no leaf below a branch is empty (node.spill). Otherwise a
-//     survey may fail, and a sweep must decide whether the file is damaged.
+//   - Each key of a branch is the first key of its child (node.spill). Otherwise a survey may fail, and a sweep must
+//     decide whether the file is damaged.
 //   - A leaf that keeps one row, or less than about half a page, is merged with its left sibling. The first child of a
-//     branch is merged with its right sibling (node.rebalance).
+//     branch is merged with its right sibling (node.rebalance). The exact limit is half of Bucket.FillPercent.
 //   - The system does not read ahead in the memory map (MADV_RANDOM in mmap).
 //
 // # Errors and goroutines
@@ -53,6 +55,6 @@
 // bbolt checks only the meta pages, and panics on other damage. This package returns [ErrDamaged], also for a fault in
 // the memory map. Reading ahead is advice: it changes no result, and leaves damage to the reader.
 //
-// There are no locks. Any goroutine may use a File or Leaves. The other types belong to one goroutine. A sweep starts
-// a goroutine that reads ahead, and waits for its end.
+// There are no locks. Any goroutine may use a File, Leaves or a Fetcher. The other types belong to one goroutine. A
+// sweep starts a goroutine that reads ahead, and waits for its end.
 package pages

@@ -10,6 +10,9 @@ import (
 // WriteFreelist writes the free pages of a surveyed or swept file to f, as a commit of bbolt would. Without a
 // freelist in the file, bbolt reads all leaves to find them.
 //
+// Each page that w has not recorded becomes free. So the survey or sweep must have ended without an error, and without
+// SkipTables, Until or SizesOnly. Only a survey can replace a freelist, because a sweep records its entries as used.
+//
 // The list goes to free pages, or after the last page. Then the older meta page is replaced. So
 // the file has the same contents after an error or a crash. sync makes the earlier writes durable.
 func (w *Walk) WriteFreelist(f io.WriterAt, sync func() error) error {
