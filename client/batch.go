@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/batch"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -237,12 +238,7 @@ func (s *batchStream) cancel(c *batchCall) (sent bool) {
 	return c.sent
 }
 
-func (s *batchStream) notify() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *batchStream) notify() { wakeup.Send(s.wake) }
 
 // retire lets the stream end when its calls are answered.
 func (s *batchStream) retire() {

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -146,12 +147,7 @@ func (m *leaseMux) endLocked(id int64, cause error) {
 }
 
 // signal wakes the sender.
-func (m *leaseMux) signal() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *leaseMux) signal() { wakeup.Send(m.wake) }
 
 // run keeps a stream open while there are leases.
 func (m *leaseMux) run() {

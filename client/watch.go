@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // WatchOption configures Watch.
@@ -226,12 +227,7 @@ func (w *Watcher) status() (full bool, err error) {
 }
 
 // signal wakes Next.
-func (w *Watcher) signal() {
-	select {
-	case w.ready <- struct{}{}:
-	default:
-	}
-}
+func (w *Watcher) signal() { wakeup.Send(w.ready) }
 
 // request returns the request that creates the watch, starting from next.
 func (w *Watcher) request(id int64) *rpcpb.WatchRequest {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // watchSession is the state of one stream of a watchMux. watchMux.mu guards it.
@@ -55,10 +56,7 @@ func (s *watchSession) stop(cause error) { s.cancel(cause) }
 // push queues a request.
 func (s *watchSession) push(req *rpcpb.WatchRequest) {
 	s.out = append(s.out, req)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 // create requests a watch that is idle.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -55,12 +57,7 @@ func (b *logBuffer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (b *logBuffer) notify() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
+func (b *logBuffer) notify() { wakeup.Send(b.wake) }
 
 // Sync waits until the lines in the buffer have been written, but no longer than logFlushTime.
 func (b *logBuffer) Sync() error {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server"
@@ -84,12 +85,7 @@ func (s sharedSecret) guard(member *server.Node, clients *transport.ServerTLS) {
 }
 
 // usersChanged implements server.Config.OnUsers.
-func (s sharedSecret) usersChanged() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
-}
+func (s sharedSecret) usersChanged() { wakeup.Send(s.changed) }
 
 // closeRevoked closes the connections of revoked credentials after each change of users, until stop is closed.
 func (s sharedSecret) closeRevoked(stop <-chan struct{}, clients *transport.ServerTLS) {

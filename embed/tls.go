@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/usertext"
 )
@@ -73,10 +74,7 @@ func (s security) notify(report func([]string, error)) func([]string, error) {
 		if err != nil {
 			return
 		}
-		select {
-		case s.reloaded <- struct{}{}:
-		default:
-		}
+		wakeup.Send(s.reloaded)
 	}
 }
 

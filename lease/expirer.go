@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // The pace of the Expirer.
@@ -141,10 +142,7 @@ func (e *Expirer) Promote(term uint64, t *Table, extend time.Duration) {
 	e.primary, e.term = true, term
 	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
-		select {
-		case e.wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(e.wake)
 	}
 }
 

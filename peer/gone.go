@@ -6,6 +6,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // After a stream has broken, up to hastyTries tries to connect follow each other after a pause that
@@ -68,10 +70,7 @@ func (t *Transport) receiving(in *inbound) (ended func()) {
 	}
 	r.observe(func(p *presence) {
 		if p.inbound = append(p.inbound, in); p.refused {
-			select {
-			case r.returned <- struct{}{}:
-			default:
-			}
+			wakeup.Send(r.returned)
 		}
 	})
 	return func() {

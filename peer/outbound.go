@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -183,7 +184,7 @@ func (r *remote) sendLoop(s *outbound) (lost int, err error) {
 func (s *outbound) drain(origin uint64) error {
 	err := s.ping(origin)
 	for err == nil && len(s.pings) > 0 {
-		if !sleep(s.ctx, headStart) {
+		if backoff.Sleep(s.ctx, headStart) != nil {
 			return s.ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
 
@@ -96,12 +97,7 @@ func (q *queue) put(m queued) bool {
 }
 
 // signal wakes the sender.
-func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-}
+func (q *queue) signal() { wakeup.Send(q.wake) }
 
 // size returns the bytes of all messages in the queue.
 func (q *queue) size() int {

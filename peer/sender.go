@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -105,7 +107,7 @@ func (r *remote) use(ctx context.Context, s *outbound) {
 func (r *remote) successor(s *outbound) *outbound {
 	untilStalled := func() time.Duration { return r.allowing(stalledAfter) - s.acks.overdue() }
 	begin := time.Now()
-	for pause := stalledAfter; sleep(s.ctx, pause); {
+	for pause := stalledAfter; backoff.Sleep(s.ctx, pause) == nil; {
 		switch pause = untilStalled(); {
 		case pause <= 0:
 			pause = time.Second / redialRate
@@ -114,7 +116,7 @@ func (r *remote) successor(s *outbound) *outbound {
 				continue
 			}
 			// A process that was paused answers on both connections at about the same time.
-			if sleep(s.ctx, headStart) && untilStalled() <= 0 {
+			if backoff.Sleep(s.ctx, headStart) == nil && untilStalled() <= 0 {
 				return next
 			}
 			_ = next.conn.Close() // it has carried nothing
@@ -130,13 +132,4 @@ func (r *remote) successor(s *outbound) *outbound {
 		}
 	}
 	return nil
-}
-
-// sleep waits for d. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/raftcodec"
 )
 
@@ -68,10 +69,7 @@ func (r *remote) startSnapshot(m *raftpb.Message) bool {
 			if status.Code(err) == codes.ResourceExhausted {
 				pause = fullDiskPause
 			}
-			select {
-			case <-time.After(pause):
-			case <-r.ctx.Done():
-			}
+			_ = backoff.Sleep(r.ctx, pause)
 		}
 		r.mu.Lock()
 		r.snapshot = false

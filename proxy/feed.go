@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // Bounds of feeds.
@@ -288,12 +289,7 @@ func (f *feed) remove() {
 }
 
 // wake wakes the pump.
-func (f *feed) wake() {
-	select {
-	case f.room <- struct{}{}:
-	default:
-	}
-}
+func (f *feed) wake() { wakeup.Send(f.room) }
 
 // pump reads the watch of the cluster until the feed is closed.
 func (f *feed) pump() {

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,12 +87,12 @@ func New(cfg Config) (*Proxy, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
 	}
-	def(&cfg.MaxBehindBytes, 16<<20)
-	def(&cfg.MaxRequestBytes, 1536<<10)
-	def(&cfg.MaxConcurrentStreams, math.MaxUint32)
-	def(&cfg.KeepaliveMinTime, 5*time.Second)
-	def(&cfg.KeepaliveInterval, 2*time.Hour)
-	def(&cfg.KeepaliveTimeout, 20*time.Second)
+	cfg.MaxBehindBytes = cmp.Or(cfg.MaxBehindBytes, 16<<20)
+	cfg.MaxRequestBytes = cmp.Or(cfg.MaxRequestBytes, 1536<<10)
+	cfg.MaxConcurrentStreams = cmp.Or(cfg.MaxConcurrentStreams, math.MaxUint32)
+	cfg.KeepaliveMinTime = cmp.Or(cfg.KeepaliveMinTime, 5*time.Second)
+	cfg.KeepaliveInterval = cmp.Or(cfg.KeepaliveInterval, 2*time.Hour)
+	cfg.KeepaliveTimeout = cmp.Or(cfg.KeepaliveTimeout, 20*time.Second)
 	retry := client.DefaultRetryPolicy()
 	retry.MaxAttempts = maxAttempts
 	cfg.Client = append([]client.Option{
@@ -156,14 +157,6 @@ const maxHeaderBytes = 16 << 10
 
 // handshakeTimeout is the time that a client has to complete its HTTP/2 handshake. Close may wait that long.
 const handshakeTimeout = 5 * time.Second
-
-// def sets *v to value if it is zero.
-func def[T comparable](v *T, value T) {
-	var zero T
-	if *v == zero {
-		*v = value
-	}
-}
 
 // within returns conn in the namespace of the proxy.
 func (p *Proxy) within(conn grpc.ClientConnInterface) grpc.ClientConnInterface {

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -180,12 +181,7 @@ func (r *renewals) leave(c *renewer) {
 }
 
 // signal wakes the sender.
-func (r *renewals) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *renewals) signal() { wakeup.Send(r.wake) }
 
 // run keeps a stream to the cluster until ctx ends.
 func (r *renewals) run(ctx context.Context) {

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/watch"
 )
@@ -293,10 +294,7 @@ func (s *stream) enqueue(w *watcher) {
 	}
 	w.queued = true
 	s.ready = append(s.ready, w)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }
 
 // dequeue returns the next watcher that has something to read, or nil if there is none.

@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -114,19 +115,19 @@ type Config struct {
 const NoCatchUp = ^uint64(0)
 
 func (c Config) withDefaults() Config {
-	c.MaxBatchBytes = or(c.MaxBatchBytes, 1<<20)
-	c.MaxQueueBytes = or(c.MaxQueueBytes, 64<<20)
-	c.MaxSizePerMsg = or(c.MaxSizePerMsg, 1<<20)
-	c.MaxInflight = or(c.MaxInflight, 512)
-	c.MaxInflightBytes = max(or(c.MaxInflightBytes, 32<<20), c.MaxSizePerMsg)
-	c.MaxUncommitted = or(c.MaxUncommitted, 64<<20)
-	c.MaxApplyingBytes = or(c.MaxApplyingBytes, 16<<20)
-	c.MaxUnapplied = or(c.MaxUnapplied, 10_000)
-	c.MaxInboxBytes = or(c.MaxInboxBytes, 64<<20)
-	c.CatchUpEntries = or(c.CatchUpEntries, 5_000)
-	c.CatchUpBytes = or(c.CatchUpBytes, 16<<20)
-	c.SnapshotBytes = or(c.SnapshotBytes, 256<<20)
-	c.MaxLagBytes = or(c.MaxLagBytes, 128<<20)
+	c.MaxBatchBytes = cmp.Or(c.MaxBatchBytes, 1<<20)
+	c.MaxQueueBytes = cmp.Or(c.MaxQueueBytes, 64<<20)
+	c.MaxSizePerMsg = cmp.Or(c.MaxSizePerMsg, 1<<20)
+	c.MaxInflight = cmp.Or(c.MaxInflight, 512)
+	c.MaxInflightBytes = max(cmp.Or(c.MaxInflightBytes, 32<<20), c.MaxSizePerMsg)
+	c.MaxUncommitted = cmp.Or(c.MaxUncommitted, 64<<20)
+	c.MaxApplyingBytes = cmp.Or(c.MaxApplyingBytes, 16<<20)
+	c.MaxUnapplied = cmp.Or(c.MaxUnapplied, 10_000)
+	c.MaxInboxBytes = cmp.Or(c.MaxInboxBytes, 64<<20)
+	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, 5_000)
+	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 16<<20)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 256<<20)
+	c.MaxLagBytes = cmp.Or(c.MaxLagBytes, 128<<20)
 	if c.CatchUpEntries == NoCatchUp {
 		c.CatchUpEntries = 0
 	}
@@ -204,12 +205,4 @@ func Bootstrap(voters []uint64) Start {
 		HardState: &raftpb.HardState{Term: &term, Commit: &commit},
 		ConfState: &raftpb.ConfState{Voters: append([]uint64(nil), voters...)},
 	}
-}
-
-func or[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
 }

@@ -4,6 +4,8 @@ import (
 	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // inbox collects the work of the drive loop. Any goroutine may call its methods. None of them waits
@@ -44,12 +46,7 @@ func newInbox(maxProps, maxMessages int) *inbox {
 	return &inbox{wake: make(chan struct{}, 1), maxProps: maxProps, maxMessages: maxMessages, awaited: true}
 }
 
-func (b *inbox) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
+func (b *inbox) signal() { wakeup.Send(b.wake) }
 
 // swap returns the collected work. The inbox continues with spare, which must have been reset.
 func (b *inbox) swap(spare work) work {

@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // Compact removes entries that are no longer needed, from memory and from the WAL. index is the
@@ -100,10 +102,7 @@ func (n *Node) tickHolds() {
 		return
 	}
 	if n.mem.floor.Index < max(n.loop.released, n.mem.base()) || n.cfg.Log.HeldBytes() > 0 {
-		select {
-		case n.review <- struct{}{}:
-		default:
-		}
+		wakeup.Send(n.review)
 	}
 }
 

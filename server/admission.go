@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -53,7 +54,7 @@ func (n *Node) Advertise(peerURLs, clientURLs []string) { n.place.Advertise(peer
 func (n *Node) Waiting() string {
 	why := n.place.Waiting()
 	if why != "" && n.place.Connected(n.Leader()) {
-		return or(n.reporting.catchUps.Reason(), why)
+		return cmp.Or(n.reporting.catchUps.Reason(), why)
 	}
 	return why
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -186,19 +187,19 @@ type tuning struct {
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
 	c.pacer, c.flushes = new(pace.Pacer), new(fitness.Flushes)
-	c.Version = or(c.Version, APIVersion)
-	c.VersionInterval = or(c.VersionInterval, 5*time.Second)
-	c.Tick = or(c.Tick, 100*time.Millisecond)
-	c.ElectionTicks = or(c.ElectionTicks, 10)
-	c.SnapshotCount = or(c.SnapshotCount, 10_000)
-	c.CatchUpEntries = or(c.CatchUpEntries, defaultCatchUp)
-	c.QuotaBytes = or(c.QuotaBytes, 2<<30)
-	c.MaxRequestBytes = or(c.MaxRequestBytes, 1536<<10)
-	c.MaxTxnKeys = min(or(c.MaxTxnKeys, 500_000), math.MaxInt32)
-	c.MaxLearners = or(c.MaxLearners, 1)
-	c.CompactionBatch = or(c.CompactionBatch, 1000)
-	c.CompactCheck = or(c.CompactCheck, time.Minute)
-	c.WarnApply = or(c.WarnApply, 100*time.Millisecond)
+	c.Version = cmp.Or(c.Version, APIVersion)
+	c.VersionInterval = cmp.Or(c.VersionInterval, 5*time.Second)
+	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 10)
+	c.SnapshotCount = cmp.Or(c.SnapshotCount, 10_000)
+	c.CatchUpEntries = cmp.Or(c.CatchUpEntries, defaultCatchUp)
+	c.QuotaBytes = cmp.Or(c.QuotaBytes, 2<<30)
+	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 1536<<10)
+	c.MaxTxnKeys = min(cmp.Or(c.MaxTxnKeys, 500_000), math.MaxInt32)
+	c.MaxLearners = cmp.Or(c.MaxLearners, 1)
+	c.CompactionBatch = cmp.Or(c.CompactionBatch, 1000)
+	c.CompactCheck = cmp.Or(c.CompactCheck, time.Minute)
+	c.WarnApply = cmp.Or(c.WarnApply, 100*time.Millisecond)
 	if c.CommitBy == nil {
 		c.CommitBy = func(write func() error) error { return write() }
 	}
@@ -252,11 +253,3 @@ func (c Config) electionTimeout() time.Duration { return c.Tick * time.Duration(
 // requestTimeout returns the time that a request may wait for the cluster: two elections, and the
 // longest delay by a disk that counts as normal.
 func (c Config) requestTimeout() time.Duration { return 5*time.Second + 2*c.electionTimeout() }
-
-func or[T comparable](v, def T) T {
-	var zero T
-	if v == zero {
-		return def
-	}
-	return v
-}

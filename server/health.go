@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
@@ -21,7 +22,7 @@ func (n *Node) Health() health.State {
 	select {
 	case <-n.members.Ready():
 	default:
-		s.Starting = or(n.Waiting(), "it is starting")
+		s.Starting = cmp.Or(n.Waiting(), "it is starting")
 	}
 	if me := n.members.Get(n.id); me != nil && me.IsLearner {
 		s.Learner, s.Promoting = true, me.AutoPromote
@@ -51,7 +52,7 @@ func (n *Node) presence() health.State {
 // Raft stands still during a write of the WAL, so the others have a new leader after two election timeouts. A commit
 // to the data file may be large, and at first nobody waits for it.
 func (c Config) watchDisks() (Config, *stall.Guard) {
-	limit := or(c.tuning.stall, max(2*time.Second, 2*c.electionTimeout()))
+	limit := cmp.Or(c.tuning.stall, max(2*time.Second, 2*c.electionTimeout()))
 	log := &stall.Disk{Name: "the disk with the WAL " + c.dir().WALDir(), Limit: limit}
 	data := &stall.Disk{Name: "the disk with the data file " + c.dir().Data(), Limit: 2 * limit}
 	commit := c.CommitBy

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -12,7 +13,7 @@ func (n *Node) FormatLevel() member.Level { return n.data.Members().Level() }
 
 // acceptedLevel returns the highest format level to which this member lets the cluster rise.
 func (c Config) acceptedLevel() member.Level {
-	return min(or(c.MaxFormatLevel, member.MaxLevel), member.MaxLevel)
+	return min(cmp.Or(c.MaxFormatLevel, member.MaxLevel), member.MaxLevel)
 }
 
 // withLevels adds the format levels to the response to r. A starting member names its version. If its

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -21,7 +22,7 @@ func (n *Node) newApplier() *replica.Loop {
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,
 		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
-		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: or(n.cfg.tuning.maxStoppedBytes, n.cfg.fit(256<<20)),
+		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: cmp.Or(n.cfg.tuning.maxStoppedBytes, n.cfg.fit(256<<20)),
 		SaveIndexBytes: n.cfg.SaveIndexBytes, QuotaBytes: n.cfg.QuotaBytes, Ending: n.ending, Logger: n.lg,
 	})
 }

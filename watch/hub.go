@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/pkg/interval"
 )
@@ -332,7 +333,7 @@ func (h *Hub) mayWatch(c *auth.Caller, r interval.Range, single bool) error {
 }
 
 // kick wakes the catch-up goroutine.
-func (h *Hub) kick() { signal(h.wakeup) }
+func (h *Hub) kick() { wakeup.Send(h.wakeup) }
 
 // Stats are figures for metrics. Events count once for each watcher that gets them.
 type Stats struct {

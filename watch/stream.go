@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // Errors of streams.
@@ -322,7 +323,7 @@ func (s *Stream) take() ([]Response, error) {
 	if s.behind.Load() {
 		s.hub.kick()
 	}
-	signal(s.room)
+	wakeup.Send(s.room)
 	s.hub.stats.pending.Add(-int64(events))
 	s.hub.stats.sent.Add(int64(events))
 	s.out = s.convert.convert(s.out[:0], s.taken)
@@ -390,8 +391,8 @@ func (s *Stream) fail(err error) {
 		s.queue, s.answers = nil, 0
 	}
 	s.mu.Unlock()
-	signal(s.wake)
-	signal(s.room)
+	wakeup.Send(s.wake)
+	wakeup.Send(s.room)
 }
 
 // ended returns the error that ended the stream, or nil.
@@ -411,7 +412,7 @@ func (s *Stream) answer(r Response, progress bool) {
 		s.progress = s.progress || progress
 	}
 	s.mu.Unlock()
-	signal(s.wake)
+	wakeup.Send(s.wake)
 }
 
 // isFull reports whether the queue has no room for the events of revision rev. The answer is the same for all events of
@@ -443,13 +444,5 @@ func (s *Stream) flush() {
 		s.staged = nil
 	}
 	s.stagedB, s.counted = 0, nil
-	signal(s.wake)
-}
-
-// signal puts a token into a channel of capacity one, unless it has one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	wakeup.Send(s.wake)
 }

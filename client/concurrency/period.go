@@ -7,6 +7,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // limitPause is the time between the attempts of Every while the cluster is at a limit.
@@ -70,9 +71,7 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 		case err != nil && !mayPass(err) && ctx.Err() == nil:
 			return err
 		}
-		select {
-		case <-time.After(time.Until(t.again)):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, time.Until(t.again)) != nil {
 			return context.Cause(ctx)
 		}
 	}

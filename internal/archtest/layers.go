@@ -16,6 +16,7 @@ const toolsLayer = 8
 
 var layers = []layer{
 	{"pkg", 0, "building blocks that do not depend on coordd"},
+	{"internal/base/wakeup", 0, "wakes a goroutine that waits for work"},
 	{"internal/base/web", 0, "rules that the HTTP handlers of members and proxies share"},
 	{"internal/base/keytext", 0, "keys, values and their differences as text for a terminal"},
 	{"internal/base/spelling", 0, "numbers, paths and endpoints as people type them"},
@@ -136,7 +137,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/period", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/period", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.

@@ -52,6 +52,7 @@ import (
 
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/snapshot"
 )
@@ -137,10 +138,7 @@ func Run(ctx context.Context, o Options) error {
 			o.Metrics.Failures.Inc()
 			o.Logger.Error("failed to save a backup; older backups remain", zap.String("directory", o.Dir), zap.Duration("retry-after", pause), zap.Error(err))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = backoff.Sleep(ctx, pause)
 	}
 	if s.disk.hangs() {
 		o.Logger.Error("the disk with the backups hangs; the member stops without it, but the process may remain until the disk responds",

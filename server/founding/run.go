@@ -17,6 +17,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -178,12 +179,7 @@ func (f *Formation) do(ctx context.Context, wg *sync.WaitGroup, all ...work) err
 }
 
 func (f *Formation) pause(ctx context.Context) func() error {
-	t := time.NewTimer(f.Pause)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = backoff.Sleep(ctx, f.Pause)
 	return func() error { return nil }
 }
 

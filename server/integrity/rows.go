@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // rowsTimeout is how long the leader waits for the checksum of the rows of a member, which reads all of
@@ -145,9 +146,7 @@ func (c *Checker) judgeRows(ctx context.Context, e electorate, rev int64, own ow
 		if !v.split || a.complete || time.Since(begun) > patience {
 			return a, v
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, interval) != nil {
 			return a, v
 		}
 	}

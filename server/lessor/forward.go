@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -48,10 +49,7 @@ func (a *lane) renew(ctx context.Context, id int64, ending <-chan struct{}) (int
 	a.mu.Lock()
 	a.waiting = append(a.waiting, r)
 	a.mu.Unlock()
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(a.wake)
 	select {
 	case <-r.done:
 		return r.ttl, r.err

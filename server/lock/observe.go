@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // maxPending and maxPendingBytes are the number and the size of the changes that wait for a slow
@@ -71,12 +72,7 @@ func (o *observer) fail(err error) {
 	o.signal()
 }
 
-func (o *observer) signal() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
-}
+func (o *observer) signal() { wakeup.Send(o.wake) }
 
 // take returns and removes the pending changes. If there are none, it returns the error of fail.
 func (o *observer) take() ([]LeaderChange, error) {

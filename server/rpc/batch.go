@@ -21,6 +21,7 @@ import (
 	"github.com/coordd/coordd/api/headers"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/base/batch"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -280,12 +281,7 @@ func (b *batchStream) answer(a batch.Answer) {
 	}
 }
 
-func (b *batchStream) notify() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
-}
+func (b *batchStream) notify() { wakeup.Send(b.wake) }
 
 // close lets no further call start. With an error, the stream ends at once.
 func (b *batchStream) close(err error) {

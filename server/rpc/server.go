@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -79,16 +80,16 @@ type Config struct {
 
 // withDefaults returns the configuration with every zero value replaced.
 func (c Config) withDefaults() Config {
-	def(&c.ElectionTimeout, time.Second)
-	def(&c.MaxRequestBytes, 1536<<10)
-	def(&c.MaxTxnOps, 128)
-	def(&c.MaxAllResponseBytes, 256<<20)
-	def(&c.MaxClientCalls, 30_000)
-	def(&c.MaxConcurrentStreams, math.MaxUint32)
-	def(&c.KeepaliveMinTime, 5*time.Second)
-	def(&c.KeepaliveInterval, 2*time.Hour)
-	def(&c.KeepaliveTimeout, 20*time.Second)
-	def(&c.WarnUnary, 300*time.Millisecond)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, time.Second)
+	c.MaxRequestBytes = cmp.Or(c.MaxRequestBytes, 1536<<10)
+	c.MaxTxnOps = cmp.Or(c.MaxTxnOps, 128)
+	c.MaxAllResponseBytes = cmp.Or(c.MaxAllResponseBytes, 256<<20)
+	c.MaxClientCalls = cmp.Or(c.MaxClientCalls, 30_000)
+	c.MaxConcurrentStreams = cmp.Or(c.MaxConcurrentStreams, math.MaxUint32)
+	c.KeepaliveMinTime = cmp.Or(c.KeepaliveMinTime, 5*time.Second)
+	c.KeepaliveInterval = cmp.Or(c.KeepaliveInterval, 2*time.Hour)
+	c.KeepaliveTimeout = cmp.Or(c.KeepaliveTimeout, 20*time.Second)
+	c.WarnUnary = cmp.Or(c.WarnUnary, 300*time.Millisecond)
 	if c.Registerer == nil {
 		c.Registerer = prometheus.NewRegistry()
 	}
@@ -96,14 +97,6 @@ func (c Config) withDefaults() Config {
 		c.Logger = zap.NewNop()
 	}
 	return c
-}
-
-// def sets *v to value if it is zero.
-func def[T comparable](v *T, value T) {
-	var zero T
-	if *v == zero {
-		*v = value
-	}
 }
 
 // Services are the services of one member. Their goroutines end with the calls that they serve,
@@ -220,7 +213,7 @@ func newHandlers(cfg *Config, m *metrics, limits *clients) *handlers {
 func (s *Services) SetMemory(memoryBytes int64, allResponseBytes uint) {
 	cfg := s.cfg
 	cfg.MemoryBytes, cfg.MaxAllResponseBytes = memoryBytes, allResponseBytes
-	def(&cfg.MaxAllResponseBytes, s.cfg.MaxAllResponseBytes)
+	cfg.MaxAllResponseBytes = cmp.Or(cfg.MaxAllResponseBytes, s.cfg.MaxAllResponseBytes)
 	s.answers.SetLimits(answerLimits(&cfg))
 	in := newIntake(&cfg, func() { s.handlers.limits.refused.WithLabelValues("--max-memory-bytes").Inc() })
 	if in != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -100,9 +101,4 @@ func mayPass(err error) bool { return attempt.MayPass(err) || attempt.AtLimit(er
 // signal wakes one goroutine. Its capacity is 1, so signals that were not received count as one.
 type signal chan struct{}
 
-func (s signal) raise() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
+func (s signal) raise() { wakeup.Send(s) }

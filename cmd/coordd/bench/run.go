@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -249,14 +250,7 @@ func sleepUntil(ctx context.Context, due time.Time) bool {
 	if wait <= 0 {
 		return ctx.Err() == nil
 	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return backoff.Sleep(ctx, wait) == nil
 }
 
 // randomText returns a text that cannot be compressed well.

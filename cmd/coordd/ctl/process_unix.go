@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // maxPause is the longest time between two looks at the processes that a command has left behind.
@@ -119,9 +121,7 @@ func (j *job) group() int {
 // ended before ctx.
 func (j *job) awaitRest(ctx context.Context) bool {
 	for pause := time.Millisecond; len(j.rest()) > 0; pause = min(2*pause, maxPause) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return false
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -186,12 +187,7 @@ func (k *Keeper) Called(urls []string, accepted, verified bool) {
 }
 
 // Wake makes the next round begin soon.
-func (k *Keeper) Wake() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
-}
+func (k *Keeper) Wake() { wakeup.Send(k.wake) }
 
 // Run decides again and again until ctx ends. It returns an error for the verdict Leave.
 func (k *Keeper) Run(ctx context.Context) error {

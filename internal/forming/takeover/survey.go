@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -56,10 +58,7 @@ func (s *survey) ask(ctx context.Context, url string) {
 		s.mu.Lock()
 		s.latest[url] = a
 		s.mu.Unlock()
-		select {
-		case s.news <- struct{}{}:
-		default:
-		}
+		wakeup.Send(s.news)
 		if a.report != nil {
 			pause(ctx, shortPause, nil)
 		} else {

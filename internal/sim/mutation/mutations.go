@@ -231,10 +231,7 @@ const oldDeadlines = `	e.clear()
 	e.primary, e.term = true, term
 	e.table, e.inherited = t, inheritance{since: e.clock(), extend: extend, unread: shards}
 	if e.loadShards(e.inherited.since); e.inherited.unread > 0 {
-		select {
-		case e.wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(e.wake)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/memberpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
 )
@@ -56,12 +57,7 @@ func (p *Place) PeerURLs() (urls []string) {
 }
 
 // readvertise makes advertise store the addresses again.
-func (p *Place) readvertise() {
-	select {
-	case p.readvertised <- struct{}{}:
-	default:
-	}
-}
+func (p *Place) readvertise() { wakeup.Send(p.readvertised) }
 
 // advertise stores the addresses of this member when it is ready, and after each call of Advertise. It does not undo
 // a later MemberUpdate, by which an operator prepares a move.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -226,7 +227,7 @@ func (a *Archiver) Flush(ctx context.Context) {
 		done := s != nil && !s.lacks(applied) || a.failures[logging].err != nil || a.failures[basing].err != nil
 		a.mu.Unlock()
 		if s != nil {
-			signal(s.hurry)
+			wakeup.Send(s.hurry)
 		}
 		if done || term == 0 && s == nil || !sleep(ctx, poll/5) {
 			return
@@ -247,11 +248,4 @@ func await(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

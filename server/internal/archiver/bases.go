@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -64,7 +65,7 @@ func (s *session) renew(was progress, loss error) {
 	if due && loss != nil {
 		s.Logger.Error("the archive has a gap; writing a new snapshot", zap.String("backup-url", s.Archive.Location), zap.Error(loss))
 	}
-	signal(s.changed)
+	wakeup.Send(s.changed)
 }
 
 // errAgain ends an attempt whose image is of no use.
@@ -92,7 +93,7 @@ func (s *session) awaitLogs(ctx context.Context, period int, index uint64) error
 		case p.end.Index >= index:
 			return nil
 		}
-		if signal(s.hurry); !await(ctx, time.Second, s.changed) {
+		if wakeup.Send(s.hurry); !await(ctx, time.Second, s.changed) {
 			return ctx.Err()
 		}
 	}
@@ -131,7 +132,7 @@ func (s *session) tryBase(ctx context.Context) error {
 			s.noteRestorable()
 		}
 	})
-	signal(s.hurry)
-	signal(s.recheck)
+	wakeup.Send(s.hurry)
+	wakeup.Send(s.recheck)
 	return nil
 }

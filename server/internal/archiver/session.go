@@ -14,6 +14,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -108,7 +109,7 @@ func (s *session) writeLogs(ctx context.Context) {
 				s.complete = began
 			}
 		})
-		signal(s.changed)
+		wakeup.Send(s.changed)
 		await(ctx, s.Policy.Interval-time.Since(began), s.hurry)
 	}
 }
@@ -214,7 +215,7 @@ func (s *session) enter(ctx context.Context, next progress) error {
 		s.progress = next
 		s.noteRestorable()
 	})
-	signal(s.recheck) // also in a program that runs only for a moment
+	wakeup.Send(s.recheck) // also in a program that runs only for a moment
 	return s.hold(ctx, next.end)
 }
 
@@ -285,7 +286,7 @@ func (s *session) writeLog(ctx context.Context) error {
 		s.add(l)
 		s.noteRestorable()
 	})
-	signal(s.changed)
+	wakeup.Send(s.changed)
 	return s.hold(ctx, l.To)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/raftnode"
 )
 
@@ -92,7 +93,7 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, was progres
 	case v.Period != nil:
 		s.cures = cures{}
 		s.locked(func() { s.listed = &v })
-		signal(s.untidy)
+		wakeup.Send(s.untidy)
 	}
 	s.conclude(ctx, began, v)
 }

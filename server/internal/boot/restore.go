@@ -19,6 +19,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/raftnode"
 )
@@ -46,19 +47,10 @@ func (c Config) insist(ctx context.Context, try func() error) error {
 			logged = err.Error()
 			c.Logger.Error("this member has no data, and cannot restore them from the archive; will retry", zap.Error(err))
 		}
-		if !sleep(ctx, restorePause) {
+		if backoff.Sleep(ctx, restorePause) != nil {
 			return fmt.Errorf("stopped before this member was restored: %w; it has waited because %s", ctx.Err(), logged)
 		}
 	}
-}
-
-// sleep waits for a time, and reports whether ctx lasts.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // restoreAlone lets the only founder of a cluster begin with the newest state in the archive.

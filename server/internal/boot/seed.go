@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -95,7 +96,7 @@ func (c *seeder) look(ctx context.Context) (string, error) {
 				"or give this cluster another --backup-url", c.Restore.Location)
 		}
 		c.Logger.Info("waiting whether the archive still changes", zap.Duration("for", goneAfter))
-		if !sleep(ctx, goneAfter-time.Since(c.seen.since)) {
+		if backoff.Sleep(ctx, goneAfter-time.Since(c.seen.since)) != nil {
 			return "", ctx.Err()
 		}
 	}

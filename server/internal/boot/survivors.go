@@ -13,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -60,7 +61,7 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 				"on its directory, or stop only that member to give up those writes. "+
 				"Only a separate, new and empty cluster, such as staging, needs another --backup-url", survivor)
 		}
-		if gone || !sleep(ctx, callerWait/4) {
+		if gone || backoff.Sleep(ctx, callerWait/4) != nil {
 			return ctx.Err()
 		}
 	}

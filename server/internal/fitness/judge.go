@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -95,10 +96,7 @@ func (j *Judge) Receive(msgs []*raftpb.Message) []*raftpb.Message {
 		if p := new(peerpb.Pulse); m.GetTo() == j.o.ID && p.UnmarshalVT(m.Context) == nil {
 			j.exchange.receive(m.GetFrom(), p, time.Now())
 			if p.Suspects {
-				select {
-				case j.wake <- struct{}{}:
-				default:
-				}
+				wakeup.Send(j.wake)
 			}
 		}
 		return true

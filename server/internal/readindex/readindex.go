@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/pkg/wait"
@@ -210,10 +211,7 @@ func (r *readRounds) join() *readRound {
 			r.next.finish(r.end)
 			return r.next
 		}
-		select {
-		case r.wake <- struct{}{}:
-		default:
-		}
+		wakeup.Send(r.wake)
 	}
 	r.next.readers++
 	return r.next

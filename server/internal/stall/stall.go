@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // Disk records the running operations of a disk. Any goroutine may call its methods.
@@ -132,9 +134,7 @@ func (g *Guard) look() *hang {
 func (g *Guard) ask(ctx context.Context, h *hang) {
 	for g.current.Load() == h {
 		h.relieved.Store(g.Relieve(ctx))
-		select {
-		case <-time.After(g.Interval):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, g.Interval) != nil {
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -53,9 +54,7 @@ func (c *Clock) Run(ctx context.Context) error {
 		if c.compare(c.Describe(ctx)) {
 			pause = interval
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}
