@@ -85,11 +85,6 @@ func (s *Store) damaged(err error) error {
 	return Damage{fmt.Errorf("data file %s: %w", s.b.Path(), err)}
 }
 
-// maxPastHashBytes is the size of the data up to which a compaction starts a pastHash. That reads the whole file,
-// however little the compaction removes, and keeps the freed pages from being used meanwhile. A member that
-// catches up would do it for each compaction in the log.
-const maxPastHashBytes = 256 << 20
-
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.
 // It is computed on a goroutine of its own, which reads the rows as they were before their removal.
 type pastHash struct {

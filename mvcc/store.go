@@ -33,7 +33,7 @@ type Store struct {
 	// unproven is the main revision up to which rows may have a flaw. Rows that a store has written have none.
 	unproven int64
 
-	maxPastHash int64 // maxPastHashBytes, except in tests
+	maxPastHash int64 // pace.Limits.PastHash, except in tests
 
 	// The fields up to past belong to the writer.
 	tree      *index.Tree
@@ -60,7 +60,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
 	}
-	s := &Store{b: b, rev: 1, compacted: never, unproven: math.MaxInt64, maxPastHash: maxPastHashBytes}
+	s := &Store{b: b, rev: 1, compacted: never, unproven: math.MaxInt64, maxPastHash: b.Limits().PastHash}
 	s.pages.max = o.Pages
 	finished, err := s.metaRevision(backend.MetaFinishedCompactRev)
 	if err != nil {

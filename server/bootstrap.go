@@ -73,7 +73,7 @@ func (c Config) walOptions(m *metrics) wal.Options {
 
 // applyOptions returns the options for the data file of the member id.
 func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
-	return apply.Options{
+	o := apply.Options{
 		Verify: c.Verify,
 		Backend: backend.Options{
 			Member: id, CheckRow: mvcc.CheckRow, InitialMmap: c.initialMmap(), BatchBytes: c.fit(8 << 20), MaxTailBytes: c.fit(64 << 20),
@@ -81,6 +81,10 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 			Logger: c.Logger, OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
 		},
 	}
+	if c.TuneBackend != nil {
+		c.TuneBackend(&o.Backend)
+	}
+	return o
 }
 
 // initialMmap returns the size of the memory map for a data file with a large quota, or 0 for the default. A file that

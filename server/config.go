@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/verify"
@@ -150,6 +151,9 @@ type Config struct {
 	// snapshot of the leader. Tests use it to simulate a slow disk, since the data file is not on FS.
 	// nil = at once.
 	CommitBy func(write func() error) error
+
+	// TuneBackend changes the options of the data file. Tests use it to scale its limits down. nil = none.
+	TuneBackend func(*backend.Options)
 
 	// BeforeApply is called before each batch of committed entries is applied. Tests use it to let a
 	// member lag. nil = none.

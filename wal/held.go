@@ -21,8 +21,6 @@ import (
 const (
 	heldSuffix  = ".held"
 	catalogName = "held.index"
-	// lowSpace is the free space of the disk below which Close deletes the held segments.
-	lowSpace = 128 << 20
 )
 
 // catalog is the part of the index that describes held segments, as it is stored.
@@ -194,7 +192,7 @@ func (l *Log) yieldSpace() {
 	if l.HeldBytes() == 0 {
 		return
 	}
-	if free, err := l.fs.Free(l.dir); err == nil && free < lowSpace {
+	if free, err := l.fs.Free(l.dir); err == nil && pace.Grade(free, 0) != pace.Ample {
 		l.opts.Logger.Warn("deleting the held WAL segments, because the disk is nearly full",
 			zap.Int64("held-bytes", l.HeldBytes()), zap.Int64("free-bytes", free))
 		atOnce, cancel := context.WithCancel(context.Background())

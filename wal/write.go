@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -164,15 +165,12 @@ func (l *Log) cut(n int) error {
 	return nil
 }
 
-// freeFraction is the free space of the disk divided by the most that a new segment takes of it.
-const freeFraction = 16
-
 // nextSize returns the size of the segment after the current one. On a nearly full disk segments are small, so that
 // they leave space for the data file and are released early.
 func (l *Log) nextSize() int64 {
 	size := min(growth*l.current.size, l.opts.SegmentBytes)
 	if free, err := l.fs.Free(l.dir); err == nil {
-		size = min(size, max(alignUp(free/freeFraction, pageSize), firstSize(l.opts.SegmentBytes)))
+		size = min(size, max(alignUp(pace.Portion(free), pageSize), firstSize(l.opts.SegmentBytes)))
 	}
 	return size
 }

@@ -21,7 +21,7 @@ var layers = []layer{
 	{"internal/base/keytext", 0, "keys, values and their differences as text for a terminal"},
 	{"internal/base/spelling", 0, "numbers, paths and endpoints as people type them"},
 	{"internal/base/memnet", 0, "a network in memory, for embedded members and tests"},
-	{"internal/disk/pace", 0, "bulk work yields to the WAL"},
+	{"internal/disk/pace", 1, "the limits of bulk work, which yields to the WAL"},
 	{"internal/secret", 1, "the certificates that follow from the secret of a cluster"},
 	{"internal/disk/statefile", 1, "small files with a checksum, which are replaced as a whole"},
 	{"internal/disk/fstab", 1, "whether the volume of a directory is mounted"},

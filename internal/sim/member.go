@@ -104,6 +104,9 @@ func (m *member) config(others string) server.Config {
 	if (c.seed+uint64(m.i))%4 != 0 { // the others read all rows at each start
 		cfg.SaveIndexBytes = 1
 	}
+	if c.shape.scaled {
+		cfg.TuneBackend = c.scaleDown
+	}
 	if c.shape.priorities {
 		cfg.LeaderPriority = m.priority()
 	}

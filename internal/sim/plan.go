@@ -106,6 +106,8 @@ type shape struct {
 	autoCompaction retention.Policy
 	priorities     bool // the voters have different priorities
 	forms          bool // the members find each other by --join, see formed
+
+	scaled bool // see scaleDown
 }
 
 // keepLog makes the members keep their whole WAL, so that nobody needs a snapshot.

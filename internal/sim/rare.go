@@ -45,6 +45,8 @@ const (
 	leaderPreferred
 	leaderUnfit
 	leaderSilent
+	removalPostponed
+	coldFetch
 	combinations // their number
 )
 
@@ -78,6 +80,9 @@ var combinationNames = [combinations]string{
 	holdTooCostly:          "hold ends at the cost of a snapshot",
 	holdWithoutRoom:        "hold ends on a full disk",
 	holdUnreadable:         "hold ends at a damaged or hanging segment",
+
+	removalPostponed: "compaction is postponed",
+	coldFetch:        "rows are fetched from a cold file",
 
 	archiveGap:       "archive goes on after a gap",
 	archiveExpired:   "retention deletes a base",
@@ -134,6 +139,8 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(leaderUnfit)
 	case message == "a majority hears nothing from the leader":
 		m.c.reached(leaderSilent)
+	case strings.HasPrefix(message, "postponed the rest of a compaction"):
+		m.c.reached(removalPostponed)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
 	case message == "sending entries from disk to a member that is behind":

@@ -151,6 +151,7 @@ func Run(o Options) (*Result, error) {
 	shape := newShape(rng, o.Members)
 	shape.holds = o.Seed%3 == 0
 	shape.priorities = o.Seed%5 == 3
+	shape.scaled = scales(o.Seed)
 	plan := o.Plan
 	if plan == nil {
 		plan = Plan(rng, shape.members, o.Length)
@@ -239,6 +240,9 @@ func (w *workload) start() {
 	w.users.start()
 	w.c.wg.Go(w.compactor.run)
 	w.c.wg.Go(w.c.defragment)
+	if w.c.shape.scaled {
+		w.c.wg.Go(w.c.readSlowly)
+	}
 }
 
 // finish ends the faults and the work, and waits until the leases have expired. It then waits for
@@ -328,6 +332,7 @@ func (w *workload) compareMembers(rev int64) {
 		}
 	}
 	w.compactor.compare(true)
+	w.c.checkCompactions()
 	w.tenant.finish()
 	switch {
 	case w.c.failed():

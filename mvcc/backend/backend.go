@@ -148,6 +148,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		_ = db.Close() // the first error is the one to report
 		return nil, describe(path, err)
 	}
+	b.removals.rows.Store(int64(o.Limits.FirstRows))
 	go b.commitLoop()
 	return b, nil
 }

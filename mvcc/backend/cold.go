@@ -7,8 +7,6 @@ import (
 )
 
 const (
-	// coldFile is the size from which on it matters whether a data file is in the page cache.
-	coldFile = 16 << 20
 	// coldSample is the least time between two looks at the page faults.
 	coldSample = 10 * time.Millisecond
 	// rareFaults is the time between two page faults from which on they hardly delay a reader. Besides these, fewFaults
@@ -25,7 +23,9 @@ const (
 //
 // Cold is a guess from the page faults of the whole process. A needless fetch costs processor time, and may read
 // the leaves of FetchRows rows in vain. Any goroutine may call it for every few rows.
-func (b *Backend) Cold() bool { return b.total.Load() >= coldFile && b.faults.frequent(pageFaults) }
+func (b *Backend) Cold() bool {
+	return b.total.Load() >= b.o.Limits.ColdFile && b.faults.frequent(b.o.PageFaults)
+}
 
 // faultRate notices when the process often waits for mapped pages. The zero value is ready to use.
 type faultRate struct {

@@ -1,47 +1,27 @@
 package backend
 
 import (
-	"cmp"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/vfs"
 )
-
-// partFraction is the free space divided by what one commit may copy. The file keeps the space by which it grows.
-const partFraction = 16
-
-const (
-	// usualCopied is about the most that one commit copies to remove rows, in bytes. The flush of the copies delays
-	// those of the WAL. A commit with many new rows may copy copiesPerByte times their size, up to maxCopied, so that
-	// compactions keep up with the writes.
-	usualCopied   = 4 << 20
-	copiesPerByte = 3
-	maxCopied     = 16 << 20
-	// maxRemoved is about the most that one commit removes, in bytes. It reads these rows for the checksum, perhaps
-	// from the disk, and a long commit counts as a hanging disk.
-	maxRemoved = 64 << 20
-)
-
-// firstRemovals is the number of rows that the first batch of a compaction may remove.
-const firstRemovals = 64
 
 // removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the
 // committer works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop
 // all writes.
-type removalLimit struct{ rows atomic.Int64 } // 0 = firstRemovals
+type removalLimit struct{ rows atomic.Int64 } // Open sets it
 
-func (l *removalLimit) get() int { return int(cmp.Or(l.rows.Load(), firstRemovals)) }
+func (l *removalLimit) get() int { return int(l.rows.Load()) }
 
 // adapt records that t has needed some commits to remove its rows. A batch without removals, as in a pause of a
 // compaction, leaves the limit as it is. Only the committer calls it.
-func (l *removalLimit) adapt(t *batch, parts int) {
+func (l *removalLimit) adapt(t *batch, parts, first int) {
 	switch limit, removed := l.get(), len(t.removed); {
 	case slices.ContainsFunc(t.changes, change.endsCompaction): // the next one may have other rows
-		l.rows.Store(int64(min(limit, firstRemovals)))
+		l.rows.Store(int64(min(limit, first)))
 	case parts > 1:
 		l.rows.Store(int64(max(removed/parts, 1)))
 	default:
@@ -70,11 +50,12 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if len(t.removed) < 2 {
 		return t, nil
 	}
-	limit, used := int64(min(max(usualCopied, copiesPerByte*t.bytes), maxCopied)), b.inUse.Load()
-	if free, err := b.o.FreeSpace(filepath.Dir(b.path)); err == nil && free/2 <= used {
+	free, used := b.freeSpace(), b.inUse.Load()
+	if pace.Grade(free, used) == pace.Reserve {
 		b.awaitReaders(free)
-		limit = min(limit, free/partFraction)
-	} else if used <= limit {
+	}
+	limit := b.o.Limits.Copied(int64(t.bytes), free)
+	if used <= limit {
 		return t, nil
 	}
 	n := b.removable(t.removed, limit)
@@ -93,17 +74,14 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	return first, rest
 }
 
-// awaitReaders waits while readers of earlier commits keep many freed pages from being used again, if the free space
-// is near the reserve. The checksum after a compaction is such a reader. The wait is limited, because a reader
+// awaitReaders waits while readers of earlier commits keep many freed pages from being used again.
+// The checksum after a compaction is such a reader. The wait is limited, because a reader
 // may itself wait for a commit.
 func (b *Backend) awaitReaders(free int64) {
-	if free > 4*vfs.Reserve(b.inUse.Load()) {
-		return
-	}
 	db := b.db.Load()
 	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
 		stats := db.Stats()
-		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < free/partFraction { // one is the current view
+		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < pace.Portion(free) { // one is the current view
 			return
 		}
 	}
@@ -122,7 +100,7 @@ func (b *Backend) removable(rows []RowID, limit int64) int {
 	defer db.end(tx)
 	n, removed := 0, int64(0)
 	err = rowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
-		if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= maxRemoved) {
+		if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= b.o.Limits.MaxRemoved) {
 			return false
 		}
 		n, removed = n+r.Rows, removed+r.Size

@@ -4,7 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
+)
+
+var (
+	freelistFrom  = int(pace.DefaultLimits().FreelistFrom)
+	maxCopied     = pace.DefaultLimits().MaxCopied
+	maxRemoved    = pace.DefaultLimits().MaxRemoved
+	firstRemovals = pace.DefaultLimits().FirstRows
 )
 
 // The removal of every other row rewrites all pages. With little space, the file grows by less than that space, and
@@ -53,11 +61,11 @@ func TestRemovalOnFullDisk(t *testing.T) {
 // With any amount of space, one commit copies only a bounded part of the rows beside the removed ones.
 func TestRemovalOfLargeRows(t *testing.T) {
 	const size = 256 << 10
-	const rows = maxRemoved / size * 3 / 2
+	rows := maxRemoved / size * 3 / 2
 	b := open(t, newPath(t), Options{NoSync: true, FreeSpace: func(string) (int64, error) { return 1 << 50, nil }})
 	row := make([]byte, size)
 	var doomed []RowID
-	for i := range int64(rows) {
+	for i := range rows {
 		if b.AppendRow(rev(i+1), false, row); i%4 == 0 {
 			doomed = append(doomed, RowID{Revision: rev(i + 1)})
 		}
@@ -70,12 +78,12 @@ func TestRemovalOfLargeRows(t *testing.T) {
 		t.Errorf("the file has grown from %d to %d bytes, of which %d are used", before, after, used)
 	}
 	var rest []RowID
-	for i := range int64(rows) {
+	for i := range rows {
 		if i%4 != 0 {
 			rest = append(rest, RowID{Revision: rev(i + 1)})
 		}
 	}
-	if n := b.removable(rest, maxCopied); n*size < maxRemoved || n*size > maxRemoved+size {
+	if n := int64(b.removable(rest, maxCopied)); n*size < maxRemoved || n*size > maxRemoved+size {
 		t.Errorf("one commit removes %d of %d rows that follow each other", n, len(rest))
 	}
 }
@@ -118,7 +126,7 @@ func TestRemovalsAfterPause(t *testing.T) {
 	commit(false, firstRemovals)
 	b.DeleteRows(doomed)
 	commit(true, 2*firstRemovals)
-	b.AppendRow(rev(firstRemovals+1), false, []byte("row"))
+	b.AppendRow(rev(int64(firstRemovals)+1), false, []byte("row"))
 	commit(false, 2*firstRemovals)
 	b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
 	commit(false, firstRemovals)

@@ -33,6 +33,9 @@ func (v *View) Fetch(rows []Revision) {
 		return
 	}
 	for some := range slices.Chunk(rows, pages.Batch) {
+		if v.backend != nil && v.backend.o.OnFetch != nil {
+			v.backend.o.OnFetch()
+		}
 		key := func(i int) pages.Key { return pageKey(RowID{Revision: some[i]}) }
 		v.file.db.fetcher.Rows(pages.TreeOf(v.file.rows), pages.Keys{Len: len(some), At: key})
 	}

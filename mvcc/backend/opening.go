@@ -13,10 +13,6 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// freelistFrom is the size of a file from which on a sweep writes the freelist for bbolt. bbolt
-// finds the free pages of a smaller file faster than that list is written.
-const freelistFrom = 8 << 20
-
 // opening is the result of the sweep of a file that bbolt is going to open.
 type opening struct {
 	swept  bool // all rows were visited
@@ -57,7 +53,7 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 	if tablesOnly {
 		return opening{}, s.Check()
 	}
-	if found, err = sweepAtOpen(s, o); err != nil || o.ReadOnly || size < freelistFrom || s.HasFreelist() {
+	if found, err = sweepAtOpen(s, o); err != nil || o.ReadOnly || size < o.Limits.FreelistFrom || s.HasFreelist() {
 		return found, err
 	}
 	if err = vfs.CheckFree(o.FreeSpace, filepath.Dir(f.Name()), vfs.Reserve(size)); err == nil {

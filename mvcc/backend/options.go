@@ -1,12 +1,14 @@
 package backend
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -72,6 +74,12 @@ type Options struct {
 	OnSnapshot func(took time.Duration)
 	// FreeSpace returns the free space, in bytes, of the disk with a directory. Default: the system's answer.
 	FreeSpace func(dir string) (int64, error)
+	// PageFaults returns how often the process has waited for the disk at a mapped page. Default: the system's answer.
+	PageFaults func() int64
+	// OnFetch, if set, is called when [View.Fetch] asks for rows. It may be called concurrently.
+	OnFetch func()
+	// Limits are the thresholds of bulk work. Only tests set them.
+	Limits pace.Limits
 	// Logger receives errors. Nil means none.
 	Logger *zap.Logger
 }
@@ -113,8 +121,15 @@ func (o Options) withDefaults() Options {
 	if o.FreeSpace == nil {
 		o.FreeSpace = vfs.OS().Free
 	}
+	if o.PageFaults == nil {
+		o.PageFaults = pageFaults
+	}
+	o.Limits = cmp.Or(o.Limits, pace.DefaultLimits())
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()
 	}
 	return o
 }
+
+// Limits returns the thresholds of bulk work on this file.
+func (b *Backend) Limits() pace.Limits { return b.o.Limits }

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/vfs"
@@ -33,8 +34,6 @@ const (
 	indexBuffer = 64 << 10
 	// indexSync is the number of bytes between two fsyncs. One large fsync would delay those of the WAL.
 	indexSync = 4 << 20
-	// indexReserves is the free space that writing a saved index leaves, in reserves (vfs.Reserve).
-	indexReserves = 4
 )
 
 // ErrNoIndex is the error of [Backend.ReadIndex] if there is no saved index for the data file.
@@ -217,7 +216,7 @@ func (b *Backend) RoomForIndex() bool { return b.roomForIndex(0) == nil }
 
 // roomForIndex returns an error unless the disk has room for a saved index and for more bytes.
 func (b *Backend) roomForIndex(more int64) error {
-	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), more+indexReserves*vfs.Reserve(b.inUse.Load()))
+	return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), more+pace.Margin(b.inUse.Load()))
 }
 
 // WriteIndex writes a new saved index, and returns its checksum. encode writes the index. The caller

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/bbolt"
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
@@ -410,14 +411,14 @@ func TestMarkStays(t *testing.T) {
 // Writing stops before it reaches the reserve, and leaves the previous index.
 func TestSavedIndexLeavesTheReserve(t *testing.T) {
 	path := savedFile(t, 100, func(int64) int { return 500 })
-	const disk = indexReserves<<20 + 1<<20
+	disk := pace.Margin(0) + 1<<20
 	o := quick()
 	o.FreeSpace = func(string) (int64, error) {
 		info, err := os.Stat(path + newIndexSuffix)
 		if err != nil {
 			return disk, nil
 		}
-		if disk-info.Size() < indexReserves<<20 {
+		if disk-info.Size() < pace.Margin(0) {
 			t.Errorf("%d bytes were written", info.Size())
 		}
 		return disk - info.Size(), nil

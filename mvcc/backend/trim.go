@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -19,8 +21,6 @@ const (
 	// disk divided by trimFraction.
 	minTrim      = 64 << 10
 	trimFraction = 8
-	// ampleSpace is the free space, in bytes, at which a trim stops. The remaining free pages stay with the file.
-	ampleSpace = 256 << 20
 	// holesPerLook is the number of holes that a trim makes between two looks at the free space.
 	holesPerLook = 256
 	// trimPatience is how long a trim waits for the readers of earlier commits.
@@ -71,10 +71,13 @@ func (b *Backend) Holes() int64 {
 func (b *Backend) freeSpace() int64 {
 	free, err := b.o.FreeSpace(filepath.Dir(b.path))
 	if err != nil {
-		return ampleSpace
+		return math.MaxInt64
 	}
 	return free
 }
+
+// Space returns the grade of the free space of the disk. It may wait for the disk.
+func (b *Backend) Space() pace.Space { return pace.Grade(b.freeSpace(), b.inUse.Load()) }
 
 // makeRoom trims the file if the disk may be too full for t. The free pages may be too scattered for its rows.
 func (b *Backend) makeRoom(t *batch) {
@@ -89,7 +92,7 @@ func (b *Backend) trim() {
 	if b.trims.off || time.Since(b.trims.failed) < trimPause || b.o.ReadOnly || b.o.Mlock || b.Err() != nil { // mlock reads the holes, which fills them on tmpfs
 		return
 	}
-	if free := b.freeSpace(); free >= ampleSpace || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
+	if free := b.freeSpace(); pace.Grade(free, used) == pace.Ample || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
 		return
 	}
 	db := b.db.Load()
@@ -146,7 +149,7 @@ func (b *Backend) punchFreePages(db *dataFile) error {
 		if err := punchHole(db.file, int64(first)*size, int64(id-first)*size); err != nil {
 			return fmt.Errorf("pages %d to %d: %w", first, id-1, err)
 		}
-		if holes++; holes%holesPerLook == 0 && b.freeSpace() >= ampleSpace {
+		if holes++; holes%holesPerLook == 0 && b.Space() == pace.Ample {
 			return nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -28,7 +29,7 @@ func tight(t *testing.T, free *atomic.Int64) Options {
 // A trim returns the free pages, but not on a disk with space, and not while a reader needs them.
 func TestTrim(t *testing.T) {
 	var free atomic.Int64
-	free.Store(ampleSpace)
+	free.Store(pace.AmpleSpace)
 	b := open(t, newPath(t), tight(t, &free))
 	var gone []RowID
 	for main := int64(1); main <= 200; main++ {
@@ -45,7 +46,7 @@ func TestTrim(t *testing.T) {
 	free.Store(0)
 	must.OK(t, b.Trim(t.Context()))
 	expect(t, contents(t, reader), all...)
-	free.Store(ampleSpace)
+	free.Store(pace.AmpleSpace)
 	if must.OK(t, b.Trim(t.Context())); b.Holes() > 0 {
 		t.Errorf("%d bytes of holes on a disk with space", b.Holes())
 	}

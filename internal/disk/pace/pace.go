@@ -6,6 +6,9 @@
 //
 // A job that writes a file also uses a [Flusher], since a flush of the WAL waits for what the disk is
 // writing already. A large file that is replaced is [Pinned], so that its space is freed in pieces, too.
+// That needs Linux, and a file that has no other name and that nobody has open.
+//
+// The thresholds of all bulk work are in [Limits]. [Grade] decides whether a disk is nearly full.
 //
 // # Terms
 //
@@ -82,12 +85,12 @@ func (p *Pacer) Busy() {
 	}
 }
 
-// Settled reports whether the usual duration is known. Until then, a job that may never end should not begin, or it
-// would stay unknown.
-func (p *Pacer) Settled() bool {
+// Settled reports whether the usual duration is known from so many flushes. Until then, a job that may never end
+// should not begin, or it would stay unknown.
+func (p *Pacer) Settled(flushes int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.flushes == memory
+	return p.flushes >= flushes
 }
 
 // step records that a job runs, and returns the sum of all delays.

@@ -6,12 +6,8 @@ import (
 	"time"
 )
 
-const (
-	// freeStep is the number of bytes that Free releases at once. A disk that discards 1 GB/s takes 8 ms for it.
-	freeStep = 8 << 20
-	// scarce is the free space of the disk below which Free does not pause. A write may be waiting for the space.
-	scarce = 1 << 30
-)
+// freeStep is the number of bytes that Free releases at once. A disk that discards 1 GB/s takes 8 ms for it.
+const freeStep = 8 << 20
 
 // Pinned keeps the space of a file that is about to be deleted or replaced. Otherwise the file system would free
 // gigabytes at once, and all other reads and flushes would wait for seconds, above all if the disk must
@@ -44,7 +40,7 @@ func (p Pinned) Free(hurry <-chan struct{}, free func(dir string) (int64, error)
 		if p.file.Truncate(size) != nil || p.file.Sync() != nil {
 			return
 		}
-		if room, err := free(filepath.Dir(p.file.Name())); err == nil && room >= scarce {
+		if room, err := free(filepath.Dir(p.file.Name())); err == nil && Grade(room, size) == Ample {
 			select {
 			case <-time.After(time.Since(begin)):
 			case <-hurry:

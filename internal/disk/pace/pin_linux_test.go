@@ -33,9 +33,9 @@ func TestFreeInPieces(t *testing.T) {
 		sizes      []int64
 		took       time.Duration
 	}{
-		"with pauses":      {scarce, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 8 * ms},
-		"nearly full disk": {scarce - 1, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 4 * ms},
-		"the member ends":  {scarce, 1, []int64{3*freeStep + 1}, ms},
+		"with pauses":      {AmpleSpace, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 8 * ms},
+		"nearly full disk": {AmpleSpace - 1, 0, []int64{3*freeStep + 1, 2*freeStep + 1, freeStep + 1, 1}, 4 * ms},
+		"the member ends":  {AmpleSpace, 1, []int64{3*freeStep + 1}, ms},
 	} {
 		path, p := pinned(t)
 		if _, err := unix.FcntlInt(p.file.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
@@ -110,7 +110,7 @@ func TestFreeLeavesAFileInUse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			path, p := pinned(t)
 			read := use(t, path)
-			p.Free(nil, func(string) (int64, error) { return scarce, nil })
+			p.Free(nil, func(string) (int64, error) { return AmpleSpace, nil })
 			if read() != 'x' {
 				t.Error("the file has changed")
 			}

@@ -10,13 +10,13 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/disk/pace"
 )
 
 const (
-	lowDisk      = 256 << 20 // free bytes below which a disk is almost full
-	nearQuota    = 0.8       // part of the quota from which it is near
-	historySight = 90 * day  // how far ahead the growth of the history matters
-	oldBackup    = 2 * day   // age from which a snapshot that a client has saved is old
+	nearQuota    = 0.8      // part of the quota from which it is near
+	historySight = 90 * day // how far ahead the growth of the history matters
+	oldBackup    = 2 * day  // age from which a snapshot that a client has saved is old
 )
 
 // disks reports disks that hang.
@@ -91,7 +91,7 @@ func (e *exam) space() {
 		}
 		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
 		switch growth := s.QuotaBytes - s.FileBytes; {
-		case s.FreeBytes < min(lowDisk, s.DiskBytes/10):
+		case s.FreeBytes < min(pace.AmpleSpace, s.DiskBytes/10):
 			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes)), "When it is full, the member cannot store writes.", room)
 		case s.FreeBytes < growth:
 			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth)),

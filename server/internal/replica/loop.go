@@ -56,7 +56,7 @@ func NewLoop(s *State, o Options) *Loop {
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
-		postponed: postponement{quota: o.QuotaBytes, lg: o.Logger},
+		postponed: postponement{many: s.machine.Load().Backend.Limits().ManyHeld, quota: o.QuotaBytes, lg: o.Logger},
 		paced:     removalPace{quota: o.QuotaBytes, pacer: o.Pacer},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,

@@ -6,11 +6,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/pace"
 )
-
-// manyHeld is the size of the freed pages that readers may keep from being used before removals are postponed. Short
-// reads rarely hold so much, and then only delay a step.
-const manyHeld = 128 << 20
 
 // postponement decides when a compaction leaves its rows in the data file for later.
 //
@@ -25,6 +22,7 @@ const manyHeld = 128 << 20
 // quota. It also goes on while somebody waits for it.
 type postponement struct {
 	quota   int64 // 0 or less = none
+	many    int64 // pace.Limits.ManyHeld
 	lg      *zap.Logger
 	waiters atomic.Int32 // calls that wait for a compaction
 
@@ -37,7 +35,7 @@ type postponement struct {
 // atStake returns the bytes that count as held.
 func (l *Loop) atStake(m *apply.Machine) int64 {
 	// In this case, the wait makes the file larger. So it needs a disk with room to spare.
-	if _, used := m.Backend.Size(); used >= manyHeld && m.KV.RemovesRows() && l.o.Behind != nil && l.o.Behind() && m.Backend.RoomForIndex() {
+	if _, used := m.Backend.Size(); used >= l.postponed.many && m.KV.RemovesRows() && l.o.Behind != nil && l.o.Behind() && m.Backend.Space() != pace.Reserve {
 		return used
 	}
 	return max(m.Backend.Held(), m.Backend.Copying())
@@ -46,7 +44,7 @@ func (l *Loop) atStake(m *apply.Machine) int64 {
 // applies reports whether the removal of rows waits, if there is one. Readers keep held bytes from being used, and
 // the live data have used bytes.
 func (p *postponement) applies(removing bool, held, used int64) bool {
-	if !removing || held < manyHeld {
+	if !removing || held < p.many {
 		return false
 	}
 	if p.limit == 0 {

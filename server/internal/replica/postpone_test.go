@@ -15,6 +15,9 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
+// manyHeld is the default of pace.Limits.ManyHeld.
+const manyHeld = 128 << 20
+
 func TestWhenRemovalsArePostponed(t *testing.T) {
 	const done = -1 // in place of held: no compaction is left
 	type step struct {
@@ -35,7 +38,7 @@ func TestWhenRemovalsArePostponed(t *testing.T) {
 			{0, 100, 0, false}, {manyHeld, 100, 0, false}, {done, 100, 0, false}, {manyHeld, 100, 0, true},
 		}},
 	} {
-		p := postponement{quota: x.quota, lg: zap.NewNop()}
+		p := postponement{many: manyHeld, quota: x.quota, lg: zap.NewNop()}
 		for i, s := range x.steps {
 			if s.held == done {
 				p.forget()

@@ -26,8 +26,8 @@ type removalPace struct {
 func (p *removalPace) pauses(m *apply.Machine) bool {
 	_, used := m.Backend.Size()
 	worked := m.Backend.TakeRemovalTime()
-	mayWait := m.KV.RemovesRows() && !m.KV.CompactionWaits() && used >= manyHeld && (p.quota <= 0 || used < p.quota/3*2)
-	if !mayWait || !p.pacer.Settled() || worked > 0 && !m.Backend.RoomForIndex() { // a system call, so only after a commit
+	mayWait := m.KV.RemovesRows() && !m.KV.CompactionWaits() && used >= m.Backend.Limits().ManyHeld && (p.quota <= 0 || used < p.quota/3*2)
+	if !mayWait || !p.pacer.Settled(m.Backend.Limits().KnownFlushes) || worked > 0 && m.Backend.Space() == pace.Reserve { // a system call, so only after a commit
 		p.job, p.until = nil, time.Time{}
 		return false
 	}

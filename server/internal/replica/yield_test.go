@@ -64,7 +64,7 @@ func TestWhenRemovalsYield(t *testing.T) {
 			l := NewLoop(NewState(m, 1), Options{
 				Meter: noMeter{}, Pacer: pacer, QuotaBytes: x.quota, CompactionBatch: 1, ReleaseEntries: 1000, Logger: zap.NewNop(),
 			})
-			for !x.fresh && !pacer.Settled() {
+			for !x.fresh && !pacer.Settled(pace.DefaultLimits().KnownFlushes) {
 				pacer.Flushed(time.Millisecond)
 			}
 			for range x.rows {

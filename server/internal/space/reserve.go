@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
 )
@@ -187,12 +188,12 @@ func (r *Reserve) reclaim(ctx context.Context) (usage, error) {
 		_ = r.member.FreeHeld(-spare) // the measurement shows what has remained
 	}
 	u := r.measure()
-	if u.walFree < tightWAL/catchUpFraction { // entries that change nothing cause no commit by themselves
+	if u.walFree < pace.TightWAL/catchUpFraction { // entries that change nothing cause no commit by themselves
 		if err := r.member.Flush(ctx); err != nil {
 			return u, err
 		}
 	}
-	if u.walFree < tightWAL {
+	if u.walFree < pace.TightWAL {
 		if err := r.member.ReleaseWAL(u.walFree / catchUpFraction); err != nil {
 			return u, err
 		}
@@ -259,7 +260,7 @@ func tooManyCopies(copied int64, limit string, left int64) error {
 }
 
 // Spare returns the bytes by which the WAL segments that are held for other members may grow. It is negative if they
-// must shrink. They leave the reserve, and tightWAL for the writes between two measurements.
+// must shrink. They leave the reserve, and pace.TightWAL for the writes between two measurements.
 func (r *Reserve) Spare() int64 {
 	free, err := r.member.WALFree()
 	if err != nil {
@@ -268,7 +269,7 @@ func (r *Reserve) Spare() int64 {
 	if !r.member.WALApart() {
 		free -= r.last.Load().reserve()
 	}
-	return free - tightWAL
+	return free - pace.TightWAL
 }
 
 // Scratch returns the space that a temporary file beside the data file may still take. It leaves half a reserve more than

@@ -1,6 +1,9 @@
 package space
 
-import "github.com/coordd/coordd/pkg/vfs"
+import (
+	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/vfs"
+)
 
 const (
 	// minReserve is enough to rewrite a page with several of the largest values.
@@ -14,14 +17,12 @@ const (
 	amplification = 3
 	// largestKey is the size of a tombstone of the largest key that the default limit of requests allows, rounded up.
 	largestKey = 2 << 20
-	// tightWAL is the free space of the WAL's disk below which the WAL is released early. It then keeps that space
-	// divided by catchUpFraction for members that are down.
-	tightWAL        = 64 << 20
+	// Below pace.TightWAL, the WAL keeps the free space divided by catchUpFraction for members that are down.
 	catchUpFraction = 4
 )
 
 // DownMargin is the part of [Reserve.Spare] that is not used for members that are down.
-const DownMargin = tightWAL
+const DownMargin = pace.TightWAL
 
 // usage is one measurement of the disks and the data file, in bytes.
 type usage struct {
