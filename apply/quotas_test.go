@@ -38,7 +38,7 @@ func withQuotas(t *testing.T) *replica {
 // count returns the entries with which a leader would end the counts that are due.
 func (r *replica) count(t *testing.T) (entries []*requestpb.InternalRaftRequest) {
 	r.m.Publish()
-	requests, err := r.m.Quotas.Count(t.Context(), nil)
+	requests, err := r.m.Quotas.Count(t.Context())
 	must.OK(t, err)
 	for _, one := range requests {
 		entries = append(entries, &requestpb.InternalRaftRequest{QuotaCount: one})

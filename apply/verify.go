@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/verify"
 )
 
@@ -51,7 +52,7 @@ func (m *Machine) CheckFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(image.Verify(ctx, nil), image.Close())
+	return errors.Join(image.VerifyWith(ctx, backend.Sweep{}), image.Close())
 }
 
 // verifyAll panics if Check returns an error. It runs after Open and after each compaction, if

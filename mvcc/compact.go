@@ -112,7 +112,7 @@ func (s *Store) Raise(rev int64) error {
 
 // CompactStep does a small part of the current removal: it compacts at most maxRows entries of the
 // index, or removes at most maxRows rows. It reports whether there is more to do. Call it between
-// batches. It removes no rows before the backend has been checked ([backend.Backend.Check]). Writer only.
+// batches. It removes no rows before the backend has been checked ([backend.Backend.CheckLeaves]). Writer only.
 func (s *Store) CompactStep(maxRows int) (more bool) {
 	r := s.removal
 	if r == nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/mvcc/index"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // Hash is a checksum over the history of all keys up to a revision. Two stores can be compared if
@@ -24,8 +23,8 @@ type Hash struct {
 //
 // At the compacted revision, a store of up to 256 MiB returns what it returned before that compaction. It
 // computes this checksum in the background when it compacts, and forgets it when it is closed. A larger store, and
-// one that was opened after the compaction, bases the checksum on that compaction instead. Members compare this
-// revision and the next one regularly, so a call for one of them pauses for other work.
+// one that was opened after the compaction, bases the checksum on that compaction instead. HashKV pauses only
+// with a context from [backend.Backend.Background].
 //
 // Errors: errs.ErrFutureRev, errs.ErrCompacted, errs.ErrStopped after Close, ctx.Err(), and [Damage].
 // The time it takes is proportional to the number of rows. Any goroutine.
@@ -43,19 +42,15 @@ func (s *Store) HashKV(ctx context.Context, rev int64) (Hash, error) {
 		v.Release()
 		return st.past.wait(ctx)
 	}
-	var pauses *schedule.Pauses
-	if rev > 0 && st.compacted > 0 && rev <= st.compacted+1 {
-		pauses = new(schedule.Pauses)
-	}
-	return s.hash(ctx, &v, st.index, Hash{Rev: r.at, Compacted: st.compacted}, pauses)
+	return s.hash(ctx, &v, st.index, Hash{Rev: r.at, Compacted: st.compacted})
 }
 
 // hash computes h.Sum for the revisions in h: the CRC-32 (Castagnoli) of the name of the bucket and
 // of each row's key and value as they are in the file. At and before the compacted revision, the
 // row that a key had at that revision is the only one that counts.
-func (s *Store) hash(ctx context.Context, v *backend.View, keys index.Snapshot, h Hash, pauses *schedule.Pauses) (Hash, error) {
+func (s *Store) hash(ctx context.Context, v *backend.View, keys index.Snapshot, h Hash) (Hash, error) {
 	name := crc32.Checksum([]byte(backend.BucketKey.String()), crc32.MakeTable(crc32.Castagnoli))
-	sum, err := v.Checksum(ctx, name, backend.EndOf(h.Rev), pauses, func(id backend.RowID, row []byte) (bool, error) {
+	sum, err := v.SumRows(ctx, name, backend.EndOf(h.Rev), func(id backend.RowID, row []byte) (bool, error) {
 		if id.Main > h.Compacted {
 			return true, nil
 		}
@@ -126,7 +121,7 @@ func (s *Store) startHash(p *pastHash, keys index.Snapshot) {
 			p.err = errs.ErrStopped
 			return
 		}
-		p.hash, p.err = s.hash(p.ctx, &v, keys, p.hash, new(schedule.Pauses))
+		p.hash, p.err = s.hash(s.b.Background(p.ctx), &v, keys, p.hash)
 	})
 }
 

@@ -49,7 +49,7 @@ func (s *Store) loadIndex(o Options) (last int64, err error) {
 	}
 	// If a newer row was the reason, one of these steps names it.
 	s.tree, s.saved, s.unproven = nil, savedIndex{compacted: s.compacted}, math.MaxInt64
-	if err := s.b.Check(context.Background(), nil); err != nil {
+	if err := s.b.CheckLeaves(context.Background()); err != nil {
 		return 0, err
 	}
 	if last, err = s.load(o.Rows, o.OnLive); err != nil {

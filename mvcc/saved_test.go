@@ -28,7 +28,7 @@ type saver struct {
 func (x *saver) save(t *rapid.T) {
 	switch x.step++; x.step {
 	case 1:
-		must.OK(t, x.b.Check(t.Context(), nil))
+		must.OK(t, x.b.CheckLeaves(t.Context()))
 		if x.image = x.s.IndexToSave(1); x.image == nil {
 			x.step = 0
 		}
@@ -123,7 +123,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 			case "compact":
 				x.compact(r)
 			case "remove":
-				must.OK(r, x.b.Check(t.Context(), nil))
+				must.OK(r, x.b.CheckLeaves(t.Context()))
 				for range rapid.SampledFrom([]int{30, 1, 3}).Draw(r, "steps") {
 					x.s.CompactStep(3)
 				}
@@ -131,7 +131,7 @@ func TestSavedIndexAgainstModel(t *testing.T) {
 			x.publish()
 			x.check(r)
 		}
-		must.OK(r, x.b.Check(t.Context(), nil))
+		must.OK(r, x.b.CheckLeaves(t.Context()))
 		for x.s.CompactStep(3) {
 		}
 		x.commit(r)
@@ -218,7 +218,7 @@ func TestWhenTheIndexIsSaved(t *testing.T) {
 	due("after an eighth of the bytes", 1, true)
 	must.OK(t, x.s.Compact(10))
 	due("while rows are removed", 1, false)
-	must.OK(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.CheckLeaves(t.Context()))
 	for x.s.CompactStep(100) {
 	}
 	due("after a compaction", 1<<20, true)
@@ -254,7 +254,7 @@ func TestCompactionAfterTheSavedIndex(t *testing.T) {
 	if x.restart(); x.s.IndexOutdated() || !x.b.HasIndex() {
 		t.Error("a compaction at the revision of the saved index has outdated it")
 	}
-	must.OK(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.CheckLeaves(t.Context()))
 	del(x.s, "deleted")
 	if compact(t, x.s, put(x.s, "kept", "v")); !x.s.IndexOutdated() {
 		t.Error("the saved index is not outdated")
@@ -281,7 +281,7 @@ func TestRemovalWaitsForTheCheck(t *testing.T) {
 	if x.commit(); x.b.Checked() || x.s.Removed() != 0 {
 		t.Fatal("rows were removed before the check")
 	}
-	must.OK(t, x.b.Check(t.Context(), nil))
+	must.OK(t, x.b.CheckLeaves(t.Context()))
 	if more := x.s.CompactStep(10); more || x.s.Removed() != 1 {
 		t.Fatal("the row was not removed after the check")
 	}

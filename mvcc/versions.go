@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/fieldnum"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/schedule"
 )
@@ -20,13 +21,13 @@ type Extent struct {
 	Ranges [][2][]byte
 }
 
-// Versions calls visit for the versions of an extent, in no order, and may also call it for those of keys outside of
-// its ranges. The result does not depend on how many rows a compaction has removed so far. Versions sweeps the file,
-// unless the ranges have no versions. pauses may be nil.
+// EachVersion calls visit for the versions of an extent, in no order, and may also call it for those of keys outside
+// of its ranges. The result does not depend on how many rows a compaction has removed so far. It sweeps the file,
+// unless the ranges have no versions.
 //
 // Errors: errs.ErrFutureRev if the extent is not published yet, errs.ErrCompacted if there is a later compaction,
 // errs.ErrStopped after Close, that of ctx, and [Damage]. Any goroutine; visit must not read from the store.
-func (s *Store) Versions(ctx context.Context, x Extent, pauses *schedule.Pauses, visit func(key []byte, valueBytes int)) error {
+func (s *Store) EachVersion(ctx context.Context, x Extent, visit func(key []byte, valueBytes int)) error {
 	st, v, err := s.pin()
 	if err != nil {
 		return err
@@ -40,7 +41,7 @@ func (s *Store) Versions(ctx context.Context, x Extent, pauses *schedule.Pauses,
 	case !slices.ContainsFunc(x.Ranges, func(r [2][]byte) bool { return st.index.Touched(r[0], r[1]) }):
 		return nil
 	}
-	err = v.EachRow(ctx, pauses, func(id backend.RowID, row []byte) error {
+	err = v.VisitRows(ctx, func(id backend.RowID, row []byte) error {
 		h, err := readHead(row)
 		if err != nil {
 			return badRow(id, err)
@@ -79,4 +80,14 @@ func ValueBytes(row []byte) int {
 		row = row[tag+n:]
 	}
 	return 0
+}
+
+// Versions is EachVersion with pauses, which may be nil.
+//
+// Deprecated: Use [Store.EachVersion] and [backend.Backend.Background].
+func (s *Store) Versions(ctx context.Context, x Extent, pauses *schedule.Pauses, visit func(key []byte, valueBytes int)) error {
+	if pauses != nil {
+		ctx = pace.With(ctx, pauses.Check)
+	}
+	return s.EachVersion(ctx, x, visit)
 }

@@ -114,7 +114,7 @@ func (n *Node) refuseDamage(ctx context.Context, file replica.File, image *backe
 	if !errors.Is(err, backend.ErrChanged) {
 		return err
 	}
-	_ = n.scrubber.Verify(ctx, file, image, nil) // reports the damage, and logs its errors
+	_ = n.scrubber.Verify(ctx, file, image) // reports the damage, and logs its errors
 	return cmp.Or(n.data.Trusted(), err)
 }
 

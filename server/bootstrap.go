@@ -78,7 +78,8 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 		Backend: backend.Options{
 			Member: id, CheckRow: mvcc.CheckRow, InitialMmap: c.initialMmap(), BatchBytes: c.fit(8 << 20), MaxTailBytes: c.fit(64 << 20),
 			BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, NoSync: c.UnsafeNoFsync, Mlock: c.Mlock, CommitBy: c.CommitBy,
-			Logger: c.Logger, OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
+			Pacer: c.pacer, Logger: c.Logger,
+			OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
 		},
 	}
 	if c.TuneBackend != nil {

@@ -70,7 +70,7 @@ func (m checkedMember) DataBytes() int64 { return m.n.dataBytes() }
 func (m checkedMember) Copied() uint64 { return m.n.data.File().Copied() }
 
 func (m checkedMember) HashKV(ctx context.Context, revision int64) (*rpcpb.HashKVResponse, error) {
-	return m.n.HashKV(ctx, revision)
+	return m.n.HashKV(m.n.data.File().Background(ctx), revision)
 }
 
 func (m checkedMember) CompactedRevision() int64 { return m.n.data.CompactedRevision() }

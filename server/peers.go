@@ -124,7 +124,7 @@ func (s peerService) HashKV(ctx context.Context, r *rpcpb.HashKVRequest) (*rpcpb
 	if err := integrity.Vouch(checkedMember(s)); err != nil {
 		return nil, err
 	}
-	resp, err := s.n.HashKV(ctx, r.Revision)
+	resp, err := checkedMember(s).HashKV(ctx, r.Revision)
 	return resp, peerError(err)
 }
 

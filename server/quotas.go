@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/errs"
@@ -12,7 +11,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/tables/quota"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/server/internal/quotacount"
 )
 
@@ -66,8 +64,6 @@ func newQuotaCounter(n *Node) *quotacount.Counter {
 	return &quotacount.Counter{
 		Due: func() bool { return n.data.Quotas().Due() }, Leads: leaderView{n}.IsSelf,
 		Propose: replicatedLog{n}.Propose, Logger: n.lg,
-		Count: func(ctx context.Context) ([]*requestpb.QuotaCountRequest, error) {
-			return n.data.CountQuotas(ctx, &schedule.Pauses{Longest: 2 * time.Millisecond})
-		},
+		Count: n.data.CountQuotas,
 	}
 }

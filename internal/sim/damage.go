@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server"
 )
 
@@ -161,6 +162,6 @@ func intact(ctx context.Context, n *server.Node) bool {
 	if err != nil {
 		return false
 	}
-	err = file.Verify(ctx, nil)
+	err = file.VerifyWith(ctx, backend.Sweep{})
 	return errors.Join(err, file.Close()) == nil
 }

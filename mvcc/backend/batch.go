@@ -75,7 +75,7 @@ func (b *Backend) change(c change) {
 func (b *Backend) OnSeal(f func()) { b.onSeal = f }
 
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep
-// the slice. Sorted revisions are fastest. The commit waits for [Backend.Check].
+// the slice. Sorted revisions are fastest. The commit waits for [Backend.CheckLeaves].
 func (b *Backend) DeleteRows(rows []RowID) {
 	b.active.removed = append(b.active.removed, rows...)
 	b.active.bytes += len(rows) * rowOverhead / 2

@@ -35,7 +35,7 @@ func (b *Backend) commitLoop() {
 				return
 			}
 			if len(t.removed) > 0 || b.freelistsPileUp() { // bbolt may read and move any leaf to remove a row
-				_ = b.Check(context.Background(), nil) // damage sets Err
+				_ = b.CheckLeaves(context.Background()) // damage sets Err
 			}
 			b.awaitReplaced(t)
 			parts, begin := 0, time.Now()

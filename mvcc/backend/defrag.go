@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -86,7 +85,7 @@ func (b *Backend) defragment(ctx context.Context, hooks Sweep) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := b.Check(ctx, nil); err != nil {
+	if err := b.CheckLeaves(ctx); err != nil {
 		return err
 	}
 	c, err := b.newCopy()
@@ -191,17 +190,15 @@ func (b *Backend) checkSpace(more int64) error {
 // until then. The writes in t were admitted with the free pages of that file, which the copy does not have. The wait is
 // limited for the same reason as that of awaitReaders.
 func (b *Backend) awaitReplaced(t *batch) {
-	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
+	done := b.await(func() bool {
 		select {
 		case <-b.Replaced():
-			return
+			return true
 		default:
+			return vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), 2*int64(t.bytes)+vfs.Reserve(b.inUse.Load())/2) == nil
 		}
-		if vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), 2*int64(t.bytes)+vfs.Reserve(b.inUse.Load())/2) == nil {
-			return
-		}
-	}
-	if !b.closed.Load() {
+	})
+	if !done {
 		b.o.Logger.Warn("a long read, such as a snapshot, keeps the space of a defragmented file, and holds up all writes on a nearly full disk: " +
 			"end it, or make room on the disk")
 	}

@@ -79,15 +79,26 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 // may itself wait for a commit.
 func (b *Backend) awaitReaders(free int64) {
 	db := b.db.Load()
-	for end := time.Now().Add(readerPatience); !b.closed.Load() && time.Now().Before(end); time.Sleep(readerCheck) {
+	done := b.await(func() bool {
 		stats := db.Stats()
-		if stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < pace.Portion(free) { // one is the current view
-			return
-		}
-	}
-	if !b.closed.Load() {
+		return stats.OpenTxN <= 1 || int64(stats.PendingPageN)*int64(db.Info().PageSize) < pace.Portion(free) // one is the current view
+	})
+	if !done {
 		b.o.Logger.Warn("a long read, such as a snapshot, holds up a compaction and all writes on a nearly full disk: end it, or make room on the disk")
 	}
+}
+
+// await reports whether ready returns true, or the backend is closed, within readerPatience. Background sweeps make no
+// pauses meanwhile. Committer only.
+func (b *Backend) await(ready func() bool) bool {
+	defer b.waiting.Store(false)
+	for end := time.Now().Add(readerPatience); !b.closed.Load() && !ready(); time.Sleep(readerCheck) {
+		if !time.Now().Before(end) {
+			return false
+		}
+		b.waiting.Store(true)
+	}
+	return true
 }
 
 // removable returns how many of the first rows can be removed by copying about limit bytes. These are at least the

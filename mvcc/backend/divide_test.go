@@ -2,6 +2,7 @@ package backend
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/internal/disk/pace"
@@ -130,4 +131,29 @@ func TestRemovalsAfterPause(t *testing.T) {
 	commit(false, 2*firstRemovals)
 	b.Put(BucketMeta, []byte(MetaFinishedCompactRev), []byte("end"))
 	commit(false, firstRemovals)
+}
+
+// A background sweep pauses, except while the committer waits for it.
+func TestAwaitedSweepDoesNotPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, newPath(t), Options{NoSync: true})
+		b.AppendRow(rev(1), false, []byte("row"))
+		b.Publish()
+		pauses := func() bool {
+			v, begin := b.View(), time.Now()
+			defer v.Release()
+			_, err := v.SumRows(b.Background(t.Context()), 0, rev(1), func(RowID, []byte) (bool, error) {
+				<-time.After(time.Millisecond)
+				return true, nil
+			})
+			must.OK(t, err)
+			return time.Since(begin) > time.Millisecond
+		}
+		if !b.await(func() bool { return !pauses() }) {
+			t.Error("it pauses while the committer waits")
+		}
+		if !pauses() {
+			t.Error("it does not pause afterwards")
+		}
+	})
 }

@@ -109,7 +109,7 @@
 //
 //  1. A survey reads the branch pages, and as few leaves as it needs to find the free pages (pages.Survey).
 //  2. Open writes these as bbolt's freelist, since bbolt would read all leaves otherwise.
-//  3. Each other leaf is checked before bbolt reads it, or by [Backend.Check] (unchecked.go).
+//  3. Each other leaf is checked before bbolt reads it, or by [Backend.CheckLeaves] (unchecked.go).
 //
 // These invariants hold until Check has ended:
 //

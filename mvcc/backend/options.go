@@ -48,7 +48,7 @@ type Options struct {
 	// Mlock keeps the file's pages in memory. It needs Linux, and the right to lock any amount of memory.
 	Mlock bool
 	// CheckRow, if set, returns an error for a row that cannot be read. With it, Open uses a saved index and
-	// leaves most pages to [Backend.Check], which the caller must call. It may be called concurrently.
+	// leaves most pages to [Backend.CheckLeaves], which the caller must call. It may be called concurrently.
 	CheckRow func(id RowID, row []byte) error
 	// OnRow, if set, is called by Open with the key and the bytes of each row, in no order, unless Open uses a saved
 	// index (see [Backend.Swept]). Both are valid during the call only.
@@ -78,6 +78,8 @@ type Options struct {
 	PageFaults func() int64
 	// OnFetch, if set, is called when [View.Fetch] asks for rows. It may be called concurrently.
 	OnFetch func()
+	// Pacer is that of the member, for [Backend.Background]. Default: one that knows no WAL.
+	Pacer *pace.Pacer
 	// Limits are the thresholds of bulk work. Only tests set them.
 	Limits pace.Limits
 	// Logger receives errors. Nil means none.
@@ -124,6 +126,7 @@ func (o Options) withDefaults() Options {
 	if o.PageFaults == nil {
 		o.PageFaults = pageFaults
 	}
+	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	o.Limits = cmp.Or(o.Limits, pace.DefaultLimits())
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()

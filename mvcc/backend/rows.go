@@ -7,14 +7,14 @@ import (
 	"hash/crc32"
 	"math"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are
 // valid during the call only. It is fast if visit reads no value. The error names a damaged page.
 func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error {
-	err := v.sweep(ctx, nil, func(s *pages.Sweep) error {
+	err := v.sweep(ctx, func(s *pages.Sweep) error {
 		s.Row = func(key, row []byte) error { visit(key, row); return nil }
 		return s.Run()
 	})
@@ -30,9 +30,9 @@ func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error
 	return nil
 }
 
-// EachRow is like SweepRows, but ends with the first error of visit. pauses may be nil.
-func (v *View) EachRow(ctx context.Context, pauses *schedule.Pauses, visit func(id RowID, row []byte) error) error {
-	err := v.sweep(ctx, pauses, func(s *pages.Sweep) error {
+// VisitRows is like SweepRows, but ends with the first error of visit.
+func (v *View) VisitRows(ctx context.Context, visit func(id RowID, row []byte) error) error {
+	err := v.sweep(ctx, func(s *pages.Sweep) error {
 		s.Row = func(key, row []byte) error {
 			id, err := ParseRowKey(key)
 			if err != nil {
@@ -51,13 +51,13 @@ func (v *View) EachRow(ctx context.Context, pauses *schedule.Pauses, visit func(
 	return err
 }
 
-// Checksum continues the CRC-32 (Castagnoli) crc with the key and the bytes of each row up to the
+// SumRows continues the CRC-32 (Castagnoli) crc with the key and the bytes of each row up to the
 // revision last, in the order of revisions. It leaves out the rows for which counts returns false.
-// counts is called in no order, and its error is the result. pauses may be nil.
-func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *schedule.Pauses,
+// counts is called in no order, and its error is the result.
+func (v *View) SumRows(ctx context.Context, crc uint32, last Revision,
 	counts func(id RowID, row []byte) (bool, error),
 ) (uint32, error) {
-	err := v.sweep(ctx, pauses, func(s *pages.Sweep) error {
+	err := v.sweep(ctx, func(s *pages.Sweep) error {
 		until := EncodeRowKey(RowID{last, true})
 		s.Until = until.Bytes()
 		parts, err := checksumRows(s, func(key, row []byte) (bool, error) {
@@ -81,7 +81,7 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 			crc = crc32.Update(crc32.Update(crc, castagnoli, key.Bytes()), castagnoli, row)
 		}
 		if err == nil {
-			err = pause(ctx, pauses)
+			err = pace.Yield(ctx)
 		}
 		return err == nil
 	})
@@ -89,15 +89,15 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 }
 
 // sweep calls run with a sweep of the rows in the file, unless the view is closed.
-func (v *View) sweep(ctx context.Context, pauses *schedule.Pauses, run func(s *pages.Sweep) error) (err error) {
+func (v *View) sweep(ctx context.Context, run func(s *pages.Sweep) error) (err error) {
 	if err := context.Cause(ctx); err != nil || v.file == nil {
 		return err
 	}
 	if v.unchecked != nil { // damage in these leaves must stop the backend
-		err = v.unchecked.checkAll(ctx, pauses)
+		err = v.unchecked.checkAll(ctx)
 	}
 	if err == nil {
-		s := newSweep(ctx, v.file.db, v.file.tx, paused(ctx, pauses))
+		s := newSweep(ctx, v.file.db, v.file.tx, paused(ctx))
 		s.SkipTables = true
 		err = run(s)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -32,8 +31,6 @@ const (
 	newIndexSuffix = ".index.new" // until the mark is durable
 
 	indexBuffer = 64 << 10
-	// indexSync is the number of bytes between two fsyncs. One large fsync would delay those of the WAL.
-	indexSync = 4 << 20
 )
 
 // ErrNoIndex is the error of [Backend.ReadIndex] if there is no saved index for the data file.
@@ -225,13 +222,15 @@ func (b *Backend) roomForIndex(more int64) error {
 // Only one goroutine at a time may save an index. Damage of the data file is a [DamagedError], and sets
 // [Backend.Err].
 func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error) (mark uint64, err error) {
+	ctx = b.Background(ctx)
 	w := &indexWriter{ctx: ctx, b: b}
+	w.flusher.Sync = func() error { return syncFile(w.f, b.o.NoSync) }
 	var known pages.Sizes
 	if s := b.index.sizes.Load(); s != nil {
 		known = *s
 	}
 	b.index.of = b.db.Load()
-	sizes, err := b.surveyNow(ctx, known, &w.pauses)
+	sizes, err := b.surveyNow(ctx, known)
 	if errors.Is(err, errDamaged) {
 		b.failDamaged(err)
 		return 0, describe(b.path, err)
@@ -243,7 +242,7 @@ func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error
 	}
 	if err == nil {
 		mark, err = w.write(sizes, encode)
-		err = errors.Join(err, w.f.Close())
+		err = errors.Join(err, w.flusher.Wait(), w.f.Close())
 	}
 	if err != nil {
 		return 0, fmt.Errorf("cannot save the index of data file %s: %w", b.path, errors.Join(err, removeFile(b.path+newIndexSuffix)))
@@ -253,12 +252,11 @@ func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error
 
 // indexWriter writes a saved index with pauses, and stops before the disk gets full.
 type indexWriter struct {
-	ctx      context.Context
-	b        *Backend
-	f        *os.File
-	pauses   schedule.Pauses
-	sum      indexSum
-	unsynced int
+	ctx     context.Context
+	b       *Backend
+	f       *os.File
+	sum     indexSum
+	flusher pace.Flusher
 }
 
 // write writes the whole file, and returns its checksum.
@@ -279,19 +277,19 @@ func (w *indexWriter) write(sizes pages.Sizes, encode func(w io.Writer) error) (
 	if _, err := w.f.Write(binary.BigEndian.AppendUint64(nil, mark)); err != nil {
 		return 0, err
 	}
-	return mark, syncFile(w.f, w.b.o.NoSync)
+	return mark, errors.Join(w.flusher.Wait(), w.flusher.Sync())
 }
 
 func (w *indexWriter) Write(p []byte) (int, error) {
-	if err := pause(w.ctx, &w.pauses); err != nil {
+	if err := pace.Yield(w.ctx); err != nil {
 		return 0, err
 	}
 	if err := w.b.roomForIndex(int64(len(p))); err != nil {
 		return 0, err
 	}
 	n, err := io.MultiWriter(w.f, &w.sum).Write(p)
-	if w.unsynced += n; err == nil && w.unsynced >= indexSync {
-		w.unsynced, err = 0, syncFile(w.f, w.b.o.NoSync)
+	if err == nil {
+		err = w.flusher.Wrote(int64(n))
 	}
 	return n, err
 }

@@ -95,7 +95,7 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 					b.DeleteRows(ids[i : i+1])
 				}
 			case 4:
-				must.OK(r, b.Check(t.Context(), nil))
+				must.OK(r, b.CheckLeaves(t.Context()))
 				saveIndex(r, b, "index")
 			case 5:
 				must.OK(r, b.Defragment(t.Context()))
@@ -115,7 +115,7 @@ func TestSurveyAgainstFullCheck(t *testing.T) {
 		}
 		s, err := b.Snapshot()
 		must.OK(r, err)
-		must.OK(r, errors.Join(s.Verify(t.Context(), nil), s.Close()))
+		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close()))
 	})
 	if skipped == 0 {
 		t.Fatal("no Open has skipped leaves")
@@ -184,7 +184,7 @@ func TestDamageWithSavedIndex(t *testing.T) {
 			b.last = rev(1 << 50)
 			b.AppendRow(rev(1<<50+1), false, []byte("row"))
 			_ = advance(b)
-			if err = b.Check(t.Context(), nil); err != nil {
+			if err = b.CheckLeaves(t.Context()); err != nil {
 				late++
 				must.OK(r, named(b.Err(), path))
 			}
@@ -234,7 +234,7 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 		"defrag": func(b *Backend) error { return b.Defragment(t.Context()) },
 		"remove": func(b *Backend) error { b.DeleteRows([]RowID{{Revision: rev(10)}}); return advance(b) },
 		"verify": func(b *Backend) error {
-			return withImage(b, func(s *Snapshot) error { return s.Verify(t.Context(), nil) })
+			return withImage(b, func(s *Snapshot) error { return s.VerifyWith(t.Context(), Sweep{}) })
 		},
 		"send": func(b *Backend) error {
 			return withImage(b, func(s *Snapshot) error { _, err := s.WriteTo(io.Discard); return err })
@@ -245,7 +245,7 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 			if advance(b) == nil {
 				t.Error("the commit has not failed")
 			}
-			return b.Check(t.Context(), nil)
+			return b.CheckLeaves(t.Context())
 		},
 	}
 	for name, use := range uses {
@@ -276,7 +276,7 @@ func TestSaveFindsDamage(t *testing.T) {
 	path := savedFile(t, 1000, func(int64) int { return 1000 })
 	b := open(t, path, quick())
 	page := b.unchecked.Load().rows.List[0].Page // each survey reads the first leaf
-	must.OK(t, b.Check(t.Context(), nil))
+	must.OK(t, b.CheckLeaves(t.Context()))
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	must.OK(t, err)
 	_, err = f.WriteAt(make([]byte, 8), int64(page)*int64(os.Getpagesize()))
@@ -309,7 +309,7 @@ func TestUseDuringCheck(t *testing.T) {
 			}
 		})
 		wg.Go(func() {
-			if err := b.Check(t.Context(), nil); err != nil {
+			if err := b.CheckLeaves(t.Context()); err != nil {
 				t.Error(err)
 			}
 		})

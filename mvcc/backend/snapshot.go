@@ -29,10 +29,10 @@ type Snapshot struct {
 }
 
 // Snapshot returns an image of the last commit. Call Commit or Flush before to include everything that was
-// written. Snapshot calls [Backend.Check] first: until then each commit writes a list of free pages, and an open image would
+// written. Snapshot calls [Backend.CheckLeaves] first: until then each commit writes a list of free pages, and an open image would
 // keep all these lists in the file.
 func (b *Backend) Snapshot() (*Snapshot, error) {
-	if err := b.Check(context.Background(), nil); err != nil {
+	if err := b.CheckLeaves(context.Background()); err != nil {
 		return nil, err
 	}
 	begin := time.Now()
@@ -170,7 +170,7 @@ func (b *Backend) Checksum(ctx context.Context) (uint32, error) { return b.hash(
 
 // hash computes the checksum without some keys of the bucket meta, and then also without the buckets that etcd lacks.
 func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
-	if err := b.Check(ctx, nil); err != nil {
+	if err := b.CheckLeaves(ctx); err != nil {
 		return 0, err
 	}
 	db, tx, err := b.beginRead()

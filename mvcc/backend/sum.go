@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
-// ErrChanged is wrapped by the error of [Snapshot.Verify] for a file with other contents than were written to it.
+// ErrChanged is wrapped by the error of [Snapshot.VerifyWith] for a file with other contents than were written to it.
 var ErrChanged = errors.New("the data on the disk have changed since they were written")
 
 // contentSum is a checksum of the contents of all buckets except meta. It does not depend on the order in
@@ -93,14 +91,9 @@ func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []
 	return sum, err
 }
 
-// Verify reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they are
-// not what was written. pauses, if it is not nil, leaves processor time to others. A file that was last written by
+// VerifyWith reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they
+// are not what was written. A file that was last written by
 // another program has no checksum, and is correct.
-func (s *Snapshot) Verify(ctx context.Context, pauses *schedule.Pauses) error {
-	return s.VerifyWith(ctx, paused(ctx, pauses))
-}
-
-// VerifyWith is like Verify, but calls hooks.
 func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	want, ok := readSum(s.tx)
 	if !ok {
@@ -123,7 +116,7 @@ func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
 	return fmt.Errorf("data file %s: %w: %w", s.db.Path(), ErrChanged, err)
 }
 
-// Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.Verify].
+// Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.VerifyWith].
 func (b *Backend) Image() (*Snapshot, error) {
 	s, err := b.Snapshot()
 	if err == nil {

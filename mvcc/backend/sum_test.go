@@ -19,7 +19,7 @@ func verified(t *testing.T, b *Backend) error {
 		t.Fatal(err)
 	}
 	defer s.Close() //nolint:errcheck // only read
-	return s.Verify(t.Context(), nil)
+	return s.VerifyWith(t.Context(), Sweep{})
 }
 
 // The checksum in the file fits its contents after any changes, removals, defragmentations and restarts. It is

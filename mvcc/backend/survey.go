@@ -7,22 +7,13 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // denseRatio is the size of a dense file divided by the most free space in it. A start may take that space for used.
 const denseRatio = 128
 
-// pause leaves processor time to others if pauses is not nil. It returns an error if ctx has ended.
-func pause(ctx context.Context, pauses *schedule.Pauses) error {
-	if pauses != nil {
-		pauses.Check(ctx)
-	}
-	return context.Cause(ctx)
-}
-
 // surveyNow returns the sizes of the leaves as of the last commit.
-func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes, pauses *schedule.Pauses) (pages.Sizes, error) {
+func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes, error) {
 	db, tx, err := b.beginRead()
 	if err != nil {
 		return nil, err
@@ -34,9 +25,9 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes, pauses *sche
 	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	leaves, err := s.Leaves(paused(ctx, pauses).Pace)
+	leaves, err := s.Leaves(paused(ctx).Pace)
 	if errors.Is(err, errDamaged) {
-		return nil, confirm(newSweep(ctx, db, tx, paused(ctx, pauses)), err)
+		return nil, confirm(newSweep(ctx, db, tx, paused(ctx)), err)
 	}
 	if err != nil {
 		return nil, err

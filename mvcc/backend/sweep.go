@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 // Sweep contains the hooks of a sweep, see the package comment. Each may be nil. They are called on
@@ -24,9 +24,9 @@ type Sweep struct {
 	To io.Writer
 }
 
-// paused returns hooks that leave processor time to others, unless pauses is nil.
-func paused(ctx context.Context, pauses *schedule.Pauses) Sweep {
-	return Sweep{Pace: func(int) error { return pause(ctx, pauses) }}
+// paused returns hooks that pause for the job in ctx, if there is one.
+func paused(ctx context.Context) Sweep {
+	return Sweep{Pace: func(int) error { return pace.Yield(ctx) }}
 }
 
 // newSweep returns a sweep of the pages of a read transaction.

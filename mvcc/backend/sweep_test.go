@@ -262,7 +262,7 @@ func TestHashesOfScatteredLeaves(t *testing.T) {
 				}
 				return true
 			}))
-			if got, err := v.Checksum(t.Context(), 7, rev(last), nil, counts); err != nil || got != want {
+			if got, err := v.SumRows(t.Context(), 7, rev(last), counts); err != nil || got != want {
 				t.Errorf("%d bytes, up to revision %d: checksum %x instead of %x: %v", size, last, got, want, err)
 			}
 		}

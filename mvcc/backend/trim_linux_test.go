@@ -82,7 +82,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 					b.DeleteRows(ids[i : i+1])
 				}
 			case 3:
-				must.OK(r, b.Check(t.Context(), nil))
+				must.OK(r, b.CheckLeaves(t.Context()))
 				saveIndex(r, b, "index")
 				must.OK(r, b.Close())
 				b = open(t, path, o)
@@ -98,7 +98,7 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 		must.OK(r, advance(b))
 		s, err := b.Snapshot()
 		must.OK(r, err)
-		must.OK(r, errors.Join(s.Verify(t.Context(), nil), s.Close(), b.Close())) // compares the rows with their checksum
+		must.OK(r, errors.Join(s.VerifyWith(t.Context(), Sweep{}), s.Close(), b.Close())) // compares the rows with their checksum
 		b = open(t, path, Options{NoSync: true})
 	})
 	if trimmed == 0 {

@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -84,17 +84,17 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 	return nil
 }
 
-// Checked reports whether all pages have been checked, by Open or by [Backend.Check].
+// Checked reports whether all pages have been checked, by Open or by [Backend.CheckLeaves].
 func (b *Backend) Checked() bool { return b.unchecked.Load() == nil }
 
-// Check checks the leaves that Open has skipped, if there are any. pauses, if it is not nil, leaves
-// processor time to others. Damage is a [DamagedError], and sets [Backend.Err]. Any goroutine.
-func (b *Backend) Check(ctx context.Context, pauses *schedule.Pauses) error {
+// CheckLeaves checks the leaves that Open has skipped, if there are any.
+// Damage is a [DamagedError], and sets [Backend.Err]. Any goroutine.
+func (b *Backend) CheckLeaves(ctx context.Context) error {
 	u := b.unchecked.Load()
 	if u == nil {
 		return nil
 	}
-	err := u.checkAll(ctx, pauses)
+	err := u.checkAll(ctx)
 	if errors.Is(err, errDamaged) {
 		return describe(b.path, err)
 	}
@@ -117,7 +117,7 @@ func (b *Backend) checkBucket(bucket Bucket) error {
 	if bucket != BucketKey {
 		return nil
 	}
-	return b.Check(context.Background(), nil)
+	return b.CheckLeaves(context.Background())
 }
 
 // dropUnchecked releases the mapped file when the backend ends.
@@ -128,7 +128,7 @@ func (b *Backend) dropUnchecked() {
 }
 
 // checkAll checks all leaves in the order of the file, and ends u if they are good.
-func (u *unchecked) checkAll(ctx context.Context, pauses *schedule.Pauses) error {
+func (u *unchecked) checkAll(ctx context.Context) error {
 	var todo []int
 	err := u.use(func(l *pages.Leaves) error {
 		todo = l.Unchecked(0, len(l.List))
@@ -138,7 +138,7 @@ func (u *unchecked) checkAll(ctx context.Context, pauses *schedule.Pauses) error
 		return err
 	}
 	for batch := range slices.Chunk(todo, pages.Batch) {
-		if err := pause(ctx, pauses); err != nil {
+		if err := pace.Yield(ctx); err != nil {
 			return err
 		}
 		if err := u.use(func(l *pages.Leaves) error { return u.check(l, batch) }); err != nil {

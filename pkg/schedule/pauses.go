@@ -7,6 +7,8 @@ import (
 
 // Pauses divides a long computation into short parts with pauses between them. So other goroutines
 // and processes need not wait for a processor for long. The zero value is ready to use.
+//
+// Deprecated: Pauses ignores the WAL. Pace a sweep with the context from Background of a backend.Backend.
 type Pauses struct {
 	// Longest is the longest pause, or 0 for no limit. On a busy machine, a part takes long because it waits for a
 	// processor itself, and the pause after it would take even longer.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -83,7 +84,7 @@ func (c *Checker) Initial(ctx context.Context) error {
 	e, index := c.electorate(), c.Member.AppliedIndex()
 	// Other learners decide nothing here, and a far or dead one must not delay the start.
 	e.learners = slices.DeleteFunc(e.learners, func(id uint64) bool { return id != c.ID })
-	own, err := c.Member.HashKV(ctx, 0)
+	own, err := c.Member.HashKV(pace.Urgent(ctx), 0) // the start waits
 	damaged := errors.As(err, new(mvcc.Damage))
 	if err != nil && !damaged {
 		return fmt.Errorf("integrity: compute the checksum of the rows: %w", err)

@@ -4,6 +4,9 @@
 // the duration of each flush of the WAL. Each piece of bulk work is a [Job], which calls [Job.Yield] between its
 // steps. A job that must not block calls [Job.Worked] instead, and makes the pause itself.
 //
+// A sweep of the data file finds its job in its context, see [Pacer.Background] and [Yield]. So the caller decides
+// whether the sweep pauses, and the layers between them need no parameter.
+//
 // A job that writes a file also uses a [Flusher], since a flush of the WAL waits for what the disk is
 // writing already. A large file that is replaced is [Pinned], so that its space is freed in pieces, too.
 // That needs Linux, and a file that has no other name and that nobody has open.
@@ -23,6 +26,8 @@
 //   - The pauses of a job are never longer than its steps have been. So a job keeps half of its speed, also if the
 //     disk is slow for another reason, or if the usual duration is not known yet. It saves up to three seconds of
 //     unused pauses, so it stops altogether during a short overload.
+//   - Beyond these rules, a background job rests after each step, and so takes about a third of a processor. That
+//     protects readers when nobody writes.
 //
 // # Goroutines and locks
 //
@@ -108,6 +113,7 @@ type Job struct {
 	seen  time.Duration // the pacer's sum of delays at that time
 	owed  time.Duration // delay for which the job has not paused yet
 	saved time.Duration // for which it may pause
+	rest  time.Duration // shortest pause of Yield
 }
 
 // Job begins a job.
@@ -130,7 +136,7 @@ func (j *Job) Yield(ctx context.Context) error {
 	if worked < minStep {
 		return ctx.Err()
 	}
-	if pause := j.Worked(worked); pause > 0 {
+	if pause := max(j.Worked(worked), j.rest); pause > 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

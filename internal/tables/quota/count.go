@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/pkg/backoff"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 const (
@@ -47,13 +46,13 @@ func (t *Table) Due() bool {
 }
 
 // Count returns the requests that end all counts that are due. It reads the rows once, unless the prefixes have no
-// versions at all. pauses may be nil. The errors are those of [mvcc.Store.Versions]. After errs.ErrFutureRev and
+// versions at all. The errors are those of [mvcc.Store.EachVersion]. After errs.ErrFutureRev and
 // errs.ErrCompacted, the apply loop was between two states, and the caller should try again.
-func (t *Table) Count(ctx context.Context, pauses *schedule.Pauses) ([]*requestpb.QuotaCountRequest, error) {
+func (t *Table) Count(ctx context.Context) ([]*requestpb.QuotaCountRequest, error) {
 	quotas, at := t.copy(func(q *quota) bool { return q.counted < t.compacted })
-	sums, err := t.measure(ctx, quotas, at, pauses)
+	sums, err := t.measure(ctx, quotas, at)
 	for n := 0; errors.Is(err, errs.ErrFutureRev) && n < publishChecks && backoff.Sleep(ctx, time.Millisecond) == nil; n++ {
-		sums, err = t.measure(ctx, quotas, at, pauses) // under load, a newer copy would not be published either
+		sums, err = t.measure(ctx, quotas, at) // under load, a newer copy would not be published either
 	}
 	if err != nil {
 		return nil, err
@@ -83,12 +82,12 @@ func (t *Table) copy(wanted func(*quota) bool) (quotas []*quota, at mvcc.Extent)
 }
 
 // measure returns the bytes of each quota, by the rows.
-func (t *Table) measure(ctx context.Context, quotas []*quota, at mvcc.Extent, pauses *schedule.Pauses) ([]int64, error) {
+func (t *Table) measure(ctx context.Context, quotas []*quota, at mvcc.Extent) ([]int64, error) {
 	for _, q := range quotas {
 		at.Ranges = append(at.Ranges, [2][]byte{q.prefix, kvpb.PrefixEnd(q.prefix)})
 	}
 	list, sums := prefixesOf(quotas), make([]int64, len(quotas))
-	return sums, t.kv.Versions(ctx, at, pauses, func(key []byte, valueBytes int) {
+	return sums, t.kv.EachVersion(ctx, at, func(key []byte, valueBytes int) {
 		for i := range list.of(key) {
 			sums[i] += size(key, valueBytes)
 		}
@@ -124,7 +123,7 @@ func (t *Table) Verify() error {
 		}
 	}
 	quotas, at := t.copy(func(q *quota) bool { return q.counted == t.compacted })
-	sums, err := t.measure(context.Background(), quotas, at, nil)
+	sums, err := t.measure(context.Background(), quotas, at)
 	for i, q := range quotas {
 		if err == nil && sums[i] != q.base+q.written {
 			err = fmt.Errorf("the quota of %q has counted %d bytes, but there are %d", q.prefix, q.base+q.written, sums[i])

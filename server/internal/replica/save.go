@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
-	"github.com/coordd/coordd/pkg/schedule"
 )
 
 const (
@@ -34,7 +33,7 @@ func (l *Loop) saveLoop(ctx context.Context) {
 			return
 		}
 		m := l.state.machine.Load()
-		if m.Backend.Check(ctx, new(schedule.Pauses)) != nil {
+		if m.Backend.CheckLeaves(m.Backend.Background(ctx)) != nil {
 			continue // damage ends Run
 		}
 		begin := time.Now()

@@ -11,7 +11,6 @@ import (
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/pkg/wait"
 )
 
@@ -99,7 +98,8 @@ type File interface {
 	OpenReads() int
 	Copied() uint64
 	Summed() bool
-	Check(ctx context.Context, pauses *schedule.Pauses) error
+	Background(ctx context.Context) context.Context
+	CheckLeaves(ctx context.Context) error
 	Image() (*backend.Snapshot, error)
 	Snapshot() (*backend.Snapshot, error)
 	DefragmentWith(ctx context.Context, hooks backend.Sweep) error

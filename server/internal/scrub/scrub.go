@@ -25,7 +25,6 @@ import (
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
-	"github.com/coordd/coordd/pkg/schedule"
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
@@ -97,7 +96,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 
 // Scrub verifies a data file now. Its errors are those of Verify.
 func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
-	if err := file.Check(ctx, new(schedule.Pauses)); err != nil { // Image would check without pauses
+	if err := file.CheckLeaves(file.Background(ctx)); err != nil { // Image would check without pauses
 		return err
 	}
 	image, err := file.Image()
@@ -111,9 +110,9 @@ func (s *Scrubber) Scrub(ctx context.Context, file replica.File) error {
 
 // Verify verifies an image of a data file. After damage it returns an error if this member is going to be
 // repaired, or if the cluster cannot decide about that now.
-func (s *Scrubber) Verify(ctx context.Context, file replica.File, image *backend.Snapshot, pauses *schedule.Pauses) error {
+func (s *Scrubber) Verify(ctx context.Context, file replica.File, image *backend.Snapshot) error {
 	begun := time.Now()
-	return s.judge(ctx, file, begun, image.Verify(ctx, pauses))
+	return s.judge(ctx, file, begun, image.VerifyWith(ctx, backend.Sweep{}))
 }
 
 // VerifyOnWrite makes image.WriteTo verify the image while it writes. If Verify would return an error, WriteTo
