@@ -139,6 +139,9 @@ func (s *Store) CompactStep(maxRows int) (more bool) {
 	return s.removal != nil
 }
 
+// Compacting reports whether a compaction has steps left. Writer only.
+func (s *Store) Compacting() bool { return s.removal != nil }
+
 // RemovesRows reports whether a compaction has finished the index, so that its next step removes rows. Writer only.
 func (s *Store) RemovesRows() bool { return s.removal != nil && s.removal.walked }
 

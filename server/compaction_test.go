@@ -39,7 +39,7 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 		removing := func() (rows int) {
 			t.Helper()
 			err := n.applier.Do(within(t, testWait), func(m *apply.Machine) error {
-				rows = m.Backend.Removing()
+				rows = m.Backend.Removals().Queued
 				return nil
 			})
 			if err != nil {

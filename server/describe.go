@@ -96,6 +96,8 @@ func (n *Node) report() *coorddpb.MemberReport {
 			l.HandshakeError = failures[l.To]
 		}
 	}
+	because, advice, waited := n.applier.CompactionWait()
+	r.Space.CompactionWait, r.Space.CompactionAdvice, r.Space.CompactionWaitMs = because, advice, waited.Milliseconds()
 	r.Space.FileBytes, _ = n.data.File().Size()
 	r.Space.FreeBytes, r.Space.DiskBytes = n.space.Reserve.Disk()
 	n.reporting.mu.Lock()

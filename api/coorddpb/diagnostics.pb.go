@@ -1670,8 +1670,15 @@ type Space struct {
 	DiskBytes int64 `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
 	// auto_compaction is true if the member compacts the history while it is the leader.
 	AutoCompaction bool `protobuf:"varint,5,opt,name=auto_compaction,json=autoCompaction,proto3" json:"auto_compaction,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// compaction_wait is the reason why a compaction removes nothing from the data file, as a clause for people. It is
+	// empty if no compaction waits, and in the reports of older releases.
+	CompactionWait string `protobuf:"bytes,6,opt,name=compaction_wait,json=compactionWait,proto3" json:"compaction_wait,omitempty"`
+	// compaction_wait_ms is the duration of that wait so far.
+	CompactionWaitMs int64 `protobuf:"varint,7,opt,name=compaction_wait_ms,json=compactionWaitMs,proto3" json:"compaction_wait_ms,omitempty"`
+	// compaction_advice is what an operator can do about that wait.
+	CompactionAdvice string `protobuf:"bytes,8,opt,name=compaction_advice,json=compactionAdvice,proto3" json:"compaction_advice,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Space) Reset() {
@@ -1737,6 +1744,27 @@ func (x *Space) GetAutoCompaction() bool {
 		return x.AutoCompaction
 	}
 	return false
+}
+
+func (x *Space) GetCompactionWait() string {
+	if x != nil {
+		return x.CompactionWait
+	}
+	return ""
+}
+
+func (x *Space) GetCompactionWaitMs() int64 {
+	if x != nil {
+		return x.CompactionWaitMs
+	}
+	return 0
+}
+
+func (x *Space) GetCompactionAdvice() string {
+	if x != nil {
+		return x.CompactionAdvice
+	}
+	return ""
 }
 
 // Backups describes the backups of a member.
@@ -2965,7 +2993,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	" \x01(\x03R\rreceivedBytes\x12\x1a\n" +
 	"\bwatchers\x18\v \x01(\x03R\bwatchers\x12#\n" +
 	"\rslow_watchers\x18\f \x01(\x03R\fslowWatchers\x12#\n" +
-	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\xae\x01\n" +
+	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\xb2\x02\n" +
 	"\x05Space\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x01 \x01(\x03R\tfileBytes\x12\x1f\n" +
@@ -2975,7 +3003,10 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"free_bytes\x18\x03 \x01(\x03R\tfreeBytes\x12\x1d\n" +
 	"\n" +
 	"disk_bytes\x18\x04 \x01(\x03R\tdiskBytes\x12'\n" +
-	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\"\xf6\x01\n" +
+	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\x12'\n" +
+	"\x0fcompaction_wait\x18\x06 \x01(\tR\x0ecompactionWait\x12,\n" +
+	"\x12compaction_wait_ms\x18\a \x01(\x03R\x10compactionWaitMs\x12+\n" +
+	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\"\xf6\x01\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +

@@ -46,6 +46,7 @@ const (
 	leaderUnfit
 	leaderSilent
 	removalPostponed
+	removalPaused
 	coldFetch
 	combinations // their number
 )
@@ -82,6 +83,7 @@ var combinationNames = [combinations]string{
 	holdUnreadable:         "hold ends at a damaged or hanging segment",
 
 	removalPostponed: "compaction is postponed",
+	removalPaused:    "compaction pauses for the WAL",
 	coldFetch:        "rows are fetched from a cold file",
 
 	archiveGap:       "archive goes on after a gap",
@@ -141,6 +143,8 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(leaderSilent)
 	case strings.HasPrefix(message, "postponed the rest of a compaction"):
 		m.c.reached(removalPostponed)
+	case strings.HasPrefix(message, "a compaction waits because fsyncs of the WAL"):
+		m.c.reached(removalPaused)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
 	case message == "sending entries from disk to a member that is behind":

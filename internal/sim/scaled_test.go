@@ -8,7 +8,7 @@ import (
 
 // Seeds with scaled limits reach what otherwise needs hundreds of megabytes.
 func TestScaledLimits(t *testing.T) {
-	missing := []combination{removalPostponed, coldFetch}
+	missing := []combination{removalPostponed, removalPaused, coldFetch}
 	for seed := uint64(1); seed < 70 && len(missing) > 0; seed++ {
 		if !scales(seed) {
 			continue

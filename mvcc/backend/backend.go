@@ -62,15 +62,15 @@ type Backend struct {
 	appended Amount
 	onSeal   func() // see OnSeal; may be nil
 
-	jobs        chan *batch   // to the committer; has room for one, and is used only while the committer is idle
-	stopped     chan struct{} // closed when the committer has ended
-	mapped      int64         // lower bound of the size of the memory map; belongs to the committer
-	sum         contentSum    // of the file; belongs to the committer
-	mark        uint64        // of the file, or 0; belongs to the committer
-	defrag      *defrag
-	trims       trimming
-	removals    removalLimit
-	removalTime atomic.Int64 // nanoseconds, see TakeRemovalTime
+	jobs      chan *batch   // to the committer; has room for one, and is used only while the committer is idle
+	stopped   chan struct{} // closed when the committer has ended
+	mapped    int64         // lower bound of the size of the memory map; belongs to the committer
+	sum       contentSum    // of the file; belongs to the committer
+	mark      uint64        // of the file, or 0; belongs to the committer
+	defrag    *defrag
+	trims     trimming
+	removed   atomic.Pointer[RemovalBatch]
+	takenTime atomic.Int64 // nanoseconds that TakeRemovalTime has returned
 
 	unchecked atomic.Pointer[unchecked] // nil if all leaves have been checked
 	index     indexFile
@@ -150,7 +150,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		_ = db.Close() // the first error is the one to report
 		return nil, describe(path, err)
 	}
-	b.removals.rows.Store(int64(o.Limits.FirstRows))
+	b.removed.Store(new(RemovalBatch))
 	go b.commitLoop()
 	return b, nil
 }

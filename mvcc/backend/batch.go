@@ -81,22 +81,6 @@ func (b *Backend) DeleteRows(rows []RowID) {
 	b.active.bytes += len(rows) * rowOverhead / 2
 }
 
-// Removing returns the number of rows that the next commit removes.
-func (b *Backend) Removing() int { return len(b.active.removed) }
-
-// Removable returns how many more rows the next commit can remove without holding up the one after it.
-//
-// It is 0 while a defragmentation has removals to repeat. Otherwise each of its steps would find more than the last.
-func (b *Backend) Removable() int {
-	if log := b.defrag.log.Load(); log != nil && log.hasRemovals() {
-		return 0
-	}
-	return b.removals.get() - b.Removing()
-}
-
-// TakeRemovalTime returns the duration of the commits that have removed rows, and have ended since the last call.
-func (b *Backend) TakeRemovalTime() time.Duration { return time.Duration(b.removalTime.Swap(0)) }
-
 // Publish makes the rows appended so far visible to readers.
 func (b *Backend) Publish() {
 	rows := b.active.rows
@@ -109,7 +93,7 @@ func (b *Backend) Publish() {
 	b.state.Store(&state{tail: rows[:len(rows):len(rows)], sealed: st.sealed, file: st.file})
 }
 
-// CommitIfDue calls Commit if the active batch has enough changes, bytes or removals, or if BatchInterval has
+// CommitIfDue calls Commit if the active batch has enough changes or bytes, or if BatchInterval has
 // passed since CommitIfDue first found a change in it. It waits only if the tail has reached its bound. pos is the
 // position of the last entry whose changes have been written. The error is that of [Backend.Err].
 func (b *Backend) CommitIfDue(pos Position) error {
@@ -117,7 +101,7 @@ func (b *Backend) CommitIfDue(pos Position) error {
 	if t.ops() == 0 {
 		return b.Err()
 	}
-	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes && b.Removing() < b.removals.get() {
+	if t.ops() < b.o.BatchOps && t.bytes < b.o.BatchBytes {
 		now := time.Now()
 		if t.since.IsZero() {
 			t.since = now

@@ -47,10 +47,7 @@ func (b *Backend) commitLoop() {
 					b.commit(&batch{pos: t.pos, window: t.window})
 				}
 			}
-			b.removals.adapt(t, parts, b.o.Limits.FirstRows)
-			if len(t.removed) > 0 {
-				b.removalTime.Add(int64(time.Since(begin)))
-			}
+			b.recordRemovals(t, parts, time.Since(begin))
 			close(t.done)
 		case c := <-b.defrag.copies:
 			c.done <- b.replaceFile(c)

@@ -30,7 +30,7 @@ type defrag struct {
 	turn     chan struct{}                 // contains a value while a defragmentation runs, and after StopDefragment
 	copies   chan *fileCopy                // complete except for the last step; to the committer
 	log      atomic.Pointer[changeLog]     // not nil while a defragmentation runs
-	copied   atomic.Int64                  // see Copying
+	copied   atomic.Int64                  // see Removals.Copied
 	replaced atomic.Pointer[chan struct{}] // see Replaced; the committer sets it during a turn
 
 	halt chan struct{} // closed by StopDefragment
@@ -48,10 +48,6 @@ func newDefrag() *defrag {
 // Replaced returns a channel that is closed when the file that the last defragmentation has replaced is closed. Until
 // then, that file takes space on the disk.
 func (b *Backend) Replaced() <-chan struct{} { return *b.defrag.replaced.Load() }
-
-// Copying returns the size of the copy of the running defragmentation, or 0. A row that is removed now may have to be
-// removed from the copy, too.
-func (b *Backend) Copying() int64 { return b.defrag.copied.Load() }
 
 // Defragment replaces the file by a copy without free pages, see the package comment. Any goroutine may call
 // it. If another call is running, it waits for its end. After an error the file is as before, unless Err

@@ -1,7 +1,9 @@
 package backend
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/schedule"
@@ -46,3 +48,32 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 ) (uint32, error) {
 	return v.SumRows(pausing(ctx, pauses), crc, last, counts)
 }
+
+// Removing returns the number of rows that the next commit removes.
+//
+// Deprecated: Use [Backend.Removals].
+func (b *Backend) Removing() int { return b.Removals().Queued }
+
+// Removable estimates how many more rows the next commit can remove without holding up the one after it.
+//
+// Deprecated: Use [Backend.Removals].
+func (b *Backend) Removable() int {
+	r := b.Removals()
+	if r.CopyBehind {
+		return 0
+	}
+	return cmp.Or(2*r.Last.Rows/max(r.Last.Commits, 1), b.o.Limits.FirstRows) - r.Queued
+}
+
+// TakeRemovalTime returns the duration of the commits that have removed rows, and have ended since the last call.
+//
+// Deprecated: Use [Backend.Removals].
+func (b *Backend) TakeRemovalTime() time.Duration {
+	total := b.removed.Load().TotalTime
+	return total - time.Duration(b.takenTime.Swap(int64(total)))
+}
+
+// Copying returns the size of the copy of the running defragmentation, or 0.
+//
+// Deprecated: Use [Backend.Removals].
+func (b *Backend) Copying() int64 { return b.defrag.copied.Load() }

@@ -2,31 +2,49 @@ package backend
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
-// removalLimit is the number of rows that one commit is expected to remove. New rows cannot be written while the
-// committer works through the parts of a batch. With thousands of large, scattered rows, the tail would fill and stop
-// all writes.
-type removalLimit struct{ rows atomic.Int64 } // Open sets it
+// Removals are the facts from which the writer decides how many rows to remove.
+type Removals struct {
+	Queued     int   // rows that the next commit removes
+	Held       int64 // see [Backend.Held]
+	Copied     int64 // bytes in the copy of the running defragmentation, or 0
+	CopyBehind bool  // that copy has removals to repeat
+	Unchecked  bool  // a commit with removals would wait for [Backend.CheckLeaves]
+	Last       RemovalBatch
+}
 
-func (l *removalLimit) get() int { return int(l.rows.Load()) }
+// RemovalBatch describes the last written batch that has removed rows or ended a compaction.
+type RemovalBatch struct {
+	Rows        int           // that it has removed; 0 after the end of a compaction
+	Commits     int           // into which it was divided
+	Compactions int           // batches that have ended a compaction since Open
+	TotalTime   time.Duration // of all batches with removals since Open
+}
 
-// adapt records that t has needed some commits to remove its rows. A batch without removals, as in a pause of a
-// compaction, leaves the limit as it is. Only the committer calls it.
-func (l *removalLimit) adapt(t *batch, parts, first int) {
-	switch limit, removed := l.get(), len(t.removed); {
-	case slices.ContainsFunc(t.changes, change.endsCompaction): // the next one may have other rows
-		l.rows.Store(int64(min(limit, first)))
-	case parts > 1:
-		l.rows.Store(int64(max(removed/parts, 1)))
-	default:
-		l.rows.Store(int64(max(limit, 2*removed)))
+// Removals returns the current facts. It does not wait for the disk. Writer only.
+func (b *Backend) Removals() Removals {
+	log := b.defrag.log.Load()
+	return Removals{
+		Queued: len(b.active.removed), Held: b.Held(), Unchecked: !b.Checked(), Last: *b.removed.Load(),
+		Copied: b.defrag.copied.Load(), CopyBehind: log != nil && log.hasRemovals(),
 	}
+}
+
+// recordRemovals records that t was written. Committer only.
+func (b *Backend) recordRemovals(t *batch, commits int, took time.Duration) {
+	last := *b.removed.Load()
+	if len(t.removed) > 0 {
+		last.Rows, last.Commits, last.TotalTime = len(t.removed), commits, last.TotalTime+took
+	}
+	if slices.ContainsFunc(t.changes, change.endsCompaction) {
+		last.Rows, last.Compactions = 0, last.Compactions+1
+	}
+	b.removed.Store(&last)
 }
 
 // endsCompaction reports whether c records that a compaction has removed all its rows.

@@ -89,24 +89,6 @@ func TestRemovalOfLargeRows(t *testing.T) {
 	}
 }
 
-// A batch that can take no more removals does not wait for its interval, or a compaction would.
-func TestFullRemovalsAreDue(t *testing.T) {
-	b := open(t, newPath(t), Options{NoSync: true, BatchInterval: time.Hour})
-	var doomed []RowID
-	for i := range int64(b.Removable()) {
-		b.AppendRow(rev(i+1), false, []byte("row"))
-		doomed = append(doomed, RowID{Revision: rev(i + 1)})
-	}
-	must.OK(t, b.Commit(Position{Index: 1}, true))
-	for i, part := range [][]RowID{doomed[:1], doomed[1:]} {
-		b.DeleteRows(part)
-		must.OK(t, b.CommitIfDue(Position{Index: 2}))
-		if waits := b.Removing() > 0; waits != (i == 0) {
-			t.Errorf("after part %d, %d removals wait", i+1, b.Removing())
-		}
-	}
-}
-
 // A compaction resumes after a pause at the speed that it had reached. The next one starts slowly again.
 func TestRemovalsAfterPause(t *testing.T) {
 	b := open(t, newPath(t), Options{NoSync: true})

@@ -73,7 +73,7 @@
 //  2. Meanwhile, the committer records what it removes and what it changes in small buckets (changeLog).
 //     After each step, these changes are repeated in the copy. New rows need no record, because they are
 //     appended, so the copying reaches them at the end. Further removals wait until the last ones were repeated
-//     ([Backend.Removable]), which keeps the steps small.
+//     ([Removals]), which keeps the steps small.
 //  3. When little is missing, the committer does the last step between two commits. Then the copy has the
 //     contents and the position of the file. The committer syncs the copy, renames it and syncs the
 //     directory. All later commits write to the new file.

@@ -130,6 +130,12 @@ func TestFindings(t *testing.T) {
 		{"", func(described) {}},
 		{"advice clocks-differ: The clock of m2 is 5 s behind that of m1.", func(d described) { d.Members[1].ClockOffsetMs = -5000 }},
 		{"", func(d described) { d.Members[1].ClockOffsetMs = 900 }},
+		{"advice compaction-waits: A compaction on m2 has waited for", func(d described) {
+			for i, ms := range []int64{59_000, 60_000} { // m1 waits briefly, and m3 lacks the fields
+				s := d.Members[i].Report.Space
+				s.CompactionWait, s.CompactionAdvice, s.CompactionWaitMs = "the member is catching up", "Let it catch up.", ms
+			}
+		}},
 		{"urgent disk-low: The disk of m2 has only 100 MiB free.", func(d described) { d.Members[1].Report.Space.FreeBytes = 100 << 20 }},
 		{"broken disk-full: On m2, it is full.", func(d described) { d.Members[1].Report.FullDisk = "it is full" }},
 		{"broken split: m2 knows of", func(d described) { d.Members[1].Report.Split = "two" }},

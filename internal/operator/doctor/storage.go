@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	nearQuota    = 0.8      // part of the quota from which it is near
-	historySight = 90 * day // how far ahead the growth of the history matters
-	oldBackup    = 2 * day  // age from which a snapshot that a client has saved is old
+	nearQuota    = 0.8         // part of the quota from which it is near
+	historySight = 90 * day    // how far ahead the growth of the history matters
+	oldBackup    = 2 * day     // age from which a snapshot that a client has saved is old
+	longWait     = time.Minute // from which the wait of a compaction is reported
 )
 
 // disks reports disks that hang.
@@ -131,6 +132,18 @@ func (e *exam) history() {
 		fmt.Sprintf("Nobody compacts the history, and the data have grown by %s in %s. At this rate they reach the quota in %s.", size(growth), Span(observed), Span(time.Duration(left*float64(time.Second)))),
 		"Each write keeps the old value until a compaction. At the quota, the cluster refuses writes that need space.",
 		e.compact(e.restart(e.members, how))...)
+}
+
+// compactions reports compactions that have waited long.
+func (e *exam) compactions() {
+	for _, m := range e.members {
+		if s := m.Report.GetSpace(); millis(s.GetCompactionWaitMs()) >= longWait {
+			e.add("compaction-waits", Advice,
+				fmt.Sprintf("A compaction on %s has waited for %s, because %s.", m.name, Span(millis(s.CompactionWaitMs)), s.CompactionWait),
+				"The compacted history still takes space and counts towards the quota. The compaction continues by itself afterwards.",
+				Step{Text: s.CompactionAdvice})
+		}
+	}
 }
 
 // integrity reports wrong data.

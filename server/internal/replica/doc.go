@@ -6,8 +6,8 @@
 // The machine is the apply.Machine of the current data file. A snapshot that Raft has accepted is installed. Data
 // that are wrong are replaced, without Raft, see [Loop.Replace]. Both put a new machine in the place of the old one.
 //
-// Between entries, the loop compacts in steps. It may postpone the removal of the compacted rows (postpone.go), or
-// pause it while the WAL is delayed (yield.go). Neither changes what clients read.
+// Between entries, the loop compacts in steps. One function, decideRemoval, sets the size of each step, or names the
+// reason to wait, which the log and [Loop.CompactionWait] show. No wait changes what clients read.
 //
 // # Invariants
 //
@@ -23,4 +23,9 @@
 // one completes the check of the data file after the start, and saves the index. Files are deleted by
 // the jobs of Options.Jobs, so that the loop does not wait for that. There are no locks: State consists of atomic
 // values, and everything else belongs to the loop.
+//
+// The loop waits for the disk only if the tail is full, when 100,000 outcomes of writes are not in the data file yet,
+// when the origin or the format level changes, and when it installs a snapshot. Calls that need everything in the
+// file, such as snapshots and physical compactions, wait for the committer on their own goroutines. Entries that
+// change nothing cause no commit. After many of them, the position is committed alone, so that the WAL can be released.
 package replica

@@ -58,7 +58,7 @@ func (l *Loop) replaceData(pos snap.Position) error {
 	l.state.replacedAt.Store(pos.Index)
 	l.state.machine.Store(m)
 	l.releaser.released = pos.Index
-	l.postponed.forget()
+	l.compaction.state = removalState{}
 	l.state.appliedIndex.Store(pos.Index)
 	l.publishTrust()
 	l.publishUsers(m) // before Swap, which brings newer events

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -22,10 +21,6 @@ import (
 // idleTick is the interval of upkeep while there are no new entries.
 const idleTick = 20 * time.Millisecond
 
-// removalSteps is the number of steps of a compaction whose rows one commit removes. Otherwise, a commit
-// could take so long that it delays writes by its use of the disk and of a processor.
-const removalSteps = 5
-
 // Loop applies committed entries, publishes their effects and returns the results to their
 // callers. Any goroutine may call its methods.
 type Loop struct {
@@ -34,14 +29,12 @@ type Loop struct {
 	calls chan applyCall
 	ended chan struct{} // closed when Run applies no more entries
 
-	postponed    postponement
-	compactSteps atomic.Int64 // that have left more to do, or were skipped in a pause
+	compaction compaction
 
 	// The fields below belong to the loop's goroutine.
 	answers  []answer    // memory for the answers of a run
 	users    *auth.State // the state of the last call of UsersChanged
 	releaser *releaser
-	paced    removalPace
 	closing  sync.WaitGroup // data files that snapshots have replaced
 	held     bool           // no entries are applied, see hold
 	distrust bool           // the result of the last call of publishTrust
@@ -56,8 +49,6 @@ func NewLoop(s *State, o Options) *Loop {
 	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
 	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
-		postponed: postponement{many: s.machine.Load().Backend.Limits().ManyHeld, quota: o.QuotaBytes, lg: o.Logger},
-		paced:     removalPace{quota: o.QuotaBytes, pacer: o.Pacer},
 		releaser: &releaser{
 			state: s, raft: o.Raft, snaps: o.Snaps, jobs: o.Jobs, lg: o.Logger,
 			count: o.ReleaseEntries, released: s.AppliedIndex(),
@@ -213,30 +204,12 @@ func (l *Loop) publishUsers(m *apply.Machine) {
 // releases the part of the WAL that is in the data file.
 func (l *Loop) upkeep(m *apply.Machine) error {
 	if m.Damage() != nil { // see endures
+		if m.KV.Compacting() {
+			l.publishWait(damaged)
+		}
 		return nil
 	}
-	step := l.o.CompactionBatch
-	pauses := l.paced.pauses(m)
-	if _, used := m.Backend.Size(); l.postponed.applies(m.KV.RemovesRows(), l.atStake(m), used) {
-		step = 0
-	} else if pauses {
-		step = 0
-		l.compactSteps.Add(1) // the removal has not stopped
-	} else if m.KV.RemovesRows() {
-		step = min(step, m.Backend.Removable())
-	}
-	if step > 0 && m.Backend.Removing() < removalSteps*l.o.CompactionBatch {
-		begin, before := time.Now(), m.KV.Removed()
-		more := m.CompactStep(step)
-		if more {
-			l.compactSteps.Add(1)
-			l.o.Pacer.Busy()
-		} else {
-			l.postponed.forget()
-		}
-		l.o.Meter.Compacted(begin, m.KV.Removed()-before, more)
-	}
-	if err := errors.Join(m.CommitIfDue(), l.releaser.step(m)); err != nil {
+	if err := errors.Join(l.compact(m), l.releaser.step(m)); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	return nil

@@ -95,8 +95,8 @@ func (l *Loop) Flush(ctx context.Context) error {
 
 // WaitCompacted waits until the last compaction has removed its rows from the data file.
 func (l *Loop) WaitCompacted(ctx context.Context) error {
-	l.postponed.waiters.Add(1)
-	defer l.postponed.waiters.Add(-1)
+	l.compaction.waiters.Add(1)
+	defer l.compaction.waiters.Add(-1)
 	return l.state.read(func(m *apply.Machine) error {
 		if err := l.await(ctx, m.KV.CompactDone(m.KV.CompactedRevision())); err != nil {
 			return err
@@ -105,23 +105,19 @@ func (l *Loop) WaitCompacted(ctx context.Context) error {
 	})
 }
 
-// removalPatience is the time without a step after which a removal counts as stopped.
-const removalPatience = 5 * time.Second
-
 // YieldToCompaction is WaitCompacted for work that is better done afterwards. It does not resume a postponed removal,
 // and returns when the removal has stopped for that or another reason, or when ctx or the member ends.
 func (l *Loop) YieldToCompaction(ctx context.Context) {
 	m := l.state.machine.Load()
 	done := m.KV.CompactDone(m.KV.CompactedRevision())
-	for seen := int64(-1); seen != l.compactSteps.Load(); {
-		seen = l.compactSteps.Load()
-		limited, cancel := context.WithTimeout(ctx, removalPatience)
+	for {
+		limited, cancel := context.WithTimeout(ctx, time.Second)
 		err := l.await(limited, done)
 		cancel()
 		if err == nil {
 			_ = l.flush(ctx, m) // the work meets a lasting error itself
 		}
-		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || l.compaction.wait.Load().stopped() {
 			return
 		}
 	}

@@ -110,7 +110,7 @@ func TestWaitForCompactionMeetsSnapshot(t *testing.T) {
 	})
 }
 
-// Work waits for a compaction only while that makes progress, and does not hasten it.
+// Work waits for a compaction only while that makes progress or pauses, and does not hasten it.
 func TestYieldToStoppedCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := open(t, "1", "2", "3")
@@ -119,12 +119,13 @@ func TestYieldToStoppedCompaction(t *testing.T) {
 		}
 		m.Publish()
 		l, begin := answering(t, m), time.Now()
-		time.AfterFunc(time.Second, func() {
-			if l.compactSteps.Add(1); l.postponed.waiters.Load() > 0 {
+		l.compaction.wait.Store(&removalWait{slowWAL, begin})
+		time.AfterFunc(time.Minute, func() {
+			if l.compaction.wait.Store(&removalWait{longRead, time.Now()}); l.compaction.waiters.Load() > 0 {
 				t.Error("it counts as a waiter")
 			}
 		})
-		if l.YieldToCompaction(t.Context()); time.Since(begin) != 2*removalPatience {
+		if l.YieldToCompaction(t.Context()); time.Since(begin) != time.Minute+removalPatience {
 			t.Errorf("has waited for %v", time.Since(begin))
 		}
 	})

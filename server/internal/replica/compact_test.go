@@ -6,49 +6,21 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testbed"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // manyHeld is the default of pace.Limits.ManyHeld.
 const manyHeld = 128 << 20
-
-func TestWhenRemovalsArePostponed(t *testing.T) {
-	const done = -1 // in place of held: no compaction is left
-	type step struct {
-		held, used int64
-		waiters    int32
-		want       bool
-	}
-	for name, x := range map[string]struct {
-		quota int64
-		steps []step
-	}{
-		"short reads":       {-1, []step{{manyHeld - 1, 100, 0, false}}},
-		"until a read ends": {-1, []step{{manyHeld, 100, 0, true}, {0, 150, 0, false}}},
-		"somebody waits":    {-1, []step{{manyHeld, 100, 1, false}, {manyHeld, 100, 0, true}}},
-		"near the quota":    {225, []step{{manyHeld, 100, 0, true}, {manyHeld, 149, 0, true}, {manyHeld, 150, 0, false}}},
-		"until the data have doubled, over several reads, once for each removal": {1000, []step{
-			{manyHeld, 100, 0, true}, {0, 150, 0, false}, {manyHeld, 199, 0, true}, {manyHeld, 200, 0, false},
-			{0, 100, 0, false}, {manyHeld, 100, 0, false}, {done, 100, 0, false}, {manyHeld, 100, 0, true},
-		}},
-	} {
-		p := postponement{many: manyHeld, quota: x.quota, lg: zap.NewNop()}
-		for i, s := range x.steps {
-			if s.held == done {
-				p.forget()
-			}
-			if p.waiters.Store(s.waiters); p.applies(s.held != done, s.held, s.used) != s.want {
-				t.Errorf("%s, step %d: want %v", name, i, s.want)
-			}
-		}
-	}
-}
 
 func (noMeter) Compacted(time.Time, int64, bool) {}
 
@@ -89,7 +61,7 @@ func TestCompactionBesideLongRead(t *testing.T) {
 		if waits {
 			go func() { _ = l.WaitCompacted(t.Context()) }() // ends with the test, since no loop flushes
 			testbed.Eventually(t, "a caller waits", func() error {
-				if l.postponed.waiters.Load() == 0 {
+				if l.compaction.waiters.Load() == 0 {
 					return errors.New("none yet")
 				}
 				return nil
@@ -124,7 +96,7 @@ func TestCompactionBesideLargeDefragmentation(t *testing.T) {
 	}
 	compacted := false
 	err := errors.Join(m.Commit(true), m.Backend.DefragmentWith(t.Context(), backend.Sweep{Pace: func(int) error {
-		if compacted || m.Backend.Copying() < manyHeld {
+		if compacted || m.Backend.Removals().Copied < manyHeld {
 			return nil
 		}
 		compacted = true
@@ -215,4 +187,108 @@ func TestCompactionsOfAMemberThatStaysBehind(t *testing.T) {
 	if n := round(0, 5); n != 1+rows+10 {
 		t.Errorf("%d rows were removed, although the next compaction has a new limit", n)
 	}
+}
+
+// The loop removes no rows during a pause, and makes none if the rows must go soon.
+func TestWhenRemovalsYield(t *testing.T) {
+	const large = manyHeld>>20 + 20 // values of 1 MiB
+	for name, x := range map[string]struct {
+		rows        int
+		quota, free int64
+		flush       time.Duration
+		next, fresh bool // another compaction waits; the usual time of a flush is unknown
+		pausing     bool
+	}{
+		"delayed WAL":       {rows: large, quota: 2 * large << 20, free: 1 << 40, flush: time.Second, pausing: true},
+		"no delay":          {rows: large, free: 1 << 40},
+		"small store":       {rows: 20, free: 1 << 40, flush: time.Second},
+		"near the quota":    {rows: large, quota: 5 * large << 20 / 4, free: 1 << 40, flush: time.Second},
+		"nearly full disk":  {rows: large, free: 16 << 20, flush: time.Second},
+		"after a start":     {rows: large, free: 1 << 40, flush: time.Second, fresh: true},
+		"a compaction more": {rows: large, free: 1 << 40, flush: time.Second, next: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var free atomic.Int64
+			free.Store(1 << 40)
+			m, value, pacer := openWithFree(t, free.Load), make([]byte, 1<<20), new(pace.Pacer)
+			l := NewLoop(NewState(m, 1), Options{
+				Meter: noMeter{}, Pacer: pacer, QuotaBytes: x.quota, CompactionBatch: 1, ReleaseEntries: 1000, Logger: zap.NewNop(),
+			})
+			for !x.fresh && !pacer.Settled(pace.DefaultLimits().KnownFlushes) {
+				pacer.Flushed(time.Millisecond)
+			}
+			for range x.rows {
+				txn := m.KV.Begin()
+				txn.Put([]byte("k"), value, 0)
+				txn.End()
+			}
+			m.Publish()
+			err := errors.Join(m.Commit(true), m.KV.Compact(l.state.Revision()-1))
+			if x.next {
+				err = errors.Join(err, m.KV.Compact(l.state.Revision()))
+			}
+			for err == nil && m.KV.Removed() == 0 {
+				err = l.upkeep(m)
+			}
+			free.Store(x.free)
+			pacer.Flushed(x.flush)
+			if err := errors.Join(err, m.Commit(true), l.upkeep(m)); err != nil || l.compaction.state.until.IsZero() == x.pausing {
+				t.Fatalf("a pause lasts until %v; %v", l.compaction.state.until, err)
+			}
+			if !x.pausing {
+				return
+			}
+			for _, left := range []time.Duration{time.Hour, 0} { // the real pause may be over already
+				if err := m.Commit(true); err != nil {
+					t.Fatal(err)
+				}
+				l.compaction.state.seen = m.Backend.Removals().Last
+				l.compaction.state.until = time.Now().Add(left)
+				before := m.KV.Removed()
+				if err := l.upkeep(m); err != nil || (m.KV.Removed() == before) != (left > 0) {
+					t.Errorf("with a pause of %v, %d rows were removed; %v", left, m.KV.Removed()-before, err)
+				}
+				if w := l.compaction.wait.Load(); w != nil && w.why != slowWAL {
+					t.Errorf("with a pause of %v, a defragmentation would not wait for the removal", left)
+				}
+			}
+		})
+	}
+}
+
+// A batch that can take no more removals does not wait for its interval, or a compaction would.
+func TestFullRemovalsAreDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // no interval passes
+		first := pace.DefaultLimits().FirstRows
+		m := open(t, make([]string, 2*first)...)
+		l := NewLoop(NewState(m, 1), Options{Meter: noMeter{}, CompactionBatch: first - 1, Logger: zap.NewNop()})
+		must.OK(t, errors.Join(m.KV.Compact(l.state.Revision()), m.Commit(true), l.compact(m)))
+		for i, want := range []int{first - 1, 0} {
+			if must.OK(t, l.compact(m)); m.Backend.Removals().Queued != want {
+				t.Errorf("after step %d, %d removals wait", i+1, m.Backend.Removals().Queued)
+			}
+		}
+	})
+}
+
+// The log omits short waits, and names a lasting one rarely.
+func TestLogOfWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		core, lines := observer.New(zap.InfoLevel)
+		l := &Loop{o: Options{Logger: zap.New(core)}}
+		for _, x := range []struct {
+			why            reason
+			seconds, lines int
+		}{{commitFull, 4, 0}, {commitFull, 4, 0}, {longRead, 900, 2}, {slowWAL, 1, 1}, {slowWAL, 1, 0}} {
+			for range x.seconds {
+				l.publishWait(x.why)
+				<-time.After(time.Second)
+			}
+			because, advice, waited := l.CompactionWait()
+			if got := lines.TakeAll(); len(got) != x.lines || because == "" || advice == "" || int(waited.Seconds()) != x.seconds {
+				t.Errorf("%+v: has waited for %v because %q, and logged %v", x, waited, because, got)
+			}
+			l.publishWait(proceeds)
+		}
+	})
 }
