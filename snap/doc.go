@@ -1,7 +1,7 @@
 // Package snap stores the snapshots that a member receives from the leader. A snapshot is a whole
 // data file (bbolt) at one [Position] of the Raft log. This package does not interpret its content.
 //
-// A [Store] is a directory. [Store.Receive] reads a stream made by [Send], checks it, makes the file
+// A [Store] is a directory. [Store.Save] writes a snapshot under a temporary name, makes the file
 // durable and only then gives it its final name. So a file with its final name is complete. A small
 // description beside each file holds the position, the size and the checksum. [Store.Find] uses it to
 // check that the file is the wanted one, and [Store.Verify] to check the content. [Store.Purge] deletes
@@ -16,6 +16,6 @@
 //
 // # Goroutines and locks
 //
-// Receive flushes a file in pieces, on a goroutine that ends before it returns. Store.mu guards the set
+// Save flushes a file in pieces, on a goroutine that ends before it returns. Store.mu guards the set
 // of indexes in use. It is not held during file operations.
 package snap

@@ -48,11 +48,11 @@ func stream(t testing.TB, pos Position, data []byte) []byte {
 
 func receive(t testing.TB, s *Store, pos Position, data []byte) (string, error) {
 	t.Helper()
-	path, err := s.Receive(t.Context(), pos, int64(len(data)), bytes.NewReader(stream(t, pos, data)))
+	err := s.Save(t.Context(), Header{pos, int64(len(data))}, bytes.NewReader(data))
 	if err == nil {
 		s.Done(pos.Index)
 	}
-	return path, err
+	return s.path(pos.Index), err
 }
 
 func keepNone(uint64) bool { return false }
@@ -348,4 +348,25 @@ func FuzzReceive(f *testing.F) {
 			t.Fatalf("%d bytes of %d", len(got), size)
 		}
 	})
+}
+
+// A failed Save leaves nothing behind, and the index is free for another attempt, also with a stream.
+func TestSaveFails(t *testing.T) {
+	fs, data := vfs.NewMem(), content(2*chunkBytes)
+	s, size := store(t, fs), int64(len(data))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for want, err := range map[error]error{
+		io.ErrUnexpectedEOF: s.Save(t.Context(), Header{testPos, size + 1}, bytes.NewReader(data)),
+		ErrDamaged:          s.Save(t.Context(), Header{testPos, -1}, bytes.NewReader(data)),
+		context.Canceled:    s.Save(ended, Header{testPos, size}, bytes.NewReader(data)),
+	} {
+		if left := names(t, fs); !errors.Is(err, want) || left != "" {
+			t.Errorf("got %v, want %v; left: %s", err, want, left)
+		}
+	}
+	path, err := s.Receive(t.Context(), testPos, size, bytes.NewReader(stream(t, testPos, data)))
+	if must.OK(t, errors.Join(err, s.Verify(t.Context(), testPos))); !bytes.Equal(read(t, fs, path), data) {
+		t.Error("other content")
+	}
 }

@@ -1,6 +1,7 @@
 package snap
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -108,27 +109,45 @@ func (s *Store) syncFile(f vfs.File) error {
 	return err
 }
 
-// Receive stores the snapshot from a stream made by Send and returns the path of
-// its file. The stream must have the given position and size. After success the
-// file is complete and survives a power cut. After an error there is no incomplete
-// file. There may be a complete one, if only its name could not be made durable.
-// Receive replaces a snapshot of the same index.
+// Save stores the h.Size bytes of a snapshot from r. After success the file is complete and survives a power cut. After
+// an error there is no incomplete file. There may be a complete one, if only its name could not be made durable. Save
+// replaces a snapshot of the same index.
 //
 // The index is in use from the beginning, and after success until [Store.Done] is called. Meanwhile
-// Purge keeps the snapshot, and Receive returns ErrBusy for the same index.
+// Purge keeps the snapshot, and Save returns ErrBusy for the same index.
 //
 // It stops between two chunks when ctx ends. To interrupt a blocked read, close the
-// source of r. Receive first allocates the space for the whole file, so a full disk
+// source of r. Save first allocates the space for the whole file, so a full disk
 // is found before the transfer. It leaves some space free for the WAL.
-func (s *Store) Receive(ctx context.Context, pos Position, size int64, r io.Reader) (path string, err error) {
-	if err := s.claim(pos.Index); err != nil {
-		return "", err
+func (s *Store) Save(ctx context.Context, h Header, r io.Reader) error {
+	return s.save(h, func(sink func(p []byte, off int64) error) (crc uint32, err error) {
+		buf := make([]byte, chunkBytes)
+		for off := int64(0); off < h.Size && err == nil && ctx.Err() == nil; off += chunkBytes {
+			p := buf[:min(h.Size-off, chunkBytes)]
+			if _, err := io.ReadFull(r, p); err != nil {
+				return 0, fmt.Errorf("the stream broke off after %d of %d bytes: %w", off, h.Size, noEOF(err))
+			}
+			crc, err = crc32.Update(crc, castagnoli, p), sink(p, off)
+		}
+		return crc, cmp.Or(err, context.Cause(ctx))
+	})
+}
+
+// source passes the bytes of a snapshot to sink, which must not keep them, and returns their checksum.
+type source func(sink func(p []byte, off int64) error) (crc uint32, err error)
+
+func (s *Store) save(h Header, from source) error {
+	if h.Size < 0 {
+		return fmt.Errorf("snap: %w: its size is %d", ErrDamaged, h.Size)
 	}
-	if err := s.receive(ctx, Header{Position: pos, Size: size}, r); err != nil {
-		s.Done(pos.Index)
-		return "", fmt.Errorf("snap: receive snapshot %d into %s: %w", pos.Index, s.dir, err)
+	if err := s.claim(h.Position.Index); err != nil {
+		return err
 	}
-	return s.path(pos.Index), nil
+	if err := s.write(h, from); err != nil {
+		s.Done(h.Position.Index)
+		return fmt.Errorf("snap: receive snapshot %d into %s: %w", h.Position.Index, s.dir, err)
+	}
+	return nil
 }
 
 func (s *Store) claim(index uint64) error {
@@ -141,34 +160,26 @@ func (s *Store) claim(index uint64) error {
 	return nil
 }
 
-// Done ends the use of an index that Receive has begun.
+// Done ends the use of an index that Save has begun.
 func (s *Store) Done(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.inUse, index)
 }
 
-func (s *Store) receive(ctx context.Context, want Header, r io.Reader) error {
-	got, err := readHeader(r)
-	if err != nil {
-		return err
-	}
-	if got != want {
-		return fmt.Errorf("%w: expected %d bytes at index %d of term %d, the stream has %d bytes at index %d of term %d", ErrDamaged,
-			want.Size, want.Position.Index, want.Position.Term, got.Size, got.Position.Index, got.Position.Term)
-	}
+func (s *Store) write(want Header, from source) error {
 	index := want.Position.Index
 	var crc uint32
 	temp := s.path(index) + tempSuffix
 	if err := vfs.CheckSpace(s.fs.Free, s.dir, want.Size); err != nil {
 		return err
 	}
-	err = s.writeFile(temp, func(f vfs.File) error {
+	err := s.writeFile(temp, func(f vfs.File) (err error) {
 		if err := f.Preallocate(want.Size); err != nil {
 			return err
 		}
 		flusher := pace.Flusher{Sync: func() error { return s.syncFile(f) }}
-		crc, err = chunks(ctx, want, r, func(p []byte, off int64) error {
+		crc, err = from(func(p []byte, off int64) error {
 			if _, err := f.WriteAt(p, off); err != nil {
 				return err
 			}

@@ -67,6 +67,8 @@ func decodeHeader(b []byte) (Header, error) {
 // checksum of all data up to its end. Send stops between two chunks when ctx ends. To
 // interrupt a blocked read or write, close the source of r or the target of w. It
 // writes 256 KiB at a time, so w needs no buffer.
+//
+// Deprecated: [Store.Save] needs no stream.
 func Send(ctx context.Context, w io.Writer, h Header, r io.Reader) error {
 	if _, err := w.Write(appendHeader(nil, h)); err != nil {
 		return fmt.Errorf("snap: send the header of snapshot %d: %w", h.Position.Index, err)
@@ -93,6 +95,28 @@ func Send(ctx context.Context, w io.Writer, h Header, r io.Reader) error {
 		}
 		left -= int64(n)
 	}
+}
+
+// Receive is Save for a stream made by Send, which must have the given position and size. It returns the file's path.
+//
+// Deprecated: Use [Store.Save].
+func (s *Store) Receive(ctx context.Context, pos Position, size int64, r io.Reader) (path string, err error) {
+	want := Header{Position: pos, Size: size}
+	err = s.save(want, func(sink func(p []byte, off int64) error) (uint32, error) {
+		got, err := readHeader(r)
+		if err != nil {
+			return 0, err
+		}
+		if got != want {
+			return 0, fmt.Errorf("%w: expected %d bytes at index %d of term %d, the stream has %d bytes at index %d of term %d", ErrDamaged,
+				want.Size, want.Position.Index, want.Position.Term, got.Size, got.Position.Index, got.Position.Term)
+		}
+		return chunks(ctx, want, r, sink)
+	})
+	if err != nil {
+		return "", err
+	}
+	return s.path(pos.Index), nil
 }
 
 // readHeader reads only the header of a stream made by Send.

@@ -92,16 +92,7 @@ func (y yielding) Read(p []byte) (int, error) {
 
 // Receive stores a received data file, and yields to the WAL. After success, the caller must call Done of files.
 func Receive(ctx context.Context, files *snap.Store, h snap.Header, data io.Reader, pacer *pace.Pacer) error {
-	r, w := io.Pipe()
-	sent := make(chan struct{})
-	go func() { // ends when Receive has read everything, or when the pipe is closed
-		defer close(sent)
-		w.CloseWithError(snap.Send(ctx, w, h, yielding{data, ctx, pacer.Job()}))
-	}()
-	_, err := files.Receive(ctx, h.Position, h.Size, r)
-	r.CloseWithError(errors.New("server: the snapshot is no longer wanted"))
-	<-sent
-	return err
+	return files.Save(ctx, h, yielding{data, ctx, pacer.Job()})
 }
 
 // SameMembers reports whether two configurations have the same voters and the same learners.
