@@ -43,6 +43,7 @@
 //     those that have lost their files. It changes peer URLs, and starts removed members again with
 //     their old files (memberAdmin). New members suffer faults while they join.
 //   - Every fifth run has a replica, which all clients use like a voter. In another fifth, the voters have priorities.
+//   - Two runs in seven scale the limits of bulk work down to kilobytes, and keep snapshots open (scaled.go).
 //   - Contenders compete for a few locks, and candidates for an election, through the lock service
 //     of each member. They wait, try, share, and give up. They lose their connection or lease, and
 //     release locks late or twice. They continue to write after they have lost the lock. Some
@@ -65,6 +66,7 @@
 //     must be answered.
 //   - Writes that are in progress through other members when the leader is lost. Each takes effect
 //     once, and is answered when there is a new leader (loseLeader).
+//   - The last compaction of each member ends, although nobody waits for it (checkCompactions).
 //   - The registers once more, with porcupine and a specification that shares no code with the
 //     other checks (registersModel).
 //   - Leases. No lease ends early, or is reported as ended or nearly ended, before its TTL since
