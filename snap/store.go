@@ -23,7 +23,7 @@ import (
 var (
 	// ErrNotFound means that the store has no snapshot at that index.
 	ErrNotFound = errors.New("snapshot not found")
-	// ErrBusy means that the snapshot of this index is in use, see [Store.Receive].
+	// ErrBusy means that the snapshot of this index is in use, see [Store.Save].
 	ErrBusy = errors.New("a snapshot of this index is in use")
 )
 

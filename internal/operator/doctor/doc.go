@@ -76,6 +76,7 @@
 //   - disk-below-quota (advice): The disk would be full before the quota is reached.
 //   - history-grows (advice or urgent): Nobody compacts, and at the rate of the last hour the quota is reached within
 //     90 days. It is urgent within a day, after ten minutes of growth or above half of the quota.
+//   - compaction-waits (advice): A compaction has waited for a minute for one reason, which the member names.
 //   - data-damaged, data-differ, alarm-corrupt (broken): Data are wrong, and no majority repairs them.
 //   - member-repairs (urgent): A member replaces its wrong data.
 //   - backup-fails (urgent): The last attempt has failed, or the newest backup is more than two intervals and ten

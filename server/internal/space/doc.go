@@ -15,6 +15,13 @@
 //     before it measures again. Requests use the disk only some time after their admission, so a burst could
 //     otherwise pass any threshold, and use up a ballast file as well.
 //
+// The reserve is half of the live data, at most 128 MiB. It is at least 16 MiB for one voter and 32 MiB for three, or a
+// third of a small disk. With three or more voters, a member whose data file takes less than 1/16 of its disk raises
+// no alarm: other files have filled the disk.
+//
+// The quota limits the live data, not the size of the file. The member that has raised NOSPACE clears it when the live
+// data are below 90 % of the quota. If that member is down, the leader does. A replica raises no such alarm.
+//
 // A request can store more than it contains. So it is also charged for the values that it keeps, for
 // tombstones, for the pages of leases that it creates or ends, and for its outcome.
 //
