@@ -178,6 +178,9 @@ func (m *member) slowDown() {
 	}})
 	m.slowOp(vfs.OpSync|vfs.OpSyncDir, m.c.shape.slowDisk)
 	m.slowOp(vfs.OpRemove, m.c.shape.slowFiles)
+	if m.c.shape.scaled {
+		m.delayFlushes()
+	}
 }
 
 func (m *member) slowOp(op vfs.Op, slowest time.Duration) {

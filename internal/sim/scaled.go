@@ -8,10 +8,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server"
 )
 
@@ -27,6 +29,21 @@ func (c *cluster) scaleDown(o *backend.Options) {
 	}
 	o.PageFaults = func() int64 { return c.now().Milliseconds() }
 	o.OnFetch = func() { c.reached(coldFetch) }
+	commit := o.CommitBy
+	o.CommitBy = func(write func() error) error {
+		time.Sleep(2 * time.Millisecond) // a pause is never longer than the commits before it
+		return commit(write)
+	}
+}
+
+// delayFlushes makes every eighth fsync of this life slower than usual, as bulk work on the same disk would.
+func (m *member) delayFlushes() {
+	var flushes atomic.Int64
+	m.plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) {
+		if flushes.Add(1)%8 == 0 {
+			time.Sleep(m.c.shape.slowDisk + 5*time.Millisecond)
+		}
+	}})
 }
 
 // readSlowly keeps snapshots open, as slow backups do, until the workload ends.
