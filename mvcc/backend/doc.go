@@ -45,7 +45,7 @@
 //
 // Package internal/pages contains all that depends on the layout of bbolt's pages, and lists its assumptions.
 //
-// Everything that reads all rows does so in a sweep: Open, [Snapshot.Verify], a snapshot that is verified while it is
+// Everything that reads all rows does so in a sweep: Open, a verification, a snapshot that is verified while it is
 // written, the hashes and a trim. A sweep checks the leaves in the order of the file, so it visits rows in no order.
 // The checksum of the contents does not depend on that order. The hashes do: they keep 8 bytes for each leaf, and
 // combine them at the end (rows.go).
@@ -114,10 +114,10 @@
 // These invariants hold until Check has ended:
 //
 //   - bbolt reads no unchecked leaf. Views check the leaves that they need. Whatever reads the whole file
-//     calls Check first. Commits write the freelist, or bbolt would read all leaves after a failed one.
+//     calls CheckLeaves first. Commits write the freelist, or bbolt would read all leaves after a failed one.
 //   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls Check.
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
-//     has checked. A commit that removes rows calls Check first.
+//     has checked. A commit that removes rows calls CheckLeaves first.
 //
 // A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails. The
 // same holds for damage that [Backend.WriteIndex] finds. If a survey fails, the full check decides whether

@@ -29,8 +29,8 @@ type Snapshot struct {
 }
 
 // Snapshot returns an image of the last commit. Call Commit or Flush before to include everything that was
-// written. Snapshot calls [Backend.CheckLeaves] first: until then each commit writes a list of free pages, and an open image would
-// keep all these lists in the file.
+// written. Snapshot calls [Backend.CheckLeaves] first: until then each commit writes a list of free pages, and an
+// open image would keep all these lists in the file.
 func (b *Backend) Snapshot() (*Snapshot, error) {
 	if err := b.CheckLeaves(context.Background()); err != nil {
 		return nil, err
