@@ -187,12 +187,13 @@ func (x *index) released(held bool) {
 }
 
 // yieldSpace deletes the held segments if the disk is nearly full. The member may have stopped for that reason, and
-// would then wait for space that it can free itself.
+// would then wait for space that it can free itself. Holds for members that are down leave more space than this limit,
+// so they survive a restart.
 func (l *Log) yieldSpace() {
 	if l.HeldBytes() == 0 {
 		return
 	}
-	if free, err := l.fs.Free(l.dir); err == nil && pace.Grade(free, 0) != pace.Ample {
+	if free, err := l.fs.Free(l.dir); err == nil && free < 2*pace.TightWAL {
 		l.opts.Logger.Warn("deleting the held WAL segments, because the disk is nearly full",
 			zap.Int64("held-bytes", l.HeldBytes()), zap.Int64("free-bytes", free))
 		atOnce, cancel := context.WithCancel(context.Background())

@@ -310,7 +310,7 @@ type freeFS struct {
 func (f freeFS) Free(string) (int64, error) { return f.free, nil }
 
 func TestCloseOnFullDiskDeletesHeldSegments(t *testing.T) {
-	for free, kept := range map[int64]bool{pace.AmpleSpace: true, pace.AmpleSpace - 1: false} {
+	for free, kept := range map[int64]bool{2 * pace.TightWAL: true, 2*pace.TightWAL - 1: false} {
 		fs := withHeld(t, 1000)
 		l, _ := open(t, freeFS{fs, free}, heldOptions)
 		must.OK(t, l.Close())

@@ -65,7 +65,7 @@ type Space int
 const (
 	// Ample space restricts nothing.
 	Ample Space = iota
-	// Tight space is returned to the file system without pauses, also from free pages and held segments.
+	// Tight space is returned to the file system without pauses, also from free pages.
 	Tight
 	// Reserve is tight space below the [Margin]. No index is saved, and a compaction waits only where going on would
 	// take more space.
