@@ -79,7 +79,7 @@ func (l *Loop) removalFacts(m *apply.Machine) removalFacts {
 		idle: !c.more, removing: m.KV.RemovesRows(), next: m.KV.CompactionWaits(), awaited: c.waiters.Load() > 0, now: time.Now(),
 	}
 	worked := f.Last.TotalTime - c.state.seen.TotalTime
-	if _, f.used = m.Backend.Size(); f.removing {
+	if _, f.used = m.Backend.Size(); f.removing && f.used >= f.limits.ManyHeld {
 		f.behind, f.settled = l.o.Behind != nil && l.o.Behind(), l.o.Pacer.Settled(f.limits.KnownFlushes)
 		f.reserve = (f.behind || worked > 0) && m.Backend.Space() == pace.Reserve // a system call, so only if it matters
 	}

@@ -154,6 +154,26 @@ func TestCompactionDuringCatchUp(t *testing.T) {
 	}
 }
 
+// Free space decides nothing for a small store, so the apply loop must not wait for the disk to learn it.
+func TestSmallCompactionAsksForNoFreeSpace(t *testing.T) {
+	var calls atomic.Int64
+	m := openWithFree(t, func() int64 { calls.Add(1); return 1 << 40 })
+	l := NewLoop(NewState(m, 1), Options{
+		Meter: noMeter{}, Behind: func() bool { return true }, CompactionBatch: 4, Logger: zap.NewNop(),
+	})
+	for range 3 {
+		txn := m.KV.Begin()
+		txn.Put([]byte("k"), nil, 0)
+		txn.End()
+	}
+	m.Publish()
+	must.OK(t, errors.Join(m.KV.Compact(l.state.Revision()), l.compact(m), m.Commit(true)))
+	before := calls.Load()
+	if f := l.removalFacts(m); !f.removing || calls.Load() != before {
+		t.Errorf("removing: %v; the loop has asked for the free space %d times", f.removing, calls.Load()-before)
+	}
+}
+
 // A member that stays behind removes the rows of all waiting compactions once its data have doubled. They do not
 // double again for each.
 func TestCompactionsOfAMemberThatStaysBehind(t *testing.T) {

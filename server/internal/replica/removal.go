@@ -43,9 +43,11 @@ type removalFacts struct {
 	removing bool // a compaction has finished the index, so its next step removes rows
 	next     bool // another compaction waits for this one
 	awaited  bool // a caller waits for it, as for a physical compaction
-	behind   bool // the member is catching up
-	reserve  bool // free space is known to be at pace.Reserve
-	settled  bool // the usual duration of a flush of the WAL is known
+
+	// These three matter only while a store of at least limits.ManyHeld removes rows, and are collected only then.
+	behind  bool // the member is catching up
+	reserve bool // free space is known to be at pace.Reserve
+	settled bool // the usual duration of a flush of the WAL is known
 
 	now   time.Time
 	pause time.Duration // that the pacer demands for the commits since the last decision
