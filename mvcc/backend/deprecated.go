@@ -55,6 +55,7 @@ func (v *View) Checksum(ctx context.Context, crc uint32, last Revision, pauses *
 func (b *Backend) Removing() int { return b.Removals().Queued }
 
 // Removable estimates how many more rows the next commit can remove without holding up the one after it.
+// [Backend.CommitIfDue] ignores this limit, so call [Backend.Commit] when it is reached.
 //
 // Deprecated: Use [Backend.Removals].
 func (b *Backend) Removable() int {

@@ -111,11 +111,11 @@
 //  2. Open writes these as bbolt's freelist, since bbolt would read all leaves otherwise.
 //  3. Each other leaf is checked before bbolt reads it, or by [Backend.CheckLeaves] (unchecked.go).
 //
-// These invariants hold until Check has ended:
+// These invariants hold until CheckLeaves has ended:
 //
 //   - bbolt reads no unchecked leaf. Views check the leaves that they need. Whatever reads the whole file
 //     calls CheckLeaves first. Commits write the freelist, or bbolt would read all leaves after a failed one.
-//   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls Check.
+//   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls CheckLeaves.
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
 //     has checked. A commit that removes rows calls CheckLeaves first.
 //

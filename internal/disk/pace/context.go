@@ -37,7 +37,8 @@ func (p *Pacer) Background(ctx context.Context, hurry func() bool) context.Conte
 	begin := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// This records no step. Frequent short sweeps would keep the usual duration from being learned.
+	// Unlike Pacer.Job, this records no step. Otherwise frequent sweeps that end within minStep would keep the usual
+	// duration from being learned.
 	j := &Job{pacer: p, begin: begin, seen: p.delayed, rest: backgroundRest}
 	deadline, limited := ctx.Deadline()
 	return With(ctx, func(ctx context.Context) {

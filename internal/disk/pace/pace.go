@@ -26,8 +26,8 @@
 //   - The pauses of a job are never longer than its steps have been. So a job keeps half of its speed, also if the
 //     disk is slow for another reason, or if the usual duration is not known yet. It saves up to three seconds of
 //     unused pauses, so it stops altogether during a short overload.
-//   - Beyond these rules, a background job rests after each step, and so takes about a third of a processor. That
-//     protects readers when nobody writes.
+//   - Beyond these rules, a background job rests after each step, which protects readers when nobody writes. With
+//     steps of a millisecond it takes a third of a processor, and with longer steps more.
 //
 // # Goroutines and locks
 //
