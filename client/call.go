@@ -65,6 +65,15 @@ type attempt struct {
 	token      string
 }
 
+// unary calls invoke, and returns the response, or nil after an error.
+func unary[R any](ctx context.Context, c *Client, k call, req any) (*R, error) {
+	resp := new(R)
+	if err := c.invoke(ctx, k, req, resp); err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
 // invoke sends a call until it gets a response, the context ends, or another attempt could run the
 // request twice.
 func (c *Client) invoke(ctx context.Context, k call, req, resp any) error {

@@ -18,15 +18,12 @@ func FromOneMember() MemberListOption {
 // MemberList returns the members of the cluster, ordered by id. A member that has never started has
 // no name.
 func (c *Client) MemberList(ctx context.Context, opts ...MemberListOption) (*rpcpb.MemberListResponse, error) {
-	req, resp := &rpcpb.MemberListRequest{Linearizable: true}, new(rpcpb.MemberListResponse)
+	req := &rpcpb.MemberListRequest{Linearizable: true}
 	for _, o := range opts {
 		o(req)
 	}
 	k := call{method: services.Cluster_MemberList_FullMethodName, idempotent: true, local: !req.Linearizable}
-	if err := c.invoke(ctx, k, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.MemberListResponse](ctx, c, k, req)
 }
 
 // MemberAdd adds a voting member with these peer URLs. The request is sent at most once; see
@@ -47,36 +44,23 @@ func (c *Client) MemberAddAsReplica(ctx context.Context, peerURLs ...string) (*r
 }
 
 func (c *Client) memberAdd(ctx context.Context, req *rpcpb.MemberAddRequest) (*rpcpb.MemberAddResponse, error) {
-	resp := new(rpcpb.MemberAddResponse)
-	if err := c.invoke(ctx, call{method: services.Cluster_MemberAdd_FullMethodName}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.MemberAddResponse](ctx, c, call{method: services.Cluster_MemberAdd_FullMethodName}, req)
 }
 
 // MemberRemove removes a member. Its id cannot be used again.
 func (c *Client) MemberRemove(ctx context.Context, id uint64) (*rpcpb.MemberRemoveResponse, error) {
-	req, resp := &rpcpb.MemberRemoveRequest{ID: id}, new(rpcpb.MemberRemoveResponse)
-	if err := c.invoke(ctx, call{method: services.Cluster_MemberRemove_FullMethodName}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	req := &rpcpb.MemberRemoveRequest{ID: id}
+	return unary[rpcpb.MemberRemoveResponse](ctx, c, call{method: services.Cluster_MemberRemove_FullMethodName}, req)
 }
 
 // MemberUpdate replaces the peer URLs of a member.
 func (c *Client) MemberUpdate(ctx context.Context, id uint64, peerURLs ...string) (*rpcpb.MemberUpdateResponse, error) {
-	req, resp := &rpcpb.MemberUpdateRequest{ID: id, PeerURLs: peerURLs}, new(rpcpb.MemberUpdateResponse)
-	if err := c.invoke(ctx, call{method: services.Cluster_MemberUpdate_FullMethodName}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	req := &rpcpb.MemberUpdateRequest{ID: id, PeerURLs: peerURLs}
+	return unary[rpcpb.MemberUpdateResponse](ctx, c, call{method: services.Cluster_MemberUpdate_FullMethodName}, req)
 }
 
 // MemberPromote makes a learner a voting member. The learner must have caught up with the leader.
 func (c *Client) MemberPromote(ctx context.Context, id uint64) (*rpcpb.MemberPromoteResponse, error) {
-	req, resp := &rpcpb.MemberPromoteRequest{ID: id}, new(rpcpb.MemberPromoteResponse)
-	if err := c.invoke(ctx, call{method: services.Cluster_MemberPromote_FullMethodName}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	req := &rpcpb.MemberPromoteRequest{ID: id}
+	return unary[rpcpb.MemberPromoteResponse](ctx, c, call{method: services.Cluster_MemberPromote_FullMethodName}, req)
 }

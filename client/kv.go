@@ -14,11 +14,8 @@ import (
 // and there is no error. Get returns errs.ErrCompacted or errs.ErrFutureRev for a revision that
 // cannot be read.
 func (c *Client) Get(ctx context.Context, key string, opts ...GetOption) (*rpcpb.RangeResponse, error) {
-	req, resp := newRange(key, opts), new(rpcpb.RangeResponse)
-	if err := c.invoke(ctx, rangeCall(req), req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	req := newRange(key, opts)
+	return unary[rpcpb.RangeResponse](ctx, c, rangeCall(req), req)
 }
 
 // rangeCall returns the call for a range request.
@@ -95,12 +92,9 @@ func newDelete(key string, opts []DeleteOption) *rpcpb.DeleteRangeRequest {
 // Compact removes all revisions before rev, except the latest revision of each key. The request is
 // sent at most once. A second compaction at the same revision returns errs.ErrCompacted.
 func (c *Client) Compact(ctx context.Context, rev int64, opts ...CompactOption) (*rpcpb.CompactionResponse, error) {
-	req, resp := &rpcpb.CompactionRequest{Revision: rev}, new(rpcpb.CompactionResponse)
+	req := &rpcpb.CompactionRequest{Revision: rev}
 	for _, o := range opts {
 		o.applyCompact(req)
 	}
-	if err := c.invoke(ctx, call{method: services.KV_Compact_FullMethodName}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.CompactionResponse](ctx, c, call{method: services.KV_Compact_FullMethodName}, req)
 }

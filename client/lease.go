@@ -76,22 +76,18 @@ func (c *Client) granted(ctx context.Context, id int64) (*rpcpb.LeaseGrantRespon
 // returns errs.ErrLeaseNotFound if the lease did not exist, except when an earlier attempt with a
 // lost response may have revoked it.
 func (c *Client) Revoke(ctx context.Context, id LeaseID) (*rpcpb.LeaseRevokeResponse, error) {
-	req, resp := &rpcpb.LeaseRevokeRequest{ID: int64(id)}, new(rpcpb.LeaseRevokeResponse)
-	err := c.invoke(ctx, call{method: services.Lease_LeaseRevoke_FullMethodName}, req, resp)
+	req := &rpcpb.LeaseRevokeRequest{ID: int64(id)}
+	k := call{method: services.Lease_LeaseRevoke_FullMethodName}
+	resp, err := unary[rpcpb.LeaseRevokeResponse](ctx, c, k, req)
 	if !errors.Is(err, ErrUnknownOutcome) || ctx.Err() != nil {
-		if err != nil {
-			return nil, err
-		}
-		return resp, nil
+		return resp, err
 	}
-	err = c.invoke(ctx, call{method: services.Lease_LeaseRevoke_FullMethodName, idempotent: true}, req, resp)
+	k.idempotent = true
+	resp, err = unary[rpcpb.LeaseRevokeResponse](ctx, c, k, req)
 	if errors.Is(err, errs.ErrLeaseNotFound) {
 		return &rpcpb.LeaseRevokeResponse{Header: new(rpcpb.ResponseHeader)}, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return resp, err
 }
 
 // TimeToLiveOption configures TimeToLive.
@@ -110,15 +106,12 @@ func WithName() TimeToLiveOption {
 // TimeToLive returns the remaining and the granted time to live of a lease, in seconds. If the
 // lease does not exist, the remaining time is -1 and there is no error.
 func (c *Client) TimeToLive(ctx context.Context, id LeaseID, opts ...TimeToLiveOption) (*rpcpb.LeaseTimeToLiveResponse, error) {
-	req, resp := &rpcpb.LeaseTimeToLiveRequest{ID: int64(id)}, new(rpcpb.LeaseTimeToLiveResponse)
+	req := &rpcpb.LeaseTimeToLiveRequest{ID: int64(id)}
 	for _, o := range opts {
 		o(req)
 	}
 	k := call{method: services.Lease_LeaseTimeToLive_FullMethodName, idempotent: true}
-	if err := c.invoke(ctx, k, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.LeaseTimeToLiveResponse](ctx, c, k, req)
 }
 
 // Leases returns the leases that the member has which answers the call.
@@ -127,12 +120,8 @@ func (c *Client) Leases(ctx context.Context) (*rpcpb.LeaseLeasesResponse, error)
 }
 
 func (c *Client) listLeases(ctx context.Context, req *rpcpb.LeaseLeasesRequest) (*rpcpb.LeaseLeasesResponse, error) {
-	resp := new(rpcpb.LeaseLeasesResponse)
 	k := call{method: services.Lease_LeaseLeases_FullMethodName, idempotent: true}
-	if err := c.invoke(ctx, k, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.LeaseLeasesResponse](ctx, c, k, req)
 }
 
 // KeepAliveOnce renews a lease. It returns errs.ErrLeaseNotFound if the lease does not exist.

@@ -31,6 +31,15 @@ func (c *Client) at(ctx context.Context, name string, k call, req, resp any) err
 	}
 }
 
+// unaryAt is like unary, but calls one endpoint.
+func unaryAt[R any](ctx context.Context, c *Client, endpoint string, k call, req any) (*R, error) {
+	resp := new(R)
+	if err := c.at(ctx, endpoint, k, req, resp); err != nil {
+		return nil, err
+	}
+	return resp, nil
+}
+
 // endpointNamed returns an endpoint, and a function that releases it.
 func (c *Client) endpointNamed(name string) (*endpoint, func(), error) {
 	if name == "" {
@@ -51,65 +60,41 @@ func (c *Client) endpointNamed(name string) (*endpoint, func(), error) {
 // Status returns the status of the member at an endpoint: version, size, leader, Raft index and
 // alarms. The member answers without asking others.
 func (c *Client) Status(ctx context.Context, endpoint string) (*rpcpb.StatusResponse, error) {
-	resp := new(rpcpb.StatusResponse)
 	k := call{method: services.Maintenance_Status_FullMethodName, idempotent: true, local: true}
-	if err := c.at(ctx, endpoint, k, new(rpcpb.StatusRequest), resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unaryAt[rpcpb.StatusResponse](ctx, c, endpoint, k, new(rpcpb.StatusRequest))
 }
 
 // Hash returns a hash of all data of the member at an endpoint.
 func (c *Client) Hash(ctx context.Context, endpoint string) (*rpcpb.HashResponse, error) {
-	resp := new(rpcpb.HashResponse)
 	k := call{method: services.Maintenance_Hash_FullMethodName, idempotent: true, local: true}
-	if err := c.at(ctx, endpoint, k, new(rpcpb.HashRequest), resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unaryAt[rpcpb.HashResponse](ctx, c, endpoint, k, new(rpcpb.HashRequest))
 }
 
 // HashKV returns a hash of the keys of the member at an endpoint, up to a revision or the current
 // one if rev is 0. Members with the same compact revision return the same hash.
 func (c *Client) HashKV(ctx context.Context, endpoint string, rev int64) (*rpcpb.HashKVResponse, error) {
-	resp := new(rpcpb.HashKVResponse)
 	k := call{method: services.Maintenance_HashKV_FullMethodName, idempotent: true, local: true}
-	if err := c.at(ctx, endpoint, k, &rpcpb.HashKVRequest{Revision: rev}, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unaryAt[rpcpb.HashKVResponse](ctx, c, endpoint, k, &rpcpb.HashKVRequest{Revision: rev})
 }
 
 // Defragment makes the member at an endpoint return free space of its data file to the file system.
 func (c *Client) Defragment(ctx context.Context, endpoint string) (*rpcpb.DefragmentResponse, error) {
-	resp := new(rpcpb.DefragmentResponse)
 	k := call{method: services.Maintenance_Defragment_FullMethodName, local: true}
-	if err := c.at(ctx, endpoint, k, new(rpcpb.DefragmentRequest), resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unaryAt[rpcpb.DefragmentResponse](ctx, c, endpoint, k, new(rpcpb.DefragmentRequest))
 }
 
 // MoveLeader transfers the leadership to another member. The endpoint must be that of the leader:
 // other members return errs.ErrNotLeader. If the endpoint is empty, the call goes to any endpoint.
 func (c *Client) MoveLeader(ctx context.Context, endpoint string, to uint64) (*rpcpb.MoveLeaderResponse, error) {
-	resp := new(rpcpb.MoveLeaderResponse)
 	k := call{method: services.Maintenance_MoveLeader_FullMethodName}
-	if err := c.at(ctx, endpoint, k, &rpcpb.MoveLeaderRequest{TargetID: to}, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unaryAt[rpcpb.MoveLeaderResponse](ctx, c, endpoint, k, &rpcpb.MoveLeaderRequest{TargetID: to})
 }
 
 // Downgrade validates, enables or cancels a downgrade of the cluster to the previous minor release. The
 // version has the form X.Y, and is empty to cancel.
 func (c *Client) Downgrade(ctx context.Context, action rpcpb.DowngradeRequest_DowngradeAction, version string) (*rpcpb.DowngradeResponse, error) {
-	resp := new(rpcpb.DowngradeResponse)
 	k := call{method: services.Maintenance_Downgrade_FullMethodName, idempotent: action != rpcpb.DowngradeRequest_ENABLE}
-	if err := c.invoke(ctx, k, &rpcpb.DowngradeRequest{Action: action, Version: version}, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.DowngradeResponse](ctx, c, k, &rpcpb.DowngradeRequest{Action: action, Version: version})
 }
 
 // Alarms returns the active alarms.
@@ -139,10 +124,6 @@ func (c *Client) AlarmDisarm(ctx context.Context, which *rpcpb.AlarmMember) (*rp
 }
 
 func (c *Client) alarm(ctx context.Context, req *rpcpb.AlarmRequest) (*rpcpb.AlarmResponse, error) {
-	resp := new(rpcpb.AlarmResponse)
 	k := call{method: services.Maintenance_Alarm_FullMethodName, idempotent: true}
-	if err := c.invoke(ctx, k, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return unary[rpcpb.AlarmResponse](ctx, c, k, req)
 }

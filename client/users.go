@@ -21,15 +21,8 @@ type Users struct{ c *Client }
 func (c *Client) Users() Users { return Users{c} }
 
 // ask sends a request about users. It repeats reads only.
-func ask[R any, P interface {
-	*R
-	proto.Message
-}](ctx context.Context, u Users, method string, read bool, req proto.Message) (P, error) {
-	resp := P(new(R))
-	if err := u.c.invoke(ctx, call{method: method, idempotent: read}, req, resp); err != nil {
-		return nil, err
-	}
-	return resp, nil
+func ask[R any](ctx context.Context, u Users, method string, read bool, req proto.Message) (*R, error) {
+	return unary[R](ctx, u.c, call{method: method, idempotent: read}, req)
 }
 
 // Enable switches authentication on. The user root must exist and have the role root.

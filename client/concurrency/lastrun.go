@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
@@ -43,11 +42,11 @@ func readLastRun(ctx context.Context, k *ownerKey) (*lastRun, error) {
 	if !resp.Succeeded {
 		return nil, k.lostError()
 	}
-	if kv := keyIn(resp.Responses[0]); kv != nil {
+	if kv := attempt.FirstKey(resp.Responses[0]); kv != nil {
 		if r.Record, err = period.Parse(kv.Value); err != nil {
 			return nil, fmt.Errorf("concurrency: key %q: %w: move the key, or use another name for the job", r.key(), err)
 		}
-		r.mod, r.resting = kv.ModRevision, keyIn(resp.Responses[1]) != nil
+		r.mod, r.resting = kv.ModRevision, attempt.FirstKey(resp.Responses[1]) != nil
 	}
 	r.now, err = leaderTime(ctx, k.s.c, resp.Header.Revision)
 	return r, err
@@ -83,11 +82,11 @@ func (r *lastRun) write(ctx context.Context, optional ...client.Op) error {
 			r.mod = resp.Header.Revision
 			return nil
 		case err == nil:
-			stored := keyIn(resp.Responses[0])
+			stored := attempt.FirstKey(resp.Responses[0])
 			if r.mod = stored.GetModRevision(); bytes.Equal(stored.GetValue(), value) {
 				return nil // an earlier request has arrived
 			}
-			if keyIn(resp.Responses[1]).GetCreateRevision() != r.owner.rev {
+			if attempt.FirstKey(resp.Responses[1]).GetCreateRevision() != r.owner.rev {
 				return r.owner.lostError()
 			}
 		case attempt.MayPass(err) && retries.Wait(ctx, n) == nil:
@@ -111,12 +110,4 @@ func (r *lastRun) rest(ctx context.Context) []client.Op {
 		return nil
 	}
 	return []client.Op{client.OpPut(r.name+period.RestSuffix, "", client.WithLease(client.LeaseID(lease.ID)))}
-}
-
-// keyIn returns the key in the response to a read, or nil.
-func keyIn(r *rpcpb.ResponseOp) *kvpb.KeyValue {
-	if kvs := r.GetResponseRange().GetKvs(); len(kvs) > 0 {
-		return kvs[0]
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package concurrency
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -102,23 +103,9 @@ func (tx *Tx) Del(key string) { tx.write(key, write{op: client.OpDelete(key)}) }
 // [client.Client.Get]. Range sees the writes of the function. Keys that others add to the range or
 // delete from it are conflicts, too.
 func (tx *Tx) Range(key string, keys client.KeysOption) []Pair {
-	opts := []client.GetOption{keys}
-	if tx.level.snapshot() {
-		opts = append(opts, client.WithRev(tx.rev))
-	}
-	r, err := tx.c.Get(tx.ctx, key, opts...)
-	if err != nil {
-		tx.fail(err)
-	}
-	at := r.Header.Revision
-	if tx.level.snapshot() {
-		if tx.rev == 0 {
-			tx.rev = at
-		}
-		at = tx.rev
-	}
+	kvs, at := tx.get(key, keys)
 	found := map[string]string{}
-	for _, kv := range r.Kvs {
+	for _, kv := range kvs {
 		k := string(kv.Key)
 		found[k] = string(kv.Value)
 		if seen, ok := tx.reads[k]; ok && tx.level == RepeatableReads && seen.mod != kv.ModRevision {
@@ -164,7 +151,14 @@ func (tx *Tx) read(key string) value {
 			}
 		}
 	}
-	var opts []client.GetOption
+	kvs, _ := tx.get(key)
+	v := valueOf(kvs)
+	tx.reads[key] = v
+	return v
+}
+
+// get returns pairs from the server, and the revision at which they were read. The first call chooses the snapshot.
+func (tx *Tx) get(key string, opts ...client.GetOption) ([]*kvpb.KeyValue, int64) {
 	if tx.level.snapshot() {
 		opts = append(opts, client.WithRev(tx.rev))
 	}
@@ -175,9 +169,7 @@ func (tx *Tx) read(key string) value {
 	if tx.rev == 0 && tx.level.snapshot() {
 		tx.rev = r.Header.Revision
 	}
-	v := valueOf(r.Kvs)
-	tx.reads[key] = v
-	return v
+	return r.Kvs, cmp.Or(tx.rev, r.Header.Revision)
 }
 
 // write records a write. The last write to a key counts.

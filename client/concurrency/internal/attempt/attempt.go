@@ -99,10 +99,10 @@ func (k *Key) Create(ctx context.Context, txn client.Op) (Result, error) {
 		case resp.Succeeded:
 			return Result{Created: resp.Responses[0].GetResponseTxn(), Revision: resp.Header.Revision}, nil
 		}
-		if kv := first(resp.Responses[0]); kv != nil {
+		if kv := FirstKey(resp.Responses[0]); kv != nil {
 			return Result{Existing: kv, Repeated: repeated}, nil
 		}
-		k.rev = first(resp.Responses[1]).GetModRevision() // another client has written the attempt key
+		k.rev = FirstKey(resp.Responses[1]).GetModRevision() // another client has written the attempt key
 	}
 }
 
@@ -148,9 +148,9 @@ func (k *Key) Settle(ctx context.Context) (*kvpb.KeyValue, error) {
 			if len(then) > 1 {
 				k.rev = resp.Header.Revision
 			}
-			return first(resp.Responses[0]), nil
+			return FirstKey(resp.Responses[0]), nil
 		default:
-			k.rev = first(resp.Responses[0]).GetModRevision()
+			k.rev = FirstKey(resp.Responses[0]).GetModRevision()
 		}
 	}
 }
@@ -177,8 +177,8 @@ func (k *Key) denied(err error) bool {
 	return true
 }
 
-// first returns the first key in the response to a read, or nil.
-func first(r *rpcpb.ResponseOp) *kvpb.KeyValue {
+// FirstKey returns the first key in the response to a read, or nil.
+func FirstKey(r *rpcpb.ResponseOp) *kvpb.KeyValue {
 	if kvs := r.GetResponseRange().GetKvs(); len(kvs) > 0 {
 		return kvs[0]
 	}
