@@ -165,10 +165,7 @@ func (o *gatewayFlags) probeTLS() (t transport.TLSOptions, err error) {
 
 // afterScheme returns the part of an endpoint after any scheme, or "" if that has not the form host:port.
 func afterScheme(text string) string {
-	if _, rest, found := strings.Cut(text, "://"); found {
-		text = rest
-	}
-	text = strings.TrimSuffix(text, "/")
+	text = strings.TrimSuffix(spelling.TrimScheme(text), "/")
 	if _, _, err := net.SplitHostPort(text); err != nil || strings.Contains(text, "/") {
 		return ""
 	}
@@ -181,9 +178,7 @@ func hostPort(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, rest, found := strings.Cut(address, "://"); found {
-		address = rest
-	}
+	address = spelling.TrimScheme(address)
 	if !strings.Contains(address[strings.LastIndexByte(address, ']')+1:], ":") {
 		address += ":2379"
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/cmd/coordd/bench"
+	"github.com/coordd/coordd/internal/base/spelling"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -149,10 +150,7 @@ func (s *settings) memory(ctx context.Context) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, address, found := strings.Cut(s.endpoints[0], "://")
-	if !found {
-		address = s.endpoints[0]
-	}
+	address := spelling.TrimScheme(s.endpoints[0])
 	url := "http://" + address + "/metrics"
 	transport := &http.Transport{}
 	defer transport.CloseIdleConnections()

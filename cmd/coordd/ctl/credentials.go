@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -176,17 +175,10 @@ func (i *issuing) issue(ctx context.Context, c *client.Client, p *printer) error
 	if len(old.OtherAuthorities()) > 0 && len(next.OtherAuthorities()) == 0 {
 		warn(i.cmd, "ca.pem no longer has the authority of --cacert. Repeat that flag if a member still presents its own certificate.")
 	}
-	if isInFolder(i.s.secretFile, i.out) {
+	if sameFile(filepath.Dir(i.s.secretFile), i.out) {
 		warn(i.cmd, "the folder also has the secret, which makes its holder root. Give only the .pem files to the program.")
 	}
 	return i.report(p, next)
-}
-
-// isInFolder reports whether a file lies directly in a folder.
-func isInFolder(file, dir string) bool {
-	parent, err1 := os.Stat(filepath.Dir(file))
-	folder, err2 := os.Stat(dir)
-	return err1 == nil && err2 == nil && os.SameFile(parent, folder)
 }
 
 func (i *issuing) checkCluster(ctx context.Context, c *client.Client) error {

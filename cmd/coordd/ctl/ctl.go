@@ -321,6 +321,17 @@ func (s *settings) run(cmd *cobra.Command, do func(ctx context.Context, c *clien
 	})
 }
 
+// call is like run, and prints the view that do returns. After an error, the view is ignored.
+func (s *settings) call(cmd *cobra.Command, do func(ctx context.Context, c *client.Client) (view, error)) error {
+	return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+		v, err := do(ctx, c)
+		if err != nil {
+			return err
+		}
+		return p.show(v)
+	})
+}
+
 // follow calls do with a client and a context that ends with an interrupt.
 func (s *settings) follow(cmd *cobra.Command, do func(ctx context.Context, c *client.Client, p *printer) error) error {
 	return s.with(cmd, func(ctx context.Context, c *client.Client, p *printer) error {

@@ -50,8 +50,8 @@ func newDefrag(s *settings) *cobra.Command {
 				failed = &ExitError{Code: exitError}
 				continue
 			}
-			if _, err := fmt.Fprintf(p.out, "Finished defragmenting etcd member[%s]. took %v\n", r.endpoint, r.took); err != nil {
-				return fail(exitIO, "cannot write the output: %w", err)
+			if err := p.write(fmt.Sprintf("Finished defragmenting etcd member[%s]. took %v\n", r.endpoint, r.took)); err != nil {
+				return err
 			}
 		}
 		return failed

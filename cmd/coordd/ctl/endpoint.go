@@ -226,7 +226,7 @@ func newEndpointStatus(s *settings) *cobra.Command {
 			return err
 		}
 		p := s.printer(cmd)
-		var good []statusResult
+		good := []statusResult{}
 		var failed error
 		for _, r := range results {
 			if r.err != nil {
@@ -264,15 +264,8 @@ func statusView(results []statusResult) view {
 			strings.Join(st.Errors, ", "), st.GetDowngradeInfo().GetTargetVersion(), strconv.FormatBool(st.GetDowngradeInfo().GetEnabled()),
 		})
 	}
-	if results == nil {
-		results = []statusResult{}
-	}
 	return view{
-		simple: func(w *lines) {
-			for _, row := range rows[1:] {
-				w.line("%s", strings.Join(row, ", "))
-			}
-		},
+		simple: func(w *lines) { w.rows(rows[1:]...) },
 		fields: func(w *lines) {
 			for _, r := range results {
 				statusFields(w, r)
@@ -371,11 +364,7 @@ func hashView(results []hashResult) view {
 		rows = append(rows, []string{r.Endpoint, strconv.FormatUint(uint64(r.HashKV.Hash), 10), strconv.FormatInt(r.HashKV.HashRevision, 10)})
 	}
 	return view{
-		simple: func(w *lines) {
-			for _, row := range rows[1:] {
-				w.line("%s", strings.Join(row, ", "))
-			}
-		},
+		simple: func(w *lines) { w.rows(rows[1:]...) },
 		fields: func(w *lines) {
 			for _, r := range results {
 				w.header(r.HashKV.Header)

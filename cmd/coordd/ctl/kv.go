@@ -270,12 +270,9 @@ func newPut(s *settings) *cobra.Command {
 					return interrupted(cmd.Context(), err)
 				}
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				resp, err := c.Put(ctx, args[0], value, opts...)
-				if err != nil {
-					return err
-				}
-				return p.show(putView(resp))
+				return putView(resp), err
 			})
 		},
 	}
@@ -385,12 +382,7 @@ func newCompaction(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return p.show(view{
-					simple:  func(w *lines) { w.line("compacted revision %d", rev) },
-					fields:  func(w *lines) { w.header(resp.Header) },
-					json:    resp,
-					message: resp,
-				})
+				return p.show(done(resp, "compacted revision %d", rev))
 			})
 		},
 	}

@@ -113,17 +113,9 @@ func newLeaseRevoke(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Revoke(ctx, id)
-				if err != nil {
-					return err
-				}
-				return p.show(view{
-					simple:  func(w *lines) { w.line("lease %016x revoked", int64(id)) },
-					fields:  func(w *lines) { w.header(r.Header) },
-					json:    r,
-					message: r,
-				})
+				return done(r, "lease %016x revoked", int64(id)), err
 			})
 		},
 	}

@@ -19,12 +19,9 @@ func newAlarm(s *settings) *cobra.Command {
 			Example: "  coordd alarm " + use,
 			Args:    arguments(0, 0, "no arguments"),
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 					r, err := ask(ctx, c)
-					if err != nil {
-						return err
-					}
-					return p.show(alarmView(r))
+					return alarmView(r), err
 				})
 			},
 		}
@@ -66,28 +63,14 @@ func newMoveLeader(s *settings) *cobra.Command {
 			"--leader-priority gets it back after some seconds.",
 		Example: "  coordd move-leader m2 --endpoints m1:2379,m2:2379,m3:2379",
 		Args:    arguments(1, 1, "the name or id of a member"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
-				to, err := memberID(ctx, c, args[0])
-				if err != nil {
-					return err
-				}
-				leader, id, err := findLeader(ctx, c, c.Endpoints())
-				if err != nil {
-					return err
-				}
-				r, err := c.MoveLeader(ctx, leader, to)
-				if err != nil {
-					return err
-				}
-				return p.show(view{
-					simple:  func(w *lines) { w.line("Leadership transferred from %x to %x", id, to) },
-					fields:  func(w *lines) { w.header(r.Header) },
-					json:    r,
-					message: r,
-				})
-			})
-		},
+		RunE: onMember(s, func(ctx context.Context, c *client.Client, to uint64) (view, error) {
+			leader, id, err := findLeader(ctx, c, c.Endpoints())
+			if err != nil {
+				return view{}, err
+			}
+			r, err := c.MoveLeader(ctx, leader, to)
+			return done(r, "Leadership transferred from %x to %x", id, to), err
+		}),
 	}
 }
 

@@ -59,11 +59,7 @@ func memberListView(r *rpcpb.MemberListResponse, hex bool) view {
 		})
 	}
 	return view{
-		simple: func(w *lines) {
-			for _, row := range rows[1:] {
-				w.line("%s", strings.Join(row, ", "))
-			}
-		},
+		simple: func(w *lines) { w.rows(rows[1:]...) },
 		fields: func(w *lines) {
 			w.header(r.Header)
 			for _, m := range r.Members {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -65,7 +64,7 @@ func memberAddView(r *rpcpb.MemberAddResponse, name string, learner, hex bool) v
 	} else if learner {
 		what = "added as learner to"
 	}
-	v := memberView(r.Header, r, r.Member.GetID(), r.Members, what, hex)
+	v := memberView(r, r.Member.GetID(), r.Members, what, hex)
 	if hex {
 		v.json = membersInHex(r.Header, r.Member, r.Members)
 	}
@@ -97,7 +96,7 @@ func newMemberRemove(s *settings) *cobra.Command {
 	var ifExists bool
 	remove := onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
 		r, err := c.MemberRemove(ctx, id)
-		return memberView(r.GetHeader(), r, id, r.GetMembers(), "removed from", s.hex), err
+		return memberView(r, id, r.GetMembers(), "removed from", s.hex), err
 	})
 	c := &cobra.Command{
 		Use:     "remove <name or id>",
@@ -137,7 +136,7 @@ func (s *settings) showIfAbsent(cmd *cobra.Command, arg string) (absent bool, er
 			return err
 		}
 		absent = true
-		return p.show(done(r.Header, r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
+		return p.show(done(r, "Cluster %16x has no member %q", r.Header.GetClusterId(), arg))
 	})
 	return absent, err
 }
@@ -154,7 +153,7 @@ func newMemberUpdate(s *settings) *cobra.Command {
 				return view{}, fail(exitArguments, "member peer urls not provided; set --peer-urls")
 			}
 			r, err := c.MemberUpdate(ctx, id, urls...)
-			return memberView(r.GetHeader(), r, id, r.GetMembers(), "updated in", s.hex), err
+			return memberView(r, id, r.GetMembers(), "updated in", s.hex), err
 		}),
 	}
 	c.Flags().StringSliceVar(&urls, "peer-urls", nil, "URLs at which the other members reach the member")
@@ -170,7 +169,7 @@ func newMemberPromote(s *settings) *cobra.Command {
 		Args:    arguments(1, 1, "the name or id of a learner"),
 		RunE: onMember(s, func(ctx context.Context, c *client.Client, id uint64) (view, error) {
 			r, err := c.MemberPromote(ctx, id)
-			return memberView(r.GetHeader(), r, id, r.GetMembers(), "promoted in", s.hex), err
+			return memberView(r, id, r.GetMembers(), "promoted in", s.hex), err
 		}),
 	}
 }
@@ -178,26 +177,22 @@ func newMemberPromote(s *settings) *cobra.Command {
 // onMember returns the function of a command whose argument is the name or id of a member.
 func onMember(s *settings, do func(ctx context.Context, c *client.Client, id uint64) (view, error)) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+		return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 			id, err := memberID(ctx, c, args[0])
 			if err != nil {
-				return err
+				return view{}, err
 			}
-			v, err := do(ctx, c, id)
-			if err != nil {
-				return err
-			}
-			return p.show(v)
+			return do(ctx, c, id)
 		})
 	}
 }
 
 // memberView returns the view of a change of member id. what completes the sentence "Member X … cluster
 // Y".
-func memberView(h *rpcpb.ResponseHeader, r proto.Message, id uint64, members []*rpcpb.Member, what string, hex bool) view {
-	v := done(h, r, "Member %16x %s cluster %16x", id, what, h.GetClusterId())
+func memberView(r response, id uint64, members []*rpcpb.Member, what string, hex bool) view {
+	v := done(r, "Member %16x %s cluster %16x", id, what, r.GetHeader().GetClusterId())
 	if hex {
-		v.json = membersInHex(h, nil, members)
+		v.json = membersInHex(r.GetHeader(), nil, members)
 	}
 	return v
 }

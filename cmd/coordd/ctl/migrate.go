@@ -21,14 +21,9 @@ func newMigrate(s *settings) *cobra.Command {
 			if dir == "" || target == "" {
 				return fail(exitArguments, "set both --data-dir and --target-version")
 			}
-			f, err := open(dir, s.lockTimeout)
+			st, err := s.fileStatus(cmd.Context(), dir)
 			if err != nil {
 				return err
-			}
-			defer f.Close() //nolint:errcheck // only read
-			st, err := f.Status(cmd.Context())
-			if err != nil {
-				return interrupted(cmd.Context(), err)
 			}
 			if !strings.HasPrefix(st.Version, target+".") {
 				return fail(exitError, "the data have the format of etcd %s, and cannot be changed to that of %s: save a snapshot, and restore it with etcdutl %s", st.Version, target, target)

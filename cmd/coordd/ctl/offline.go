@@ -33,6 +33,17 @@ func open(path string, timeout time.Duration) (*snapshot.File, error) {
 	return f, fileError(err)
 }
 
+// fileStatus returns the status of a snapshot or a data file.
+func (s *settings) fileStatus(ctx context.Context, path string) (snapshot.Status, error) {
+	f, err := open(path, s.lockTimeout)
+	if err != nil {
+		return snapshot.Status{}, err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	st, err := f.Status(ctx)
+	return st, interrupted(ctx, err)
+}
+
 func newSnapshotStatus(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "status <file>",
@@ -43,14 +54,9 @@ func newSnapshotStatus(s *settings) *cobra.Command {
 	}
 	s.registerLockTimeout(c.Flags())
 	c.RunE = onSnapshot(func(cmd *cobra.Command, _, plain string) error {
-		f, err := open(plain, s.lockTimeout)
+		st, err := s.fileStatus(cmd.Context(), plain)
 		if err != nil {
 			return err
-		}
-		defer f.Close() //nolint:errcheck // only read
-		st, err := f.Status(cmd.Context())
-		if err != nil {
-			return interrupted(cmd.Context(), err)
 		}
 		return s.printer(cmd).show(snapshotView(st))
 	})
@@ -60,7 +66,7 @@ func newSnapshotStatus(s *settings) *cobra.Command {
 func snapshotView(st snapshot.Status) view {
 	row := cells("%x|%d|%d|%s|%s", st.Hash, st.Revision, st.TotalKey, humanize.Bytes(uint64(st.TotalSize)), st.Version)
 	return view{
-		simple: func(w *lines) { w.line("%s", strings.Join(row, ", ")) },
+		simple: func(w *lines) { w.rows(row) },
 		table:  func() [][]string { return [][]string{{"hash", "revision", "total keys", "total size", "version"}, row} },
 		json:   st,
 		fields: func(w *lines) {
@@ -190,7 +196,7 @@ func newHashKV(s *settings) *cobra.Command {
 		}
 		row := cells("%d|%d|%d", h.Sum, h.Rev, h.Compacted)
 		return s.printer(cmd).show(view{
-			simple: func(w *lines) { w.line("%s", strings.Join(row, ", ")) },
+			simple: func(w *lines) { w.rows(row) },
 			table:  func() [][]string { return [][]string{{"hash", "hash revision", "compact revision"}, row} },
 			json: struct {
 				Hash            uint32 `json:"hash"`

@@ -74,12 +74,9 @@ func newLeaseOwners(s *settings) *cobra.Command {
 		Example: "  coordd lease owners --user root",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				owners, err := c.LeaseOwners(ctx)
-				if err != nil {
-					return err
-				}
-				return p.show(ownersView(owners))
+				return ownersView(owners), err
 			})
 		},
 	}
@@ -129,7 +126,7 @@ func newLeaseIsolate(s *settings) *cobra.Command {
 						"and other users can no longer use its leases. To undo that:", keytext.Command("coordd", "lease", "share", "--", args[0]))
 				}
 				noteIsolation(ctx, c, p, findOwner(owners, args[0]).GetLeases(), limit)
-				return p.show(done(r.Header, r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
+				return p.show(done(r, "The leases of user %s are isolated, and limited to %d", args[0], limit))
 			})
 		},
 	}
@@ -154,12 +151,9 @@ func newLeaseShare(s *settings) *cobra.Command {
 		Example: "  coordd lease share shop --user root",
 		Args:    arguments(1, 1, "the name of a user"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().ShareLeases(ctx, args[0])
-				if err != nil {
-					return asRoot(err, "isolation")
-				}
-				return p.show(done(r.Header, r, "The leases of user %s are shared, without a limit", args[0]))
+				return done(r, "The leases of user %s are shared, without a limit", args[0]), asRoot(err, "isolation")
 			})
 		},
 	}

@@ -37,6 +37,12 @@ type view struct {
 	table   func() [][]string // returns the rows; the first one is the head
 }
 
+// response is a message with a header.
+type response interface {
+	proto.Message
+	GetHeader() *rpcpb.ResponseHeader
+}
+
 // lines collects the text of a response, so that it is written at once.
 type lines struct {
 	strings.Builder
@@ -45,6 +51,13 @@ type lines struct {
 
 // line adds a line.
 func (l *lines) line(format string, args ...any) { fmt.Fprintf(l, format+"\n", args...) }
+
+// rows adds a line for each row, with commas between its cells.
+func (l *lines) rows(rows ...[]string) {
+	for _, row := range rows {
+		l.line("%s", strings.Join(row, ", "))
+	}
+}
 
 // field adds a field.
 func (l *lines) field(name string, value any) { l.line("%q : %v", name, value) }
@@ -75,7 +88,7 @@ func (l *lines) quoted(b []byte) string { return strconv.Quote(string(b)) }
 
 // show writes a view in the format of the printer.
 func (p *printer) show(v view) error {
-	if m, ok := v.message.(interface{ GetHeader() *rpcpb.ResponseHeader }); ok {
+	if m, ok := v.message.(response); ok {
 		hideLeader(m.GetHeader())
 	}
 	w := &lines{hex: p.hex}
@@ -101,7 +114,12 @@ func (p *printer) show(v view) error {
 	default:
 		return fail(exitFeature, "%s not supported as output format", p.format)
 	}
-	if _, err := io.WriteString(p.out, w.String()); err != nil {
+	return p.write(w.String())
+}
+
+// write writes a text, whatever the format is.
+func (p *printer) write(text string) error {
+	if _, err := io.WriteString(p.out, text); err != nil {
 		return fail(exitIO, "cannot write the output: %w", err)
 	}
 	return nil

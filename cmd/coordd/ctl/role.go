@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/authpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -27,12 +26,9 @@ func newRoleAdd(s *settings) *cobra.Command {
 		Example: "  coordd role add readers",
 		Args:    arguments(1, 1, "a role"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().AddRole(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Role %s created", args[0]))
+				return done(r, "Role %s created", args[0]), err
 			})
 		},
 	}
@@ -45,12 +41,9 @@ func newRoleDelete(s *settings) *cobra.Command {
 		Example: "  coordd role delete readers",
 		Args:    arguments(1, 1, "a role"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().DeleteRole(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Role %s deleted", args[0]))
+				return done(r, "Role %s deleted", args[0]), err
 			})
 		},
 	}
@@ -68,7 +61,7 @@ func newRoleGet(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				v := done(r.Header, r, "")
+				v := done(r, "")
 				v.simple = func(w *lines) { w.role(args[0], r) }
 				v.fields = func(w *lines) {
 					w.header(r.Header)
@@ -96,7 +89,7 @@ func newRoleList(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				v := names(r.Header, r, r.Roles)
+				v := names(r, r.Roles)
 				v.fields = func(w *lines) {
 					w.header(r.Header)
 					quoted := make([]string, len(r.Roles))
@@ -161,7 +154,7 @@ func newRoleGrant(s *settings) *cobra.Command {
 				if start := strings.TrimSuffix(key, "*"); len(args) == 3 && !f.prefix && !f.fromKey && (start != key || strings.HasSuffix(key, "/")) {
 					fmt.Fprintf(p.errOut, "This permits only the key %q. For all keys that begin with %q, use --prefix %q\n", key, start, start) //nolint:errcheck // only advice
 				}
-				return p.show(done(r.Header, r, "Role %s updated", args[0]))
+				return p.show(done(r, "Role %s updated", args[0]))
 			})
 		},
 	}
@@ -197,7 +190,7 @@ func newRoleRevoke(s *settings) *cobra.Command {
 				case len(args) == 3 && args[1] != "" && args[2] != "":
 					what = "range [" + key + ", " + args[2] + ")"
 				}
-				return p.show(done(r.Header, r, "Permission of %s is revoked from role %s", what, args[0]))
+				return p.show(done(r, "Permission of %s is revoked from role %s", what, args[0]))
 			})
 		},
 	}
@@ -243,25 +236,25 @@ func keysText(l *lines, p *authpb.Permission) string {
 
 // done returns a view of a response that has nothing but a header. The format and its arguments are
 // the simple form.
-func done(h *rpcpb.ResponseHeader, r proto.Message, format string, args ...any) view {
+func done(r response, format string, args ...any) view {
 	return view{
 		simple:  func(w *lines) { w.line(format, args...) },
-		fields:  func(w *lines) { w.header(h) },
+		fields:  func(w *lines) { w.header(r.GetHeader()) },
 		json:    r,
 		message: r,
 	}
 }
 
 // names returns a view of a response with names.
-func names(h *rpcpb.ResponseHeader, r proto.Message, list []string) view {
-	v := done(h, r, "")
+func names(r response, list []string) view {
+	v := done(r, "")
 	v.simple = func(w *lines) {
 		for _, name := range list {
 			w.line("%s", name)
 		}
 	}
 	v.fields = func(w *lines) {
-		w.header(h)
+		w.header(r.GetHeader())
 		for _, name := range list {
 			w.line("%q", name)
 		}

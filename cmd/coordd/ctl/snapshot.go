@@ -60,10 +60,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 				} else if version != "" {
 					text += fmt.Sprintf("Server version %s\n", version)
 				}
-				if _, err := io.WriteString(p.out, text); err != nil { // in all formats
-					return fail(exitIO, "cannot write the output: %w", err)
-				}
-				return nil
+				return p.write(text)
 			})
 		},
 	}

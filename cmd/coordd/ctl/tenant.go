@@ -93,7 +93,7 @@ func (t *tenant) add(ctx context.Context, c *client.Client, p *printer) error {
 	for _, note := range storeNotes(ctx, c) {
 		fmt.Fprintln(p.errOut, "Note:", note)
 	}
-	return p.show(done(r.Header, r, "Tenant %s has the prefix %s, %s, and up to %d isolated leases",
+	return p.show(done(r, "Tenant %s has the prefix %s, %s, and up to %d isolated leases",
 		t.name, keytext.Key([]byte(t.prefix)), limitsText(t.quota), limit))
 }
 

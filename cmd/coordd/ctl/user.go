@@ -42,7 +42,7 @@ func newAuthEnable(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return p.show(done(r.Header, r, "Authentication Enabled"))
+				return p.show(done(r, "Authentication Enabled"))
 			})
 		},
 	}
@@ -84,12 +84,9 @@ func newAuthDisable(s *settings) *cobra.Command {
 		Example: "  coordd auth disable --user root",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().Disable(ctx)
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Authentication Disabled"))
+				return done(r, "Authentication Disabled"), err
 			})
 		},
 	}
@@ -107,7 +104,7 @@ func newAuthStatus(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				v := done(r.Header, r, "Authentication Status: %v\nAuthRevision: %d", r.Enabled, r.AuthRevision)
+				v := done(r, "Authentication Status: %v\nAuthRevision: %d", r.Enabled, r.AuthRevision)
 				v.fields = func(w *lines) {
 					w.header(r.Header)
 					w.field("Enabled", r.Enabled)
@@ -139,12 +136,9 @@ func newUserAdd(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := addUser(ctx, c.Users(), name, password, f.without)
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "User %s created", name))
+				return done(r, "User %s created", name), err
 			})
 		},
 	}
@@ -202,12 +196,9 @@ func newUserDelete(s *settings) *cobra.Command {
 		Example: "  coordd user delete alice",
 		Args:    arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().Delete(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "User %s deleted", args[0]))
+				return done(r, "User %s deleted", args[0]), err
 			})
 		},
 	}
@@ -229,7 +220,7 @@ func newUserGet(s *settings) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				v := done(r.Header, r, "User: %s\n%s", args[0], strings.Join(append([]string{"Roles:"}, r.Roles...), " "))
+				v := done(r, "User: %s\n%s", args[0], strings.Join(append([]string{"Roles:"}, r.Roles...), " "))
 				if !detail {
 					return p.show(v)
 				}
@@ -282,12 +273,9 @@ func newUserList(s *settings) *cobra.Command {
 		Example: "  coordd user list",
 		Args:    arguments(0, 0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().List(ctx)
-				if err != nil {
-					return err
-				}
-				return p.show(names(r.Header, r, r.Users))
+				return names(r, r.GetUsers()), err
 			})
 		},
 	}
@@ -306,12 +294,9 @@ func newUserPassword(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().SetPassword(ctx, args[0], password)
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Password updated"))
+				return done(r, "Password updated"), err
 			})
 		},
 	}
@@ -326,12 +311,9 @@ func newUserGrantRole(s *settings) *cobra.Command {
 		Example: "  coordd user grant-role alice readers",
 		Args:    arguments(2, 2, "the name of a user and a role"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().GrantRole(ctx, args[0], args[1])
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Role %s is granted to user %s", args[1], args[0]))
+				return done(r, "Role %s is granted to user %s", args[1], args[0]), err
 			})
 		},
 	}
@@ -344,12 +326,9 @@ func newUserRevokeRole(s *settings) *cobra.Command {
 		Example: "  coordd user revoke-role alice readers",
 		Args:    arguments(2, 2, "the name of a user and a role"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
 				r, err := c.Users().RevokeRole(ctx, args[0], args[1])
-				if err != nil {
-					return err
-				}
-				return p.show(done(r.Header, r, "Role %s is revoked from user %s", args[1], args[0]))
+				return done(r, "Role %s is revoked from user %s", args[1], args[0]), err
 			})
 		},
 	}

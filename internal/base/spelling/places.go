@@ -110,3 +110,11 @@ func Endpoints(list []string) ([]string, error) {
 	}
 	return all, nil
 }
+
+// TrimScheme returns an address without its scheme, if it has one.
+func TrimScheme(address string) string {
+	if _, rest, found := strings.Cut(address, "://"); found {
+		return rest
+	}
+	return address
+}

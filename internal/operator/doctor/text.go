@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+
+	"github.com/coordd/coordd/internal/base/spelling"
 )
 
 // names returns the names of members as a list in a sentence.
@@ -47,10 +49,7 @@ const day = 24 * time.Hour
 
 // hostPort returns a URL or an endpoint without its scheme.
 func hostPort(u string) string {
-	if _, rest, ok := strings.Cut(u, "://"); ok {
-		u = rest
-	}
-	return strings.TrimSuffix(u, "/")
+	return strings.TrimSuffix(spelling.TrimScheme(u), "/")
 }
 
 // local reports whether a URL leads to another place on each machine.
