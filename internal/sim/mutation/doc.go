@@ -5,11 +5,11 @@
 // [Mutations] returns the list. An ordinary test checks that the list fits the source, so a change
 // of the source may require a change of the list.
 //
-// With the build tag mutate, a further test copies the module for each mutation and applies the
-// mutation to the copy. It runs the simulation there until a seed fails or hangs. If the simulation
+// With the build tag mutate, a further test copies the module and adds the bugs to the copy, each
+// behind a switch in the environment. Only a bug outside the bodies of functions needs its own build.
+// With each bug, the test runs the simulation until a seed fails or hangs. If the simulation
 // does not find the bug in its first seeds, a test of the mutated package may find it, if that test
-// passes without the bug. So may a test of the package above its folder internal, such as server.
-// That does not count for the bugs of drillMutations.
+// passes without the bug. That does not count for the bugs of drillMutations.
 //
 //	make mutations              run all mutations
 //	make mutations ONLY=fsync   run mutations whose names match the pattern

@@ -28,25 +28,33 @@ var (
 	limit   = flag.Duration("mutate.limit", time.Minute, "time after which a seed counts as hanging; use more on a busy machine")
 )
 
-// TestCaught applies each mutation to a copy of the module and expects the simulation to fail
-// there.
+// TestCaught adds each bug to a copy of the module, and expects the simulation or a test to fail there.
 func TestCaught(t *testing.T) {
-	pattern, err := regexp.Compile(*only)
-	if err != nil {
-		t.Fatal(err)
+	pattern := must.Get(regexp.Compile(*only))(t)
+	switched, plain := t.TempDir(), t.TempDir()
+	must.OK(t, copyModule(switched), copyModule(plain))
+	withoutSwitch := addSwitches(t, switched, Mutations()) // all, so that runs with other patterns share the build
+	build(t, switched)
+	for _, drill := range []bool{false, true} {
+		if failed, r := run(switched, 1, quickSeeds, drill); failed {
+			t.Fatalf("seed %s fails without a bug: %s", r.seed, r.saw)
+		}
 	}
-	dir := t.TempDir()
-	if err := copyModule(dir); err != nil {
-		t.Fatal(err)
-	}
-	inSim := must.Get(exec.Command("go", "-C", dir, "list", "-deps", "-test", "./internal/sim").Output())(t)
+	inSim := must.Get(exec.Command("go", "-C", plain, "list", "-deps", "-test", "./internal/sim").Output())(t)
 	var rows []row
 	for _, m := range Mutations() {
 		if !pattern.MatchString(m.Name) {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {
-			r := m.catch(t, dir, bytes.Contains(inSim, []byte("/coordd/"+path.Dir(m.File)+"\n")))
+			t.Setenv(variable, m.Name)
+			dir, undo := switched, func() { t.Setenv(variable, "") }
+			if slices.Contains(withoutSwitch, m) {
+				dir, undo = plain, m.apply(t, plain)
+				defer undo()
+				build(t, plain)
+			}
+			r := m.catch(t, dir, bytes.Contains(inSim, []byte("/coordd/"+path.Dir(m.File)+"\n")), undo)
 			r.bug = m.Name
 			t.Log(r)
 			rows = append(rows, r)
@@ -57,54 +65,34 @@ func TestCaught(t *testing.T) {
 
 // quickSeeds is the number of seeds after which the tests of the package get their turn. They find most rare bugs
 // sooner than further seeds.
-const quickSeeds = 20
+const quickSeeds = 10
 
-// catch adds the bug to dir. It runs the first seeds, the tests of the mutated package and the other seeds, until one
-// of them fails. It runs no seeds if the simulation does not contain that package.
-func (m Mutation) catch(t *testing.T, dir string, simulated bool) row {
-	undo, err := m.apply(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer undo()
-	drill, first := slices.Contains(drillMutations(), m), 1
-	sim, caught, r := "", false, row{saw: "does not contain the package"}
-	if simulated {
-		sim = build(t, dir)
-	}
+// catch runs the first seeds, the tests of the mutated package and the other seeds in dir, until one of them fails. It
+// runs seeds only if that package is simulated. undo removes the bug.
+func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) row {
+	pkg, drill, first := path.Dir(m.File), slices.Contains(drillMutations(), m), 1
+	caught, r := false, row{saw: "does not contain the package"}
 	if simulated && !drill {
-		caught, r = run(sim, 1, min(*seeds, quickSeeds), false)
+		caught, r = run(dir, 1, min(*seeds, quickSeeds), false)
 		first += quickSeeds
 	}
 	if !caught && !drill {
-		if by, took := m.catchByTest(t, dir, undo); by != "" {
-			return row{by: by, saw: "the simulation: " + r.saw, took: took}
+		if test, took := runTests(t, dir, pkg, "."); test != "" {
+			undo()
+			if also, _ := runTests(t, dir, pkg, "^"+test+"$"); also != "" {
+				t.Fatalf("%s also fails without the bug", also)
+			}
+			return row{by: fmt.Sprintf("`%s` of `%s`", test, pkg), saw: "the simulation: " + r.saw, took: took}
 		}
 	}
 	if !caught && simulated {
-		caught, r = run(sim, first, max(1, *seeds-first+1), drill)
+		caught, r = run(dir, first, max(1, *seeds-first+1), drill)
 	}
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
 		r.by = "nothing"
 	}
 	return r
-}
-
-// catchByTest runs the tests of the mutated package, and then those of the package above its folder internal. If one
-// fails, it calls undo, checks that the test passes, and returns its name.
-func (m Mutation) catchByTest(t *testing.T, dir string, undo func()) (by string, took time.Duration) {
-	owner, _, _ := strings.Cut(path.Dir(m.File), "/internal/")
-	for _, pkg := range slices.Compact([]string{path.Dir(m.File), owner}) {
-		if test, took := runTests(t, dir, pkg, "."); test != "" {
-			undo()
-			if also, _ := runTests(t, dir, pkg, "^"+test+"$"); also != "" {
-				t.Fatalf("%s also fails without the bug", also)
-			}
-			return fmt.Sprintf("`%s` of `%s`", test, pkg), took
-		}
-	}
-	return "", 0
 }
 
 // copyModule copies the module to dir, with the files that its tests read.
@@ -139,29 +127,24 @@ func copyModule(dir string) error {
 
 // apply applies the mutation to a copy of the module, and returns a function that restores the
 // file.
-func (m Mutation) apply(dir string) (undo func(), err error) {
+func (m Mutation) apply(t *testing.T, dir string) (undo func()) {
 	path := filepath.Join(dir, filepath.FromSlash(m.File))
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	if n := bytes.Count(data, []byte(m.Old)); n != 1 {
-		return nil, fmt.Errorf("the old text occurs %d times in %s", n, m.File)
-	}
-	changed := bytes.Replace(data, []byte(m.Old), []byte(m.New), 1)
-	return func() { _ = os.WriteFile(path, data, 0o644) }, os.WriteFile(path, changed, 0o644)
+	data := must.Get(os.ReadFile(path))(t)
+	must.OK(t, os.WriteFile(path, []byte(m.mutate(t, string(data))), 0o644))
+	return func() { must.OK(t, os.WriteFile(path, data, 0o644)) }
 }
 
-// build compiles the simulation.
-func build(t *testing.T, dir string) string {
+// program is the file name of the compiled simulation.
+const program = "sim.test"
+
+// build compiles the simulation in dir.
+func build(t *testing.T, dir string) {
 	t.Helper()
-	out := filepath.Join(dir, "sim.test")
-	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-c", "-o", out, "./internal/sim")
+	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-c", "-o", program, "./internal/sim")
 	cmd.Dir = dir
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutated module does not compile: %v\n%s", err, text)
 	}
-	return out
 }
 
 // Parts of the output of a failed simulation: the failed seed with its error, the first violation
@@ -174,12 +157,13 @@ var (
 
 // run runs the simulation until a seed fails, and returns the first violation. A seed that hangs
 // has failed, too.
-func run(sim string, first, n int, drill bool) (caught bool, r row) {
+func run(dir string, first, n int, drill bool) (caught bool, r row) {
 	begin := time.Now()
-	cmd := exec.Command(sim, "-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0", "-sim.limit", limit.String(),
+	cmd := exec.Command(filepath.Join(dir, program),
+		"-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0", "-sim.limit", limit.String(),
 		"-sim.seed", fmt.Sprint(first), "-sim.n", fmt.Sprint(n), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0",
 		fmt.Sprintf("-sim.drill=%t", drill))
-	cmd.Dir = filepath.Dir(sim)
+	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
 	r.by, r.took = "simulation", time.Since(begin)
 	found := failedSeed.FindSubmatchIndex(text)
