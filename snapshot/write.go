@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // Write creates or replaces the file at path with what fill writes. The file appears when it is
@@ -48,11 +49,7 @@ func WriteChecked(path string, fill func(w io.Writer) error, check func(temp str
 		_ = os.Remove(f.Name()) // the first error matters
 		return fmt.Errorf("cannot rename the file: %w", err)
 	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err == nil {
-		err = errors.Join(dir.Sync(), dir.Close())
-	}
-	if err != nil {
+	if err := vfs.OS().SyncDir(filepath.Dir(path)); err != nil {
 		return fmt.Errorf("cannot make the name of %s durable: %w", path, err)
 	}
 	return nil
