@@ -60,10 +60,10 @@
 //
 // # Writes that are sent again
 //
-// The header of a write may identify it. The machine then stores its outcome (package internal/tables/outcome). Another entry
-// with the same identity changes nothing, and has the first result. An outcome has only what all members compute: the
-// revision, the chosen branches and the numbers of deleted keys. The member where the caller waits reads the pairs of
-// the response again from the history.
+// The header of a write may identify it. The machine then stores its outcome (package internal/tables/outcome). Another
+// entry with the same identity changes nothing, and has the first result. An outcome has only what all members compute:
+// the revision, the chosen branches and the numbers of deleted keys. The member where the caller waits reads the pairs
+// of the response again from the history.
 //
 // # Use by the apply loop
 //

@@ -11,8 +11,8 @@ import (
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
-// Stamper puts the leader's time in front of entries, see package internal/tables/timeline. It belongs to the goroutine that
-// appends them. The zero value is ready to use.
+// Stamper puts the leader's time in front of entries, see package internal/tables/timeline. It belongs to the goroutine
+// that appends them. The zero value is ready to use.
 type Stamper struct {
 	term   uint64 // of the last mark
 	unixMs int64

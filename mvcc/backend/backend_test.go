@@ -124,7 +124,7 @@ func TestSealedBatchIsVisible(t *testing.T) {
 		t.Fatal(first, last, ok)
 	}
 	if b.Position().Index != 0 {
-		t.Fatal("the position is not durable yet")
+		t.Error("the position is not durable yet") // after Fatal, Close would wait for v
 	}
 	if err := tx.Rollback(); err != nil {
 		t.Fatal(err)

@@ -1,5 +1,5 @@
-// Package archiver checks the archive of a cluster, and writes it while this member leads. Package internal/backup/archive has
-// the terms.
+// Package archiver checks the archive of a cluster, and writes it while this member leads. Package
+// internal/backup/archive has the terms.
 //
 // # Sessions
 //

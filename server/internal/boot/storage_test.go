@@ -3,7 +3,6 @@ package boot
 import (
 	"bytes"
 	"errors"
-	"io"
 	"os"
 	"strings"
 	"testing"
@@ -100,14 +99,8 @@ func TestStartInstallsReceivedSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		pos := snap.Position{Index: 1000, Term: 2}
-		r, w := io.Pipe()
-		go func() {
-			w.CloseWithError(snap.Send(t.Context(), w, snap.Header{Position: pos, Size: int64(len(old))}, bytes.NewReader(old)))
-		}()
-		path, err := snaps.Receive(t.Context(), pos, int64(len(old)), r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.OK(t, snaps.Save(t.Context(), snap.Header{Position: pos, Size: int64(len(old))}, bytes.NewReader(old)))
+		path := must.Get(snaps.Find(pos))(t)
 		if damaged {
 			changed := bytes.Clone(old)
 			changed[len(changed)/2] ^= 1
