@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"html"
-	"slices"
 	"strings"
 )
 
@@ -41,7 +40,7 @@ func (r *report) plot() string {
 	if len(panels) == 0 {
 		return ""
 	}
-	panelHeight := titleHeight + len(r.stores())*lineHeight + margin
+	panelHeight := titleHeight + len(r.systems)*lineHeight + margin
 	width, height := 2*margin+min(2, len(panels))*panelWidth, margin+(len(panels)+1)/2*panelHeight
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n", width, height)
@@ -52,15 +51,10 @@ func (r *report) plot() string {
 	return b.String() + "</svg>\n"
 }
 
-// stores returns the systems without floor, whose bars would need an explanation.
-func (r *report) stores() []*system {
-	return slices.DeleteFunc(slices.Clone(r.systems), func(s *system) bool { return s.server == "floor" })
-}
-
 // panel returns the bars of a row, which begin at zero. Those of the first system's server have a colour.
 func (r *report) panel(line row) string {
 	var largest float64
-	for _, s := range r.stores() {
+	for _, s := range r.systems {
 		v, _ := r.value(line, s)
 		largest = max(largest, v)
 	}
@@ -74,7 +68,7 @@ func (r *report) panel(line row) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<text class="title" y="14">%s</text><text class="note" y="31">%s is better</text>`+"\n", html.EscapeString(line.title), better)
 	y := titleHeight
-	for _, s := range r.stores() {
+	for _, s := range r.systems {
 		v, ok := r.value(line, s)
 		if !ok {
 			continue

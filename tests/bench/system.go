@@ -79,6 +79,7 @@ func (r *run) provideServer(ctx context.Context, server string) (s system, err e
 	case server == "zookeeper":
 		return provideZooKeeper(ctx)
 	case server == "floor":
+		s.title, s.version = "gRPC alone", "a server with constant answers"
 		s.only, s.pages, s.configure = floorWorkloads, false, configureFloor
 		s.program, err = os.Executable()
 	case server == archiving:
