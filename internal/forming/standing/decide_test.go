@@ -222,3 +222,14 @@ func TestEmptyMajorityWaitsBesideEtcd(t *testing.T) {
 		}
 	}
 }
+
+// A member that lags has not applied the addition of a new member yet.
+func TestNewMemberLeavesOnlyIfItWasRemoved(t *testing.T) {
+	for _, removed := range [][]uint64{nil, {1}} {
+		other := answerOf(2, "remover", "leaderless", true)
+		other.Card.Removed = removed
+		if d := decide(factsOf(1, "wiped", "starting", other)); (d.verdict == Leave) != (removed != nil) {
+			t.Errorf("with the removed members %v: got %+v", removed, d)
+		}
+	}
+}
