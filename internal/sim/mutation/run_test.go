@@ -189,6 +189,7 @@ func run(dir string, first, n int, drill bool) (caught bool, r row) {
 var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 
 // runTests runs the tests of a package whose names match a pattern. It returns the first one that fails, or "".
+// A panic in a goroutine of the product names no test, so the result is then a pattern for all tests.
 func runTests(t *testing.T, dir, pkg, pattern string) (failed string, took time.Duration) {
 	begin := time.Now()
 	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-failfast", "-count", "1", "-timeout", "5m", "-run", pattern, "./"+pkg)
@@ -196,6 +197,8 @@ func runTests(t *testing.T, dir, pkg, pattern string) (failed string, took time.
 	text, err := cmd.CombinedOutput()
 	if found := failedTest.FindSubmatch(text); err != nil && found != nil {
 		failed = string(found[1])
+	} else if err != nil && bytes.Contains(text, []byte("panic: ")) && !bytes.Contains(text, []byte("test timed out")) {
+		failed = "Test.*"
 	} else if err != nil {
 		t.Logf("the tests of %s ended without naming a test: %v\n%s", pkg, err, text[:min(len(text), 2000)])
 	}
