@@ -25,7 +25,7 @@ func scales(seed uint64) bool { return seed%7 == 1 || seed%7 == 4 }
 func (c *cluster) scaleDown(o *backend.Options) {
 	o.Limits = pace.Limits{
 		ManyHeld: 32 << 10, ColdFile: 16 << 10, FreelistFrom: 16 << 10, PastHash: 96 << 10,
-		UsualCopied: 8 << 10, MaxCopied: 16 << 10, MaxRemoved: 16 << 10, FirstRows: 4, KnownFlushes: 4,
+		MaxCopied: 8 << 10, MaxRemoved: 16 << 10, FirstRows: 4, KnownFlushes: 4,
 	}
 	o.PageFaults = func() int64 { return c.now().Milliseconds() }
 	o.OnFetch = func() { c.reached(coldFetch) }

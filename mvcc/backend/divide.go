@@ -72,7 +72,7 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if pace.Grade(free, used) == pace.Reserve {
 		b.awaitReaders(free)
 	}
-	limit := b.o.Limits.Copied(int64(t.bytes), free)
+	limit := b.o.Limits.Copied(free)
 	if used <= limit {
 		return t, nil
 	}

@@ -17,9 +17,9 @@ type Limits struct {
 	// whole file and holds the freed pages, also for each old compaction that a member replays.
 	PastHash int64
 
-	// UsualCopied is about the most that one commit copies to remove rows. The flush of the copies delays those of
-	// the WAL. A commit with many new rows may copy up to MaxCopied, so that compactions keep up with the writes.
-	UsualCopied, MaxCopied int64
+	// MaxCopied is about the most that one commit copies to remove rows. The flush of the copies delays those of the
+	// WAL. Larger commits do not help a compaction to keep up with the writes.
+	MaxCopied int64
 	// MaxRemoved is about the most that one commit removes. It reads these rows for the checksum, perhaps from the
 	// disk, and a long commit counts as a hanging disk.
 	MaxRemoved int64
@@ -33,16 +33,12 @@ type Limits struct {
 func DefaultLimits() Limits {
 	return Limits{
 		ManyHeld: 128 << 20, ColdFile: 16 << 20, FreelistFrom: 8 << 20, PastHash: 256 << 20,
-		UsualCopied: 4 << 20, MaxCopied: 16 << 20, MaxRemoved: 64 << 20, FirstRows: 64, KnownFlushes: memory,
+		MaxCopied: 4 << 20, MaxRemoved: 64 << 20, FirstRows: 64, KnownFlushes: memory,
 	}
 }
 
-// Copied returns about the most that a commit may copy to remove rows, if it has written bytes of new rows and the
-// disk has free bytes.
-func (l Limits) Copied(written, free int64) int64 {
-	const copiesPerByte = 3
-	return min(max(l.UsualCopied, copiesPerByte*written), l.MaxCopied, Portion(free))
-}
+// Copied returns about the most that a commit may copy to remove rows, if the disk has free bytes.
+func (l Limits) Copied(free int64) int64 { return min(l.MaxCopied, Portion(free)) }
 
 // The measures of a nearly full disk, in bytes of free space. They describe the disk, so they are not scaled.
 const (

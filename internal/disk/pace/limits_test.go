@@ -10,8 +10,7 @@ func TestRelationsOfLimits(t *testing.T) {
 	const huge = 1 << 40
 	l := DefaultLimits()
 	for relation, holds := range map[string]bool{
-		"new rows let a commit copy more":        l.Copied(0, huge) < l.Copied(huge, huge),
-		"ample space restricts no commit":        l.Copied(huge, AmpleSpace) == l.MaxCopied,
+		"ample space restricts no commit":        l.Copied(AmpleSpace) == l.MaxCopied,
 		"one commit postpones no compaction":     l.MaxCopied+l.MaxRemoved < l.ManyHeld,
 		"a store that pauses also fetches ahead": l.ColdFile <= l.ManyHeld,
 		"bbolt never walks a cold file":          l.FreelistFrom <= l.ColdFile,
@@ -24,7 +23,7 @@ func TestRelationsOfLimits(t *testing.T) {
 		}
 	}
 	for used := int64(1); used <= huge; used *= 2 {
-		if free := Margin(used); free-2*l.Copied(huge, free) <= vfs.Reserve(used) {
+		if free := Margin(used); free-2*l.Copied(free) <= vfs.Reserve(used) {
 			t.Errorf("with %d bytes of data, two commits at the margin make the member refuse writes", used)
 		}
 	}
