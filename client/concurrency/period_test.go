@@ -75,6 +75,21 @@ func TestOncePerRecordsTheEnd(t *testing.T) {
 	}
 }
 
+// A run that has lost its lock must not record a success, which would keep the next holder from running the job.
+func TestOncePerRecordsNothingWithoutTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coorddtest.Start(t, 1).Client()
+		ran, err := concurrency.OncePer(t.Context(), c, "j", time.Hour, func(context.Context) error {
+			must.Get(c.Delete(t.Context(), "j/", client.WithPrefix()))(t)
+			return nil
+		})
+		if !ran || !errors.Is(err, concurrency.ErrLost) {
+			t.Errorf("ran: %v; error: %v", ran, err)
+		}
+		wantRun(t, c, time.Hour, true, succeed)
+	})
+}
+
 func TestEveryPausesAfterFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := coorddtest.Start(t, 1)
