@@ -20,7 +20,7 @@
 #   make sim         simulate clusters under faults, in virtual time. SEED is the first seed, or 0 for the
 #                    current time. N is the number of seeds. After the time FOR, no new seed starts.
 #   make mutations   check that the simulation or a test finds deliberate bugs. On two cores, this takes
-#                    about 40 minutes. ONLY is a pattern for the names of the bugs.
+#                    about 20 minutes. ONLY is a pattern for the names of the bugs.
 #   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
 #                    docs/performance.md. This takes about 10 minutes. BENCH has other flags, such as -help.
 #   make bench-sick  measure what clients of coordd and etcd lose beside a sick member, as root. This takes
