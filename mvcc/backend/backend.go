@@ -83,7 +83,6 @@ type Backend struct {
 	inUse   atomic.Int64
 	pending atomic.Int64 // bytes of freed pages that cannot be used yet
 	faults  faultRate
-	waiting atomic.Bool // the committer waits for readers
 
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set
@@ -348,7 +347,7 @@ func (b *Backend) Held() int64 {
 // Background returns a context for one sweep that no client waits for. With it, [Backend.CheckLeaves] and the sweeps
 // of views yield to the WAL and leave processor time to others, unless the committer waits for readers.
 func (b *Backend) Background(ctx context.Context) context.Context {
-	return b.o.Pacer.Background(ctx, b.waiting.Load)
+	return b.o.Pacer.Background(ctx)
 }
 
 // Err returns the error of the failed commit, damage that was found after Open, or nil.

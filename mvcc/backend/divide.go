@@ -106,15 +106,14 @@ func (b *Backend) awaitReaders(free int64) {
 	}
 }
 
-// await reports whether ready returns true, or the backend is closed, within readerPatience. Background sweeps make no
+// await reports whether ready returns true, or the backend is closed, within readerPatience. Bulk work makes no
 // pauses meanwhile. Committer only.
 func (b *Backend) await(ready func() bool) bool {
-	defer b.waiting.Store(false)
+	defer b.o.Pacer.Hurry()()
 	for end := time.Now().Add(readerPatience); !b.closed.Load() && !ready(); time.Sleep(readerCheck) {
 		if !time.Now().Before(end) {
 			return false
 		}
-		b.waiting.Store(true)
 	}
 	return true
 }

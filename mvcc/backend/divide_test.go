@@ -139,3 +139,24 @@ func TestAwaitedSweepDoesNotPause(t *testing.T) {
 		}
 	})
 }
+
+// A scrub or a snapshot has a job of its own, and holds freed pages like a background sweep.
+func TestAwaitedJobDoesNotPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pacer := new(pace.Pacer)
+		b := open(t, newPath(t), Options{NoSync: true, Pacer: pacer})
+		pauses := func() bool {
+			hook, begin := pacer.Hook(t.Context()), time.Now()
+			<-time.After(time.Millisecond)
+			pacer.Flushed(time.Second)
+			must.OK(t, hook(1))
+			return time.Since(begin) > time.Millisecond
+		}
+		if !b.await(func() bool { return !pauses() }) {
+			t.Error("it pauses while the committer waits")
+		}
+		if !pauses() {
+			t.Error("it does not pause afterwards")
+		}
+	})
+}

@@ -31,9 +31,9 @@ func Yield(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// Background returns a context with a new background job, for one goroutine at a time. The job does not pause while
-// hurry returns true, or after a quarter of the time until the deadline of ctx.
-func (p *Pacer) Background(ctx context.Context, hurry func() bool) context.Context {
+// Background returns a context with a new background job, for one goroutine at a time. The job does not pause after a
+// quarter of the time until the deadline of ctx.
+func (p *Pacer) Background(ctx context.Context) context.Context {
 	begin := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,7 +42,7 @@ func (p *Pacer) Background(ctx context.Context, hurry func() bool) context.Conte
 	j := &Job{pacer: p, begin: begin, seen: p.delayed, rest: backgroundRest}
 	deadline, limited := ctx.Deadline()
 	return With(ctx, func(ctx context.Context) {
-		if hurry() || limited && time.Since(begin) > deadline.Sub(begin)/4 {
+		if limited && time.Since(begin) > deadline.Sub(begin)/4 {
 			p.Busy()
 			return
 		}

@@ -33,7 +33,9 @@ func TestBackground(t *testing.T) {
 			for range memory {
 				p.Flushed(ms)
 			}
-			ctx = p.Background(ctx, func() bool { return x.hurry })
+			if ctx = p.Background(ctx); x.hurry {
+				defer p.Hurry()()
+			}
 			for range steps {
 				<-time.After(x.step)
 				p.Flushed(x.flush)
@@ -52,7 +54,7 @@ func TestBackground(t *testing.T) {
 func TestShortSweepsLetThePacerLearn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := new(Pacer)
-		must.OK(t, Yield(p.Background(t.Context(), func() bool { return false })))
+		must.OK(t, Yield(p.Background(t.Context())))
 		if p.Flushed(time.Millisecond); !p.Settled(1) {
 			t.Error("the flush does not count as usual")
 		}

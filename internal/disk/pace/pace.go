@@ -28,6 +28,8 @@
 //     unused pauses, so it stops altogether during a short overload.
 //   - Beyond these rules, a background job rests after each step, which protects readers when nobody writes. With
 //     steps of a millisecond it takes a third of a processor, and with longer steps more.
+//   - No job pauses in [Job.Yield] while the committer waits for readers, since the job may be one of them. See
+//     [Pacer.Hurry].
 //
 // # Goroutines and locks
 //
@@ -37,6 +39,7 @@ package pace
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -61,6 +64,8 @@ const (
 // Pacer measures how much bulk work delays the WAL. Any goroutine may call its methods. The zero value is
 // ready to use.
 type Pacer struct {
+	hurried atomic.Int32 // calls of Hurry that have not ended
+
 	mu      sync.Mutex    // guards the fields below
 	usual   time.Duration // of a flush
 	flushes int           // that make up usual; at most memory
@@ -88,6 +93,12 @@ func (p *Pacer) Busy() {
 	if p.flushes == memory {
 		p.stepped = time.Now()
 	}
+}
+
+// Hurry keeps all jobs from pausing until end is called. It is for a caller that holds up writes while it waits for them.
+func (p *Pacer) Hurry() (end func()) {
+	p.hurried.Add(1)
+	return func() { p.hurried.Add(-1) }
 }
 
 // Settled reports whether the usual duration is known from so many flushes. Until then, a job that may never end
@@ -136,7 +147,7 @@ func (j *Job) Yield(ctx context.Context) error {
 	if worked < minStep {
 		return ctx.Err()
 	}
-	if pause := max(j.Worked(worked), j.rest); pause > 0 {
+	if pause := max(j.Worked(worked), j.rest); pause > 0 && j.pacer.hurried.Load() == 0 {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
