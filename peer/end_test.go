@@ -21,6 +21,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -220,7 +221,12 @@ func (s service) Promote(context.Context, *peerpb.PromoteRequest) (*peerpb.Promo
 	return nil, fmt.Errorf("member %x promotes nobody", s.e.id)
 }
 
-func (s service) HashKV(_ context.Context, r *rpcpb.HashKVRequest) (*rpcpb.HashKVResponse, error) {
+const urgentHash = 7
+
+func (s service) HashKV(ctx context.Context, r *rpcpb.HashKVRequest) (*rpcpb.HashKVResponse, error) {
+	if pace.IsUrgent(ctx) {
+		return &rpcpb.HashKVResponse{Hash: urgentHash}, nil
+	}
 	return &rpcpb.HashKVResponse{HashRevision: r.Revision}, nil
 }
 

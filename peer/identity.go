@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 )
 
@@ -27,6 +28,8 @@ const (
 	keyLevel = "coordd-level"
 	// keyProcess is a random number of the sender's Transport. Only members that call back send it.
 	keyProcess = "coordd-process"
+	// keyUrgent is only present if the work for a call must not pause, see pace.Urgent. Release 0.4 ignores it.
+	keyUrgent = "coordd-urgent"
 )
 
 // values returns the values of a key in a call's metadata or an HTTP header.
@@ -38,9 +41,14 @@ func incoming(ctx context.Context) values {
 	return md.Get
 }
 
-// withIdentity adds the ids of the cluster, this member and the called member to an outgoing call.
+// withIdentity adds the ids of the cluster, this member and the called member to an outgoing call, and whether it is
+// urgent.
 func (t *Transport) withIdentity(ctx context.Context, to uint64) context.Context {
-	return metadata.NewOutgoingContext(ctx, t.identity(to))
+	md := t.identity(to)
+	if pace.IsUrgent(ctx) {
+		md.Set(keyUrgent, "1")
+	}
+	return metadata.NewOutgoingContext(ctx, md)
 }
 
 // identity returns the ids of the cluster, this member, the called member, and the leader.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/codec"
 	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -52,8 +53,12 @@ func (t *Transport) checkUnary(ctx context.Context, req any, info *grpc.UnarySer
 	case services.Peer_Found_FullMethodName, services.Peer_Join_FullMethodName:
 		return next(ctx, req)
 	}
-	if _, err := t.caller(incoming(ctx)); err != nil {
+	md := incoming(ctx)
+	if _, err := t.caller(md); err != nil {
 		return nil, err
+	}
+	if len(md(keyUrgent)) > 0 {
+		ctx = pace.Urgent(ctx)
 	}
 	return next(ctx, req)
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/internal/test/testport"
 )
@@ -282,6 +283,9 @@ func TestCalls(t *testing.T) {
 	hash, err := a.tr.HashKV(ctx, 2, &rpcpb.HashKVRequest{Revision: 3})
 	if err != nil || hash.GetHashRevision() != 3 {
 		t.Errorf("HashKV: %v, %v", hash, err)
+	}
+	if hash, err = a.tr.HashKV(pace.Urgent(ctx), 2, &rpcpb.HashKVRequest{}); err != nil || hash.GetHash() != urgentHash {
+		t.Errorf("urgent HashKV: %v, %v", hash, err)
 	}
 	if _, err := a.tr.Promote(ctx, 2, &peerpb.PromoteRequest{}); err == nil || !strings.Contains(err.Error(), "promotes nobody") {
 		t.Errorf("Promote: %v", err)

@@ -17,6 +17,8 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -27,6 +29,7 @@ type peers struct {
 	windows map[uint64]*Windows // without a member that cannot be reached
 	rows    map[uint64]uint32
 	based   func(id uint64, rev int64) (int64, error) // the compaction on which a checksum is based; nil = none
+	urgent  []bool                                    // for each call of HashKV, also that of the leader
 }
 
 func (p *peers) Windows(_ context.Context, to uint64, r *peerpb.WindowsRequest) (*peerpb.WindowsResponse, error) {
@@ -38,7 +41,14 @@ func (p *peers) Windows(_ context.Context, to uint64, r *peerpb.WindowsRequest) 
 	return nil, errors.New("not reachable")
 }
 
-func (p *peers) HashKV(_ context.Context, to uint64, r *rpcpb.HashKVRequest) (*rpcpb.HashKVResponse, error) {
+func (p *peers) record(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.urgent = append(p.urgent, pace.IsUrgent(ctx))
+}
+
+func (p *peers) HashKV(ctx context.Context, to uint64, r *rpcpb.HashKVRequest) (*rpcpb.HashKVResponse, error) {
+	p.record(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if sum, ok := p.rows[to]; ok {
@@ -75,7 +85,8 @@ func (l *leader) Members() []*member.Member { return l.m.Members.Members() }
 func (l *leader) Alarms() *apply.Alarms     { return l.m.Alarms }
 func (l *leader) Copied() uint64            { return l.copied }
 func (l *leader) CompactedRevision() int64  { return l.compacted() }
-func (l *leader) HashKV(_ context.Context, rev int64) (*rpcpb.HashKVResponse, error) {
+func (l *leader) HashKV(ctx context.Context, rev int64) (*rpcpb.HashKVResponse, error) {
+	l.peers.record(ctx)
 	l.hashed++
 	if l.last > 0 && rev > l.last {
 		return nil, errors.New("a future revision")
@@ -468,4 +479,32 @@ func TestRowsAreReadOnceWithoutMajority(t *testing.T) {
 			t.Errorf("%v; proven up to %d", err, l.c.Proven())
 		}
 	})
+}
+
+// No member pauses in a comparison for which a start or a repair waits.
+func TestAwaitedComparisonsAreUrgent(t *testing.T) {
+	for cause, urgent := range map[string]bool{"start": true, "repair": true, "interval": false} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			l := newLeader(t, dir)
+			defer l.m.Close()
+			l.peers.rows = map[uint64]uint32{2: 7, 3: 7}
+			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+			defer cancel()
+			run := l.c.RunRows
+			switch cause {
+			case "start":
+				run = l.c.Initial
+			case "repair":
+				must.OK(t, l.Propose(ctx, &requestpb.InternalRaftRequest{Divergence: &requestpb.DivergenceRequest{Member: 2, Until: 1}}, false))
+				l.c.agreed.Store(2)
+			case "interval":
+				l.c.RowsInterval = time.Minute
+			}
+			must.OK(t, run(ctx))
+			if got, want := l.peers.urgent, []bool{urgent, urgent, urgent}; !slices.Equal(got, want) {
+				t.Errorf("%s: the calls are urgent: %v, want %v", cause, got, want)
+			}
+		})
+	}
 }

@@ -41,7 +41,7 @@ func (c *Checker) RunRows(ctx context.Context) error {
 	tried := uint64(0)   // index of the last comparison for a member that waits for data
 	last := time.Now()   // end of the last comparison
 	for {
-		rev := int64(0)
+		rev, round := int64(0), ctx
 		select {
 		case <-compactions:
 			_, undecided := c.Member.Alarms().Find(0, rpcpb.AlarmType_CORRUPT)
@@ -56,12 +56,12 @@ func (c *Checker) RunRows(ctx context.Context) error {
 			if !c.unproven() || c.Agreed() <= tried {
 				continue
 			}
-			tried = c.Member.AppliedIndex()
+			tried, round = c.Member.AppliedIndex(), pace.Urgent(ctx) // a member serves nobody meanwhile
 		case <-ctx.Done():
 			return nil
 		}
 		if e := c.electorate(); c.Member.IsLeader() && len(e.all()) > 1 {
-			if compared = max(compared, rev); !c.compareRows(ctx, e, rev) {
+			if compared = max(compared, rev); !c.compareRows(round, e, rev) {
 				continue // so the next compaction causes another one
 			}
 		}
@@ -84,7 +84,8 @@ func (c *Checker) Initial(ctx context.Context) error {
 	e, index := c.electorate(), c.Member.AppliedIndex()
 	// Other learners decide nothing here, and a far or dead one must not delay the start.
 	e.learners = slices.DeleteFunc(e.learners, func(id uint64) bool { return id != c.ID })
-	own, err := c.Member.HashKV(pace.Urgent(ctx), 0) // the start waits
+	ctx = pace.Urgent(ctx) // the start waits
+	own, err := c.Member.HashKV(ctx, 0)
 	damaged := errors.As(err, new(mvcc.Damage))
 	if err != nil && !damaged {
 		return fmt.Errorf("integrity: compute the checksum of the rows: %w", err)

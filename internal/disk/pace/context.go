@@ -11,6 +11,9 @@ const backgroundRest = 2 * minStep
 
 type pauseKey struct{}
 
+// urgent is the value of pauseKey for work that never pauses.
+type urgent struct{}
+
 // With returns a context for which [Yield] calls pause. If ctx has such a function already, that one stays: the
 // outermost caller knows who waits for the work.
 func With(ctx context.Context, pause func(context.Context)) context.Context {
@@ -21,7 +24,10 @@ func With(ctx context.Context, pause func(context.Context)) context.Context {
 }
 
 // Urgent returns a context whose work never pauses.
-func Urgent(ctx context.Context) context.Context { return With(ctx, func(context.Context) {}) }
+func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, pauseKey{}, urgent{}) }
+
+// IsUrgent reports whether ctx comes from [Urgent]. Calls to other members pass that on.
+func IsUrgent(ctx context.Context) bool { return ctx.Value(pauseKey{}) == urgent{} }
 
 // Yield ends a step of the job in ctx, if there is one. It returns the cause if ctx has ended.
 func Yield(ctx context.Context) error {
