@@ -151,7 +151,7 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 		}
 		// Those of several compactions may share leaves, which only an estimate in the order of rows sees.
 		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) })
-		rowTree(to).FetchRemovals(pageKeys(removed)) // the beginning of the copy may have left the page cache
+		pages.RowTree(to).FetchRemovals(pageKeys(removed)) // the beginning of the copy may have left the page cache
 		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
 		}
@@ -199,7 +199,7 @@ func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes [
 		return nil
 	}
 	var copies int64
-	err := rowTree(to).Removals(pageKeys(removed), func(r pages.Removal) bool { copies += r.Copies; return true })
+	err := pages.RowTree(to).Removals(pageKeys(removed), func(r pages.Removal) bool { copies += r.Copies; return true })
 	if err != nil {
 		return err
 	}

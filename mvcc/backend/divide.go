@@ -127,7 +127,7 @@ func (b *Backend) removable(rows []RowID, limit int64) int {
 	}
 	defer db.end(tx)
 	n, removed := 0, int64(0)
-	err = rowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+	err = pages.RowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
 		if limit -= r.Copies; n > 0 && (r.Restarts || limit < 0 || removed >= b.o.Limits.MaxRemoved) {
 			return false
 		}

@@ -1,6 +1,8 @@
 package backend
 
 import (
+	"errors"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -159,4 +161,21 @@ func TestAwaitedJobDoesNotPause(t *testing.T) {
 			t.Error("it does not pause afterwards")
 		}
 	})
+}
+
+// The page that names the buckets is damaged between two commits. The estimate for a removal reads it first.
+func TestRemovalBelowDamagedRoot(t *testing.T) {
+	b := open(t, newPath(t), Options{NoSync: true})
+	for i := range int64(8) {
+		b.AppendRow(rev(i+1), false, make([]byte, maxCopied/4))
+	}
+	must.OK(t, b.Commit(Position{Index: 1}, true))
+	root, size := int64(b.state.Load().file.tx.Cursor().Bucket().Root()), b.db.Load().Info().PageSize
+	f := must.Get(os.OpenFile(b.Path(), os.O_WRONLY, 0))(t)
+	_, err := f.WriteAt(make([]byte, size), root*int64(size))
+	must.OK(t, errors.Join(err, f.Close()))
+	b.DeleteRows([]RowID{{Revision: rev(1)}, {Revision: rev(5)}})
+	if err := b.Commit(Position{Index: 2}, true); !errors.Is(err, errDamaged) {
+		t.Errorf("the commit has returned %v", err)
+	}
 }

@@ -3,8 +3,6 @@ package backend
 import (
 	"slices"
 
-	"go.etcd.io/bbolt"
-
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -47,9 +45,6 @@ func (v *View) fetchFrom(key []byte, to Revision) (next []byte) {
 	last := EncodeRowKey(RowID{Revision: to, Tombstone: true})
 	return v.file.db.fetcher.Range(pages.TreeOf(v.file.rows), key, last.Bytes(), FetchRows)
 }
-
-// rowTree returns the tree of the rows in tx.
-func rowTree(tx *bbolt.Tx) *pages.Tree { return pages.TreeOf(tx.Bucket([]byte(pages.RowBucket))) }
 
 func pageKey(id RowID) pages.Key {
 	key := EncodeRowKey(id)

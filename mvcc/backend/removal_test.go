@@ -14,7 +14,7 @@ import (
 func estimate(t *testing.T, b *Backend, rows []RowID) (sum pages.Removal) {
 	db := b.db.Load()
 	must.OK(t, db.View(func(tx *bbolt.Tx) error {
-		return rowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+		return pages.RowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
 			sum = pages.Removal{Rows: sum.Rows + r.Rows, Size: sum.Size + r.Size, Copies: sum.Copies + r.Copies}
 			return true
 		})
