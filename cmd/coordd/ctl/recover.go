@@ -98,7 +98,7 @@ func newRecover(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from a lost quorum, or undo a restore",
-		Long: "Recovers a cluster that has lost more than half of its members for good, as a new cluster of one member. The new member\n" +
+		Long: "Recovers a cluster that has lost half or more of its members for good, as a new cluster of one member. The new member\n" +
 			"has all data of a stopped one, and takes its place in the data directory. The old files are kept in member.old. After\n" +
 			"that, start the member as before, and replace the others.\n\n" +
 			"If the data of further members is left, name their directories with --from. The most advanced data is used.\n\n" +
