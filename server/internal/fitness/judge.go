@@ -213,6 +213,9 @@ func (j *Judge) disconnected(id uint64) bool { return j.o.Peers.ActiveSince(id).
 
 // handOver tries only once, because writes wait during a transfer.
 func (j *Judge) handOver(ctx context.Context, c choice) {
+	if !c.to.held && j.history.held(c.to.id, time.Now()) { // the loop has chosen just before the last handover failed
+		return
+	}
 	to := zap.Stringer("to", member.ID(c.to.id))
 	if c.reason == forPriority {
 		j.o.Logger.Info("handing the leadership over to a voter with a higher priority", to,

@@ -256,6 +256,18 @@ func TestFailedHandoversBecomeRare(t *testing.T) {
 	})
 }
 
+func TestChoiceFromBeforeASetbackIsDropped(t *testing.T) {
+	inRig(t, 3, nil, func(r *rig) {
+		j, c := r.judges[1], choice{reason: forPriority, to: voter{Pulse: new(peerpb.Pulse), id: 2}}
+		j.history.setBack(2, time.Now())
+		j.handOver(r.t.Context(), c)
+		r.after(0, 0, 1)
+		c.to.held = true // the rule knew of the setback
+		j.handOver(r.t.Context(), c)
+		r.after(0, 1, 2)
+	})
+}
+
 func TestEarlierReleaseLeadsForItsPriority(t *testing.T) {
 	inRig(t, 3, func(r *rig) { r.machines[3].priority, r.machines[3].old = 1, true }, func(r *rig) {
 		r.after(time.Minute, 1, 3) // and is not suspected, although it sends no pulses
