@@ -117,50 +117,46 @@ func TestRemovalsAfterPause(t *testing.T) {
 	commit(false, firstRemovals)
 }
 
-// A background sweep pauses, except while the committer waits for it.
-func TestAwaitedSweepDoesNotPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := open(t, newPath(t), Options{NoSync: true})
-		b.AppendRow(rev(1), false, []byte("row"))
-		b.Publish()
-		pauses := func() bool {
-			v, begin := b.View(), time.Now()
+// Bulk work pauses, except while the committer waits for readers. A scrub or a snapshot has a job of its own, and
+// holds freed pages like a background sweep.
+func TestAwaitedWorkDoesNotPause(t *testing.T) {
+	const step = time.Millisecond
+	for name, work := range map[string]func(*testing.T, *Backend){
+		"background sweep": func(t *testing.T, b *Backend) {
+			v := b.View()
 			defer v.Release()
 			_, err := v.SumRows(b.Background(t.Context()), 0, rev(1), func(RowID, []byte) (bool, error) {
-				<-time.After(time.Millisecond)
+				<-time.After(step)
 				return true, nil
 			})
 			must.OK(t, err)
-			return time.Since(begin) > time.Millisecond
-		}
-		if !b.await(func() bool { return !pauses() }) {
-			t.Error("it pauses while the committer waits")
-		}
-		if !pauses() {
-			t.Error("it does not pause afterwards")
-		}
-	})
-}
-
-// A scrub or a snapshot has a job of its own, and holds freed pages like a background sweep.
-func TestAwaitedJobDoesNotPause(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		pacer := new(pace.Pacer)
-		b := open(t, newPath(t), Options{NoSync: true, Pacer: pacer})
-		pauses := func() bool {
-			hook, begin := pacer.Hook(t.Context()), time.Now()
-			<-time.After(time.Millisecond)
-			pacer.Flushed(time.Second)
+		},
+		"job of its own": func(t *testing.T, b *Backend) {
+			hook := b.o.Pacer.Hook(t.Context())
+			<-time.After(step)
+			b.o.Pacer.Flushed(time.Second)
 			must.OK(t, hook(1))
-			return time.Since(begin) > time.Millisecond
-		}
-		if !b.await(func() bool { return !pauses() }) {
-			t.Error("it pauses while the committer waits")
-		}
-		if !pauses() {
-			t.Error("it does not pause afterwards")
-		}
-	})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := open(t, newPath(t), Options{NoSync: true})
+				b.AppendRow(rev(1), false, []byte("row"))
+				b.Publish()
+				pauses := func() bool {
+					begin := time.Now()
+					work(t, b)
+					return time.Since(begin) > step
+				}
+				if !b.await(func() bool { return !pauses() }) {
+					t.Error("it pauses while the committer waits")
+				}
+				if !pauses() {
+					t.Error("it does not pause afterwards")
+				}
+			})
+		})
+	}
 }
 
 // The page that names the buckets is damaged between two commits. The estimate for a removal reads it first.

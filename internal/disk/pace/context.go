@@ -14,8 +14,8 @@ type pauseKey struct{}
 // urgent is the value of pauseKey for work that never pauses.
 type urgent struct{}
 
-// With returns a context for which [Yield] calls pause. If ctx has such a function already, that one stays: the
-// outermost caller knows who waits for the work.
+// With returns a context for which [Yield] calls pause. If ctx has such a function already, or is urgent, it stays as
+// it is: the outer caller knows who waits for the work.
 func With(ctx context.Context, pause func(context.Context)) context.Context {
 	if ctx.Value(pauseKey{}) != nil {
 		return ctx
@@ -23,7 +23,7 @@ func With(ctx context.Context, pause func(context.Context)) context.Context {
 	return context.WithValue(ctx, pauseKey{}, pause)
 }
 
-// Urgent returns a context whose work never pauses.
+// Urgent returns a context whose work never pauses, even if ctx comes from [With].
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, pauseKey{}, urgent{}) }
 
 // IsUrgent reports whether ctx comes from [Urgent]. Calls to other members pass that on.

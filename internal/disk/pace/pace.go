@@ -95,7 +95,8 @@ func (p *Pacer) Busy() {
 	}
 }
 
-// Hurry keeps all jobs from pausing until end is called. It is for a caller that holds up writes while it waits for them.
+// Hurry keeps all jobs from pausing until end is called. It is for a caller that holds up writes while it waits for
+// a job.
 func (p *Pacer) Hurry() (end func()) {
 	p.hurried.Add(1)
 	return func() { p.hurried.Add(-1) }
