@@ -267,23 +267,24 @@ func growth(size int64) int {
 }
 
 // watchRemap is called before a commit, and the returned function after it. A commit that may have to move
-// the memory map, and takes long, may be waiting for readers. Then the current file view is retired, and
-// leave returns true.
+// the memory map, and takes long, may be waiting for readers. Then the current file view is retired, bulk
+// work makes no pauses, and leave returns true.
 func (b *Backend) watchRemap() (leave func() (retired bool)) {
 	if b.total.Load()+remapZone < b.mapped {
 		return func() bool { return false }
 	}
 	file := b.state.Load().file
-	fired := make(chan struct{})
+	hurried := make(chan func(), 1) // gets the end of the hurry
 	timer := time.AfterFunc(remapPatience, func() {
-		defer close(fired)
 		file.retire()
+		hurried <- b.o.Pacer.Hurry()
 	})
 	return func() bool {
 		if timer.Stop() {
 			return false
 		}
-		<-fired
+		end := <-hurried
+		end()
 		return true
 	}
 }

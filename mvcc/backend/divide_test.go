@@ -159,6 +159,29 @@ func TestAwaitedWorkDoesNotPause(t *testing.T) {
 	}
 }
 
+// A long commit near the end of the memory map may be waiting for readers, too.
+func TestRemapHurriesReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, newPath(t), Options{NoSync: true, InitialMmap: 1})
+		pauses := func() bool {
+			ctx, begin := b.Background(t.Context()), time.Now()
+			<-time.After(time.Millisecond)
+			must.OK(t, pace.Yield(ctx))
+			return time.Since(begin) > time.Millisecond
+		}
+		leave := b.watchRemap()
+		early := pauses()
+		<-time.After(remapPatience)
+		late := pauses()
+		if leave() {
+			must.OK(t, b.renew(false))
+		}
+		if after := pauses(); !early || late || !after {
+			t.Errorf("a sweep pauses: early in the commit %t, late in it %t, after it %t", early, late, after)
+		}
+	})
+}
+
 // The page that names the buckets is damaged between two commits. The estimate for a removal reads it first.
 func TestRemovalBelowDamagedRoot(t *testing.T) {
 	b := open(t, newPath(t), Options{NoSync: true})

@@ -96,6 +96,7 @@ func (b *Backend) trim() {
 		return
 	}
 	db := b.db.Load()
+	defer b.o.Pacer.Hurry()()
 	for end := time.Now().Add(trimPatience); db.openReads() > 1; time.Sleep(readerCheck) { // one is the current view
 		if time.Since(b.trims.waited) < trimPause { // a long reader must not delay every commit
 			return

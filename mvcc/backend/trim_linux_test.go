@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -104,4 +106,35 @@ func TestTrimKeepsPagesInUse(t *testing.T) {
 	if trimmed == 0 {
 		t.Fatal("no trim has made a hole")
 	}
+}
+
+// A sweep of earlier pages ends within the patience of a trim only if it makes no pauses.
+func TestTrimHurriesReaders(t *testing.T) {
+	var free atomic.Int64
+	free.Store(pace.AmpleSpace)
+	path, o := newPath(t), tight(t, &free)
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, path, o)
+		var gone []RowID
+		for main := int64(1); main <= 100; main++ {
+			b.AppendRow(rev(main), false, make([]byte, 20_000))
+			gone = append(gone, RowID{Revision: rev(main)})
+		}
+		must.OK(t, advance(b))
+		reader := b.View()
+		b.DeleteRows(gone[1:])
+		must.OK(t, advance(b))
+		go func() {
+			defer reader.Release()
+			ctx := b.Background(t.Context())
+			for range trimPatience / 2 / time.Millisecond {
+				<-time.After(time.Millisecond)
+				_ = pace.Yield(ctx)
+			}
+		}()
+		free.Store(0)
+		if must.OK(t, b.Trim(t.Context())); b.Holes() == 0 {
+			t.Error("the trim has given up")
+		}
+	})
 }
