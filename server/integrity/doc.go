@@ -54,7 +54,8 @@
 // Changes are compared about once a second. Rows are compared after a compaction if, for each GB, 17 minutes have
 // passed since the last comparison or the leader's start. A member verifies its data file after its start, daily, and
 // for each backup or transfer. The members read their rows as background work, with pauses, unless a start or a repair
-// waits for the comparison.
+// waits for the comparison. One that has begun keeps its pauses, and so does the checksum that a small store computes
+// at a compaction, see mvcc.Store.HashKV.
 //
 // # Goroutines and locks
 //
