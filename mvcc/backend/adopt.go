@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // Adopt prepares a copy of another data file for the first member of a new cluster. It removes the
@@ -80,11 +82,6 @@ func adopt(tx *bbolt.Tx) error {
 
 // update calls change in a write transaction. It returns a panic of bbolt, which means a damaged
 // file, as an error.
-func update(db *bbolt.DB, change func(tx *bbolt.Tx) error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, p)
-		}
-	}()
-	return db.Update(change)
+func update(db *bbolt.DB, change func(tx *bbolt.Tx) error) error {
+	return pages.Guard(func() error { return db.Update(change) })
 }

@@ -165,5 +165,6 @@
 //
 // bbolt trusts its file. It would panic on a damaged one, partly in goroutines of its own. So Open first
 // checks the structure of all pages and returns an error that names the file. With a saved
-// index, most leaves are checked later.
+// index, most leaves are checked later. If [View.Row], [View.Scan] or [Backend.Snapshot] meets a page that was
+// damaged after its check, it sets Err, too.
 package backend

@@ -1,9 +1,7 @@
 package backend
 
 import (
-	"fmt"
 	"os"
-	"runtime/debug"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -56,18 +54,15 @@ func read(path string, f func(tx *bbolt.Tx) error) (err error) {
 	if err != nil {
 		return describe(path, err)
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = describe(path, fmt.Errorf("%w: %v", errDamaged, p))
+	err = pages.Guard(func() error {
+		db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+		if err != nil {
+			return err
 		}
-	}()
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+		defer func() { _ = db.Close() }() // only read
+		return db.View(f)
+	})
 	if err != nil {
-		return describe(path, err)
-	}
-	defer func() { _ = db.Close() }() // only read
-	if err := db.View(f); err != nil {
 		return describe(path, err)
 	}
 	return nil

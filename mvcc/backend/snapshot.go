@@ -40,9 +40,10 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data file %s: snapshot: %w", b.path, err)
 	}
-	pos, err := readPosition(tx)
-	if err != nil {
+	var pos Position
+	if err := pages.Guard(func() (err error) { pos, err = readPosition(tx); return err }); err != nil {
 		db.end(tx)
+		b.failDamaged(err) // the next commit would need the same pages
 		return nil, describe(b.path, err)
 	}
 	s := &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}

@@ -2,6 +2,8 @@ package backend
 
 import (
 	"bytes"
+	"fmt"
+	"runtime/debug"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -153,11 +155,31 @@ func (v *View) Row(rev Revision) ([]byte, bool) {
 	if v.cursor == nil {
 		v.cursor = v.file.cursors.Get().(*fileCursor)
 	}
-	row, ok := v.cursor.row(rev)
+	var row []byte
+	var ok bool
+	if v.guard(func() { row, ok = v.cursor.row(rev) }) != nil {
+		return nil, false
+	}
 	if len(row) >= largeRow && v.Cold() {
 		Prefetch(row)
 	}
 	return row, ok
+}
+
+// guard calls move, which moves a cursor. bbolt panics at a page that was damaged after its check, or that the disk
+// cannot read. That stops the backend, and is the error. It runs for each row, and is cheaper than [pages.Guard].
+func (v *View) guard(move func()) (err error) {
+	before, moved := debug.SetPanicOnFault(true), false
+	defer func() {
+		if debug.SetPanicOnFault(before); !moved {
+			damage := fmt.Errorf("%w: cannot be read: %v", errDamaged, recover())
+			v.backend.failDamaged(damage)
+			err = describe(v.backend.path, damage)
+		}
+	}()
+	move()
+	moved = true
+	return nil
 }
 
 // row returns the row at rev in the file.
@@ -239,7 +261,9 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 	start := EncodeRowKey(RowID{Revision: from})
 	unfetched := start.Bytes() // the first key that was not fetched; nil after the last leaf
 	warm := 0                  // rows until the next call of Cold
-	for k, row := c.Seek(start.Bytes()); k != nil; k, row = c.Next() {
+	var k, row []byte
+	seek, next := func() { k, row = c.Seek(start.Bytes()) }, func() { k, row = c.Next() }
+	for err = v.guard(seek); err == nil && k != nil; err = v.guard(next) {
 		if warm > 0 {
 			warm--
 		} else if unfetched != nil && bytes.Compare(k, unfetched) >= 0 {
@@ -265,7 +289,7 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 			}
 		}
 	}
-	return true, nil
+	return err == nil, err
 }
 
 // Bounds returns the revisions of the first and the last row, and whether there are rows.

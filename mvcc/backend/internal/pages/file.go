@@ -19,8 +19,8 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged.
-func guard(f func() error) (err error) {
+// Guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged.
+func Guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may have become shorter meanwhile
 	defer func() {
 		if p := recover(); p != nil {
@@ -47,7 +47,7 @@ type File struct {
 // Open returns the last commit of a file of size bytes. data is its memory map, or nil.
 func Open(from io.ReaderAt, size int64, data []byte) (File, error) {
 	f := File{from: from, data: data}
-	err := guard(func() error { return f.readMeta(uint64(size)) })
+	err := Guard(func() error { return f.readMeta(uint64(size)) })
 	return f, err
 }
 
@@ -78,7 +78,7 @@ func mapOf(db *bbolt.DB, size int64) []byte {
 
 // EmptyMap takes the first size bytes out of bbolt's memory map, so that closing db does not stall the process.
 func EmptyMap(db *bbolt.DB, size int64) {
-	_ = guard(func() error { adviseDone(mapOf(db, size)); return nil }) // bbolt has no map after a failure to move it
+	_ = Guard(func() error { adviseDone(mapOf(db, size)); return nil }) // bbolt has no map after a failure to move it
 }
 
 // DeclaredSize returns the size of the pages in use, by the meta page in head that declares more. ok reports whether

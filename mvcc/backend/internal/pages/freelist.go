@@ -17,7 +17,7 @@ import (
 // the file has the same contents after an error or a crash. sync makes the earlier writes durable.
 func (w *Walk) WriteFreelist(f io.WriterAt, sync func() error) error {
 	var list, meta page
-	if err := guard(func() error { list, meta = w.freelistCommit(); return nil }); err != nil {
+	if err := Guard(func() error { list, meta = w.freelistCommit(); return nil }); err != nil {
 		return err
 	}
 	for _, p := range []page{list, meta} {
@@ -80,7 +80,7 @@ func Used(tx *bbolt.Tx, from io.ReaderAt) (used Set, end uint64, err error) {
 	}
 	s := NewSweep(context.Background(), OfTx(tx, from), Hooks{})
 	if err = s.Run(); err == nil && f.HasFreelist() {
-		err = guard(func() error { _, err := s.reach(f.meta.freelist()); return err })
+		err = Guard(func() error { _, err := s.reach(f.meta.freelist()); return err })
 	}
 	return s.used, s.End, err
 }

@@ -48,7 +48,7 @@ type request struct{ id, blocks uint64 }
 func (p *planner) fetch(leaves []request, limit int) (n int) {
 	p.begin(leaves...)
 	p.submit()
-	_ = guard(func() error { // the reader of the leaf reports damage
+	_ = Guard(func() error { // the reader of the leaf reports damage
 		for ; n < len(leaves) && len(p.blocks) < limit; n++ {
 			p.complete(&leaves[n])
 		}

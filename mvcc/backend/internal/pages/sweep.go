@@ -78,7 +78,7 @@ func (s *Sweep) ListLeaves() error {
 	if err := s.Check(); err != nil {
 		return err
 	}
-	return guard(func() error {
+	return Guard(func() error {
 		return s.rowBranches(func(n node, lowest bool) error {
 			if !lowest {
 				return nil
@@ -128,7 +128,7 @@ func (s *Sweep) sparse() bool {
 		}
 	}
 	var blocks uint64
-	_ = guard(func() error { // the check of the leaf reports damage
+	_ = Guard(func() error { // the check of the leaf reports damage
 		s.fetchHeaders(len(sample), func(i int) uint64 { return sample[i] })
 		for _, id := range sample {
 			n := s.blocks(id)
@@ -167,7 +167,7 @@ func (s *Sweep) readSparse() error {
 // checkLeaf checks and visits the leaf at page id. data begins with that page, or is nil.
 func (s *Sweep) checkLeaf(id uint64, data page) error {
 	n := node{id: id}
-	err := guard(func() (err error) {
+	err := Guard(func() (err error) {
 		if n.page, err = s.page(id, data); err != nil {
 			return err
 		}

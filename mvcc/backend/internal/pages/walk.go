@@ -29,7 +29,7 @@ func (p place) isRows() bool { return p.depth == 1 && string(p.name) == RowBucke
 // Check checks the freelist and the buckets. The walk of a sweep or a survey leaves out the pages of the rows.
 func (w *Walk) Check() error {
 	w.used = newSet(w.End)
-	return guard(func() error {
+	return Guard(func() error {
 		if w.HasFreelist() {
 			if err := w.freelist(w.meta.freelist()); err != nil {
 				return err
