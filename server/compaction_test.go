@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
@@ -61,6 +62,26 @@ func TestCommitsOfCompactionAreSmall(t *testing.T) {
 		}
 		close(disk)
 		if err := n.applier.WaitCompacted(within(t, testWait)); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// A long interval between commits does not slow a compaction down.
+func TestCompactionWithLongBatchInterval(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		const batch, rows = 10, 500
+		c.cfgs[0].CompactionBatch, c.cfgs[0].BatchInterval = batch, time.Minute
+		n := c.run().nodes[0]
+		for range rows {
+			put(t, n, "k", "v")
+		}
+		if _, err := n.Compact(t.Context(), &rpcpb.CompactionRequest{Revision: n.Revision()}); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.applier.WaitCompacted(within(t, 5*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 	})
