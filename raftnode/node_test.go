@@ -107,7 +107,8 @@ func TestFollowerAnswersAfterDisk(t *testing.T) {
 		released := false
 		c.set(func() {
 			c.observe = func(m *raftpb.Message) {
-				if m.GetFrom() == slow.id && m.GetType() == raftpb.MsgAppResp && m.GetIndex() >= index && !released {
+				acks := m.GetType() == raftpb.MsgAppResp && !m.GetReject() // it rejects one that has overtaken the entry
+				if acks && m.GetFrom() == slow.id && m.GetIndex() >= index && !released {
 					early++
 				}
 			}
