@@ -35,7 +35,7 @@ func Failover(seed uint64, dir string) *Result {
 		f.delay = time.Duration(1+rng.IntN(25)) * time.Millisecond
 		c.network.set(func() { c.network.weather.delay = f.delay })
 	}
-	steps := []func(leader *member){f.killLeader, f.restartOne, f.refuseMinority, f.refuseLivingLeader}
+	steps := []func(leader *member){f.killLeader, f.restartOne, f.refuseMinority, f.refuseLivingLeader, f.readInMinority}
 	rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	if seed%3 == 0 {
 		c.all()[0].flags = func(cfg *server.Config) { cfg.MaxFormatLevel = members.OriginLevel }
@@ -242,4 +242,37 @@ func (f *failover) wantLease(ctx context.Context, n *server.Node, id int64, unti
 	if f.now() < until && !slices.ContainsFunc(r.GetLeases(), func(l *rpcpb.LeaseStatus) bool { return l.ID == id }) {
 		f.violate("a lease that the old leader has renewed until %.4fs ended early (%v)", until.Seconds(), err)
 	}
+}
+
+// readInMinority puts a firewall around the largest minority that contains the leader. The majority
+// elects a successor and writes, while the minority still follows the old leader. No member of the
+// minority may answer a linearizable read without that write.
+func (f *failover) readInMinority(leader *member) {
+	others, followers := f.others(leader), f.shape.members/2-1
+	minority, majority := append([]*member{leader}, others[:followers]...), others[followers:]
+	f.timeline.add("fault", "begins: a firewall separates the leader %s and %d followers from the majority", leader.name, followers)
+	f.network.firewall(0, minority, majority)
+	defer f.network.set(func() { clear(f.network.cuts) })
+	const key = "majority"
+	n, life := majority[0].live()
+	write := f.do(life, 1, majority[0].i, n, request{then: []action{{kind: put, key: key, value: key}}})
+	if !write.known {
+		f.violate("a write through the majority failed: %v", write)
+		return
+	}
+	var reads sync.WaitGroup
+	for _, m := range minority {
+		n, life := m.live()
+		if m != leader && n.Leader() == leader.id && leader.running().Leader() == leader.id {
+			f.reached(readUnderOldLeader)
+		}
+		reads.Go(func() {
+			ctx, cancel := context.WithTimeout(life, 2*nominalTick)
+			defer cancel()
+			if read := f.do(ctx, 2, m.i, n, request{then: []action{{kind: get, key: key}}}); read.known && read.results[0].cell.Value != key {
+				f.violate("%s in the minority missed the acknowledged write of revision %d: %v", m.name, write.rev, read)
+			}
+		})
+	}
+	reads.Wait()
 }

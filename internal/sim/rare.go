@@ -26,6 +26,7 @@ const (
 	copyTookOver
 	quickElection
 	renewedAfterElection
+	readUnderOldLeader
 	killedBelowTheLevel
 	indexLoaded
 	entriesFromDisk
@@ -65,6 +66,7 @@ var combinationNames = [combinations]string{
 	copyTookOver:         "copy starts first, and is undone",
 	quickElection:        "quick election",
 	renewedAfterElection: "old leader renews after a quick election",
+	readUnderOldLeader:   "follower of a replaced leader is asked to read",
 	killedBelowTheLevel:  "leader killed while the format level is held",
 	writeRepeated:        "write that is answered twice",
 	outcomeDropped:       "write whose outcome was dropped",
