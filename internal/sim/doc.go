@@ -68,7 +68,8 @@
 //     once, and is answered when there is a new leader (loseLeader).
 //   - The last compaction of each member ends, although nobody waits for it (checkCompactions).
 //   - The registers once more, with porcupine and a specification that shares no code with the
-//     other checks (registersModel).
+//     other checks (registersModel). Revisions fix the order of the requests, so porcupine needs few
+//     steps for either verdict (opChecker.linearize).
 //   - Leases. No lease ends early, or is reported as ended or nearly ended, before its TTL since
 //     the last renewal is over. It ends at most leaseSlack after an undisturbed TTL. After a revoke
 //     was acknowledged, no renewal succeeds. A lease that survives the loss of the leader, without
@@ -88,7 +89,8 @@
 //   - The resource that an exclusive lock protects. It accepts no fencing token after a larger one,
 //     and refuses no holder.
 //   - The locks once more, with porcupine and a specification that does not use the ledger
-//     (lockModel).
+//     (lockModel). Both uses of porcupine have a limit of steps, and none of time. A run that
+//     exceeds it has failed (Result.Linearize).
 //   - What users have seen and done, against the times and revisions at which their permissions and
 //     passwords were changed (userAdmin.check).
 //   - Checksums of all members at the same revision, and all keys of all members at the end. A
@@ -124,7 +126,8 @@
 // A second drill, [Failover], has one fault at a time. A killed leader costs one election and a short pause, but
 // the election timeout while a member holds the format level. A planned stop costs no more. A firewall between the
 // leader and a minority causes no election, but at most one handover. A living leader behind a firewall contradicts
-// nothing that its successor does with leases.
+// nothing that its successor does with leases. A minority that still follows it answers no linearizable read with old
+// data. With five voters, that minority includes a follower, whose question must not count as proof of leadership.
 //
 // A third drill, [CatchUp], lets one member at a time miss writes. It must get entries from disk and no snapshot, also
 // after a restart of all others or a change of the leader. If the entries outgrow the data, if the disks fill up, or if

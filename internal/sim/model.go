@@ -1,31 +1,47 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/anishathalye/porcupine"
 )
 
-// This file checks the registers a second time: with a sequential specification, and porcupine's
-// search for an order that satisfies it. It shares no code with verify.go.
+// This file checks the registers a second time, with porcupine and a sequential specification. It
+// shares no code with verify.go.
+//
+// A free search takes exponential time in the number of requests without an answer. So each request
+// first gets its place in the order, and porcupine checks that order against the specification and
+// real time. That takes at most n*(n+1) steps for n requests, whatever the verdict.
+//
+//   - The specification accepts only ascending revisions, and a write only before all other requests
+//     of its revision. These others change nothing, so the order of their calls is as good as any.
+//   - A request without an answer gets a revision from the ledger (assignRevisions), or is left out
+//     because it has changed nothing.
+//
+// Both steps only remove orders that porcupine could choose. So it accepts no history that is not
+// linearizable, even if the ledger is wrong. It rejects a history only if no linearization has the
+// writes that the watchers received.
 
-// registers is the state of the specification: the value of each register, empty if it does not
-// exist, and the newest revision. It is small and comparable because the search creates and
-// compares many states.
+// registers is the state of the specification.
 type registers struct {
-	values [maxKeys]string
-	rev    int64
+	values [maxKeys]string // empty if the register does not exist
+	rev    int64           // the newest revision
+	steps  int             // number of requests so far
 }
 
 // register returns the index of a key in registers.values.
 func register(key string) int { return int(key[len(registerPrefix)] - '0') }
 
-// outcome is what a client received, and what the ledger adds to it.
+// outcome is what a client received, and what linearize adds to it.
 type outcome struct {
 	known bool
-	rev   int64 // 0 if unknown
+	rev   int64
+	place int // number of requests before this one
 	op    *op
 }
 
@@ -34,6 +50,9 @@ func registersModel() porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return registers{rev: 1} },
 		Step: func(s, in, out any) (bool, any) {
+			if s.(registers).steps != out.(outcome).place {
+				return false, s
+			}
 			next, ok := s.(registers).step(in.(request), out.(outcome))
 			return ok, next
 		},
@@ -53,7 +72,7 @@ func registersModel() porcupine.Model {
 }
 
 func (s registers) step(r request, out outcome) (next registers, ok bool) {
-	if out.rev != 0 && out.rev < s.rev {
+	if out.rev < s.rev {
 		return s, false
 	}
 	holds := true
@@ -82,40 +101,109 @@ func (s registers) step(r request, out outcome) (next registers, ok bool) {
 			next.values[register(a.key)] = ""
 		}
 	}
-	switch {
-	case out.rev == 0 && wrote:
-		next.rev++ // by one or more
-	case out.rev == 0:
-	case wrote && out.rev <= s.rev:
-		return s, false
-	default:
-		next.rev = out.rev
-	}
-	return next, true
+	next.rev, next.steps = out.rev, s.steps+1
+	return next, !wrote || out.rev > s.rev
 }
 
-// linearize searches for a sequential order of the requests for registers. The ledger decides about
-// an op without an answer. It took effect at the revision that contains its values, or never if
-// there is none. An op that only deletes may take effect at any time after its call, or never.
+// linearize checks the requests for registers with porcupine, in at most the given number of steps.
 func (v *opChecker) linearize(atMost int) (porcupine.CheckResult, porcupine.LinearizationInfo) {
-	var ops []porcupine.Operation
+	var answered, open []*op
 	for _, o := range v.c.history.ops {
-		if o.req.serializable || o.req.at > 0 || !strings.HasPrefix(o.req.then[0].key, registerPrefix) {
-			continue
+		switch {
+		case o.refused || o.req.serializable || o.req.at > 0 || !strings.HasPrefix(o.req.then[0].key, registerPrefix):
+		case o.known:
+			answered = append(answered, o)
+		default:
+			open = append(open, o)
 		}
-		out := outcome{known: o.known, rev: o.rev, op: o}
-		back := int64(o.back)
-		if !o.known {
-			back = math.MaxInt64
-			for out.rev = range v.puts[o] {
-			}
-			if out.rev == 0 && (o.refused || !deletesOnly(o.req)) {
-				continue
-			}
+	}
+	var writes, reads []outcome
+	assigned := assignRevisions(v.r, answered, open)
+	for _, o := range open {
+		if rev, ok := assigned[o]; ok {
+			writes = append(writes, outcome{rev: rev, op: o})
 		}
-		ops = append(ops, porcupine.Operation{ClientId: o.client, Input: o.req, Output: out, Call: int64(o.call), Return: back})
+	}
+	for _, o := range answered {
+		if out := (outcome{known: true, rev: o.rev, op: o}); o.writes() {
+			writes = append(writes, out)
+		} else {
+			reads = append(reads, out)
+		}
+	}
+	slices.SortStableFunc(reads, func(a, b outcome) int { return cmp.Compare(a.op.call, b.op.call) })
+	order := append(writes, reads...)
+	slices.SortStableFunc(order, func(a, b outcome) int { return cmp.Compare(a.rev, b.rev) })
+
+	ops := make([]porcupine.Operation, len(order))
+	for i, out := range order {
+		out.place = i
+		ops[i] = porcupine.Operation{ClientId: out.op.client, Input: out.op.req, Output: out, Call: int64(out.op.call), Return: math.MaxInt64}
+		if out.known {
+			ops[i].Return = int64(out.op.back)
+		}
 	}
 	return search(registersModel(), ops, atMost)
+}
+
+// assignRevisions returns the revisions at which requests without an answer took effect. Deletions
+// carry no value, so several requests may fit a revision, and one request several revisions. The
+// result is a maximum bipartite matching: it explains all revisions if that is possible.
+func assignRevisions(r *replay, answered, open []*op) map[*op]int64 {
+	fitting, assigned := fittingRequests(r, answered, open), map[*op]int64{}
+	var assign func(rev int64, tried map[*op]bool) bool
+	assign = func(rev int64, tried map[*op]bool) bool {
+		for _, o := range fitting[rev] {
+			if tried[o] {
+				continue
+			}
+			tried[o] = true
+			if other, taken := assigned[o]; !taken || assign(other, tried) {
+				assigned[o] = rev
+				return true
+			}
+		}
+		return false
+	}
+	for _, rev := range slices.Sorted(maps.Keys(fitting)) {
+		assign(rev, map[*op]bool{})
+	}
+	return assigned
+}
+
+// fittingRequests returns the open requests that fit each change of registers without an answered
+// write. Such a request causes exactly that change. It began no later than the first answer with
+// that revision or a newer one.
+func fittingRequests(r *replay, answered, open []*op) map[int64][]*op {
+	written := map[int64]bool{}
+	for _, o := range answered {
+		written[o.rev] = written[o.rev] || o.writes()
+	}
+	fitting := map[int64][]*op{}
+	var after registers
+	for rev := int64(firstRevision); rev <= r.last; rev++ {
+		before := after
+		for _, e := range r.l.changes[rev].events {
+			if strings.HasPrefix(e.key, registerPrefix) {
+				after.values[register(e.key)] = e.cell.Value
+			}
+		}
+		if written[rev] || after == before {
+			continue
+		}
+		latest := never
+		for _, o := range answered {
+			if o.rev >= rev {
+				latest = min(latest, o.back)
+			}
+		}
+		for _, o := range open {
+			if next, _ := before.step(o.req, outcome{rev: rev}); o.call <= latest && next.values == after.values {
+				fitting[rev] = append(fitting[rev], o)
+			}
+		}
+	}
+	return fitting
 }
 
 // search runs porcupine on a model without partitions, and gives up after a number of steps. A limit of time would check
@@ -133,22 +221,4 @@ func search(model porcupine.Model, ops []porcupine.Operation, steps int) (porcup
 		answer = porcupine.Unknown
 	}
 	return answer, info
-}
-
-// deletesOnly reports whether a request has a branch that deletes and puts nothing.
-func deletesOnly(r request) bool {
-	for _, actions := range [][]action{r.then, r.orElse} {
-		puts, removes := 0, 0
-		for _, a := range actions {
-			if a.kind == put {
-				puts++
-			} else if a.kind == remove {
-				removes++
-			}
-		}
-		if puts == 0 && removes > 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -27,20 +27,18 @@ type series struct {
 	begin   time.Time
 	stop    context.CancelFunc // stops all processes
 
-	mu        sync.Mutex // guards the fields below
-	out       io.Writer
-	started   int
-	done      int
-	failed    []uint64
-	undecided []uint64 // seeds for which porcupine did not finish; everything else was checked
-	sum       Stats
+	mu      sync.Mutex // guards the fields below
+	out     io.Writer
+	started int
+	done    int
+	failed  []uint64
+	sum     Stats
 }
 
 // seedResult is the result that a process leaves in its directory, in the file resultName.
 type seedResult struct {
 	Stats  Stats
 	Broken bool
-	Unsure bool
 }
 
 // coveringSeeds is the number of successive seeds that must reach all rare combinations. The number of a seed selects
@@ -171,9 +169,6 @@ func (s *series) record(seed uint64, c seedResult, text []byte, err error) {
 	defer s.mu.Unlock()
 	s.done++
 	s.sum.Add(c.Stats)
-	if c.Unsure {
-		s.undecided = append(s.undecided, seed)
-	}
 	if err != nil {
 		s.failed = append(s.failed, seed)
 		if !s.goOn {
@@ -191,9 +186,6 @@ func (s *series) end(ctx context.Context) (passed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fmt.Fprintf(s.out, "counts: %+v\n", s.sum)
-	if len(s.undecided) > 0 {
-		fmt.Fprintf(s.out, "porcupine did not finish for seeds %v; all other checks passed\n", s.undecided)
-	}
 	covered := s.done < coveringSeeds || len(s.sum.Rare.Missing()) == 0
 	if !covered {
 		fmt.Fprintf(s.out, "no seed has reached: %q\n", s.sum.Rare.Missing())

@@ -97,7 +97,7 @@ type Result struct {
 	Plan       []Fault
 	Violations []Violation // in order of time
 	Report     string      // text for people, empty if there is no violation
-	Unsure     bool        // porcupine did not finish within its steps; everything else was checked
+	Unsure     bool        // porcupine did not finish within its steps, which is one of the violations
 
 	cluster *cluster
 	checker *opChecker
@@ -106,7 +106,7 @@ type Result struct {
 }
 
 // Linearize checks the history of the registers and locks with porcupine, for at most the given
-// number of steps per history.
+// number of steps per history. It adds a violation if these are not enough.
 func (r *Result) Linearize(atMost int) {
 	if r.checker == nil {
 		return
@@ -121,6 +121,9 @@ func (r *Result) Linearize(atMost int) {
 		r.visual = &info
 	case porcupine.Unknown:
 		r.Unsure = true
+	}
+	if r.Unsure {
+		r.add(Violation{r.Stats.Virtual, fmt.Sprintf("porcupine did not decide within %d steps whether the answers are linearizable", atMost)})
 	}
 }
 

@@ -33,8 +33,7 @@ var (
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
 
-// linearizeFor is the limit of porcupine's steps for each history, which take a few seconds. One history in fifty needs
-// many more, and would cost more than its whole run. The ledger decides about it anyway.
+// linearizeFor is the limit of porcupine's steps for each history. A seed that needs more has failed.
 const linearizeFor = 3_000_000
 
 // TestSeeds runs clusters under faults, each seed in a process of its own (see series). A failure
@@ -83,7 +82,7 @@ func runAlone(t *testing.T, seed uint64, dir string) {
 		r.Stats.Add(drilled.Stats)
 	}
 	took := time.Since(begin)
-	data, err := json.Marshal(seedResult{r.Stats, len(r.Violations) > 0, r.Unsure})
+	data, err := json.Marshal(seedResult{r.Stats, len(r.Violations) > 0})
 	if err == nil {
 		err = os.WriteFile(filepath.Join(dir, resultName), data, 0o600)
 	}
