@@ -2,7 +2,7 @@
 #
 #   make build       build the program bin/coordd
 #   make dist        write archives, packages and images to dist/. PLATFORMS selects some, as in linux/amd64.
-#   make test        run the tests that need only Go, except the long ones of the next seven targets
+#   make test        run the tests that need only Go, except the long ones of the next eight targets
 #   make test-long   test real processes with etcd's client, and run the tests of the simulation
 #   make interop     test with other people's programs, such as etcd, Kubernetes, Prometheus and Chromium.
 #                    A test is skipped if its program is not installed.
@@ -10,6 +10,8 @@
 #   make faults      test real processes under faults, for about a minute
 #   make power       cut the power of members on real ext4 and XFS, as root, for less than a minute.
 #                    CUTS is the number of cuts of a longer run.
+#   make damage      damage the files of real processes, for less than a minute. FAULTS is the number of
+#                    faults of a longer run. DAMAGE has other flags, such as -help.
 #   make releases    test against earlier releases. Two are built from the git history, and with
 #                    RELEASES=-all the others, too.
 #   make test-install test the results of make dist, go install, and the source for other platforms
@@ -38,6 +40,8 @@ ONLY        ?= .
 ETCD        ?=
 RELEASES    ?=
 CUTS        ?= 0
+FAULTS      ?= 0
+DAMAGE      ?=
 BENCH       ?= -page ../docs/performance.md
 SICK        ?= -parallel 2
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -49,7 +53,7 @@ core    := $(patsubst %,./%/...,server pkg wal snap mvcc lease watch raftnode pe
 # The packages of the module tests/ that have a target of their own. make test runs all others.
 interop := commands front inputs interchange monitoring recovery takeover
 long    := integration scenarios load
-apart   := $(interop) $(long) helm install conformance power releases robustness
+apart   := $(interop) $(long) helm install conformance power damage releases robustness
 
 # Most tests wait more than they compute. So at least four packages run at once, and four tests of each.
 jobs    := $(shell n=$$(getconf _NPROCESSORS_ONLN); echo $$((n > 4 ? n : 4)))
@@ -63,7 +67,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power releases check race race-build fuzz sim mutations bench bench-sick gen
+.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power damage releases check race race-build fuzz sim mutations bench bench-sick gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -93,6 +97,9 @@ faults: build
 # Each step has its own time limit, so a run with CUTS has none.
 power: build
 	cd tests && $(test_program) $(if $(filter 0,$(CUTS)),,-timeout 0) -parallel $(jobs) -v ./power -cuts $(CUTS)
+
+damage: build
+	cd tests && $(test_program) $(if $(filter 0,$(FAULTS)),,-timeout 0) -v ./damage -args -faults $(FAULTS) $(DAMAGE)
 
 releases: build
 	cd tests && $(test_program) -parallel $(jobs) -v ./releases $(RELEASES)
