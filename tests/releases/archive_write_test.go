@@ -79,18 +79,25 @@ func (f *archiveFolder) archivePut(t *testing.T, m *cluster.Member, program, key
 	t.Helper()
 	must.Get(connect(t, nil, "root", m.ClientURL).Put(t.Context(), key, "v"))(t)
 	state := stateOf(t, m)
-	cluster.Eventually(t, limit, func() error {
-		r := cluster.RunCommand(t, limit, program, f.command("verify", allKeys, "--latest")...)
-		if r.Code != 0 || verifiedRevision(t, r.Stdout) != state.Revision {
-			return fmt.Errorf("the archive lacks revision %d: %+v", state.Revision, r)
-		}
-		return nil
-	})
+	f.awaitRevision(t, program, state.Revision)
 	return state
 }
 
-// write fills the folder by running a program. It takes a minute, after which the leader merges its logs.
-func (f *archiveFolder) write(t *testing.T, program string) {
+// awaitRevision waits until a program verifies the archive up to a revision.
+func (f *archiveFolder) awaitRevision(t *testing.T, program string, revision int64) {
+	t.Helper()
+	cluster.Eventually(t, limit, func() error {
+		r := cluster.RunCommand(t, limit, program, f.command("verify", allKeys, "--latest")...)
+		if r.Code != 0 || verifiedRevision(t, r.Stdout) != revision {
+			return fmt.Errorf("the archive lacks revision %d: %+v", revision, r)
+		}
+		return nil
+	})
+}
+
+// write fills the folder by running a release. It takes a minute, after which the leader merges its logs.
+func (f *archiveFolder) write(t *testing.T, r *release) {
+	program := r.program(t)
 	must.OK(t, os.Mkdir(f.url(), 0o700))
 	f.writeKeys(t)
 	m := f.member
@@ -112,12 +119,14 @@ func (f *archiveFolder) write(t *testing.T, program string) {
 		awaitLog(t, m, "wrote a snapshot to the archive")
 	}
 	f.archivePut(t, m, program, "in a merged log")
-	cluster.Eventually(t, 3*limit, func() error {
-		if from, _ := f.newestLog(t); from >= firstEnd {
-			return fmt.Errorf("the logs of both runs are not merged: the newest begins after %d", from)
-		}
-		return nil
-	})
+	if f.lastKey == f.firstKey || r.number == "0.4.0" { // later releases merge no logs across a change of the key
+		cluster.Eventually(t, 3*limit, func() error {
+			if from, _ := f.newestLog(t); from >= firstEnd {
+				return fmt.Errorf("the logs of both runs are not merged: the newest begins after %d", from)
+			}
+			return nil
+		})
+	}
 	a.Last = f.archivePut(t, m, program, "in a single log")
 	m.Stop()
 	a.Periods = f.periods(t, program)
@@ -146,7 +155,7 @@ func (r *release) storedArchive(t *testing.T, kind archiveKind) (f *archiveFolde
 	f = &archiveFolder{archiveKind: kind, dir: t.TempDir()}
 	f.member = cluster.PrepareWith(t, 1, storedIn(f.dir, t.TempDir()), often, "--bcrypt-cost=4").Members[0]
 	if name := r.number + "-archive-" + kind.name; *rewrite {
-		f.write(t, r.program(t))
+		f.write(t, r)
 		store(t, name, f.dir)
 	} else {
 		unpack(t, name, f.dir)

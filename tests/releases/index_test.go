@@ -2,53 +2,85 @@ package releases
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
-// This release uses the saved index of earlier ones, and the previous release uses the new one. Release 0.3
-// refuses it, and loses nothing. See docs/upgrade.md.
+// The saved index is only a cache. A release loads that of another one or refuses it, and loses nothing
+// in either case. See docs/upgrade.md.
 func TestSavedIndexOnTheWayThereAndBack(t *testing.T) {
-	t.Run("0.3", func(t *testing.T) {
-		indexThereAndBack(t, releases[4], "cannot use the saved index", "its checksum is wrong")
-	})
-	t.Run(previous.number, func(t *testing.T) { indexThereAndBack(t, previous, "loaded the saved index") })
+	t.Parallel()
+	for _, r := range releases[4:] { // earlier ones save no index
+		t.Run(r.number, func(t *testing.T) { indexThereAndBack(t, r) })
+	}
 }
 
-// indexThereAndBack upgrades a member and goes back. Then its log must have the texts of back.
-func indexThereAndBack(t *testing.T, r *release, back ...string) {
-	const keys = 80 // an index is saved from 64 MiB of data on
-	old := r.programIfBuilt(t)
+// indexThereAndBack upgrades a member, goes back, and upgrades it again. Each program begins with the
+// saved index of the other one, and with its mark in the data file.
+func indexThereAndBack(t *testing.T, r *release) {
+	const keys = 70 // earlier releases save an index from 64 MiB of data on
+	old, current := r.programIfBuilt(t), cluster.Program(t)
 	m := cluster.NewMember(t, "m")
 	value := strings.Repeat("v", 1<<20)
-	for round, x := range []struct {
-		program string
-		args    []string
-		logs    []string
-	}{
-		{old, nil, nil},
-		{cluster.Program(t), []string{r.hold()}, []string{"loaded the saved index"}},
-		{old, nil, back},
-	} {
-		m.Use(x.program, x.args...)
+	var want []string
+	start := func(program string, args ...string) *clientv3.Client {
+		t.Helper()
+		m.Use(program, args...)
 		m.Restart(t)
-		for _, text := range x.logs {
-			awaitLog(t, m, text)
-		}
 		c := connect(t, nil, "", m.ClientURL)
-		for i := range keys {
-			key := fmt.Sprint(i)
-			same := clientv3.Compare(clientv3.Version(key), "=", round)
-			if !must.Get(c.Txn(t.Context()).If(same).Then(clientv3.OpPut(key, value)).Commit())(t).Succeeded {
-				t.Fatalf("key %s does not have version %d", key, round)
-			}
+		if want == nil {
+			return c
 		}
-		awaitLog(t, m, "saved the index")
+		if log := m.Log(); !strings.Contains(log, "loaded the saved index") && !strings.Contains(log, "cannot use the saved index") {
+			t.Fatalf("%s has found no saved index", program)
+		}
+		wantSame(t, contents(t, c, false), want)
+		return c
+	}
+	// change writes keys, and makes the member save a new index by deleting the present one.
+	change := func(c *clientv3.Client, n int) {
+		t.Helper()
+		for i := range n {
+			must.Get(c.Put(t.Context(), fmt.Sprint(i), value))(t)
+		}
+		index := backend.IndexPath(datadir.Dir{Root: m.Dir}.Data())
+		must.OK(t, os.RemoveAll(index))
+		cluster.Eventually(t, limit, func() error {
+			_, err := os.Stat(index)
+			return err
+		})
+		must.Get(c.Put(t.Context(), "newer than the index", "v"))(t)
+		want = contents(t, c, false)
+	}
+	stop := func() {
+		t.Helper()
+		wantNoDifference(t, m)
 		m.Stop()
 	}
+
+	change(start(old), keys)
+	stop()
+
+	change(start(current, r.hold()), 3)
+	snapshot := filepath.Join(t.TempDir(), snapshotFile)
+	run(t, current, "snapshot", "save", snapshot, "--endpoints", m.ClientURL)
+	stop()
+	restored := startFromSnapshot(t, old, snapshot)
+	wantSame(t, contents(t, connect(t, nil, "", restored.ClientURL), false), want)
+	restored.Kill()
+
+	change(start(old), 3)
+	stop()
+
+	start(current, r.hold())
+	stop()
 }

@@ -99,7 +99,13 @@ func restored(t *testing.T, snapshot string, flags ...string) *cluster.Member {
 func restoredBy(t *testing.T, command []string) *cluster.Member {
 	t.Helper()
 	m := cluster.NewMember(t, "restored")
-	run(t, cluster.Program(t), append(command, "--data-dir", m.Dir, "--name", m.Name,
-		"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)...)
+	restoreInto(t, cluster.Program(t), m, command)
 	return m
+}
+
+// restoreInto runs such a command of a program, to create the data of a member.
+func restoreInto(t *testing.T, program string, m *cluster.Member, command []string) {
+	t.Helper()
+	run(t, program, append(command, "--data-dir", m.Dir, "--name", m.Name,
+		"--initial-cluster", m.Name+"="+m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)...)
 }

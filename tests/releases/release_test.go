@@ -37,6 +37,7 @@ type release struct {
 	stored  bool   // whether its data are in testdata, so that only -all builds it
 	users   bool   // whether it has authentication
 	archive bool   // whether it has the archive; those that it has written are in testdata
+	secret  bool   // whether it has secrets; one that it has made is in testdata, with credentials and data
 	clock   string // the --revision-clock with which a restore creates data that it can open
 	// tooOld matches its last words after it has read data of a higher level.
 	tooOld *regexp.Regexp
@@ -60,7 +61,8 @@ var releases = []*release{
 	{number: "0.2.1", commit: "dcd75b4", level: "2", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.2.2", commit: "dea3340", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
 	{number: "0.3", commit: "1d9e69f", level: "3", stored: true, users: true, clock: "short", tooOld: tooOld},
-	{number: "0.4.0", commit: "ff970483", level: "4", users: true, archive: true, clock: "short", tooOld: tooOld},
+	{number: "0.4.0", commit: "ff970483", level: "4", stored: true, users: true, archive: true, clock: "short", tooOld: tooOld},
+	{number: "0.5.0", commit: "1e9b829f", level: "5", users: true, archive: true, secret: true, clock: "short", tooOld: tooOld},
 }
 
 // previous is the last release.

@@ -43,34 +43,6 @@ func publicModules(t *testing.T, source string) (dirs []string) {
 var permitted = regexp.MustCompile(`^- \./((embed|server)\.Version: value changed from .*|member\.MaxLevel: value changed from ` +
 	previous.level + ` to ` + newest + `)$`)
 
-// movedPackages replaces the paths that internal packages had in the previous release. Exported fields have their types.
-var movedPackages = strings.NewReplacer(
-	"/internal/archive.", "/internal/backup/archive.", "/internal/outcome.", "/internal/tables/outcome.",
-	"/internal/quota.", "/internal/tables/quota.", "/internal/timeline.", "/internal/tables/timeline.")
-
-// onlyMoved reports whether apidiff has found no more than the new path of an internal package, which no program can
-// import.
-func onlyMoved(change string) bool {
-	name, types, _ := strings.Cut(change, ": changed from ")
-	from, to, ok := strings.Cut(types, " to ")
-	hiddenByAlias := name == "- ./embed/offsite.Driver"
-	return ok && movedPackages.Replace(from) == to && (from != to || hiddenByAlias)
-}
-
-func TestOnlyMovesArePermitted(t *testing.T) {
-	for change, want := range map[string]bool{
-		"- ./a.B: changed from *m/internal/quota.Table to *m/internal/tables/quota.Table": true,
-		"- ./a.B: changed from *m/internal/quota.Table to *m/internal/tables/quota.List":  false,
-		"- ./a.B: changed from *m/internal/quota.Table to m/internal/tables/quota.Table":  false,
-		"- ./a.B: changed from C to C": false,
-		"- ./a.B: removed":             false,
-	} {
-		if onlyMoved(change) != want {
-			t.Errorf("%s: want %t", change, want)
-		}
-	}
-}
-
 // The tests of this file need only the previous release, which has passed them against the one before.
 func TestNoExportedNameIsLost(t *testing.T) {
 	source := filepath.Dir(previous.program(t))
@@ -91,7 +63,7 @@ func keepsNames(t *testing.T, source, dir string) {
 	defer os.RemoveAll(filepath.Join(old, "planted"))
 	must.Get(output(old, "go", "run", apidiff, "-m", "-w", api, module))(t)
 	changes := lines(must.Get(output(filepath.Join(root, dir), "go", "run", apidiff, "-m", "-incompatible", api, module))(t))
-	changes = slices.DeleteFunc(slices.DeleteFunc(changes, permitted.MatchString), onlyMoved)
+	changes = slices.DeleteFunc(changes, permitted.MatchString)
 	wantSame(t, changes, []string{"- package " + module + "/planted: removed"})
 }
 
