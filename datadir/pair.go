@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 
 	"github.com/coordd/coordd/wal"
 )
@@ -22,11 +23,15 @@ func (d Dir) Pair(o wal.Options) error {
 		_, err := d.fs().List(d.WALDir()) // a directory that cannot be read may have no WAL
 		return err
 	}
-	text := []byte(rand.Text() + "\n")
-	for _, dir := range []string{d.Member(), d.WALDir()} {
+	return d.writePair(rand.Text()+"\n", o, d.Member(), d.WALDir())
+}
+
+// writePair writes the file pairName in each of the directories.
+func (d Dir) writePair(text string, o wal.Options, dirs ...string) error {
+	for _, dir := range dirs {
 		f, err := d.fs().Create(filepath.Join(dir, pairName))
 		if err == nil {
-			if _, err = f.WriteAt(text, 0); err == nil && !o.UnsafeNoSync {
+			if _, err = f.WriteAt([]byte(text), 0); err == nil && !o.UnsafeNoSync {
 				err = errors.Join(f.Sync(), d.fs().SyncDir(dir))
 			}
 			err = errors.Join(err, f.Close())
@@ -45,7 +50,7 @@ func (d Dir) CheckPair() error {
 	}
 	own, err1 := d.readPair(d.Member())
 	other, err2 := d.readPair(d.WALDir())
-	if err := errors.Join(err1, err2); err != nil || own == other {
+	if err := errors.Join(err1, err2); err != nil || own == other || harmed(own, other) || harmed(other, own) {
 		return err
 	}
 	return fmt.Errorf("the WAL in %s does not belong to data directory %s, since %s and %s differ or one is missing: "+
@@ -53,11 +58,47 @@ func (d Dir) CheckPair() error {
 		d.WALDir(), d.Root, filepath.Join(d.WALDir(), pairName), filepath.Join(d.Member(), pairName))
 }
 
-// readPair returns the text of the file pairName in dir, or "" if there is none.
+// pairText matches the content of a sound file pairName.
+var pairText = regexp.MustCompile(`^[A-Z2-7]{26,}\n$`)
+
+// noPair stands for the content of a file pairName that does not exist.
+const noPair = "none"
+
+// harmed reports whether text is what a disk has made of sound. Two random texts differ in almost all places.
+func harmed(text, sound string) bool {
+	if text == sound || text == noPair || !pairText.MatchString(sound) {
+		return false
+	}
+	differences := 0
+	for i := range min(len(text), len(sound)) {
+		if text[i] != sound[i] {
+			differences++
+		}
+	}
+	return differences == 1 || !pairText.MatchString(text)
+}
+
+// MendPair repairs a damaged mark of [Dir.Pair] from the other one. The caller has the lock, and has opened the
+// WAL and the data file.
+func (d Dir) MendPair(o wal.Options) (mended bool, err error) {
+	own, err1 := d.readPair(d.Member())
+	other, err2 := d.readPair(d.WALDir())
+	switch err := errors.Join(err1, err2); {
+	case err != nil:
+		return false, err
+	case harmed(own, other):
+		return true, d.writePair(other, o, d.Member())
+	case harmed(other, own):
+		return true, d.writePair(own, o, d.WALDir())
+	}
+	return false, nil
+}
+
+// readPair returns the text of the file pairName in dir, or noPair if there is none.
 func (d Dir) readPair(dir string) (string, error) {
 	f, err := d.fs().Open(filepath.Join(dir, pairName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+		return noPair, nil
 	}
 	if err != nil {
 		return "", err

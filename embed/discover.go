@@ -23,11 +23,14 @@ import (
 // discovers reports whether the configuration names a source for the list of members.
 func (c *Config) discovers() bool { return c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0 }
 
-// hasWAL reports whether the member has a WAL of coordd or of etcd. c must be resolved.
+// hasWAL reports whether the member has a WAL of coordd or of etcd. The old WAL of a member that returns after damage
+// counts, too. c must be resolved.
 func (c *Config) hasWAL() bool {
 	dir := datadir.Dir{Root: c.Dir, WAL: c.WALDir}.WALDir()
 	files, _ := os.ReadDir(dir) // a new member has no such directory
-	return wal.Exists(vfs.OS(), dir) || slices.ContainsFunc(files, func(f os.DirEntry) bool { return strings.HasSuffix(f.Name(), ".wal") })
+	return wal.Exists(vfs.OS(), dir) || slices.ContainsFunc(files, func(f os.DirEntry) bool {
+		return strings.HasSuffix(strings.TrimSuffix(f.Name(), ".damaged"), ".wal")
+	})
 }
 
 // discover sets the initial cluster from DNS or from a discovery service, or finds this member in the given one.

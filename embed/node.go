@@ -250,7 +250,7 @@ func (n *Node) serverConfig() server.Config {
 		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.CatchUpEntries, SnapshotRate: int64(c.MaxSnapshotRate),
 		MaxTxnKeys: c.MaxTxnKeys,
 		QuotaBytes: c.QuotaBytes, MaxRequestBytes: c.MaxRequestBytes, MaxLearners: c.MaxLearners, VersionInterval: c.DowngradeCheckTime, NoStrictChanges: !c.StrictReconfigCheck,
-		MaxFormatLevel: member.Level(c.MaxFormatLevel), KeepPeerURLs: c.KeepPeerURLs, KeepSlowLeader: c.KeepSlowLeader,
+		MaxFormatLevel: member.Level(c.MaxFormatLevel), KeepPeerURLs: c.KeepPeerURLs, KeepSlowLeader: c.KeepSlowLeader, KeepDamagedMember: c.KeepDamagedMember,
 		BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, CompactionBatch: c.CompactionBatch,
 		Mlock: c.MemoryLock, StartDefrag: int64(c.BootstrapDefragMegabyte) << 20, UnsafeNoFsync: c.UnsafeNoFsync, WatchProgressInterval: c.WatchProgressInterval, WarnApply: c.WarnApply,
 		PeerListeners: peers, PeerDialer: c.PeerDialer, PlainSockets: !c.enabled(directSockets),

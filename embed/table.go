@@ -64,6 +64,7 @@ func clusterSettings(t *table, c *Config) {
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without replicas and new voters that are still catching up")
 	t.add("keep-peer-urls", boolean(&c.KeepPeerURLs), "whether a member that starts at a new address waits for coordd member update instead of moving there, so that a cloned machine never takes its place; set it on all members")
+	t.add("keep-damaged-member", boolean(&c.KeepDamagedMember), "whether a member that finds its files damaged at the start exits, instead of keeping them and returning with a new id")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
 }
 

@@ -49,7 +49,7 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 		Dir: c.dir(), Name: c.Name, PeerURLs: c.PeerURLs,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, NewCluster: c.NewCluster, Join: c.Join, Expect: c.Expect,
 		ForceNewCluster: c.ForceNewCluster, TakeoverWithout: c.TakeoverWithout, Restore: restore, Replica: c.Replica,
-		RestoreRequired: c.Archive.RestoreRequired, Mistakes: c.Mistakes,
+		RestoreRequired: c.Archive.RestoreRequired, Mistakes: c.Mistakes, KeepDamagedMember: c.KeepDamagedMember,
 		Version: c.Version, Release: c.release().Release(),
 		Network: c.network.Network, Dialing: c.dialing(), Listeners: c.network.relays, LookupHost: c.LookupHost,
 		Tick: c.Tick, ElectionTimeout: c.electionTimeout(), RequestTimeout: c.requestTimeout(),

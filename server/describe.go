@@ -16,6 +16,8 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/server/internal/boot"
 	"github.com/coordd/coordd/server/internal/catchup"
 	"github.com/coordd/coordd/server/internal/report"
 	"github.com/coordd/coordd/server/retention"
@@ -27,6 +29,7 @@ type reporting struct {
 	handshakes *report.Handshakes
 	catchUps   catchup.Tracker
 	lastBackup atomic.Pointer[backupAttempt] // nil before the first
+	oldFiles   atomic.Value                  // []string, see followOldFiles
 
 	mu        sync.Mutex // guards additions
 	additions []func(*coorddpb.MemberReport)
@@ -88,6 +91,8 @@ func (n *Node) report() *coorddpb.MemberReport {
 			ForceNewCluster: n.cfg.ForceNewCluster,
 		},
 	}
+	oldFiles, _ := n.reporting.oldFiles.Load().([]string)
+	r.DamagedFiles = slices.Clone(oldFiles)
 	if leader := n.Leader(); n.place.Connected(leader) { // Raft forgets it only after an election timeout
 		r.Leader = leader
 	}
@@ -108,6 +113,21 @@ func (n *Node) report() *coorddpb.MemberReport {
 	}
 	report.Clean(r)
 	return r
+}
+
+// followOldFiles lists the files that a return after damage has kept, until they are gone or ctx ends. A report must
+// not wait for the disk.
+func (n *Node) followOldFiles(ctx context.Context) error {
+	dir := n.cfg.dir()
+	for {
+		patterns, _ := boot.Kept(dir) // the WAL and the data file report a disk that fails
+		for i := range patterns {
+			patterns[i] = absolute(patterns[i])
+		}
+		if n.reporting.oldFiles.Store(patterns); len(patterns) == 0 || backoff.Sleep(ctx, 2*time.Second) != nil {
+			return nil
+		}
+	}
 }
 
 // detectClientsAhead looks for clients with revisions far ahead of the cluster, until ctx ends.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/membership"
@@ -42,9 +43,9 @@ func (s peerService) Found(context.Context, *peerpb.FoundRequest) (*peerpb.Found
 }
 
 // Join adds a member without data to the cluster. Only the leader does that, and only if it was started
-// with Config.Join, too.
+// with Config.Join, too. A member that replaces itself after damage needs no such setting.
 func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	if len(s.n.cfg.Join) == 0 {
+	if len(s.n.cfg.Join) == 0 && r.Replaces == 0 {
 		add := "coordd member add"
 		if r.Replica {
 			add += " --replica"
@@ -58,6 +59,11 @@ func (s peerService) Join(ctx context.Context, r *peerpb.JoinRequest) (*peerpb.J
 	admit := s.n.Members.changes.Admit
 	if r.Replica {
 		admit = s.n.Members.changes.AdmitReplica
+	}
+	if r.Replaces != 0 {
+		admit = func(ctx context.Context, id uint64, urls []string) ([]*rpcpb.Member, error) {
+			return s.n.Members.changes.Readmit(ctx, r.Replaces, id, urls)
+		}
 	}
 	members, err := admit(ctx, r.Id, r.PeerUrls)
 	if errors.Is(err, membership.ErrTaken) {

@@ -251,8 +251,10 @@ func (s *Store) readMeta(index uint64) (h Header, crc uint32, err error) {
 		return h, 0, fmt.Errorf("snap: open %s: %w", name, err)
 	}
 	b := make([]byte, metaBytes)
-	_, err = f.ReadAt(b, 0)
-	if err := errors.Join(noEOF(err), f.Close()); err != nil {
+	if _, err = f.ReadAt(b, 0); errors.Is(err, io.EOF) {
+		err = fmt.Errorf("%w: %w", ErrDamaged, noEOF(err))
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
 		return h, 0, fmt.Errorf("snap: read %s: %w: remove the snapshot", name, err)
 	}
 	h, err = decodeHeader(b)

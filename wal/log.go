@@ -22,7 +22,8 @@ import (
 var (
 	// ErrCorrupt means that the log is damaged in a way that a power cut cannot
 	// cause. Opening it would lose or invent entries. The text names the file,
-	// the offset and what was expected. Nothing was changed.
+	// the offset and what was expected. Nothing was changed. For a missing segment
+	// the error also matches fs.ErrNotExist, and for a newer format errors.ErrUnsupported.
 	ErrCorrupt = errors.New("write-ahead log is damaged")
 	// ErrInUse means that another process has the log open.
 	ErrInUse = errors.New("write-ahead log is in use by another process")

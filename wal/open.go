@@ -143,8 +143,8 @@ func (o *opener) recovered() *Recovered {
 
 // corrupt returns the error for a damaged log.
 func (o *opener) corrupt(seq uint64, off int64, format string, args ...any) error {
-	return fmt.Errorf("wal: %w: %s at offset %d: %s; nothing was changed: check the disk, then replace this member from the others"+
-		" (remove it, clear its data directory, add it again) or restore a backup", ErrCorrupt, o.path(seq), off, fmt.Sprintf(format, args...))
+	return fmt.Errorf("wal: %w: %s at offset %d: %w; nothing was changed: check the disk, then replace this member from the others"+
+		" (remove it, clear its data directory, add it again) or restore a backup", ErrCorrupt, o.path(seq), off, fmt.Errorf(format, args...))
 }
 
 // listSegments returns the sequence numbers of the segments, which must be
@@ -166,7 +166,7 @@ func (o *opener) listSegments() ([]uint64, error) {
 			continue
 		}
 		if n := len(seqs); n > 0 && seq != seqs[n-1]+1 {
-			return nil, o.corrupt(seq, 0, "expected segment %d (%s) before it, which is missing", seqs[n-1]+1, segmentName(seqs[n-1]+1))
+			return nil, o.corrupt(seq, 0, "expected segment %d (%s) before it, which is missing: %w", seqs[n-1]+1, segmentName(seqs[n-1]+1), iofs.ErrNotExist)
 		}
 		seqs = append(seqs, seq)
 	}
@@ -198,7 +198,7 @@ func (o *opener) readHeaders() ([]segmentInfo, error) {
 		}
 		s, err := decodeSegment(head, seq, o.in.size)
 		if err != nil {
-			return nil, o.corrupt(seq, 0, "%v", err)
+			return nil, o.corrupt(seq, 0, "%w", err)
 		}
 		if i > 0 && s.meta != segs[i-1].meta {
 			return nil, o.corrupt(seq, 0, "expected the log of member %x of cluster %x as in the segment before, found that of member %x of cluster %x",

@@ -104,7 +104,8 @@ func decodeSegment(h []byte, seq uint64, size int64) (segmentInfo, error) {
 	case crc32.Checksum(h[:headerFields], castagnoli) != s.crc || h[segmentHeader-1] != mark || len(bytes.Trim(rest, "\x00")) != 0:
 		return s, errors.New("the checksum of the segment header does not match")
 	case binary.LittleEndian.Uint32(h[8:]) != segmentVersion:
-		return s, fmt.Errorf("expected format version %d, found %d: use the version of coordd that wrote it", segmentVersion, binary.LittleEndian.Uint32(h[8:]))
+		return s, fmt.Errorf("expected format version %d, found %d (%w): use the version of coordd that wrote it",
+			segmentVersion, binary.LittleEndian.Uint32(h[8:]), errors.ErrUnsupported)
 	case s.seq != seq:
 		return s, fmt.Errorf("expected segment %d as the file name says, found the header of segment %d", seq, s.seq)
 	case s.size != size || size < segmentHeader:

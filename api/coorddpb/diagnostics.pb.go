@@ -529,7 +529,10 @@ type MemberReport struct {
 	CutOff string `protobuf:"bytes,63,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	// fitness is its comparison of the voters. It is not set for a learner, and for a release that
 	// does not compare them.
-	Fitness       *Fitness `protobuf:"bytes,64,opt,name=fitness,proto3" json:"fitness,omitempty"`
+	Fitness *Fitness `protobuf:"bytes,64,opt,name=fitness,proto3" json:"fitness,omitempty"`
+	// damaged_files contains patterns for the old files that it has kept when it returned with a new
+	// id, as long as they exist.
+	DamagedFiles  []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -791,6 +794,13 @@ func (x *MemberReport) GetCutOff() string {
 func (x *MemberReport) GetFitness() *Fitness {
 	if x != nil {
 		return x.Fitness
+	}
+	return nil
+}
+
+func (x *MemberReport) GetDamagedFiles() []string {
+	if x != nil {
+		return x.DamagedFiles
 	}
 	return nil
 }
@@ -2868,7 +2878,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xee\t\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\x93\n" +
+	"\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -2903,7 +2914,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x13election_timeout_ms\x18= \x01(\x03R\x11electionTimeoutMs\x12\x18\n" +
 	"\alagging\x18> \x01(\bR\alagging\x12\x17\n" +
 	"\acut_off\x18? \x01(\tR\x06cutOff\x120\n" +
-	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\"\xa0\x01\n" +
+	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\x12#\n" +
+	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\"\xa0\x01\n" +
 	"\aFitness\x122\n" +
 	"\bsymptoms\x18\x01 \x03(\v2\x16.coordd.native.SymptomR\bsymptoms\x12/\n" +
 	"\x05moves\x18\x02 \x03(\v2\x19.coordd.native.LeaderMoveR\x05moves\x12\x14\n" +

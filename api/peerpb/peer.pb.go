@@ -1889,7 +1889,10 @@ type JoinRequest struct {
 	Level uint32 `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
 	// replica asks to join as a replica. A release without replicas would add a voter, so the caller
 	// first checks FoundResponse.cluster_level.
-	Replica       bool `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
+	Replica bool `protobuf:"varint,4,opt,name=replica,proto3" json:"replica,omitempty"`
+	// replaces is the former id of a member whose files are damaged, or 0. The new member gets its
+	// role, and is refused if the cluster lists neither id. Releases up to 0.5 ignore the field.
+	Replaces      uint64 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1950,6 +1953,13 @@ func (x *JoinRequest) GetReplica() bool {
 		return x.Replica
 	}
 	return false
+}
+
+func (x *JoinRequest) GetReplaces() uint64 {
+	if x != nil {
+		return x.Replaces
+	}
+	return 0
 }
 
 // JoinResponse is the response to a JoinRequest.
@@ -2385,12 +2395,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x04seed\x18\x0e \x01(\v2\x19.coordd.peer.FoundingSeedR\x04seed\"8\n" +
 	"\fFoundingSeed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05doubt\x18\x02 \x01(\tR\x05doubt\"j\n" +
+	"\x05doubt\x18\x02 \x01(\tR\x05doubt\"\x86\x01\n" +
 	"\vJoinRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x14\n" +
 	"\x05level\x18\x03 \x01(\rR\x05level\x12\x18\n" +
-	"\areplica\x18\x04 \x01(\bR\areplica\"[\n" +
+	"\areplica\x18\x04 \x01(\bR\areplica\x12\x1a\n" +
+	"\breplaces\x18\x05 \x01(\x04R\breplaces\"[\n" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12,\n" +

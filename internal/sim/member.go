@@ -89,7 +89,7 @@ func (m *member) config(others string) server.Config {
 		Name: m.name, DataDir: m.dataDir(m.lives), WALDir: m.walDir(),
 		InitialCluster: initial, ClusterToken: "sim", NewCluster: !m.joins, FetchInfo: m.fetchInfo, NoStrictChanges: true,
 		PeerURLs: []string{m.url}, ClientURLs: []string{"http://" + m.name + ":2379"},
-		Tick: m.tick, PreVote: true, InitialTickAdvance: true,
+		Tick: m.tick, PreVote: true, InitialTickAdvance: true, KeepDamagedMember: true,
 		SnapshotCount: c.shape.snapshotCount, CatchUpEntries: c.shape.catchUp, HoldWhileDown: c.shape.holds,
 		Clock:           func() time.Duration { return time.Duration(float64(c.now()) * float64(nominalTick) / float64(m.tick)) },
 		CompactionBatch: 20, AutoCompaction: c.shape.autoCompaction, BatchInterval: c.shape.batch, SegmentBytes: c.shape.segment,

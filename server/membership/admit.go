@@ -114,10 +114,7 @@ func (c *Changes) answersAt(ctx context.Context, id uint64, urls []string) error
 
 // replace removes a member that has lost its files. The new member has the given id.
 func (c *Changes) replace(ctx context.Context, old *member.Member, id uint64) error {
-	if !c.Peers.ActiveSince(uint64(old.ID)).IsZero() || uint64(old.ID) == c.ID {
-		return fmt.Errorf("member %v at %s still runs", old.ID, strings.Join(old.PeerURLs, ","))
-	}
-	if err := c.answersAt(ctx, id, old.PeerURLs); err != nil {
+	if err := c.checkLost(ctx, old, id); err != nil {
 		return err
 	}
 	if _, err := c.Remove(ctx, uint64(old.ID)); err != nil {
@@ -126,6 +123,14 @@ func (c *Changes) replace(ctx context.Context, old *member.Member, id uint64) er
 	c.Logger.Warn("removed a member that has lost its files; the new member at its address takes its place",
 		zap.Stringer("member", old.ID), zap.String("name", old.Name), zap.Stringer("new-member", member.ID(id)))
 	return nil
+}
+
+// checkLost returns an error unless the new member with the given id runs in the place of the member old.
+func (c *Changes) checkLost(ctx context.Context, old *member.Member, id uint64) error {
+	if !c.Peers.ActiveSince(uint64(old.ID)).IsZero() || uint64(old.ID) == c.ID {
+		return fmt.Errorf("member %v at %s still runs", old.ID, strings.Join(old.PeerURLs, ","))
+	}
+	return c.answersAt(ctx, id, old.PeerURLs)
 }
 
 // missing returns which of the members are not connected, and what to do about them.

@@ -330,6 +330,9 @@ func (f facts) forked(before map[uint64]bool) map[uint64]bool {
 // tries again.
 func (k *Keeper) remember(f facts, d decision) {
 	r := &k.rec
+	if k.admitted || d.verdict < Wait {
+		r.Self = identityOf(f.self)
+	}
 	if r.Original != d.original && r.Rival == nil {
 		r.Reason = ""
 	}

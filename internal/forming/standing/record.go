@@ -32,6 +32,7 @@ type record struct {
 	Presumed    bool                `json:"presumed,omitempty"` // the original has not answered there
 	Twins       []twin              `json:"twins,omitempty"`
 	Spans       []span              `json:"spans,omitempty"`
+	Self        Identity            `json:"self,omitzero"`
 }
 
 // Check implements statefile.Value.

@@ -79,6 +79,7 @@
 //   - compaction-waits (advice): A compaction has waited for a minute for one reason, which the member names.
 //   - data-damaged, data-differ, alarm-corrupt (broken): Data are wrong, and no majority repairs them.
 //   - member-repairs (urgent): A member replaces its wrong data.
+//   - member-returned (advice): A member has returned with a new id after damage, and still has its old files.
 //   - backup-fails (urgent): The last attempt has failed, or the newest backup is more than two intervals and ten
 //     minutes old.
 //   - backup-setting (urgent): A setting for backups misses its purpose.

@@ -65,7 +65,7 @@ type exam struct {
 var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowMembers,
 	(*exam).progress, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
-	(*exam).disks, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
+	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).clocks,
 	(*exam).certificates, (*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,

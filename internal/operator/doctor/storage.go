@@ -32,6 +32,25 @@ func (e *exam) disks() {
 	}
 }
 
+// returns reports members that still have the old files from a return after damage.
+func (e *exam) returns() {
+	for _, m := range e.members {
+		patterns := m.Report.GetDamagedFiles()
+		if len(patterns) == 0 {
+			continue
+		}
+		find := []string{"find"}
+		for _, pattern := range patterns {
+			find = append(find, path.Dir(pattern))
+		}
+		e.add("member-returned", Advice, fmt.Sprintf("The files of %s were damaged, and it has returned with a new id.", m.name),
+			"It has kept the old files. While they exist, another damage stops the member.",
+			Step{"Check the disk on the machine of " + m.name + ":", "dmesg -T | tail -n 50"},
+			Step{"If the disk is sound and the cluster is healthy, move the old files away. This lists them:",
+				keytext.Command(append(find, "-maxdepth", "1", "-name", path.Base(patterns[0]))...)})
+	}
+}
+
 // walDir returns the directory of the WAL of m. It begins with a placeholder if it is unknown.
 func (m *member) walDir() string {
 	return cmp.Or(m.Report.GetSetup().GetWalDir(), path.Join(m.dataDir(), "member", "wal"))

@@ -35,6 +35,8 @@ type Config struct {
 	RestoreRequired bool             // a new cluster never begins empty
 	Mistakes        []error
 
+	KeepDamagedMember bool
+
 	Version string
 	Release string // the version of a cluster that this member begins
 

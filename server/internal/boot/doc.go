@@ -24,9 +24,31 @@
 //
 // Whether the opened member may take part in its cluster is decided later, see internal/forming/standing.
 //
+// # A return after damage
+//
+// A member with damaged files has forgotten what it promised to Raft. So it returns with a new id, as after a lost
+// disk. Damage is a wrong checksum, a cut file, a failed read, a data file that is older than the WAL, or a WAL that
+// lacks committed entries. It must show in two attempts to open the files. A missing file, a permission, a full
+// disk and a newer format are no damage.
+//
+//  1. The member finds its ids, its origin and the addresses of the others in whatever is left. The record of package
+//     standing repeats them. Settings and callers add addresses.
+//  2. It waits until a member of its own side has a confirmed leader, and lists the old id.
+//  3. It stores a new id in the file returning, and asks the leader for membership.Changes.Readmit.
+//  4. It stores that it is admitted, renames its files, stores that, and creates those of a member that joins.
+//  5. It removes the file returning. Only then does Raft run with the new id.
+//
+// The files are renamed after the admission, and not before. So a member that waits is unchanged, and every tool can
+// still read what may be the last copy. Steps 4 and 5 need no other member, and the file returning overrides all flags
+// for a new member, so no interruption leads to a new cluster. The leader, and not the member, checks the address and
+// copies the role. So a clone is refused, and a learner gets no vote.
+//
+// The old files stay in their directories, which may be mount points, with the suffix .damaged. While they exist, the
+// member does not return again.
+//
 // # Goroutines and locks
 //
-// Run returns when all its goroutines have ended. While it founds a cluster or takes over from etcd,
+// Run returns when all its goroutines have ended. While it founds a cluster, returns or takes over from etcd,
 // it answers other members on the peer listeners. The lock of the directory is held until
 // [Storage.Close]. The package has no mutexes.
 package boot

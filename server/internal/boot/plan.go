@@ -14,6 +14,7 @@ type Facts struct {
 	EtcdWAL  bool // a WAL of etcd
 	Takeover bool // the record of an incomplete takeover from etcd
 	Forced   bool // see forcedFile
+	Return   bool // see returnFile
 }
 
 // Inspect returns the facts of a data directory, which may be missing. It returns an error if it
@@ -29,7 +30,7 @@ func Inspect(d datadir.Dir) (f Facts, err error) {
 	if err != nil {
 		return Facts{}, err
 	}
-	f.Forced = slices.Contains(names, forcedFile)
+	f.Forced, f.Return = slices.Contains(names, forcedFile), slices.Contains(names, returnFile)
 	return f, nil
 }
 
@@ -66,7 +67,7 @@ func Choose(f Facts, cfg Config) (p Plan, err error) {
 	switch {
 	case f.Takeover, f.EtcdWAL && !f.WAL: // a takeover creates the WAL before it removes its record
 		p.Action = takeOver
-	case f.WAL:
+	case f.WAL, f.Return:
 		p.Action = reopen
 	case cfg.ForceNewCluster:
 		return Plan{}, fmt.Errorf("data directory %s contains no member that --force-new-cluster (Config.ForceNewCluster) could turn into a new cluster; correct --data-dir, or start without this flag", cfg.Dir.Root)

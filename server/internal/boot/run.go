@@ -62,7 +62,7 @@ func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
 		return err
 	}
 	if p.Action == reopen {
-		err = s.reopen(cfg)
+		err = s.reopenOrReturn(ctx, cfg, p)
 	} else {
 		err = s.create(ctx, cfg, p.Action)
 	}

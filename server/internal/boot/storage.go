@@ -44,12 +44,11 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	s.Meta = rec.Meta
-	if info, err := os.Stat(cfg.Dir.Data()); rec.Start.Index <= 1 && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0) {
-		return fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory", cfg.Dir.Data(), cfg.Dir.WALDir())
-	}
 	if s.Machine == nil {
 		if err := adoptSnapshot(cfg, s.Snaps, snap.Position(rec.Start)); err != nil {
+			return err
+		}
+		if err := checkPresent(cfg.Dir); err != nil {
 			return err
 		}
 		if s.Machine, err = apply.Open(cfg.Dir.Data(), cfg.Data(s.Meta.MemberID)); err != nil {
@@ -61,13 +60,16 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	}
 	pos := s.Machine.Position()
 	if pos.Index < rec.Start.Index {
-		return fmt.Errorf("data file %s is too old: it ends at entry %d, and the WAL in %s begins after entry %d. "+
+		return lostWrites{fmt.Errorf("data file %s is too old: it ends at entry %d, and the WAL in %s begins after entry %d. "+
 			"The disk has lost writes, or the file is a copy; remove this member and add it again with an empty data directory",
-			cfg.Dir.Data(), pos.Index, cfg.Dir.WALDir(), rec.Start.Index)
+			cfg.Dir.Data(), pos.Index, cfg.Dir.WALDir(), rec.Start.Index)}
 	}
 	if rec.Start.Index == 0 && len(rec.Entries) == 0 && pos.Index == 1 { // the first start was interrupted
 		s.Start = raftnode.Bootstrap(s.Machine.Members.ConfState().Voters)
 		return datadir.Begin(s.Log, s.Start)
+	}
+	if err := checkEnd(cfg.Dir, rec, pos); err != nil {
+		return err
 	}
 	s.Start = raftnode.Start{
 		Index: rec.Start.Index, Term: rec.Start.Term, Entries: rec.Entries, HardState: rec.HardState,
@@ -76,10 +78,37 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	if pos.Index == 0 { // the member has joined and has no snapshot yet, so it has no configuration
 		s.Start.ConfState = nil
 	}
+	if mended, err := cfg.Dir.MendPair(cfg.WAL); mended {
+		cfg.Logger.Warn("one of the two files named pair was damaged, and is written again; check the disk", zap.String("data-dir", cfg.Dir.Root), zap.Error(err))
+	}
 	cfg.Logger.Info("restarting local member", zap.String("local-member-name", cfg.Name),
 		zap.Stringer("local-member-id", member.ID(s.Meta.MemberID)), zap.Stringer("cluster-id", member.ID(s.Meta.ClusterID)),
 		zap.Uint64("data-index", pos.Index), zap.Uint64("commit-index", rec.HardState.GetCommit()), zap.Int64("torn-bytes", rec.TornBytes))
 	return nil
+}
+
+// checkPresent returns an error unless there is a data file beside the WAL. apply.Open would create one.
+func checkPresent(d datadir.Dir) error {
+	info, err := os.Stat(d.Data())
+	empty := err == nil && info.Size() == 0
+	if !empty && !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	err = fmt.Errorf("data file %s is missing or empty, but there is a WAL in %s; check --data-dir and its disk, restore the file, or remove this member and add it again with an empty data directory", d.Data(), d.WALDir())
+	if empty {
+		return lostWrites{err}
+	}
+	return err
+}
+
+// checkEnd returns an error if the WAL lacks an entry that was committed. Its lost end looks like a torn write.
+func checkEnd(d datadir.Dir, rec *wal.Recovered, data backend.Position) error {
+	last, committed := rec.Start.Index+uint64(len(rec.Entries)), max(data.Index, rec.HardState.GetCommit())
+	if committed <= last && (data.Index == rec.Start.Index || rec.Entries[data.Index-rec.Start.Index-1].GetTerm() == data.Term) {
+		return nil
+	}
+	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries; check the disk, "+
+		"then remove this member and add it again with an empty data directory, or restore data file %s", d.WALDir(), committed, d.Data())}
 }
 
 // openWAL opens the WAL. Meanwhile it opens a data file with a saved index, because both take long.
@@ -87,8 +116,8 @@ func (s *Storage) reopen(cfg Config) (err error) {
 func (s *Storage) openWAL(cfg Config) (rec *wal.Recovered, err error) {
 	var data errgroup.Group
 	o, path := cfg.WAL, cfg.Dir.Data()
-	if hasBytes(path) && hasBytes(backend.IndexPath(path)) {
-		o.OnMetadata = func(meta wal.Metadata) {
+	o.OnMetadata = func(meta wal.Metadata) {
+		if s.Meta = meta; hasBytes(path) && hasBytes(backend.IndexPath(path)) {
 			data.Go(func() (err error) {
 				s.Machine, err = apply.Open(path, cfg.Data(meta.MemberID))
 				return err
@@ -152,4 +181,11 @@ func (s *Storage) Close() error {
 		errs = append(errs, s.lock.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// closeFiles closes the WAL and the data file, so that reopen can be called again.
+func (s *Storage) closeFiles() error {
+	files := Storage{Log: s.Log, Machine: s.Machine}
+	s.Log, s.Machine = nil, nil
+	return files.Close()
 }

@@ -1,0 +1,186 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/server/founding"
+)
+
+// applicant is a member with damaged files that asks its cluster to replace it.
+type applicant struct {
+	Config
+	former standing.Former
+	damage error
+	state  comeback
+	own    []string      // its peer URLs
+	asking atomic.Uint64 // the new id while the leader is asked to admit it, and otherwise 0
+}
+
+// final is a reason for which the member will never be admitted.
+type final struct{ error }
+
+func newApplicant(cfg Config, former standing.Former, stored comeback, damage error) *applicant {
+	a := &applicant{Config: cfg, former: former, damage: damage, state: stored}
+	a.own, _ = member.ParsePeerURLs(cfg.PeerURLs) // a member with data runs without valid ones
+	if old := member.ID(former.Member); stored.Old != old {
+		a.state = comeback{Old: old, Cluster: member.ID(former.Cluster)}
+	}
+	return a
+}
+
+// run returns when the cluster has replaced the member, and that is stored. Meanwhile it answers on the peer listeners.
+func (a *applicant) run(ctx context.Context) (_ comeback, err error) {
+	stop := a.Network.Answer(a.answer)
+	defer func() { err = errors.Join(err, stop()) }()
+	reminders := rate.Sometimes{Interval: 30 * time.Second}
+	var why error
+	for began := time.Now(); ; {
+		switch others := a.addresses(ctx); {
+		case len(others) > 0:
+			err := a.round(ctx, others)
+			if err == nil {
+				return a.state, a.state.store(a.Dir)
+			}
+			if errors.As(err, new(final)) {
+				return a.state, err
+			}
+			if end, limited := ctx.Deadline(); ctx.Err() != nil || limited && !time.Now().Before(end) {
+				break // the round was cut short
+			}
+			why = err
+			reminders.Do(func() {
+				a.Logger.Error("the files of this member are damaged; it waits until the other members can replace it",
+					zap.String("reason", why.Error()), zap.Error(a.damage))
+			})
+			if a.OnWait != nil {
+				a.OnWait("its files are damaged, and it waits until the other members can replace it: " + why.Error())
+			}
+		case len(a.Listeners) == 0 || time.Since(began) > callerWait:
+			return a.state, errors.New("it knows no other member; keep its files, and restore it from its archive or a backup (coordd snapshot restore)")
+		}
+		if backoff.Sleep(ctx, min(a.ElectionTimeout, callerWait)/2) != nil {
+			return a.state, errors.Join(ctx.Err(), why)
+		}
+	}
+}
+
+// answer shows the leader that the new id is at the address of the old one. Members without data get no answer, since
+// they must not count this one among the founders of a cluster.
+func (a *applicant) answer(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	id := a.asking.Load()
+	if id == 0 {
+		return nil, status.Error(codes.Unavailable, "it has data, which are damaged")
+	}
+	return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: id, PeerUrls: a.own}, Busy: true}, nil
+}
+
+// addresses returns where other members may be. The settings of a member that was alone may list members of the past.
+func (a *applicant) addresses(ctx context.Context) []ask.Address {
+	callers, _ := a.Network.LastCaller()
+	all := map[string]ask.Address{}
+	urls := slices.Concat(a.former.Others, callers)
+	if alone := a.former.Origin != 0 && len(a.former.Others) == 0; !alone && len(a.own) > 0 {
+		for name, to := range founding.Resolve(ctx, founding.Config{PeerURLs: a.own, Join: a.Join, LookupHost: a.LookupHost, Timeout: a.RequestTimeout}) {
+			all[name] = ask.Address(to)
+		}
+		initial, _ := member.ParseInitialCluster(a.InitialCluster, a.ClusterToken) // a member with data runs without a valid list
+		for _, m := range initial {
+			if m.Name != a.Name {
+				urls = append(urls, m.PeerURLs...)
+			}
+		}
+	}
+	for _, url := range urls {
+		all[url] = ask.Address{URL: url}
+	}
+	maps.DeleteFunc(all, func(name string, _ ask.Address) bool { return slices.Contains(a.own, name) })
+	return slices.Collect(maps.Values(all))
+}
+
+// round looks for a member of the cluster whose leader is confirmed by a quorum, and applies to that leader.
+func (a *applicant) round(ctx context.Context, others []ask.Address) error {
+	var reasons []string
+	limit := max(2*a.ElectionTimeout, time.Second)
+	for _, got := range ask.All(ctx, limit, others, func(ctx context.Context, to ask.Address) (*peerpb.InfoResponse, error) {
+		return a.Network.Info(ctx, to, &peerpb.InfoRequest{Confirmed: true})
+	}) {
+		err := got.Err
+		if err == nil {
+			err = a.former.Kin(got.Value)
+		}
+		if err == nil {
+			return a.apply(ctx, got.Value)
+		}
+		reasons = append(reasons, got.To.URL+": "+status.Convert(err).Message())
+	}
+	slices.Sort(reasons)
+	return fmt.Errorf("no member of its cluster has a quorum (%s); start the other members, and keep the files of this one, which may be the last copy",
+		strings.Join(reasons, "; "))
+}
+
+// apply asks the leader on a confirmed card to replace the member.
+func (a *applicant) apply(ctx context.Context, card *peerpb.InfoResponse) error {
+	old, next, leader := listed(card, a.state.Old), listed(card, a.state.New), listed(card, member.ID(card.Leader))
+	switch err := member.CheckVersion(a.Version, card.ClusterVersion); {
+	case err != nil:
+		return final{err}
+	case old == nil && next == nil, next.GetName() != "":
+		return final{fmt.Errorf("member %v has been permanently removed from the cluster; move %s away and add a new member (coordd member add)", a.state.Old, a.Dir.Root)}
+	case len(leader.GetPeerURLs()) == 0:
+		return errors.New("the cluster is electing a leader")
+	case next == nil && (!usable(card, a.state.New) || !slices.Equal(a.state.PeerURLs, old.PeerURLs)):
+		for a.state.PeerURLs, a.state.Replica = old.PeerURLs, old.IsReplica; !usable(card, a.state.New); {
+			a.state.New = member.ID(rand.Uint64())
+		}
+		if err := a.state.store(a.Dir); err != nil {
+			return final{err}
+		}
+	}
+	a.asking.Store(uint64(a.state.New))
+	defer a.asking.Store(0)
+	ctx, cancel := context.WithTimeout(ctx, 2*a.RequestTimeout)
+	defer cancel()
+	resp, err := a.Network.Join(ctx, leader.PeerURLs[rand.IntN(len(leader.PeerURLs))], &peerpb.JoinRequest{
+		Id: uint64(a.state.New), Replaces: uint64(a.state.Old), PeerUrls: a.state.PeerURLs, Replica: a.state.Replica, Level: uint32(member.MaxLevel),
+	})
+	if err != nil {
+		return fmt.Errorf("the leader %s does not admit it: %s", leader.Name, status.Convert(err).Message())
+	}
+	for _, m := range resp.Members {
+		a.state.Members = append(a.state.Members, member.Member{ID: member.ID(m.ID), PeerURLs: m.PeerURLs, IsLearner: m.IsLearner, Name: m.Name, ClientURLs: m.ClientURLs})
+	}
+	return nil
+}
+
+// usable reports whether a new member may take an id. The low 16 bits of all ids must differ, see package idutil.
+func usable(card *peerpb.InfoResponse, id member.ID) bool {
+	return id != 0 && !slices.Contains(card.Removed, uint64(id)) &&
+		!slices.ContainsFunc(card.Members, func(m *rpcpb.Member) bool { return uint16(m.ID) == uint16(id) })
+}
+
+// listed returns the member with an id on a card, or nil.
+func listed(card *peerpb.InfoResponse, id member.ID) *rpcpb.Member {
+	if i := slices.IndexFunc(card.Members, func(m *rpcpb.Member) bool { return m.ID == uint64(id) }); i >= 0 {
+		return card.Members[i]
+	}
+	return nil
+}

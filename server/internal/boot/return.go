@@ -1,0 +1,179 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/standing"
+	"github.com/coordd/coordd/member"
+)
+
+// returnFile is a file in the member's directory, with a [comeback].
+const returnFile = "returning"
+
+// comeback is the progress of a return, see the package comment.
+type comeback struct {
+	Old      member.ID `json:"old"`
+	New      member.ID `json:"new"`
+	Cluster  member.ID `json:"cluster"`
+	PeerURLs []string  `json:"peerURLs"` // as the cluster has stored them for Old
+	Replica  bool      `json:"replica,omitempty"`
+
+	Members []member.Member `json:"members,omitempty"` // set when the cluster has replaced Old by New
+	Renamed bool            `json:"renamed,omitempty"` // all old files have their new names
+}
+
+// Check implements statefile.Value.
+func (c comeback) Check() error {
+	if c.Old == 0 || c.New == 0 || c.Cluster == 0 {
+		return errors.New("it lacks an id")
+	}
+	return nil
+}
+
+func returnPath(d datadir.Dir) string { return filepath.Join(d.Member(), returnFile) }
+
+func (c comeback) store(d datadir.Dir) error { return statefile.Write(d.FS, returnPath(d), c) }
+
+// endReturn removes the file of a return durably.
+func endReturn(d datadir.Dir) error {
+	return errors.Join(d.FS.Remove(returnPath(d)), d.FS.SyncDir(d.Member()))
+}
+
+// reopenOrReturn opens an existing member. If its files are damaged, it opens the member that replaces it.
+func (s *Storage) reopenOrReturn(ctx context.Context, cfg Config, p Plan) error {
+	c, begun, err := statefile.Read[comeback](cfg.Dir.FS, returnPath(cfg.Dir))
+	if err != nil {
+		return fmt.Errorf("cannot continue the return of this member with %s: %w; check the disk, then replace the member", returnPath(cfg.Dir), err)
+	}
+	if c.Members == nil {
+		former, damage := s.examine(cfg)
+		switch {
+		case damage == nil && begun: // somebody has repaired the files
+			return endReturn(cfg.Dir)
+		case !damaged(damage):
+			return damage
+		}
+		err := mayReturn(cfg, p, former)
+		if err == nil {
+			c, err = newApplicant(cfg, former, c, damage).run(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("%w. This member does not return by itself: %w", damage, err)
+		}
+	}
+	if err := replaceFiles(cfg, c); err != nil {
+		return err
+	}
+	return s.reopen(cfg)
+}
+
+// examine calls reopen. After a sign of damage or an error of the device, it does so once more. If the
+// error remains, examine closes the files, and returns what they show of the member.
+func (s *Storage) examine(cfg Config) (former standing.Former, err error) {
+	for range 2 {
+		if err != nil {
+			cfg.Logger.Warn("a file of this member seems to be damaged; reading it again", zap.Error(err))
+		}
+		var recalled error
+		former, recalled = standing.Recall(cfg.Dir.FS, s.Dir)
+		if err = cmp.Or(s.reopen(cfg), recalled); !damaged(err) && !errors.Is(err, syscall.EIO) {
+			return former, err
+		}
+		s.identify(&former)
+		if err := s.closeFiles(); err != nil {
+			cfg.Logger.Warn("cannot close the damaged files", zap.Error(err))
+		}
+	}
+	return former, err
+}
+
+// identify completes the record of the member by what reopen has read. The record may be missing or outdated.
+func (s *Storage) identify(f *standing.Former) {
+	if m := s.Meta; m.MemberID != 0 && (m.MemberID != f.Member || m.ClusterID != f.Cluster) {
+		f.Identity = standing.Identity{Member: m.MemberID, Cluster: m.ClusterID}
+	}
+	if s.Machine == nil || f.Origin != 0 {
+		return
+	}
+	f.Origin = s.Machine.Members.Origin()
+	for _, m := range s.Machine.Members.Members() {
+		if uint64(m.ID) != f.Member {
+			f.Others = append(f.Others, m.PeerURLs...)
+		}
+	}
+}
+
+// mayReturn returns the reason why a damaged member must not ask to be replaced, or nil.
+func mayReturn(cfg Config, p Plan, f standing.Former) error {
+	kept, err := Kept(cfg.Dir)
+	switch {
+	case cfg.KeepDamagedMember:
+		return errors.New("it has --keep-damaged-member")
+	case p.Force == forceNow:
+		return errors.New("it has --force-new-cluster")
+	case f.Aside != "":
+		return errors.New(f.Aside)
+	case f.Member == 0:
+		return errors.New("its files do not show its id any more")
+	case len(kept) > 0:
+		return fmt.Errorf("its files were damaged before; replace the disk, or delete %s to let it return once more", strings.Join(kept, " and "))
+	}
+	return err
+}
+
+// replaceFiles renames the old files, and creates those of the member that the cluster has admitted.
+func replaceFiles(cfg Config, c comeback) error {
+	d := cfg.Dir
+	if !c.Renamed {
+		for _, s := range shelves(d) {
+			if err := s.keep(); err != nil {
+				return err
+			}
+			if err := checkKeptWAL(d); err != nil {
+				return err
+			}
+		}
+		c.Renamed = true
+		if err := c.store(d); err != nil {
+			return err
+		}
+	}
+	if created, err := d.HasWAL(); err != nil {
+		return err
+	} else if !created {
+		if err := checkKeptWAL(d); err != nil {
+			return err
+		}
+		n := datadir.New{Self: c.New, Cluster: c.Cluster, Members: c.Members}
+		log, err := d.Create(n, datadir.Options{Data: cfg.Data(uint64(c.New)), WAL: cfg.WAL})
+		if err != nil {
+			return err
+		}
+		if err := log.Close(); err != nil {
+			return err
+		}
+	}
+	kept, _ := Kept(d) // only for the log
+	cfg.Logger.Warn("this member returns with a new id, because its files were damaged; check the disk, then delete the old files",
+		zap.Stringer("old-member-id", c.Old), zap.Stringer("local-member-id", c.New), zap.Strings("old-files", kept))
+	return endReturn(d)
+}
+
+// checkKeptWAL returns an error unless the directory of the WAL has the old files. Its volume may be missing.
+func checkKeptWAL(d datadir.Dir) error {
+	found, err := shelves(d)[0].kept()
+	if err == nil && !found {
+		err = fmt.Errorf("this member is returning after damage, but %s lacks its old WAL; check --wal-dir and its disk, or replace the member", d.WALDir())
+	}
+	return err
+}

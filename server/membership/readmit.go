@@ -1,0 +1,79 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/member"
+)
+
+// Readmit replaces the member old, whose files are damaged, by a member with a new id, and returns all
+// members. The new member gets the role and the peer URLs of the old one, and must answer at all of them. Only the
+// leader readmits members.
+//
+// There are three changes: the new member is added at an address that leads nowhere, the old one is removed, and
+// the new one gets its address. So the cluster lists one of the two at any time. If Readmit is interrupted, the
+// member calls it again with the same arguments. If neither id is listed, an operator has removed the member.
+func (c *Changes) Readmit(ctx context.Context, old, id uint64, peerURLs []string) ([]*rpcpb.Member, error) {
+	if !c.Leader.IsSelf() {
+		return nil, errs.ErrNotLeader
+	}
+	urls, err := member.ParsePeerURLs(peerURLs)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.answersAt(ctx, id, urls); err != nil {
+		return nil, err
+	}
+	nowhere := []string{fmt.Sprintf("unix://returning-%x:0", old)}
+	if c.Get(id) == nil {
+		if err := c.addSuccessor(ctx, old, id, nowhere); err != nil {
+			return nil, err
+		}
+	}
+	switch m := c.Get(id); {
+	case m == nil || m.Started():
+		return nil, ErrTaken
+	case slices.Equal(m.PeerURLs, nowhere):
+		if lost := c.Get(old); lost != nil {
+			if err := c.replace(ctx, lost, id); err != nil {
+				return nil, err
+			}
+		}
+		return c.Update(ctx, id, urls)
+	}
+	return c.List(ctx, false) // readmitted before
+}
+
+// addSuccessor adds a learner that will have the role of the member old.
+func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []string) error {
+	lost := c.Get(old)
+	switch {
+	case lost == nil:
+		return errs.ErrMemberNotFound
+	case id == 0 || taken(c.State(), member.ID(id)):
+		return ErrTaken
+	}
+	if err := c.checkLost(ctx, lost, id); err != nil {
+		return err
+	}
+	m := member.Member{
+		ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: !lost.IsLearner || lost.AutoPromote, IsReplica: lost.IsReplica,
+	}
+	_, err := c.apply(ctx, change{
+		id: m.ID,
+		check: func([]*member.Member) error {
+			if c.Get(old) == nil {
+				return errs.ErrMemberNotFound
+			}
+			return nil
+		},
+		build: func(r member.Request) *raftpb.ConfChange { return member.NewAdd(r, m, c.MaxLearners+1) },
+	})
+	return err
+}
