@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -379,10 +380,10 @@ func (s *site) checkCluster() error {
 
 // clearOldFiles removes the files that a returned member has set aside, and reports whether there were any.
 func (m *member) clearOldFiles() (found bool, err error) {
-	entries, err := os.ReadDir(m.Dir)
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), "member.") {
-			found, err = true, errors.Join(err, os.RemoveAll(filepath.Join(m.Dir, e.Name())))
+	for _, dir := range []string{"member", "member/snap", "member/wal"} {
+		paths, _ := fs.Glob(os.DirFS(m.Dir), dir+"/*.damaged") // the pattern is valid
+		for _, path := range paths {
+			found, err = true, errors.Join(err, os.RemoveAll(filepath.Join(m.Dir, path)))
 		}
 	}
 	return found, err
