@@ -35,6 +35,9 @@ type applicant struct {
 	asking atomic.Uint64 // the new id while the leader is asked to admit it, and otherwise 0
 }
 
+var errAlone = errors.New(`it knows no other member; keep its files, and see "A member does not start" in docs/recovery.md ` +
+	"before you restore its archive (coordd backup restore) or a backup (coordd snapshot restore)")
+
 // final is a reason for which the member will never be admitted.
 type final struct{ error }
 
@@ -75,7 +78,7 @@ func (a *applicant) run(ctx context.Context) (_ comeback, err error) {
 				a.OnWait("its files are damaged, and it waits until the other members can replace it: " + why.Error())
 			}
 		case len(a.Listeners) == 0 || time.Since(began) > callerWait:
-			return a.state, errors.New("it knows no other member; keep its files, and restore it from its archive or a backup (coordd snapshot restore)")
+			return a.state, errAlone
 		}
 		if backoff.Sleep(ctx, min(a.ElectionTimeout, callerWait)/2) != nil {
 			return a.state, errors.Join(ctx.Err(), why)

@@ -139,7 +139,7 @@ func replaceFiles(cfg Config, c comeback) error {
 			if err := s.keep(); err != nil {
 				return err
 			}
-			if err := checkKeptWAL(d); err != nil {
+			if err := checkKeptWAL(d); err != nil { // the WAL is first, so nothing is renamed without it
 				return err
 			}
 		}
