@@ -122,6 +122,19 @@ func TestTruncatedFile(t *testing.T) {
 	}
 }
 
+// A last segment that is cut within its header is not taken for one that was never used.
+func TestTruncatedHeaderOfLastSegment(t *testing.T) {
+	fs := newFS(t)
+	buildRecords(t, fs, true, 15000, 2000)
+	for _, cut := range []int{0, 100, segmentHeader - 1} {
+		disk := fs.Kill()
+		edit(t, disk, 2, func(b []byte) []byte { return b[:cut] })
+		if _, _, err := Open(disk, testDir, Options{}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), segmentName(2)) {
+			t.Errorf("cut at %d: %v", cut, err)
+		}
+	}
+}
+
 // TestEveryBitFlip flips each bit of what was acknowledged, and some of the rest,
 // in a log of two segments: everything acknowledged is there or the log is refused.
 func TestEveryBitFlip(t *testing.T) {

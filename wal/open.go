@@ -190,7 +190,8 @@ func (o *opener) readHeaders() ([]segmentInfo, error) {
 			return nil, err
 		}
 		head = head[:segmentHeader]
-		if i > 0 && i == len(seqs)-1 && !headerWritten(head) {
+		// A prepared segment has its full size. One that is too short for a header was cut, and may have had records.
+		if i > 0 && i == len(seqs)-1 && o.in.size >= segmentHeader && !headerWritten(head) {
 			if err := o.checkUnused(seq, segs[i-1].meta); err != nil {
 				return nil, err
 			}
