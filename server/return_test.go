@@ -573,3 +573,51 @@ func TestPowerCutDuringReturn(t *testing.T) {
 		}
 	})
 }
+
+// A return continues under another leader, after the first one has made only some of its changes.
+func TestReturnUnderAnotherLeader(t *testing.T) {
+	t.Parallel()
+	for name, members := range map[string]int{"new member added": 4, "old member removed": 3} {
+		virtually(t, name, func(t *testing.T) {
+			c := written(t, 3)
+			old, before := c.retire(2)
+			c.harmWAL(2)
+			first := slices.Index(c.nodes, c.leader())
+			halfway := func() bool {
+				roles := c.roles(first)
+				return len(roles) == members && strings.Contains(fmt.Sprint(roles), "returning")
+			}
+			ctx, cancel := context.WithCancel(within(t, testWait))
+			go func() {
+				defer cancel()
+				for ctx.Err() == nil && !halfway() {
+					time.Sleep(time.Millisecond)
+				}
+			}()
+			c.listen(2)
+			_, err := Open(ctx, c.cfgs[2])
+			if time.Sleep(time.Second); err == nil || !halfway() {
+				t.Fatalf("the return was not interrupted: %v, %v", err, c.roles(first))
+			}
+			must.OK(t, c.nodes[first].MoveLeader(t.Context(), c.nodes[1-first].ID()))
+			c.cfgs[2].PeerListeners = nil
+			c.start(2)
+			c.returned(2, old, before)
+		})
+	}
+}
+
+// The check of a stopped member finds a WAL that has lost its end, although that looks like a torn write.
+func TestCheckFindsLostEndOfWAL(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := written(t, 1)
+		c.stop(0)
+		for _, lost := range []bool{false, true} {
+			if _, _, err := c.cfgs[0].dir().CheckWAL(); (err != nil) != lost {
+				t.Errorf("the end is lost: %t, error: %v", lost, err)
+			}
+			alter(t, c.segments(0)[0], func(b []byte) []byte { clear(b[512:]); return b })
+		}
+	})
+}
