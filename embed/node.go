@@ -93,7 +93,8 @@ func Open(ctx context.Context, dir string) (*Node, error) {
 //
 // With Config.Join, Start returns when the member knows its cluster. The first start may have to wait
 // for the other members. So a program that starts several of them must do that concurrently. The same holds
-// for the first start on data directories of etcd, which the members take over together.
+// for the first start on data directories of etcd, which the members take over together. A member with damaged
+// files waits until the others have admitted it with a new id, see Config.KeepDamagedMember.
 func Start(ctx context.Context, cfg *Config) (*Node, error) {
 	n, err := prepare(ctx, cfg)
 	if err != nil {
