@@ -71,20 +71,11 @@ var previous = releases[len(releases)-1]
 // built reports whether the tests run the program of the release.
 func (r *release) built() bool { return !r.stored || *buildAll || *rewrite }
 
-// eachRolling runs a test for each release that is built, and from which a cluster upgrades member
-// by member. The first release does not.
-func eachRolling(t *testing.T, test func(*testing.T, *release)) {
-	for _, r := range releases[1:] {
-		if r.built() {
-			t.Run(r.number, func(t *testing.T) { test(t, r) })
-		}
-	}
-}
-
-// eachLower runs a test for each of them that lacks the highest format level.
+// eachLower is like eachBelow, for the highest format level.
 func eachLower(t *testing.T, test func(*testing.T, *release)) { eachBelow(t, member.MaxLevel, test) }
 
-// eachBelow runs a test for each of them that lacks a format level.
+// eachBelow runs a test for each release that is built and lacks a format level. It omits the first
+// release, from which no cluster upgrades member by member.
 func eachBelow(t *testing.T, level member.Level, test func(*testing.T, *release)) {
 	for _, r := range releases[1:] {
 		if r.built() && must.Get(strconv.Atoi(r.level))(t) < int(level) {

@@ -59,17 +59,20 @@ func withSecret(t *testing.T, program string) secured {
 	}}
 }
 
+// A release that has secrets is upgraded with one. The flag -all also upgrades it with certificates.
 func TestRollingUpgradeAndRollback(t *testing.T) {
-	eachRolling(t, func(t *testing.T, r *release) {
-		t.Parallel()
-		upgradeAndRollBack(t, r, withCertificates(t, r.program(t)))
-	})
-	for _, r := range releases {
-		if r.secret && r.built() {
-			t.Run(r.number+" with a secret", func(t *testing.T) {
+	for _, r := range releases[1:] {
+		with := func(name string, start func(*testing.T, string) secured) {
+			t.Run(r.number+"/"+name, func(t *testing.T) {
 				t.Parallel()
-				upgradeAndRollBack(t, r, withSecret(t, r.program(t)))
+				upgradeAndRollBack(t, r, start(t, r.programIfBuilt(t)))
 			})
+		}
+		if r.secret {
+			with("secret", withSecret)
+		}
+		if !r.secret || *buildAll {
+			with("certificates", withCertificates)
 		}
 	}
 }
@@ -98,7 +101,9 @@ func upgradeAndRollBack(t *testing.T, r *release, c secured) {
 	}
 	replace(r.level, current, r.hold())
 	replace(r.level, old)
-	replace(newest, current)
+	if r.level != newest || *buildAll { // without a level to raise, this repeats the first round
+		replace(newest, current)
+	}
 	w.awaitProgress(t)
 	last := w.verify(t, app())
 
