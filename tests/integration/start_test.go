@@ -97,7 +97,7 @@ func TestBadDataDir(t *testing.T) {
 }
 
 // TestDamagedFiles damages one file at a time. The start must fail with an error that names the
-// directory, and must not change the other files.
+// directory, and must not change the other files. Only a file pair is repaired, from the other one.
 func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
 	m := cluster.NewMember(t, "m")
@@ -124,6 +124,14 @@ func TestDamagedFiles(t *testing.T) {
 		for name, bad := range map[string][]byte{"garbage": []byte(strings.Repeat("garbage!", 2000)), "empty": {}} {
 			if err := os.WriteFile(file, bad, 0o600); err != nil {
 				t.Fatal(err)
+			}
+			if filepath.Base(file) == "pair" {
+				m.Restart(t)
+				m.Stop()
+				if now := must.Get(os.ReadFile(file))(t); string(now) != string(good) {
+					t.Fatalf("after %s, %s contains %q", name, file, now)
+				}
+				continue
 			}
 			got := cluster.Run(t, startLimit, append(m.Args(), "--log-level", "fatal")...)
 			checkRefusal(t, got.Code, got.Stderr, filepath.Dir(file))

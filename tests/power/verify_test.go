@@ -22,7 +22,7 @@ var (
 )
 
 // repaired matches the log of a member that has found damage. Its repair would hide that from the other checks.
-var repaired = regexp.MustCompile(`(data of a member differ|CORRUPT).*`)
+var repaired = regexp.MustCompile(`(data of a member differ|CORRUPT|seems to be damaged|named pair was damaged).*`)
 
 // ready waits until all members serve. It returns an error at once if one has ended.
 func (d *drill) ready(ctx context.Context) error {
