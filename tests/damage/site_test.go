@@ -215,23 +215,26 @@ func (s *site) writer() *grpc.ClientConn {
 // work makes random writes before a harm, and returns images of the files from that time.
 func (s *site) work(p plan) (earlier []image, err error) {
 	const writes = 48
-	for i := range writes {
-		if p.kind == "earlier" && (i == 0 || i%8 == 7 && !s.large) {
+	count := writes
+	if p.file == "wal" {
+		count += lastWrites
+	}
+	for i := range count {
+		if p.kind == "earlier" && (i == 0 || !s.large && (i%8 == 7 || i >= count-3)) {
 			im, err := readImage(s.victim.Dir, p.file)
 			if err != nil {
 				return nil, err
 			}
 			earlier = append(earlier, im)
 		}
-		if err := s.until(func() error { return s.write(s.writer()) }); err != nil {
-			return nil, err
-		}
-	}
-	if p.file == "wal" {
-		for range lastWrites {
-			if err := s.until(func() error { return s.put(s.victim.conn, &pb.PutRequest{Key: s.key(), Value: s.text(60)}) }); err != nil {
-				return nil, err
+		err := s.until(func() error {
+			if i >= writes {
+				return s.put(s.victim.conn, &pb.PutRequest{Key: s.key(), Value: s.text(60)})
 			}
+			return s.write(s.writer())
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
 	if earlier == nil {
