@@ -1,11 +1,12 @@
 package apply
 
 import (
-	"fmt"
+	"errors"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // panicDamaged panics with [mvcc.Damage], which stops the machine. err is the read error.
@@ -20,8 +21,8 @@ func (m *Machine) recoverDamage(res *Result) {
 	switch p := recover().(type) {
 	case nil:
 	case mvcc.Damage:
-		m.damage = fmt.Errorf("data file %s is damaged: %w", m.Backend.Path(), p)
-		m.broken = fmt.Errorf("apply: %w; remove this member and add it again with an empty data directory", m.damage)
+		m.damage = mvcc.Damage{Err: m.Backend.Halt(p.Err)}
+		m.broken = m.damage
 		m.KV.Abandon()
 		*res = failed(errs.ErrDiverged)
 	default:
@@ -29,10 +30,19 @@ func (m *Machine) recoverDamage(res *Result) {
 	}
 }
 
-// Damage returns the reason why the machine has stopped if a write needed a row that cannot be read, or nil. The apply
-// loop may continue with such a machine until another member has sent its data: the machine still moves its position,
-// and applies changes of members, users and alarms. All other entries have no effect, and nothing is published.
-func (m *Machine) Damage() error { return m.damage }
+// Damage returns the reason why the machine has stopped if its data file is damaged, or nil: a write needed a row that
+// is not what was written, or the file cannot take commits. The apply loop may continue with such a machine until
+// another member has sent its data: the machine still moves its position, and applies changes of members, users and
+// alarms. All other entries have no effect, and nothing is published.
+func (m *Machine) Damage() error {
+	if err := m.Backend.Err(); err != nil && m.broken == nil && errors.As(err, new(*backend.DamagedError)) {
+		m.damage, m.broken = err, err
+	}
+	return m.damage
+}
+
+// Alone reports whether the cluster has no other member, which could replace damaged data. Any goroutine may call it.
+func (m *Machine) Alone() bool { return len(m.Members.Members()) <= 1 }
 
 // needsKeys reports whether the effect of a request depends on the keys or leases.
 func needsKeys(r *requestpb.InternalRaftRequest) bool {

@@ -66,7 +66,25 @@ type Machine struct {
 // Open opens or creates the data file at path and returns its state. [Machine.Position] is then the
 // last durable position. The entries after it must be applied again. path names the member's own
 // data file at boot, and a received file after a snapshot from the leader.
+//
+// If only the rows of a member's file are damaged, and there are other members, Open returns a machine that has
+// stopped, see [Machine.Damage]. Other damage is a [backend.DamagedError].
 func Open(path string, o Options) (*Machine, error) {
+	m, err := open(path, o)
+	if o.Backend.Member == 0 || err == nil && m.Damage() == nil || err != nil && !errors.As(err, new(*backend.DamagedError)) {
+		return m, err
+	}
+	if err == nil {
+		_ = m.Close() // it has written nothing
+	}
+	if m, err = open(path, o); err == nil && m.Damage() != nil && m.Alone() { // the device may have failed only once
+		_ = m.Close() // likewise
+		return nil, m.Damage()
+	}
+	return m, err
+}
+
+func open(path string, o Options) (*Machine, error) {
 	o.Store.Rows = new(mvcc.Rows)
 	o.Backend.OnRow = o.Store.Rows.Add
 	b, err := backend.Open(path, o.Backend)
@@ -112,7 +130,7 @@ func load(b *backend.Backend, o Options) (*Machine, error) {
 		kv: m.KV, leases: m.Leases, members: m.Members, alarms: m.Alarms, auth: m.Auth, outcomes: m.Outcomes, times: m.Times,
 		quotas: m.Quotas, rev: m.KV.Revision(), compacted: m.KV.CompactedRevision(),
 	}
-	if !o.Backend.ReadOnly {
+	if !o.Backend.ReadOnly && m.Damage() == nil {
 		m.Members.FinishRaise()
 		m.exec.convert()
 	}
@@ -163,7 +181,7 @@ func (m *Machine) Apply(e *raftpb.Entry, caller func(proposer, id uint64) contex
 			id, c.Wanted = h.GetID(), true
 		}
 	}
-	if m.broken != nil && needsKeys(req) {
+	if m.Damage() != nil && needsKeys(req) {
 		return id, failed(errs.ErrDiverged)
 	}
 	if stamped && m.Members.Level() >= member.LeaseLevel {

@@ -58,8 +58,11 @@ func (m *Machine) CheckFile(ctx context.Context) error {
 // verifyAll panics if Check returns an error. It runs after Open and after each compaction, if
 // expensive checks are enabled.
 func (m *Machine) verifyAll() {
-	err := m.Check()
-	verify.Assert(err == nil, "%v", err)
+	if err := m.Check(); err != nil && m.Damage() == nil {
+		// The disk may be the cause, and no error of the program.
+		_, _ = m.Backend.Checksum(context.Background())
+		verify.Assert(m.Backend.Damage() != nil, "%v", err)
+	}
 }
 
 // verifyEvents panics unless events are in order and match the rows of the store.

@@ -20,13 +20,13 @@ type removal struct {
 
 // doomed is a set of rows to remove: a heap of sorted runs, ordered by their first rows. No run is
 // empty.
-type doomed [][]backend.RowID
+type doomed [][]backend.CheckedRow
 
 // The methods of heap.Interface.
 func (d doomed) Len() int           { return len(d) }
 func (d doomed) Less(i, j int) bool { return d[i][0].Compare(d[j][0].Revision) < 0 }
 func (d doomed) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
-func (d *doomed) Push(x any)        { *d = append(*d, x.([]backend.RowID)) }
+func (d *doomed) Push(x any)        { *d = append(*d, x.([]backend.CheckedRow)) }
 func (d *doomed) Pop() any {
 	last := len(*d) - 1
 	x := (*d)[last]
@@ -36,8 +36,8 @@ func (d *doomed) Pop() any {
 }
 
 // take removes and returns the first n rows in order, or all rows if there are fewer.
-func (d *doomed) take(n int) []backend.RowID {
-	var out []backend.RowID
+func (d *doomed) take(n int) []backend.CheckedRow {
+	var out []backend.CheckedRow
 	for len(*d) > 0 && len(out) < n {
 		out = append(out, (*d)[0][0])
 		if (*d)[0] = (*d)[0][1:]; len((*d)[0]) == 0 {
@@ -130,7 +130,7 @@ func (s *Store) CompactStep(maxRows int) (more bool) {
 		return true
 	}
 	rows := r.rows.take(maxRows)
-	s.b.DeleteRows(rows)
+	s.b.DeleteChecked(rows)
 	s.removed += int64(len(rows))
 	if len(r.rows) > 0 {
 		return true
@@ -154,12 +154,12 @@ func (s *Store) Removed() int64 { return s.removed }
 
 // walk compacts at most keys entries of the index and collects the rows to remove.
 func (s *Store) walk(r *removal, keys int) {
-	var rows []backend.RowID
-	r.from = s.tree.Compact(r.from, r.rev, keys, func(id backend.RowID) { rows = append(rows, id) })
+	var rows []backend.CheckedRow
+	r.from = s.tree.CompactRows(r.from, r.rev, keys, func(id backend.CheckedRow) { rows = append(rows, id) })
 	r.walked = r.from == nil
 	s.changed = true
 	if len(rows) > 0 {
-		slices.SortFunc(rows, func(a, b backend.RowID) int { return a.Compare(b.Revision) })
+		slices.SortFunc(rows, func(a, b backend.CheckedRow) int { return a.Compare(b.Revision) })
 		heap.Push(&r.rows, rows)
 	}
 }

@@ -1,6 +1,6 @@
 package mvcc
 
-// Damage is the error of [Store.HashKV] for a row that cannot be read, and the value that a write
+// Damage is the error of a read for a row that is missing or not what was written, and the value that a write
 // transaction panics with when it cannot read a row that it depends on. The file is damaged then, and a
 // member that continued would differ from the others. Package apply also panics with it if it cannot
 // decode such a row. It recovers the panic and stops the state machine with its error.

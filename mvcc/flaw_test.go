@@ -1,9 +1,7 @@
 package mvcc
 
 import (
-	"encoding/binary"
 	"errors"
-	"io"
 	"path/filepath"
 	"testing"
 
@@ -55,49 +53,40 @@ func TestExactReadOfFlawedRow(t *testing.T) {
 	}
 }
 
-// After a start with the saved index, compares need no rows, unless the index is one of release 0.3.
+// After a start with the saved index, compares need no rows.
 func TestSavedIndexVouchesForRows(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		path := filepath.Join(t.TempDir(), "db")
-		start := func() (*backend.Backend, *Store) {
-			b, err := backend.Open(path, backend.Options{NoSync: true, CheckRow: CheckRow})
-			if err != nil {
-				t.Fatal(err)
-			}
-			s, err := Open(b, Options{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return b, s
-		}
-		b, s := start()
-		txn := s.Begin()
-		txn.Put([]byte("k"), []byte("v"), 0)
-		txn.End()
-		s.Publish()
-		image := s.IndexToSave(1)
-		err := errors.Join(b.Commit(backend.Position{Index: 1, Term: 1}, true), image.Write(t.Context()))
-		if old && err == nil {
-			image.mark, err = b.WriteIndex(t.Context(), func(w io.Writer) error {
-				head := binary.Write(w, binary.BigEndian, []int64{image.saved.rev, image.saved.compacted})
-				_, err := image.index.Encode(w)
-				return errors.Join(head, err)
-			})
-		}
-		image.Mark()
-		err = errors.Join(err, b.Commit(backend.Position{Index: 2, Term: 1}, true), b.InstallIndex())
-		if s.Close(); errors.Join(err, b.Close()) != nil {
+	path := filepath.Join(t.TempDir(), "db")
+	start := func() (*backend.Backend, *Store) {
+		b, err := backend.Open(path, backend.Options{NoSync: true, CheckRow: CheckRow})
+		if err != nil {
 			t.Fatal(err)
 		}
+		s, err := Open(b, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b, s
+	}
+	b, s := start()
+	txn := s.Begin()
+	txn.Put([]byte("k"), []byte("v"), 0)
+	txn.End()
+	s.Publish()
+	image := s.IndexToSave(1)
+	err := errors.Join(b.Commit(backend.Position{Index: 1, Term: 1}, true), image.Write(t.Context()))
+	image.Mark()
+	err = errors.Join(err, b.Commit(backend.Position{Index: 2, Term: 1}, true), b.InstallIndex())
+	if s.Close(); errors.Join(err, b.Close()) != nil {
+		t.Fatal(err)
+	}
 
-		b, s = start()
-		r, o := reader{unproven: s.unproven}, RangeOptions{KeysOnly: true, Exact: true}
-		it := s.tree.Current().Seek(nil)
-		if e, _ := it.Next(); !b.HasIndex() || r.indexed(e, e.Rev(), o) == old {
-			t.Errorf("old: %t; the saved index is used: %t; rows are proven after revision %d", old, b.HasIndex(), s.unproven)
-		}
-		if s.Close(); b.Close() != nil {
-			t.Fatal("cannot close")
-		}
+	b, s = start()
+	r, o := reader{unproven: s.unproven}, RangeOptions{KeysOnly: true, Exact: true}
+	it := s.tree.Current().Seek(nil)
+	if e, _ := it.Next(); !b.HasIndex() || !r.indexed(e, e.Rev(), o) {
+		t.Errorf("the saved index is used: %t; rows are proven after revision %d", b.HasIndex(), s.unproven)
+	}
+	if s.Close(); b.Close() != nil {
+		t.Fatal("cannot close")
 	}
 }

@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -38,7 +39,7 @@ func (s *Store) HashKV(ctx context.Context, rev int64) (Hash, error) {
 	if err := r.aim(rev); err != nil {
 		return Hash{}, err
 	}
-	if st.past != nil && r.at == st.compacted {
+	if st.past != nil && r.at == st.compacted && !st.past.damaged() {
 		v.Release()
 		return st.past.wait(ctx)
 	}
@@ -75,9 +76,15 @@ func (s *Store) hash(ctx context.Context, v *backend.View, keys index.Snapshot, 
 	return Hash{}, s.damaged(err)
 }
 
-// damaged adds the name of the data file to an error about its content.
+// damaged returns the error of a sweep as a Damage if it is about the contents of the data file.
 func (s *Store) damaged(err error) error {
-	return Damage{fmt.Errorf("data file %s: %w", s.b.Path(), err)}
+	if errors.As(err, new(*backend.DamagedError)) {
+		return Damage{err}
+	}
+	if err = fmt.Errorf("data file %s: %w", s.b.Path(), err); errors.Is(err, errRow) {
+		return Damage{err}
+	}
+	return err
 }
 
 // pastHash is the checksum at the revision of the last compaction, based on the compaction before.
@@ -98,6 +105,16 @@ func (s *Store) newPastHash(rev int64) *pastHash {
 	p := &pastHash{done: make(chan struct{}), hash: Hash{Rev: rev, Compacted: s.compacted}}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	return p
+}
+
+// damaged reports whether the computation has met damage. The compaction may have removed that since.
+func (p *pastHash) damaged() bool {
+	select {
+	case <-p.done:
+		return errors.As(p.err, new(Damage))
+	default:
+		return false
+	}
 }
 
 // wait returns the checksum once it is computed.

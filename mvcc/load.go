@@ -33,7 +33,7 @@ const chunkRows = 4096
 // run is the list of rows that one loader has read.
 type run struct {
 	chunks [][]index.Change // all chunks but the last are full
-	bytes  int64            // size of the rows
+	amount backend.Amount   // of the rows
 	keys   keyCopies        // memory for the keys of the rows
 	shared int              // length of the prefix that all keys have in common
 	order  []sortKey        // the rows in the order of keys
@@ -91,7 +91,7 @@ func (r *Rows) Add(key, row []byte) {
 	r.n, r.prev, r.last = r.n+1, id.Revision, max(r.last, id.Main)
 	into := &r.runs[r.at]
 	h.key = into.keys.of(h.key)
-	into.add(changeOf(id, h))
+	into.add(changeOf(backend.CheckedRow{RowID: id, Checksum: backend.RowChecksum(key, row)}, h))
 }
 
 // load builds the index and returns the main revision of the last row. rows are those that the
@@ -102,13 +102,15 @@ func (s *Store) load(rows *Rows, onLive func(key []byte, lease int64)) (last int
 		rows = new(Rows)
 		v := s.b.View()
 		defer v.Release()
-		if err := v.SweepRows(context.Background(), rows.Add); err != nil {
+		if err := v.SweepRows(context.Background(), rows.Add); s.b.Damage() != nil {
+			return 0, s.b.Halt(s.b.Damage()) // without the checksums, nothing shows which rows are right
+		} else if err != nil {
 			return 0, err
 		}
 	}
 	defer func() { *rows = Rows{} }() // the caller may keep it
-	if rows.unreadable != nil {
-		return 0, rows.unreadable
+	if err := cmp.Or(s.b.Err(), rows.unreadable); err != nil {
+		return 0, err
 	}
 	if s.tree, s.flaw = new(index.Tree), rows.flaw; rows.n > 0 {
 		s.tree = merge(rows.runs, sortRuns(rows.runs), len(rows.runs), onLive)
@@ -181,8 +183,8 @@ type part struct{ from, to Revision }
 func splitRevisions(low, high int64, n int) []part {
 	width := (high-low)/int64(n) + 1
 	var parts []part
-	for at := low; at <= high; at += width {
-		parts = append(parts, part{Revision{Main: at}, backend.EndOf(min(at+width-1, high))})
+	for at := low; at <= high && len(parts) < n; at += width { // at overflows if a damaged key has made high huge
+		parts = append(parts, part{Revision{Main: at}, backend.EndOf(at + min(width-1, high-at))})
 	}
 	return parts
 }
@@ -191,7 +193,7 @@ func splitRevisions(low, high int64, n int) []part {
 func (r *run) read(v *backend.View, from, to Revision) error {
 	return scanChanges(v, from, to, func(c index.Change, row []byte) {
 		c.Key = r.keys.of(c.Key)
-		r.bytes += int64(len(row))
+		r.amount.Add(row, c.Checksum)
 		r.add(c)
 	})
 }
@@ -199,13 +201,13 @@ func (r *run) read(v *backend.View, from, to Revision) error {
 // scanChanges calls add for the rows from one revision to another.
 func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, row []byte)) error {
 	var bad error
-	err := v.Scan(from, to, func(id backend.RowID, row []byte) bool {
-		h, err := readRow(id, row)
+	err := v.ScanCopies(from, to, func(r backend.CheckedRow, row []byte) bool {
+		h, err := readRow(r.RowID, row)
 		if err != nil {
-			bad = badRow(id, err)
+			bad = badRow(r.RowID, err)
 			return false
 		}
-		add(changeOf(id, h), row)
+		add(changeOf(r, h), row)
 		return true
 	})
 	if err == nil {
@@ -215,9 +217,9 @@ func scanChanges(v *backend.View, from, to Revision, add func(c index.Change, ro
 }
 
 // changeOf returns what the index needs of a row.
-func changeOf(id backend.RowID, h head) index.Change {
-	c := index.Change{Key: h.key, RowID: id}
-	if !id.Tombstone {
+func changeOf(r backend.CheckedRow, h head) index.Change {
+	c := index.Change{Key: h.key, RowID: r.RowID, Checksum: r.Checksum}
+	if !r.Tombstone {
 		c.Create, c.Version, c.Lease = h.create, h.version, h.lease
 	}
 	return c

@@ -14,6 +14,7 @@ type reader struct {
 	index     index.Snapshot
 	rev       int64 // current
 	compacted int64
+	file      *backend.Backend
 	view      *backend.View
 	unproven  int64 // see Store.unproven
 	at        int64 // the revision to read at
@@ -41,7 +42,7 @@ func (r *reader) aim(rev int64) error {
 // otherwise [key, end).
 //
 // An error of visit ends the read, and Range returns it unchanged. Other errors: errs.ErrCompacted,
-// errs.ErrFutureRev, errs.ErrStopped after the backend was closed, and a damaged file. After an
+// errs.ErrFutureRev, errs.ErrStopped after the backend was closed, and [Damage]. After an
 // error the caller must discard the visited rows.
 //
 // The cost is O(log n + visited rows) at the current revision, and at revisions that pages were
@@ -53,7 +54,7 @@ func (s *Store) Range(key, end []byte, o RangeOptions, visit func(row []byte) er
 		return RangeResult{}, err
 	}
 	defer v.Release()
-	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, view: &v, unproven: s.unproven}
+	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, file: s.b, view: &v, unproven: s.unproven}
 	if err := r.aim(o.Rev); err != nil {
 		return RangeResult{}, err
 	}
@@ -168,16 +169,14 @@ func (r *reader) find(key []byte) (e *index.Entry, rev Revision, ok bool) {
 	return e, e.Rev(), e.Live()
 }
 
-// get returns the row of key. ok is false if the key does not exist.
+// get returns a copy of the row of key. ok is false if the key does not exist.
 func (r *reader) get(key []byte) (row []byte, ok bool, err error) {
 	e, rev, ok := r.find(key)
 	if !ok {
 		return nil, false, nil
 	}
-	if row, ok = r.view.Row(rev); !ok {
-		return nil, false, missing(e, rev)
-	}
-	return row, true, nil
+	row, err = r.stored(e, rev)
+	return slices.Clone(row), err == nil, err
 }
 
 // indexed reports whether the index has all that a read needs of the row of e at rev.
@@ -192,17 +191,18 @@ func (r *reader) row(e *index.Entry, rev Revision, o RangeOptions, buf *[]byte) 
 		*buf = appendRow(slices.Grow((*buf)[:0], rowSize(len(e.Key()), 0, &h)), e.Key(), &h, nil)
 		return *buf, nil
 	}
-	row, ok := r.view.Row(rev)
-	if !ok {
-		return nil, missing(e, rev)
-	}
-	return row, nil
+	return r.stored(e, rev)
 }
 
-// missing returns the error for a row that is in the index but not in the data file.
-func missing(e *index.Entry, rev Revision) error {
-	return fmt.Errorf("mvcc: the row %d.%d of key %q is missing: the data file is damaged; %s",
-		rev.Main, rev.Sub, e.Key(), adviceRestore)
+// stored returns the row of e at rev if it has the checksum in the index. It is valid until the next call. The error
+// is a [Damage].
+func (r *reader) stored(e *index.Entry, rev Revision) ([]byte, error) {
+	checksum, _ := e.Checksum(backend.RowID{Revision: rev})
+	row, err := r.view.ReadRow(rev, checksum)
+	if err != nil {
+		return nil, Damage{r.file.Damaged(fmt.Errorf("key %.256q: %w", e.Key(), err))}
+	}
+	return row, nil
 }
 
 func (r *reader) seek(from, to []byte) index.Iter {
@@ -219,40 +219,6 @@ func (r *reader) count(from, to []byte) int64 {
 	return r.index.Count(from, to)
 }
 
-// History calls visit for each published change with from ≤ main revision ≤ to, in order, until
-// visit returns false. Events are valid during the call only. It fails with errs.ErrCompacted if
-// from is before the compacted revision. The compacted revision itself still has all of its
-// changes. Any goroutine; visit must not read from the store.
-func (s *Store) History(from, to int64, visit func(Event) bool) error {
-	st, v, err := s.pin()
-	if err != nil {
-		return err
-	}
-	defer v.Release()
-	if from < st.compacted {
-		return errs.ErrCompacted
-	}
-	var bad error
-	err = v.Scan(Revision{Main: max(from, 0)}, backend.EndOf(min(to, st.rev)), func(id backend.RowID, row []byte) bool {
-		h, err := readHead(row)
-		if err != nil {
-			bad = badRow(id, err)
-			return false
-		}
-		return visit(Event{
-			Rev: id.Revision, Tombstone: id.Tombstone, Expired: h.expired, Key: h.key, Row: row,
-			Lease: h.lease, Create: h.create, Version: h.version,
-		})
-	})
-	if err == nil {
-		err = bad
-	}
-	if err != nil {
-		return fmt.Errorf("data file %s: %w", s.b.Path(), err)
-	}
-	return nil
-}
-
 func badRow(id backend.RowID, err error) error {
 	return fmt.Errorf("row %d.%d: %w: %s", id.Main, id.Sub, err, adviceRestore)
 }
@@ -265,17 +231,16 @@ func (s *Store) Prev(key []byte, rev int64) (row []byte, ok bool) {
 
 // ReadPrev returns the row that key had at the revision before rev, for the field prev_kv of events.
 // ok is false if the key did not exist then, or if that revision is compacted. The errors are
-// errs.ErrStopped and a damaged file. The caller owns the row. Any goroutine.
+// errs.ErrStopped and [Damage]. The caller owns the row. Any goroutine.
 func (s *Store) ReadPrev(key []byte, rev int64) (row []byte, ok bool, err error) {
 	st, v, err := s.pin()
 	if err != nil {
 		return nil, false, err
 	}
 	defer v.Release()
-	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, view: &v}
+	r := reader{index: st.index, rev: st.rev, compacted: st.compacted, file: s.b, view: &v}
 	if rev <= 1 || r.aim(rev-1) != nil {
 		return nil, false, nil
 	}
-	row, ok, err = r.get(key)
-	return slices.Clone(row), ok, err
+	return r.get(key)
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -61,7 +62,7 @@ func (s *Store) loadIndex(o Options) (last int64, err error) {
 // loadSaved builds the index from what [IndexImage.Write] has written and from the rows after it.
 // It returns the last main revision.
 func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
-	var head [2]int64
+	var head [3]int64
 	if err := binary.Read(r, binary.BigEndian, head[:]); err != nil {
 		return 0, err
 	}
@@ -74,16 +75,16 @@ func (s *Store) loadSaved(r *bufio.Reader) (last int64, err error) {
 	if newer, s.saved.appended, err = s.readAfter(rev); err != nil {
 		return 0, err
 	}
+	if s.saved.appended.Sum += s.b.Appended().Sum; s.saved.appended.Sum != uint64(head[2]) {
+		return 0, errors.New("the rows after it do not match their checksum")
+	}
 	for i := range newer {
 		last = max(last, newer[i].Main)
 	}
 	if s.tree, s.saved.rows, err = index.Decode(r, rev, newer); err != nil {
 		return 0, err
 	}
-	if err := binary.Read(r, binary.BigEndian, &s.unproven); err != nil && err != io.EOF { // release 0.3 ends before it
-		return 0, err
-	}
-	return last, nil
+	return last, binary.Read(r, binary.BigEndian, &s.unproven)
 }
 
 // readAfter returns the rows after main revision rev, sorted by key, and their amount with negative
@@ -104,7 +105,8 @@ func (s *Store) readAfter(rev int64) (rows []index.Change, minus backend.Amount,
 	m := merger{runs: runs, at: make([]int, len(runs))}
 	for i := range runs {
 		m.end = append(m.end, runs[i].len())
-		minus.Rows, minus.Bytes = minus.Rows-int64(runs[i].len()), minus.Bytes-runs[i].bytes
+		a := runs[i].amount
+		minus = backend.Amount{Rows: minus.Rows - a.Rows, Bytes: minus.Bytes - a.Bytes, Sum: minus.Sum - a.Sum}
 	}
 	rows = make([]index.Change, 0, -minus.Rows)
 	for c := m.next(skip); c != nil; c = m.next(skip) {
@@ -139,7 +141,7 @@ type IndexImage struct {
 
 // IndexToSave returns the current index if it is time to save it, or else nil. That is so if there is
 // no saved index, after a compaction, and when an eighth of the rows or of their bytes is new. New
-// rows count from least bytes on. Nothing is saved while a compaction removes rows.
+// rows count from least bytes on. If least is negative, one new row is enough. Nothing is saved while a compaction removes rows.
 //
 // The caller then calls Write, Mark, commits, and calls [backend.Backend.InstallIndex]. Writer only,
 // between transactions.
@@ -148,6 +150,9 @@ func (s *Store) IndexToSave(least int64) *IndexImage {
 	rows, bytes := now.Rows-s.saved.appended.Rows, now.Bytes-s.saved.appended.Bytes
 	_, used := s.b.Size()
 	grown := rows*rowCost+bytes >= least && (rows*saveFraction >= s.saved.rows || bytes*saveFraction >= used)
+	if least < 0 {
+		grown = rows > 0
+	}
 	if s.removal != nil || s.b.HasIndex() && s.saved.compacted == s.compacted && !grown {
 		return nil
 	}
@@ -157,7 +162,7 @@ func (s *Store) IndexToSave(least int64) *IndexImage {
 // Write writes the image to a file, see [backend.Backend.WriteIndex]. Any goroutine.
 func (i *IndexImage) Write(ctx context.Context) (err error) {
 	i.mark, err = i.s.b.WriteIndex(ctx, func(w io.Writer) (err error) {
-		if err := binary.Write(w, binary.BigEndian, []int64{i.saved.rev, i.saved.compacted}); err != nil {
+		if err := binary.Write(w, binary.BigEndian, []int64{i.saved.rev, i.saved.compacted, int64(i.saved.appended.Sum)}); err != nil {
 			return err
 		}
 		if i.saved.rows, err = i.index.Encode(w); err != nil {

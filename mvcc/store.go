@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -51,11 +52,15 @@ type Store struct {
 	hashing sync.WaitGroup // the goroutines of pastHash
 	state   atomic.Pointer[state]
 	pages   pages
+	lengths lengths
 	waits   waits
 }
 
 // Open builds the store from the saved index of b and the rows after it, or from all rows. If it
 // cannot read a row, the error names it. The next [Store.CompactStep] continues an unfinished removal of rows.
+//
+// If the rows do not match the checksum of the file, the store has no keys and must not be used for them.
+// [backend.Backend.Err] is that damage then.
 func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.Pages <= 0 {
 		o.Pages = defaultPages
@@ -72,7 +77,9 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	}
 	s.compacted = max(scheduled, finished)
 	last, err := s.loadIndex(o)
-	if err != nil {
+	if halted := b.Err(); errors.As(halted, new(*backend.DamagedError)) { // no row can be trusted
+		s.tree, s.flaw, last = new(index.Tree), nil, 0
+	} else if err != nil {
 		return nil, err
 	}
 	s.rev = max(s.rev, last, s.compacted)

@@ -61,11 +61,12 @@ func (t *Txn) nextRev() Revision {
 // neither slice.
 func (t *Txn) Put(key, value []byte, lease int64) {
 	rev := t.nextRev()
-	before, after := t.s.tree.Put(key, rev, lease)
-	h := head{create: after.Create(), mod: rev.Main, version: after.Version(), lease: lease}
-	row, keyIn := newRow(after.Key(), &h, value)
-	t.s.b.AppendRow(rev, false, row)
-	e := Event{Rev: rev, Key: keyIn, Row: row, Lease: lease, Create: h.create, Version: h.version}
+	e := Event{Rev: rev, Lease: lease}
+	before, _ := t.s.tree.PutRow(key, rev, lease, func(after *index.Entry) uint32 {
+		e.Create, e.Version = after.Create(), after.Version()
+		e.Row, e.Key = newRow(after.Key(), &head{create: e.Create, mod: rev.Main, version: e.Version, lease: lease}, value)
+		return t.s.b.AppendChecked(rev, false, e.Row)
+	})
 	e.setPrev(before)
 	t.events = append(t.events, e)
 }
@@ -110,10 +111,9 @@ func (t *Txn) DeleteRange(key, end []byte) (n int) {
 func (t *Txn) delete(before *index.Entry) {
 	rev := t.nextRev()
 	row, keyIn := newTombstone(before.Key(), t.expiry)
-	if _, ok := t.s.tree.Delete(keyIn, rev); !ok { // the argument of Assert allocates
+	if _, ok := t.s.tree.DeleteRow(keyIn, rev, t.s.b.AppendChecked(rev, true, row)); !ok { // the argument of Assert allocates
 		verify.Assert(false, "key %q, to be deleted, is gone", before.Key())
 	}
-	t.s.b.AppendRow(rev, true, row)
 	e := Event{Rev: rev, Tombstone: true, Expired: t.expiry, Key: keyIn, Row: row}
 	e.setPrev(before)
 	t.events = append(t.events, e)
@@ -124,7 +124,7 @@ func (t *Txn) reader() reader {
 	if !t.viewed {
 		t.view, t.viewed = t.s.b.WriterView(), true
 	}
-	return reader{index: t.s.tree.Current(), rev: t.Rev(), compacted: t.s.compacted, view: &t.view, unproven: t.s.unproven}
+	return reader{index: t.s.tree.Current(), rev: t.Rev(), compacted: t.s.compacted, file: t.s.b, view: &t.view, unproven: t.s.unproven}
 }
 
 // Get returns the row of key as the transaction sees it. ok is false if the key does not exist. The
@@ -134,7 +134,7 @@ func (t *Txn) Get(key []byte) (row []byte, ok bool) {
 	_ = r.aim(0) // cannot fail for the current revision
 	row, ok, err := r.get(key)
 	if err != nil {
-		panic(Damage{err})
+		panic(err)
 	}
 	return row, ok
 }

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -61,7 +62,7 @@ func TestDamagedPreviousPair(t *testing.T) {
 		if err == nil && len(got) == 1 && got[0].Created {
 			got, err = withPrev.Next(within10s(t))
 		}
-		if err == nil || !strings.Contains(err.Error(), "damaged") {
+		if err == nil || !errors.As(err, new(mvcc.Damage)) {
 			t.Errorf("lagging %t: %d responses, error %v", lagging, len(got), err)
 		}
 		want(t, plain, created, fmt.Sprintf("0@%d k10=new@%[1]d", rev))

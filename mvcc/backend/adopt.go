@@ -19,15 +19,21 @@ func Adopt(path string, o Options) error { return edit(path, o, adopt) }
 func AcceptContents(path string, o Options) error {
 	return edit(path, o, func(tx *bbolt.Tx) error {
 		if meta := tx.Bucket([]byte(BucketMeta.String())); meta != nil {
-			return meta.Delete([]byte(metaSum)) // Open computes it again
+			return dropChecksums(meta)
 		}
 		return nil
 	})
 }
 
+// dropChecksums removes all checksums from BucketMeta. The next Open trusts the contents.
+func dropChecksums(meta *bbolt.Bucket) error {
+	return errors.Join(meta.Delete([]byte(metaWindow)), meta.Delete([]byte(metaSum)), meta.Delete([]byte(metaSeal)))
+}
+
 // edit changes a closed file in one transaction.
 func edit(path string, o Options, change func(tx *bbolt.Tx) error) error {
 	o = o.withDefaults()
+	o.Adopt = true // the checksums do not count here
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return fmt.Errorf("cannot open data file: %w", err)
@@ -67,7 +73,7 @@ func adopt(tx *bbolt.Tx) error {
 		return err
 	}
 	sum, summed := readSum(tx)
-	for _, key := range []string{MetaConsistentIndex, MetaTerm, MetaConfState, metaWindow, metaSum, metaMark} {
+	for _, key := range []string{MetaConsistentIndex, MetaTerm, MetaConfState, metaWindow, metaSum, metaSeal} {
 		if err := meta.Delete([]byte(key)); err != nil {
 			return err
 		}

@@ -1,13 +1,13 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,26 +19,7 @@ import (
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
-var (
-	errClosed  = errors.New("closed")
-	errDamaged = pages.ErrDamaged
-)
-
-// DamagedError is the error for a file that is damaged, or not a data file.
-type DamagedError struct {
-	Path string
-	Err  error // what is wrong
-}
-
-// Error returns a text with advice for the data file of a member.
-func (e *DamagedError) Error() string {
-	return fmt.Sprintf("data file %s: %v; %s", e.Path, e.Err, adviceDamaged)
-}
-
-// Unwrap returns Err.
-func (e *DamagedError) Unwrap() error { return e.Err }
-
-const adviceDamaged = "restore it from a snapshot, or remove this member and add it again with an empty data directory"
+var errClosed = errors.New("closed")
 
 // Position is the place of the last log entry whose effects are included.
 type Position struct {
@@ -58,6 +39,7 @@ type Backend struct {
 	active   *batch
 	sealed   *batch   // given to the committer and not yet known to be written
 	last     Revision // of the last row
+	lastKey  RowKey   // memory for its key; that of a local variable would escape
 	window   window
 	appended Amount
 	onSeal   func() // see OnSeal; may be nil
@@ -65,7 +47,7 @@ type Backend struct {
 	jobs      chan *batch   // to the committer; has room for one, and is used only while the committer is idle
 	stopped   chan struct{} // closed when the committer has ended
 	mapped    int64         // lower bound of the size of the memory map; belongs to the committer
-	sum       contentSum    // of the file; belongs to the committer
+	sums      sums          // of the file; belongs to the committer
 	mark      uint64        // of the file, or 0; belongs to the committer
 	defrag    *defrag
 	trims     trimming
@@ -84,6 +66,7 @@ type Backend struct {
 	pending atomic.Int64 // bytes of freed pages that cannot be used yet
 	faults  faultRate
 
+	damage atomic.Pointer[DamagedError]
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set
 	closed atomic.Bool
@@ -92,7 +75,8 @@ type Backend struct {
 }
 
 // Open opens a data file, creates it with all its buckets if it is missing, and starts the committer. The
-// error names the file and says what to do.
+// error names the file and says what to do. If only the rows of a member's file are not what was written, Open
+// returns a backend whose [Backend.Err] is that damage. Its small buckets are sound.
 func Open(path string, o Options) (_ *Backend, err error) {
 	o = o.withDefaults()
 	if o.Mlock {
@@ -150,6 +134,9 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		return nil, describe(path, err)
 	}
 	b.removed.Store(new(RemovalBatch))
+	if b.opened.mismatch != nil {
+		_ = b.Halt(b.opened.mismatch)
+	}
 	go b.commitLoop()
 	return b, nil
 }
@@ -210,22 +197,20 @@ func describe(path string, err error) error {
 // openBolt opens f, which is locked and checked, with bbolt. It returns a panic of bbolt as an error, in
 // case the checks have missed damage.
 func openBolt(f *os.File, o Options, mapped int) (db *bbolt.DB, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, p)
-		}
-	}()
-	return bbolt.Open(f.Name(), 0o600, &bbolt.Options{
-		Timeout:         o.LockTimeout,
-		FreelistType:    bbolt.FreelistMapType,
-		NoFreelistSync:  true,
-		InitialMmapSize: mapped,
-		NoSync:          o.NoSync,
-		ReadOnly:        o.ReadOnly,
-		Mlock:           o.Mlock,
-		OpenFile:        func(string, int, fs.FileMode) (*os.File, error) { return f, nil },
+	err = pages.Guard(func() (err error) {
+		db, err = bbolt.Open(f.Name(), 0o600, &bbolt.Options{
+			Timeout:         o.LockTimeout,
+			FreelistType:    bbolt.FreelistMapType,
+			NoFreelistSync:  true,
+			InitialMmapSize: mapped,
+			NoSync:          o.NoSync,
+			ReadOnly:        o.ReadOnly,
+			Mlock:           o.Mlock,
+			OpenFile:        func(string, int, fs.FileMode) (*os.File, error) { return f, nil },
+		})
+		return err
 	})
+	return db, err
 }
 
 // load creates missing buckets and reads what is kept in memory.
@@ -238,10 +223,11 @@ func (b *Backend) load() error {
 	if err := b.createBuckets(); err != nil {
 		return err
 	}
-	if err := b.forgetSum(); err != nil {
-		return err
+	b.sums = b.opened.sums
+	if b.opened.hasSum {
+		b.sums.all = b.opened.written
 	}
-	file, err := newFileView(b.db.Load())
+	file, err := b.newFileView()
 	if err != nil {
 		return err
 	}
@@ -255,12 +241,7 @@ func (b *Backend) load() error {
 	}
 	b.durable.Store(&pos)
 	b.window.load(readWindow(file.tx), pos.Index)
-	if err := b.loadSum(file.tx); err != nil {
-		file.release()
-		return err
-	}
-	b.mark = readMark(metaOf(file.tx))
-	b.index.opened = b.mark
+	b.mark, b.index.opened, b.appended.Sum = b.opened.seal.mark, b.opened.seal.mark, uint64(b.opened.seal.written)
 	if b.o.ReadOnly {
 		return nil
 	}
@@ -269,7 +250,7 @@ func (b *Backend) load() error {
 	if _, last, ok := v.Bounds(); ok {
 		b.last = last
 	}
-	return nil
+	return b.db.Load().remember(file.tx)
 }
 
 // createBuckets creates missing buckets. A file without any bucket is new and gets a storage version.
@@ -350,7 +331,7 @@ func (b *Backend) Background(ctx context.Context) context.Context {
 	return b.o.Pacer.Background(ctx)
 }
 
-// Err returns the error of the failed commit, damage that was found after Open, or nil.
+// Err returns the error after which nothing more is written, or nil: that of a failed commit, or that of [Backend.Halt].
 func (b *Backend) Err() error {
 	if err := b.err.Load(); err != nil {
 		return *err
@@ -369,27 +350,33 @@ func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 	if v.Closed() {
 		return fmt.Errorf("data file %s: %w", b.path, errClosed)
 	}
-	if err := b.checkBucket(bucket); err != nil {
+	if err := cmp.Or(v.file.err, b.checkBucket(bucket)); err != nil {
 		return err
 	}
-	rows := v.file.tx.Bucket([]byte(bucket.String()))
-	if rows == nil {
-		return nil // only in a file that is open for reading, from an older version
-	}
-	return rows.ForEach(f)
+	var stop error // of f
+	err := pages.Guard(func() error {
+		if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil { // a read-only file may be older than the bucket
+			stop = rows.ForEach(f)
+		}
+		return nil
+	})
+	return cmp.Or(b.Damaged(err), stop)
 }
 
 // Get returns a copy of the value of a key in the file, and whether the key exists. It does not see the tail.
 func (b *Backend) Get(bucket Bucket, key []byte) (value []byte, ok bool) {
 	v := b.View()
 	defer v.Release()
-	if v.Closed() || b.checkBucket(bucket) != nil {
+	if v.Closed() || v.file.err != nil || b.checkBucket(bucket) != nil {
 		return nil, false
 	}
-	if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil {
-		value = rows.Get(key)
-	}
-	return slices.Clone(value), value != nil
+	_ = b.Damaged(pages.Guard(func() error {
+		if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil {
+			value = slices.Clone(rows.Get(key))
+		}
+		return nil
+	}))
+	return value, value != nil
 }
 
 // Close writes the sealed batch, ends the committer and closes the file. The active batch is dropped, since

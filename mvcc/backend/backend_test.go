@@ -239,6 +239,12 @@ func TestLayout(t *testing.T) {
 			}
 			got = append(got, string(name))
 			return x.ForEach(func(k, v []byte) error {
+				if string(k) == "coorddIndex" {
+					if len(v) == 32 {
+						t.Error("release 0.5 would take the seal for its mark")
+					}
+					return nil
+				}
 				got = append(got, fmt.Sprintf("%q:%q", k, v))
 				if s := string(k); s != "consistent_index" && s != "term" && s != "storageVersion" && s != "coorddSum" {
 					sum.Write(k)

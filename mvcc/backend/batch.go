@@ -20,11 +20,12 @@ type change struct {
 type batch struct {
 	rows    []tailRow
 	changes []change
-	removed []RowID
+	removed []CheckedRow
 	bytes   int       // approximate memory of the fields above
 	since   time.Time // when CommitIfDue first found a change in it
 	mark    uint64    // the new mark of the file, or 0
 	pos     Position
+	written contentSum    // Amount.Sum after its rows
 	window  []byte        // the current window at pos, for putWindow
 	done    chan struct{} // closed when the batch is written, has failed or is dropped
 }
@@ -41,14 +42,22 @@ func (t *batch) ops() int { return len(t.rows) + len(t.changes) + len(t.removed)
 // AppendRow appends a row. Its revision must be after those of all earlier rows. The backend keeps the
 // slice, so the caller must not change it. Like all methods of this file, it is for the writer only.
 func (b *Backend) AppendRow(rev Revision, tombstone bool, row []byte) {
+	b.AppendChecked(rev, tombstone, row)
+}
+
+// AppendChecked is like AppendRow, and returns the checksum of the row.
+func (b *Backend) AppendChecked(rev Revision, tombstone bool, row []byte) (checksum uint32) {
 	if rev.Compare(b.last) <= 0 { // the arguments of Assert allocate
 		verify.Assert(false, "row %v appended after row %v", rev, b.last)
 	}
 	b.last = rev
-	b.appended.add(row)
+	b.lastKey = EncodeRowKey(RowID{rev, tombstone})
+	checksum = RowChecksum(b.lastKey.Bytes(), row)
+	b.appended.Add(row, checksum)
 	b.window.appendRow(rev, tombstone, row)
-	b.active.rows = append(b.active.rows, tailRow{rev: rev, row: row, tombstone: tombstone})
+	b.active.rows = append(b.active.rows, tailRow{rev: rev, row: row, tombstone: tombstone, checksum: checksum})
 	b.active.bytes += len(row) + rowOverhead
+	return checksum
 }
 
 // Put sets a key of a small bucket. The backend keeps both slices. [Backend.ForEach] and [Backend.Get] see
@@ -77,6 +86,14 @@ func (b *Backend) OnSeal(f func()) { b.onSeal = f }
 // DeleteRows removes rows with the next commit. Older views still contain them. The backend does not keep
 // the slice. Sorted revisions are fastest. The commit waits for [Backend.CheckLeaves].
 func (b *Backend) DeleteRows(rows []RowID) {
+	for _, id := range rows {
+		b.DeleteChecked([]CheckedRow{{RowID: id}})
+	}
+}
+
+// DeleteChecked is like DeleteRows, but takes the given checksums out of that of the file, unless they are 0. So the
+// file is sound again when its damaged rows are gone.
+func (b *Backend) DeleteChecked(rows []CheckedRow) {
 	b.active.removed = append(b.active.removed, rows...)
 	b.active.bytes += len(rows) * rowOverhead / 2
 }
@@ -184,7 +201,7 @@ func (b *Backend) seal(pos Position) error {
 		b.onSeal()
 	}
 	t := b.active
-	t.pos, t.window = pos, b.window.encode(pos.Index)
+	t.pos, t.window, t.written = pos, b.window.encode(pos.Index), contentSum(b.appended.Sum)
 	b.active = newBatch(min(len(t.rows), b.o.BatchOps))
 	b.sealed = t
 	b.mu.Lock()

@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // rowFill is the fill rate of pages with rows. It is high because rows are appended in order.
@@ -44,7 +46,7 @@ func (b *Backend) commitLoop() {
 				var part *batch
 				part, rest = b.divide(rest)
 				if b.commit(part); rest != nil && b.Err() == nil { // bbolt reuses pages only from the second commit on
-					b.commit(&batch{pos: t.pos, window: t.window})
+					b.commit(&batch{pos: t.pos, window: t.window, written: t.written})
 				}
 			}
 			b.recordRemovals(t, parts, time.Since(begin))
@@ -84,37 +86,34 @@ func (b *Backend) commit(t *batch) {
 }
 
 // write writes t in one transaction. It returns a panic of bbolt, which means a damaged file, as an error.
-func (b *Backend) write(t *batch) (err error) {
+func (b *Backend) write(t *batch) error {
 	db := b.db.Load()
-	tx, err := db.Begin(true)
+	tx, err := db.beginChecked(true)
 	if err != nil {
 		return err
 	}
 	db.AllocSize = growth(b.total.Load())
 	db.NoFreelistSync = b.Checked() // without a freelist in the file, bbolt reads all leaves after a failed commit
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, p)
-		}
-		if err != nil {
-			func() {
-				defer func() { _ = recover() }() // the file is of no use any more; the first cause is reported
-				_ = tx.Rollback()
-			}()
-		}
-	}()
-	sum := b.sum
-	if err := fill(tx, t, &sum); err != nil {
+	sums, mark, last := b.sums, cmp.Or(t.mark, b.mark), lastCommit{id: tx.ID()}
+	err = twice(func() error { return pages.Guard(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
+	if err == nil {
+		err = pages.Guard(func() error {
+			if err := fill(tx, t, &sums); err != nil {
+				return err
+			}
+			meta, err := putSeal(tx, seal{mark: mark, written: t.written}, sums.tables)
+			if last.meta = meta.sum(); err != nil {
+				return err
+			}
+			return tx.Commit()
+		})
+	}
+	if err != nil {
+		_ = pages.Guard(tx.Rollback) // the file is of no use any more; the first cause is reported
 		return err
 	}
-	mark := cmp.Or(t.mark, b.mark)
-	if err := putMark(tx, mark); err != nil {
-		return err
-	}
-	if err := tx.Commit(); err != nil {
-		return err
-	}
-	b.sum, b.mark = sum, mark
+	b.sums, b.mark = sums, mark
+	db.last.Store(&last)
 	if l := b.defrag.log.Load(); l != nil {
 		l.add(t)
 	}
@@ -123,8 +122,36 @@ func (b *Backend) write(t *batch) (err error) {
 	return nil
 }
 
-// fill writes the contents of t to tx, and updates the checksum of the contents of the file.
-func fill(tx *bbolt.Tx, t *batch, sum *contentSum) error {
+// checkPaths checks the pages that bbolt needs to write t. It needs a guard.
+func checkPaths(file pages.File, t *batch) (err error) {
+	var paths [bucketCount]*pages.Paths
+	check := func(b Bucket, key []byte) {
+		if err == nil && paths[b] == nil {
+			paths[b], err = file.Paths(b.String())
+		}
+		if err == nil {
+			err = paths[b].Check(key)
+		}
+	}
+	var key RowKey
+	for i := range t.rows {
+		key = EncodeRowKey(RowID{t.rows[i].rev, t.rows[i].tombstone})
+		check(BucketKey, key.Bytes())
+	}
+	for _, r := range t.removed {
+		key = EncodeRowKey(r.RowID)
+		check(BucketKey, key.Bytes())
+	}
+	for _, c := range t.changes {
+		check(c.bucket, c.key)
+	}
+	check(BucketKey, key.Bytes()) // each transaction looks up this bucket
+	check(BucketMeta, []byte(metaSum))
+	return err
+}
+
+// fill writes the contents of t to tx, and updates the checksums of the contents of the file.
+func fill(tx *bbolt.Tx, t *batch, sum *sums) error {
 	rows := tx.Bucket([]byte(BucketKey.String()))
 	rows.FillPercent = rowFill
 	key := EncodeRowKey(RowID{}) // allocated once; bbolt copies keys
@@ -134,7 +161,7 @@ func fill(tx *bbolt.Tx, t *batch, sum *contentSum) error {
 		if err := rows.Put(key.Bytes(), r.row); err != nil {
 			return err
 		}
-		sum.add(BucketKey, key.Bytes(), r.row)
+		sum.all += numberOf(r.checksum)
 	}
 	if err := replay(tx, t.removed, t.changes, sum); err != nil {
 		return err
@@ -145,21 +172,21 @@ func fill(tx *bbolt.Tx, t *batch, sum *contentSum) error {
 	if err := putPosition(tx, t.pos); err != nil {
 		return err
 	}
-	return putSum(tx, *sum, t.pos)
+	return putSum(tx, sum.all, t.pos)
 }
 
-// replay removes rows and changes small buckets in tx, and updates the checksum of the contents.
-func replay(tx *bbolt.Tx, removed []RowID, changes []change, sum *contentSum) error {
+// replay removes rows and changes small buckets in tx, and updates the checksums of the contents.
+func replay(tx *bbolt.Tx, removed []CheckedRow, changes []change, sum *sums) error {
 	rows := tx.Bucket([]byte(BucketKey.String())).Cursor()
-	for _, id := range removed {
-		key := EncodeRowKey(id)
-		if err := remove(rows, BucketKey, key.Bytes(), sum); err != nil {
+	for _, r := range removed {
+		key := EncodeRowKey(r.RowID)
+		if err := remove(rows, BucketKey, key.Bytes(), r.Checksum, sum); err != nil {
 			return err
 		}
 	}
 	for _, c := range changes {
 		bucket := tx.Bucket([]byte(c.bucket.String()))
-		if err := remove(bucket.Cursor(), c.bucket, c.key, sum); err != nil {
+		if err := remove(bucket.Cursor(), c.bucket, c.key, 0, sum); err != nil {
 			return err
 		}
 		if c.deletion {
@@ -168,22 +195,21 @@ func replay(tx *bbolt.Tx, removed []RowID, changes []change, sum *contentSum) er
 		if err := bucket.Put(c.key, c.value); err != nil {
 			return err
 		}
-		if c.bucket != BucketMeta {
-			sum.add(c.bucket, c.key, c.value)
-		}
+		sum.add(c.bucket, c.key, c.value)
 	}
 	return nil
 }
 
-// remove removes a key if it exists.
-func remove(c *bbolt.Cursor, b Bucket, key []byte, sum *contentSum) error {
+// remove removes a key if it exists. checksum is the one that it was written with, or 0 if that is unknown.
+func remove(c *bbolt.Cursor, b Bucket, key []byte, checksum uint32, sum *sums) error {
 	k, v := c.Seek(key)
 	if !bytes.Equal(k, key) {
 		return nil
 	}
-	if b != BucketMeta {
-		sum.remove(b, k, v)
+	if checksum == 0 {
+		checksum = checksumOf(b, k, v)
 	}
+	sum.change(b, -numberOf(checksum))
 	return c.Delete()
 }
 
@@ -203,11 +229,15 @@ func putPosition(tx *bbolt.Tx, pos Position) error {
 
 // renew replaces the read transaction of the state. written means that the sealed batch is in the file.
 func (b *Backend) renew(written bool) error {
-	file, err := newFileView(b.db.Load())
-	if err != nil {
+	file, err := b.newFileView()
+	if err != nil && !b.state.Load().file.retired.Load() {
 		return err
 	}
-	b.measure(file.tx)
+	if err != nil { // readers wait for a replacement
+		file, written = newEmptyView(b.db.Load(), err), false
+	} else {
+		b.measure(file.tx)
+	}
 	b.mu.Lock()
 	old := b.state.Load()
 	next := &state{tail: old.tail, file: file}
@@ -217,7 +247,7 @@ func (b *Backend) renew(written bool) error {
 	b.state.Store(next)
 	b.mu.Unlock()
 	old.file.dispose()
-	return nil
+	return err
 }
 
 // dispose releases a file view that is no longer part of the state.
@@ -295,16 +325,20 @@ func (b *Backend) poison(cause error) {
 	switch {
 	case errors.Is(cause, syscall.ENOSPC), errors.Is(cause, syscall.EDQUOT):
 		hint = "make room on the disk, then start the member again"
-	case errors.Is(cause, errDamaged):
-		hint = adviceDamaged
+	case isDamage(cause):
+		_ = b.Halt(fmt.Errorf("commit failed: %w", cause))
+		return
 	}
-	b.fail(fmt.Errorf("data file %s: commit failed: %w; %s", b.path, cause, hint))
+	if err := fmt.Errorf("data file %s: commit failed: %w; %s", b.path, cause, hint); b.fail(err) {
+		b.o.Logger.Error("cannot write to the data file any more", zap.Error(err))
+	}
 }
 
-// fail sets the result of Err, unless it is set.
-func (b *Backend) fail(err error) {
-	if b.err.CompareAndSwap(nil, &err) {
-		b.o.Logger.Error("cannot write to the data file any more", zap.Error(err))
+// fail sets the result of Err, and reports whether it was nil before.
+func (b *Backend) fail(err error) bool {
+	first := b.err.CompareAndSwap(nil, &err)
+	if first {
 		close(b.fatal)
 	}
+	return first
 }

@@ -20,7 +20,7 @@ const maxLogged = 64 << 20
 // the copy. It does not contain new rows.
 type changeLog struct {
 	mu      sync.Mutex // guards the fields below
-	removed []RowID
+	removed []CheckedRow
 	changes []change
 	bytes   int
 }
@@ -52,7 +52,7 @@ func (l *changeLog) hasRemovals() bool {
 }
 
 // take removes and returns the changes.
-func (l *changeLog) take() (removed []RowID, changes []change, err error) {
+func (l *changeLog) take() (removed []CheckedRow, changes []change, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.bytes > maxLogged {
@@ -69,6 +69,7 @@ type fileCopy struct {
 	file    *os.File        // of to
 	mapped  int64           // size of the memory map of to
 	copied  int64           // size of to
+	sums    sums            // of to
 	log     *changeLog      // changes to repeat in to
 	buckets [][]byte        // names of the buckets that are not complete, in the order of copying
 	last    []byte          // the last key that was copied from the first of them
@@ -92,11 +93,13 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
-		if string(name) != BucketKey.String() {
-			c.buckets = append(c.buckets, bytes.Clone(name))
-		}
-		return nil
+	err = pages.Guard(func() error {
+		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
+			if string(name) != BucketKey.String() {
+				c.buckets = append(c.buckets, bytes.Clone(name))
+			}
+			return nil
+		})
 	})
 	db.end(tx)
 	if err != nil {
@@ -134,12 +137,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 // from was copied. It returns a panic of bbolt, which means a damaged file, as an error.
 func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	defer c.looking.Wait() // it reads the pages of from
-	defer func() {
-		if p := recover(); p != nil {
-			complete, err = false, fmt.Errorf("%w: %v", errDamaged, p)
-		}
-	}()
-	err = c.to.Update(func(to *bbolt.Tx) error {
+	err = update(c.to, func(to *bbolt.Tx) error {
 		var added int
 		if added, complete, err = c.fill(from, to, limit); err != nil {
 			return err
@@ -150,28 +148,12 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 			return err
 		}
 		// Those of several compactions may share leaves, which only an estimate in the order of rows sees.
-		slices.SortFunc(removed, func(a, b RowID) int { return a.Compare(b.Revision) })
+		slices.SortFunc(removed, func(a, b CheckedRow) int { return a.Compare(b.Revision) })
 		pages.RowTree(to).FetchRemovals(pageKeys(removed)) // the beginning of the copy may have left the page cache
 		if err := c.checkStep(to, added, removed, changes); err != nil {
 			return err
 		}
-		if err := replay(to, removed, changes, new(contentSum)); err != nil {
-			return err
-		}
-		if err := putWindow(to, readWindow(from)); err != nil { // the log contains neither this
-			return err
-		}
-		pos, err := readPosition(from) // nor that
-		if err != nil {
-			return err
-		}
-		if err := putPosition(to, pos); err != nil {
-			return err
-		}
-		if sum, ok := readSum(from); ok { // nor that
-			return errors.Join(putSum(to, sum, pos), putMark(to, readMark(metaOf(from))))
-		}
-		return nil
+		return replay(to, removed, changes, &c.sums)
 	})
 	if err == nil {
 		err = c.to.View(func(to *bbolt.Tx) error {
@@ -182,6 +164,32 @@ func (c *fileCopy) step(from *bbolt.Tx, limit int) (complete bool, err error) {
 	return complete, err
 }
 
+// seal completes the copy after its last step. It copies BucketMeta, of which the log contains only a part. want are
+// the sums of the file. The copy of a damaged file may lack rows that are sound, so it must not replace the file.
+func (c *fileCopy) seal(from *bbolt.Tx, want sums) (last lastCommit, err error) {
+	if err := c.sums.all.compare(want.all); err != nil {
+		return last, err
+	}
+	err = update(c.to, func(to *bbolt.Tx) error {
+		meta, err := readMeta(from)
+		last = lastCommit{to.ID(), meta.sum()}
+		if err == nil {
+			err = to.DeleteBucket([]byte(BucketMeta.String()))
+		}
+		if err != nil {
+			return err
+		}
+		bucket, err := to.CreateBucket([]byte(BucketMeta.String()))
+		for key, value := range meta {
+			if err == nil {
+				err = bucket.Put([]byte(key), value)
+			}
+		}
+		return err
+	})
+	return last, err
+}
+
 // written returns the number of bytes that all steps have written. Removals make that more than the size of the copy.
 func (c *fileCopy) written() int64 {
 	stats := c.to.Stats()
@@ -190,7 +198,7 @@ func (c *fileCopy) written() int64 {
 
 // checkStep returns an error if the disk has no room for a step that adds so many bytes, and repeats these changes.
 // The removals must be sorted. They can rewrite each page of the copy.
-func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []RowID, changes []change) error {
+func (c *fileCopy) checkStep(to *bbolt.Tx, added int, removed []CheckedRow, changes []change) error {
 	for _, ch := range changes {
 		added += len(ch.key) + len(ch.value)
 	}
@@ -211,24 +219,34 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 	for {
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
-		source := from.Bucket(c.buckets[0])
-		tree, last := pages.TreeOf(source), bytes.Clone(c.last)
-		c.looking.Go(func() { c.ahead.Advance(tree, last) })
-		cursor := source.Cursor()
-		k, v := cursor.Seek(c.last)
-		if c.last != nil && bytes.Equal(k, c.last) {
-			k, v = cursor.Next()
+		source, _, err := pages.OfTx(from, nil).Bucket(string(c.buckets[0]))
+		if err != nil {
+			return added, false, err
 		}
-		for ; k != nil; k, v = cursor.Next() {
+		last := bytes.Clone(c.last)
+		c.looking.Go(func() { c.ahead.Advance(source.Tree(), last) })
+		var cursor pages.Cursor
+		cursor.Reset(&source)
+		if err = cursor.Seek(c.last); err == nil && c.last != nil && bytes.Equal(cursor.Key(), c.last) {
+			err = cursor.Next()
+		}
+		for ; err == nil && cursor.Key() != nil; err = cursor.Next() {
 			if added >= limit {
 				return added, false, nil
 			}
+			k, v := cursor.Key(), cursor.Value()
+			if bytes.Compare(k, c.last) <= 0 { // the next step would go back
+				return added, false, fmt.Errorf("%w: key %.32x of bucket %s is out of order", errDamaged, k, c.buckets[0])
+			}
 			Prefetch(v)
-			if err := bucket.Put(k, v); err != nil {
+			if err := c.put(bucket, k, v); err != nil {
 				return added, false, err
 			}
 			added += len(k) + len(v)
 			c.last = append(c.last[:0], k...)
+		}
+		if err != nil {
+			return added, false, err
 		}
 		if len(c.buckets) == 1 {
 			return added, true, nil
@@ -236,4 +254,18 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 		c.looking.Wait()
 		c.buckets, c.last, c.ahead = c.buckets[1:], nil, pages.Lookahead{}
 	}
+}
+
+// put copies a key to the current bucket. A change of a small bucket may have put it there already.
+func (c *fileCopy) put(to *bbolt.Bucket, key, value []byte) error {
+	b := slices.Index(bucketNames[:], string(c.buckets[0]))
+	if b > int(BucketKey) {
+		if err := remove(to.Cursor(), Bucket(b), key, 0, &c.sums); err != nil {
+			return err
+		}
+	}
+	if b >= 0 {
+		c.sums.add(Bucket(b), key, value)
+	}
+	return to.Put(key, value)
 }

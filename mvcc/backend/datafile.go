@@ -24,7 +24,8 @@ type dataFile struct {
 	unused   chan struct{} // closed when retired is set and reads is 0
 
 	fetcher pages.Fetcher
-	size    atomic.Int64 // of the data in a recent read transaction; the memory map is never smaller
+	size    atomic.Int64               // of the data in a recent read transaction; the memory map is never smaller
+	last    atomic.Pointer[lastCommit] // nil in a file that is only read, and during Open
 
 	mu      sync.Mutex // guards the fields below
 	reads   int        // open read transactions
@@ -45,13 +46,63 @@ func (f *dataFile) begin() (*bbolt.Tx, error) {
 	}
 	f.reads++
 	f.mu.Unlock()
-	tx, err := f.Begin(false)
+	tx, err := f.beginChecked(false)
 	if err != nil {
 		f.leave()
 		return nil, err
 	}
 	f.size.Store(tx.Size())
 	return tx, nil
+}
+
+// lastCommit is what a process remembers of its last commit to a file.
+type lastCommit struct {
+	id   int        // of the transaction
+	meta contentSum // of BucketMeta
+}
+
+// remember records that tx has the contents of the last commit.
+func (f *dataFile) remember(tx *bbolt.Tx) error {
+	return pages.Guard(func() error {
+		meta, err := readMeta(tx)
+		f.last.Store(&lastCommit{tx.ID(), meta.sum()})
+		return err
+	})
+}
+
+// beginChecked starts a transaction whose root and BucketMeta are those of the last commit, or of a later one.
+// bbolt would silently go back to the commit before if a meta page is damaged.
+func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
+	last := f.last.Load()
+	if last == nil {
+		return f.Begin(writable)
+	}
+	err = twice(func() error {
+		id, err := pages.LastCommit(f.file)
+		if err == nil && id < uint64(last.id) {
+			err = fmt.Errorf("%w: the meta page of its last commit is not valid", errDamaged)
+		}
+		if err == nil {
+			tx, err = f.Begin(writable)
+		}
+		if err != nil {
+			return err
+		}
+		if err = pages.Guard(func() error { return last.check(tx) }); err != nil {
+			_ = tx.Rollback() // fails only if the transaction has already ended
+		}
+		return err
+	})
+	return tx, err
+}
+
+// check returns damage unless BucketMeta can be read in tx, and is as c has left it. It needs a guard.
+func (c *lastCommit) check(tx *bbolt.Tx) error {
+	meta, err := readMeta(tx)
+	if newer := !tx.Writable() && tx.ID() > c.id; err == nil && !newer && meta.sum() != c.meta {
+		err = fmt.Errorf("%w: %w: bucket %s", errDamaged, ErrChanged, BucketMeta)
+	}
+	return err
 }
 
 // end ends a read transaction.

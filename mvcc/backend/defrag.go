@@ -58,6 +58,9 @@ func (b *Backend) Defragment(ctx context.Context) error { return b.DefragmentWit
 // size of the copy, and that of the live data.
 func (b *Backend) DefragmentWith(ctx context.Context, hooks Sweep) error {
 	err := b.defragment(ctx, hooks)
+	if isDamage(err) {
+		return b.confirm(ctx, err)
+	}
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("data file %s: defragment: %w", b.path, err)
 	}
@@ -176,6 +179,21 @@ func (b *Backend) copyStep(c *fileCopy, limit int) (complete bool, err error) {
 	return c.step(from, limit)
 }
 
+// finishCopy does the last step of c, and syncs it. Committer only.
+func (b *Backend) finishCopy(c *fileCopy) (last lastCommit, err error) {
+	db := b.db.Load()
+	from, err := db.begin()
+	if err != nil {
+		return last, err
+	}
+	defer db.end(from)
+	if _, err := c.step(from, math.MaxInt); err != nil {
+		return last, err
+	}
+	c.to.NoSync = b.o.NoSync
+	return c.seal(from, b.sums)
+}
+
 // checkSpace returns an error if the disk has not enough free space for more bytes of a copy, and for the reserve.
 func (b *Backend) checkSpace(more int64) error {
 	_, used := b.Size()
@@ -207,10 +225,10 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return err
 	}
 	renamed, space := false, pace.Pin(b.path)
-	err := b.o.CommitBy(func() error {
-		c.to.NoSync = b.o.NoSync
-		if complete, err := b.copyStep(c, math.MaxInt); err != nil || !complete {
-			return errors.Join(err, b.Err())
+	var last lastCommit
+	err := b.o.CommitBy(func() (err error) {
+		if last, err = b.finishCopy(c); err != nil {
+			return err
 		}
 		if err := os.Rename(b.path+copySuffix, b.path); err != nil {
 			return err
@@ -223,7 +241,9 @@ func (b *Backend) replaceFile(c *fileCopy) error {
 		return err
 	}
 	c.installed = true
-	old, closed := b.db.Swap(newDataFile(c.to, c.file)), make(chan struct{})
+	next := newDataFile(c.to, c.file)
+	next.last.Store(&last)
+	old, closed := b.db.Swap(next), make(chan struct{})
 	b.defrag.replaced.Store(&closed)
 	b.mapped = c.mapped
 	b.index.defragmented.Store(true)

@@ -386,7 +386,7 @@ func TestWaitForReplacedFileIsBounded(t *testing.T) {
 func TestChangeLogIsBounded(t *testing.T) {
 	l := new(changeLog)
 	for range 100 {
-		l.add(&batch{changes: []change{{key: make([]byte, 1<<20)}}, removed: make([]RowID, 10)})
+		l.add(&batch{changes: []change{{key: make([]byte, 1<<20)}}, removed: make([]CheckedRow, 10)})
 	}
 	if len(l.changes) > 0 || len(l.removed) > 0 {
 		t.Errorf("%d changes in memory", len(l.changes))

@@ -80,8 +80,8 @@ func (b *Backend) divide(t *batch) (first, rest *batch) {
 	if n == len(t.removed) {
 		return t, nil
 	}
-	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window}
-	rest = &batch{removed: t.removed[n:], mark: t.mark, pos: t.pos, window: t.window}
+	first = &batch{rows: t.rows, removed: t.removed[:n], pos: t.pos, window: t.window, written: t.written}
+	rest = &batch{removed: t.removed[n:], mark: t.mark, pos: t.pos, window: t.window, written: t.written}
 	for _, c := range t.changes {
 		if c.endsCompaction() {
 			rest.changes = append(rest.changes, c)
@@ -120,7 +120,7 @@ func (b *Backend) await(ready func() bool) bool {
 
 // removable returns how many of the first rows can be removed by copying about limit bytes. These are at least the
 // rows of one leaf.
-func (b *Backend) removable(rows []RowID, limit int64) int {
+func (b *Backend) removable(rows []CheckedRow, limit int64) int {
 	db, tx, err := b.beginRead()
 	if err != nil {
 		return len(rows)

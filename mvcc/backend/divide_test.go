@@ -86,7 +86,7 @@ func TestRemovalOfLargeRows(t *testing.T) {
 			rest = append(rest, RowID{Revision: rev(i + 1)})
 		}
 	}
-	if n := int64(b.removable(rest, maxCopied)); n*size < maxRemoved || n*size > maxRemoved+size {
+	if n := int64(b.removable(checked(rest), maxCopied)); n*size < maxRemoved || n*size > maxRemoved+size {
 		t.Errorf("one commit removes %d of %d rows that follow each other", n, len(rest))
 	}
 }
@@ -197,4 +197,11 @@ func TestRemovalBelowDamagedRoot(t *testing.T) {
 	if err := b.Commit(Position{Index: 2}, true); !errors.Is(err, errDamaged) {
 		t.Errorf("the commit has returned %v", err)
 	}
+}
+
+func checked(ids []RowID) (rows []CheckedRow) {
+	for _, id := range ids {
+		rows = append(rows, CheckedRow{RowID: id})
+	}
+	return rows
 }

@@ -33,8 +33,7 @@ func relabel(path string, o Options, version string) error {
 			return err
 		}
 		key := []byte(MetaStorageVersion)
-		err = errors.Join(CheckStorageVersion(string(meta.Get(key))), meta.Delete([]byte(metaWindow)), meta.Delete([]byte(metaSum)),
-			meta.Delete([]byte(metaMark)), meta.Delete(key))
+		err = errors.Join(CheckStorageVersion(string(meta.Get(key))), dropChecksums(meta), meta.Delete(key))
 		if err != nil || version == "" {
 			return err
 		}

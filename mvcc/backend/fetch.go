@@ -35,7 +35,7 @@ func (v *View) Fetch(rows []Revision) {
 			v.backend.o.OnFetch()
 		}
 		key := func(i int) pages.Key { return pageKey(RowID{Revision: some[i]}) }
-		v.file.db.fetcher.Rows(pages.TreeOf(v.file.rows), pages.Keys{Len: len(some), At: key})
+		v.file.db.fetcher.Rows(v.file.rows.Tree(), pages.Keys{Len: len(some), At: key})
 	}
 }
 
@@ -43,7 +43,7 @@ func (v *View) Fetch(rows []Revision) {
 // or nil if no more are needed.
 func (v *View) fetchFrom(key []byte, to Revision) (next []byte) {
 	last := EncodeRowKey(RowID{Revision: to, Tombstone: true})
-	return v.file.db.fetcher.Range(pages.TreeOf(v.file.rows), key, last.Bytes(), FetchRows)
+	return v.file.db.fetcher.Range(v.file.rows.Tree(), key, last.Bytes(), FetchRows)
 }
 
 func pageKey(id RowID) pages.Key {
@@ -51,6 +51,6 @@ func pageKey(id RowID) pages.Key {
 	return pages.KeyOf(key.Bytes())
 }
 
-func pageKeys(rows []RowID) pages.Keys {
-	return pages.Keys{Len: len(rows), At: func(i int) pages.Key { return pageKey(rows[i]) }}
+func pageKeys(rows []CheckedRow) pages.Keys {
+	return pages.Keys{Len: len(rows), At: func(i int) pages.Key { return pageKey(rows[i].RowID) }}
 }

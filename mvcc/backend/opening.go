@@ -3,7 +3,9 @@ package backend
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -16,24 +18,75 @@ import (
 // opening is the result of the sweep of a file that bbolt is going to open.
 type opening struct {
 	swept  bool // all rows were visited
-	summed bool // sum is that of the contents
-	sum    contentSum
+	summed bool // sums.all is that of the contents
+	sums   sums
+	meta   metaValues
 	sizes  *pages.Sizes // for the first saved index; nil if none will be saved
+
+	// checkTables sets these fields.
+	seal     seal // zero unless sealed is set
+	sealed   bool
+	written  contentSum // the sum in the file, if hasSum is set
+	hasSum   bool
+	mismatch error // the rows are not what was written, but the rest is
+}
+
+// addEntry adds a key of a small bucket. It never fails.
+func (found *opening) addEntry(bucket, key, value []byte) error {
+	if string(bucket) == BucketMeta.String() {
+		found.meta[string(key)] = bytes.Clone(value)
+	}
+	return found.sums.addEntry(bucket, key, value)
+}
+
+// checkTables reads the checksums of a file whose small buckets have been visited, and compares these with their seal.
+//
+// A file without a valid sum is trusted once, since another program has written it. But only its member writes a file
+// that has the member's window. Release 0.5 removed the sum from a file that it had received.
+func (found *opening) checkTables(o Options) (err error) {
+	found.written, found.hasSum = sumIn(found.meta.get)
+	if o.ReadOnly || o.Adopt { // the caller verifies such a file
+		return nil
+	}
+	window := found.meta[metaWindow]
+	own := len(window) == windowLen && binary.BigEndian.Uint64(window[1:]) == o.Member
+	switch {
+	case o.Member == 0 || found.hasSum:
+	case own, found.meta[metaSum] != nil:
+		return fmt.Errorf("%w: %w: its position is not that of its checksum", errDamaged, ErrChanged)
+	case len(found.meta) == 0 && found.sums.tables != 0:
+		return fmt.Errorf("%w: it has no bucket %s", errDamaged, BucketMeta)
+	}
+	if found.seal, found.sealed, err = readSeal(found.meta, found.sums.tables); o.Member == 0 {
+		return nil // a tool may have to rescue the file
+	}
+	return err
+}
+
+// checkRows compares the contents of a member's file with its sum, after all rows have been read.
+func (found *opening) checkRows(o Options) error {
+	if o.Member == 0 || o.ReadOnly || o.Adopt || !found.hasSum {
+		return nil
+	}
+	found.mismatch = found.sums.all.compare(found.written)
+	if found.mismatch != nil && !found.sealed { // so the list of members may be wrong, too
+		return fmt.Errorf("%w: %w", errDamaged, found.mismatch)
+	}
+	return nil
 }
 
 // Swept reports whether Open has called [Options].OnRow for all rows.
 func (b *Backend) Swept() bool { return b.opened.swept }
 
-// Summed reports whether Open has read all contents, and has taken the checksum of the file from them. That is so for
-// the file of another member or program. A verification right after that would only compare the contents
-// with themselves.
-func (b *Backend) Summed() bool { return b.opened.summed && !b.o.ReadValues }
+// Summed reports whether Open has taken the checksum of the file from its contents, because another program has
+// written it. Then nothing proves that the contents were right at that time.
+func (b *Backend) Summed() bool { return !b.o.ReadOnly && !b.opened.hasSum }
 
 // sweepFile checks the file f, which is size bytes long, before bbolt opens it with the options o.
 // An empty file is good. Damage is errDamaged with what was found.
 func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 	if size == 0 {
-		return opening{swept: true}, nil
+		return opening{swept: true, summed: true}, nil
 	}
 	tablesOnly := o.ReadOnly && o.TablesOnly
 	var file pages.File
@@ -66,29 +119,13 @@ func sweepFile(f *os.File, size int64, o Options) (found opening, err error) {
 	return found, err
 }
 
-// metaValues is a copy of BucketMeta.
-type metaValues map[string][]byte
-
-func (m metaValues) get(key string) []byte { return m[key] }
-
-// addEntry copies a key if it belongs to BucketMeta. It never fails.
-func (m metaValues) addEntry(bucket, key, value []byte) error {
-	if string(bucket) == BucketMeta.String() {
-		m[string(key)] = bytes.Clone(value)
-	}
-	return nil
-}
-
-// sweepAtOpen runs the sweep of sweepFile. It reads the values of rows only if their checksum is needed.
+// sweepAtOpen runs the sweep of sweepFile. It reads the values of rows only if their checksums are needed.
 func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
-	meta := metaValues{}
-	s.Entry = func(bucket, key, value []byte) error {
-		return errors.Join(meta.addEntry(bucket, key, value), found.sum.addEntry(bucket, key, value))
-	}
-	s.Values = true // of rows that are inline
+	found.meta = metaValues{}
+	s.Entry, s.Values = found.addEntry, o.ReadValues || o.OnRow != nil || !o.ReadOnly
 	s.Row = func(key, row []byte) error {
 		if s.Values {
-			found.sum.add(BucketKey, key, row)
+			found.sums.add(BucketKey, key, row)
 		}
 		if o.OnRow != nil {
 			o.OnRow(key, row)
@@ -98,13 +135,16 @@ func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 	if err := s.ListLeaves(); err != nil {
 		return opening{}, err
 	}
-	_, valid := sumIn(meta.get)
-	valid = valid && (o.Adopt || !isForeign(meta[metaWindow], o.Member)) // see forgetSum
-	s.Values = o.ReadValues || !o.ReadOnly && !valid
+	if err := found.checkTables(o); err != nil {
+		return opening{}, err
+	}
 	if o.CheckRow != nil && !o.ReadOnly {
 		s.Sizes = new(pages.Sizes)
 	}
 	found.swept, found.summed, found.sizes = true, s.Values, s.Sizes
-	err = s.ReadLeaves()
+	if err := s.ReadLeaves(); err != nil {
+		return opening{}, err
+	}
+	err = found.checkRows(o)
 	return found, err
 }

@@ -50,6 +50,9 @@ type Options struct {
 	// CheckRow, if set, returns an error for a row that cannot be read. With it, Open uses a saved index and
 	// leaves most pages to [Backend.CheckLeaves], which the caller must call. It may be called concurrently.
 	CheckRow func(id RowID, row []byte) error
+	// SweepBelow is the size of a file, in bytes, below which Open reads all rows in any case. It then uses the saved
+	// index only if the rows are damaged, because its checksums tell which ones. Otherwise it deletes that index.
+	SweepBelow int64
 	// OnRow, if set, is called by Open with the key and the bytes of each row, in no order, unless Open uses a saved
 	// index (see [Backend.Swept]). Both are valid during the call only.
 	OnRow func(key, row []byte)

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"os"
-	"runtime"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// A page is overwritten with zeros after its check. The reader that meets it gets an error, and the backend stops.
+// A page is overwritten with zeros after its check. The reader that meets it gets an error, and the backend
+// records the damage. It stops only if commits need that page.
 func TestPageOverwrittenWhileOpen(t *testing.T) {
 	const rows, hit = 40, 20
 	value := func(main int64) []byte { return bytes.Repeat([]byte{'A' + byte(main)}, 1000) }
@@ -19,7 +19,7 @@ func TestPageOverwrittenWhileOpen(t *testing.T) {
 		defer v.Release()
 		for main := int64(1); main <= rows; main++ {
 			if _, ok := v.Row(rev(main)); !ok {
-				return b.Err()
+				return b.Damage()
 			}
 		}
 		return nil
@@ -50,9 +50,6 @@ func TestPageOverwrittenWhileOpen(t *testing.T) {
 		"snapshot":           {read: snapshot, root: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if x.cut && runtime.GOOS == "windows" {
-				t.Skip("Windows cannot truncate a mapped file")
-			}
 			b := open(t, newPath(t), Options{NoSync: true})
 			for main := int64(1); main <= rows; main++ {
 				b.AppendRow(rev(main), false, value(main))
@@ -73,13 +70,13 @@ func TestPageOverwrittenWhileOpen(t *testing.T) {
 			}
 			must.OK(t, errors.Join(err, f.Close()))
 
-			for _, err := range []error{x.read(b), b.Err()} {
+			for _, err := range []error{x.read(b), b.Damage()} {
 				if damage, ok := errors.AsType[*DamagedError](err); !ok || damage.Path != b.Path() {
 					t.Errorf("got %v, want the damage of the file", err)
 				}
 			}
-			if err := b.Commit(Position{Index: 2}, true); err == nil {
-				t.Error("the backend still commits")
+			if err := b.Commit(Position{Index: 2}, true); (err != nil) != (x.root || x.cut) {
+				t.Errorf("the next commit ends with %v", err)
 			}
 		})
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// Opening a file of large values reads a small part of it.
+// Opening a file of large values only for reading reads a small part of it.
 func TestOpenReadsNoValues(t *testing.T) {
 	path := newPath(t)
 	b := open(t, path, Options{})
@@ -33,7 +33,7 @@ func TestOpenReadsNoValues(t *testing.T) {
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil || cached(t, f) > 0.1 {
 		t.Skip("the system keeps the file in memory")
 	}
-	open(t, path, Options{})
+	open(t, path, Options{ReadOnly: true})
 	if part := cached(t, f); part > 0.15 {
 		t.Errorf("%.0f %% of the file was read", 100*part)
 	}

@@ -14,7 +14,7 @@ import (
 func estimate(t *testing.T, b *Backend, rows []RowID) (sum pages.Removal) {
 	db := b.db.Load()
 	must.OK(t, db.View(func(tx *bbolt.Tx) error {
-		return pages.RowTree(tx).Removals(pageKeys(rows), func(r pages.Removal) bool {
+		return pages.RowTree(tx).Removals(pageKeys(checked(rows)), func(r pages.Removal) bool {
 			sum = pages.Removal{Rows: sum.Rows + r.Rows, Size: sum.Size + r.Size, Copies: sum.Copies + r.Copies}
 			return true
 		})
@@ -73,7 +73,7 @@ func TestRemovalBesideLargeLeaf(t *testing.T) {
 			t.Errorf("%s: %d bytes are copied", name, got)
 		}
 	}
-	if n := b.removable(rows(130, 150, 140), maxCopied); n != 2 {
+	if n := b.removable(checked(rows(130, 150, 140)), maxCopied); n != 2 {
 		t.Errorf("one commit removes %d rows of two compactions", n)
 	}
 }

@@ -28,6 +28,13 @@ type RowID struct {
 	Tombstone bool
 }
 
+// CheckedRow identifies a row, and has the checksum that the row had when it was written. The caller keeps these
+// checksums, so the rows have etcd's layout.
+type CheckedRow struct {
+	RowID
+	Checksum uint32 // see [RowChecksum]
+}
+
 const (
 	rowKeyLen     = 17
 	rowKeyMaxLen  = rowKeyLen + 1
@@ -61,7 +68,7 @@ func (k *RowKey) Bytes() []byte { return k.buf[:k.n] }
 func ParseRowKey(key []byte) (RowID, error) {
 	id, ok := DecodeRowKey(key)
 	if !ok {
-		return id, fmt.Errorf("bucket %s has a malformed row key %x: %s", BucketKey, key, adviceDamaged)
+		return id, fmt.Errorf("%w: bucket %s has a malformed row key %.32x", errDamaged, BucketKey, key)
 	}
 	return id, nil
 }

@@ -1,9 +1,8 @@
 package backend
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"hash/crc32"
 	"math"
 
@@ -12,18 +11,18 @@ import (
 )
 
 // SweepRows calls visit with the key and the bytes of each row of the view, in no order. Both are
-// valid during the call only. It is fast if visit reads no value. The error names a damaged page.
+// valid during the call only. After an error, the caller must discard what it has visited: that the rows are
+// damaged may show only at the end.
 func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error {
-	err := v.sweep(ctx, func(s *pages.Sweep) error {
-		s.Row = func(key, row []byte) error { visit(key, row); return nil }
-		return s.Run()
+	err := v.sweep(ctx, func(s *rowSweep) error {
+		return s.run(func(key, row []byte) error { visit(key, row); return nil })
 	})
 	if err != nil {
 		return err
 	}
 	var key RowKey
-	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(id RowID, row []byte) bool {
-		key = EncodeRowKey(id)
+	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(r CheckedRow, row []byte) bool {
+		key = EncodeRowKey(r.RowID)
 		visit(key.Bytes(), row)
 		return true
 	})
@@ -32,19 +31,18 @@ func (v *View) SweepRows(ctx context.Context, visit func(key, row []byte)) error
 
 // VisitRows is like SweepRows, but ends with the first error of visit.
 func (v *View) VisitRows(ctx context.Context, visit func(id RowID, row []byte) error) error {
-	err := v.sweep(ctx, func(s *pages.Sweep) error {
-		s.Row = func(key, row []byte) error {
+	err := v.sweep(ctx, func(s *rowSweep) error {
+		return s.run(func(key, row []byte) error {
 			id, err := ParseRowKey(key)
 			if err != nil {
 				return err
 			}
 			return visit(id, row)
-		}
-		return s.Run()
+		})
 	})
-	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(id RowID, row []byte) bool {
+	v.scanTail(Revision{}, EndOf(math.MaxInt64), func(r CheckedRow, row []byte) bool {
 		if err == nil {
-			err = visit(id, row)
+			err = visit(r.RowID, row)
 		}
 		return err == nil
 	})
@@ -57,9 +55,7 @@ func (v *View) VisitRows(ctx context.Context, visit func(id RowID, row []byte) e
 func (v *View) SumRows(ctx context.Context, crc uint32, last Revision,
 	counts func(id RowID, row []byte) (bool, error),
 ) (uint32, error) {
-	err := v.sweep(ctx, func(s *pages.Sweep) error {
-		until := EncodeRowKey(RowID{last, true})
-		s.Until = until.Bytes()
+	err := v.sweep(ctx, func(s *rowSweep) error {
 		parts, err := checksumRows(s, func(key, row []byte) (bool, error) {
 			id, err := ParseRowKey(key)
 			if err != nil || id.Compare(last) > 0 {
@@ -74,10 +70,10 @@ func (v *View) SumRows(ctx context.Context, crc uint32, last Revision,
 		return 0, err
 	}
 	var key RowKey
-	v.scanTail(Revision{}, last, func(id RowID, row []byte) bool {
+	v.scanTail(Revision{}, last, func(r CheckedRow, row []byte) bool {
 		var ok bool
-		if ok, err = counts(id, row); ok {
-			key = EncodeRowKey(id)
+		if ok, err = counts(r.RowID, row); ok {
+			key = EncodeRowKey(r.RowID)
 			crc = crc32.Update(crc32.Update(crc, castagnoli, key.Bytes()), castagnoli, row)
 		}
 		if err == nil {
@@ -88,23 +84,56 @@ func (v *View) SumRows(ctx context.Context, crc uint32, last Revision,
 	return crc, err
 }
 
-// sweep calls run with a sweep of the rows in the file, unless the view is closed.
-func (v *View) sweep(ctx context.Context, run func(s *pages.Sweep) error) (err error) {
+// rowSweep is a sweep that computes the sums of all that it visits.
+type rowSweep struct {
+	*pages.Sweep
+	sums   sums
+	failed error // the first error of a visitor
+}
+
+// visit sets the function that is called for each row, up to its first error. The sweep goes on after that, since
+// damage may be the cause.
+func (s *rowSweep) visit(f func(key, row []byte) error) {
+	s.Values, s.Entry = true, s.sums.addEntry
+	s.Row = func(key, row []byte) error {
+		if s.sums.add(BucketKey, key, row); s.failed == nil {
+			s.failed = f(key, row)
+		}
+		return nil
+	}
+}
+
+func (s *rowSweep) run(visit func(key, row []byte) error) error {
+	s.visit(visit)
+	return s.Run()
+}
+
+// sweep calls run with a sweep of the file, unless the view is closed. Then it compares the contents with their sum,
+// unless the file is only read.
+func (v *View) sweep(ctx context.Context, run func(s *rowSweep) error) error {
 	if err := context.Cause(ctx); err != nil || v.file == nil {
 		return err
 	}
-	if v.unchecked != nil { // damage in these leaves must stop the backend
-		err = v.unchecked.checkAll(ctx)
+	b := v.backend
+	if err := cmp.Or(v.file.err, b.Damage(), b.CheckLeaves(ctx)); err != nil {
+		return err
 	}
-	if err == nil {
-		s := newSweep(ctx, v.file.db, v.file.tx, paused(ctx))
-		s.SkipTables = true
-		err = run(s)
+	pass := func(run func(s *rowSweep) error) error {
+		s := &rowSweep{Sweep: newSweep(ctx, v.file.db, v.file.tx, paused(ctx))}
+		err := run(s)
+		if err == nil && !b.o.ReadOnly {
+			err = s.sums.all.compare(v.file.sum)
+		}
+		return cmp.Or(err, s.failed)
 	}
-	if errors.Is(err, errDamaged) {
-		return fmt.Errorf("%w; %s", err, adviceDamaged)
+	err := pass(run)
+	if !isDamage(err) || b.o.ReadOnly {
+		return b.Damaged(err)
 	}
-	return err
+	again := pass(func(s *rowSweep) error {
+		return s.run(func(key, _ []byte) error { _, err := ParseRowKey(key); return err })
+	})
+	return cmp.Or(b.Damaged(again), failedOnce(err))
 }
 
 // crcParts are the CRC-32 and the lengths of consecutive byte strings. They can be computed in any order.
@@ -128,10 +157,9 @@ func (parts crcParts) after(crc uint32) uint32 {
 
 // checksumRows runs s, and returns one part for each leaf, with the keys and the bytes of its rows.
 // counts may be nil for all rows.
-func checksumRows(s *pages.Sweep, counts func(key, row []byte) (bool, error)) (crcParts, error) {
+func checksumRows(s *rowSweep, counts func(key, row []byte) (bool, error)) (crcParts, error) {
 	parts := make(crcParts, 1) // for rows that are inline
-	s.Values = true
-	s.Row = func(key, row []byte) (err error) {
+	s.visit(func(key, row []byte) (err error) {
 		ok := true
 		if counts != nil {
 			ok, err = counts(key, row)
@@ -142,7 +170,7 @@ func checksumRows(s *pages.Sweep, counts func(key, row []byte) (bool, error)) (c
 			p.size += uint32(len(key) + len(row))
 		}
 		return err
-	}
+	})
 	if err := s.ListLeaves(); err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ import (
 //	the index, in a format of the caller
 //	the checksum of all bytes before (indexSum)
 const (
-	indexMagic     = "coordd index 2\n"
+	indexMagic     = "coordd index 3\n"
 	indexSuffix    = ".index"     // of the name of the data file
 	newIndexSuffix = ".index.new" // until the mark is durable
 
@@ -53,11 +53,18 @@ type indexFile struct {
 }
 
 // Amount is a number of rows with their size in bytes.
-type Amount struct{ Rows, Bytes int64 }
+type Amount struct {
+	Rows, Bytes int64
+	Sum         uint64 // follows from their checksums, in any order; it overflows
+}
 
-func (a *Amount) add(row []byte) { a.Rows, a.Bytes = a.Rows+1, a.Bytes+int64(len(row)) }
+// Add adds a row with its checksum.
+func (a *Amount) Add(row []byte, checksum uint32) {
+	a.Rows, a.Bytes, a.Sum = a.Rows+1, a.Bytes+int64(len(row)), a.Sum+uint64(numberOf(checksum))
+}
 
-// Appended returns the amount of rows that were appended since Open. Writer only.
+// Appended returns the amount of rows that were appended since Open. Its Sum continues across restarts while the
+// saved index is valid. So the difference from the Sum at that index confirms the rows after it. Writer only.
 func (b *Backend) Appended() Amount { return b.appended }
 
 // indexSum is the checksum of a saved index: two CRC-32 with different polynomials.
@@ -230,10 +237,10 @@ func (b *Backend) WriteIndex(ctx context.Context, encode func(w io.Writer) error
 		known = *s
 	}
 	b.index.of = b.db.Load()
-	sizes, err := b.surveyNow(ctx, known)
+	var sizes pages.Sizes
+	err = twice(func() (err error) { sizes, err = b.surveyNow(ctx, known); return err })
 	if errors.Is(err, errDamaged) {
-		b.failDamaged(err)
-		return 0, describe(b.path, err)
+		return 0, b.Halt(err)
 	}
 	if err == nil {
 		b.index.sizes.Store(&sizes)

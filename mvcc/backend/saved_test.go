@@ -223,10 +223,8 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 		"row": func(b *Backend) error {
 			v := b.View()
 			defer v.Release()
-			if _, ok := v.Row(rev(500)); ok {
-				return nil
-			}
-			return b.Err()
+			_, _ = v.Row(rev(500))
+			return b.Damage()
 		},
 		"scan":   func(b *Backend) error { v := b.View(); defer v.Release(); return v.Scan(rev(0), EndOf(2000), all) },
 		"each":   func(b *Backend) error { return b.ForEach(BucketKey, func(_, _ []byte) error { return nil }) },
@@ -249,26 +247,32 @@ func TestSkippedLeafIsCheckedBeforeUse(t *testing.T) {
 		},
 	}
 	for name, use := range uses {
-		for _, damage := range []string{"header", "row"} {
-			path := savedFile(t, 1000, func(int64) int { return 1000 })
-			data, err := os.ReadFile(path)
-			must.OK(t, err)
-			at := bytes.Index(data, []byte("<500>"))
-			page := at / os.Getpagesize()
-			if damage == "header" {
-				at = page * os.Getpagesize()
-			}
-			data[at] ^= '<' ^ '!'
-			must.OK(t, os.WriteFile(path, data, 0o600))
-			b := open(t, path, quick())
-			if err := use(b); err == nil || !strings.Contains(err.Error(), fmt.Sprint("page ", page)) {
-				t.Errorf("%s, %s: %v", name, damage, err)
-			}
-			if _, err := os.Stat(path + indexSuffix); b.Err() == nil || err == nil {
-				t.Errorf("%s, %s: the backend continues, or keeps the saved index", name, damage)
-			}
+		path := savedFile(t, 1000, func(int64) int { return 1000 })
+		data, err := os.ReadFile(path)
+		must.OK(t, err)
+		page := bytes.Index(data, []byte("<500>")) / os.Getpagesize()
+		data[page*os.Getpagesize()] ^= 0x1d
+		must.OK(t, os.WriteFile(path, data, 0o600))
+		b := open(t, path, quick())
+		if err := use(b); err == nil || !strings.Contains(err.Error(), fmt.Sprint("page ", page)) || b.Damage() == nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		must.OK(t, named(b.CheckLeaves(t.Context()), path))
+		if _, err := os.Stat(path + indexSuffix); b.Err() == nil || err == nil {
+			t.Errorf("%s: the backend continues, or keeps the saved index", name)
 		}
 	}
+}
+
+// A malformed row in a sound page is damage, but commits go on.
+func TestMalformedRowInSkippedLeaf(t *testing.T) {
+	path := savedFile(t, 1000, func(int64) int { return 1000 })
+	data := must.Get(os.ReadFile(path))(t)
+	data[bytes.Index(data, []byte("<500>"))] = '!'
+	must.OK(t, os.WriteFile(path, data, 0o600))
+	b := open(t, path, quick())
+	must.OK(t, b.CheckLeaves(t.Context()))
+	must.OK(t, named(b.Damage(), path), advance(b))
 }
 
 // Damage that a save finds has the same effects as damage that Check finds.

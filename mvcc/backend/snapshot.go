@@ -24,6 +24,12 @@ type Snapshot struct {
 	begin  time.Time
 	closed func(took time.Duration)
 	opened opening // of a file that cannot change; otherwise zero
+
+	backend *Backend
+	known   *DamagedError // when the image was taken
+	version string
+	sum     contentSum // in the image, if summed is set
+	summed  bool
 	// verify is set by VerifyOnWrite.
 	verify func(to io.Writer) error
 }
@@ -35,18 +41,23 @@ func (b *Backend) Snapshot() (*Snapshot, error) {
 	if err := b.CheckLeaves(context.Background()); err != nil {
 		return nil, err
 	}
-	begin := time.Now()
-	db, tx, err := b.beginRead()
-	if err != nil {
+	s := &Snapshot{backend: b, known: b.damage.Load(), begin: time.Now(), closed: b.o.OnSnapshot}
+	var err error
+	if s.db, s.tx, err = b.beginRead(); isDamage(err) {
+		return nil, b.Halt(err) // the next commit would need the same pages
+	} else if err != nil {
 		return nil, fmt.Errorf("data file %s: snapshot: %w", b.path, err)
 	}
-	var pos Position
-	if err := pages.Guard(func() (err error) { pos, err = readPosition(tx); return err }); err != nil {
-		db.end(tx)
-		b.failDamaged(err) // the next commit would need the same pages
-		return nil, describe(b.path, err)
+	err = pages.Guard(func() (err error) {
+		s.version = string(metaOf(s.tx)(MetaStorageVersion))
+		s.sum, s.summed = readSum(s.tx)
+		s.pos, err = readPosition(s.tx)
+		return err
+	})
+	if err != nil {
+		s.db.end(s.tx)
+		return nil, b.Halt(err)
 	}
-	s := &Snapshot{db: db, tx: tx, pos: pos, begin: begin, closed: b.o.OnSnapshot}
 	if b.o.ReadOnly {
 		s.opened = b.opened
 	}
@@ -60,9 +71,7 @@ func (s *Snapshot) Position() Position { return s.pos }
 func (s *Snapshot) Size() int64 { return s.tx.Size() }
 
 // StorageVersion returns the version of the file's layout, or "" if it has none.
-func (s *Snapshot) StorageVersion() string {
-	return string(s.tx.Bucket([]byte(BucketMeta.String())).Get([]byte(MetaStorageVersion)))
-}
+func (s *Snapshot) StorageVersion() string { return s.version }
 
 // VerifyOnWrite makes WriteTo verify the image in the same pass, as [Snapshot.VerifyWith] does. WriteTo sets
 // hooks.To. It calls judge with nil, or with an error that wraps [ErrChanged], before it writes the last bytes. If
@@ -160,10 +169,10 @@ func (b *Backend) OpenReads() int {
 
 // Hash returns the CRC-32 (Castagnoli) over the names, keys and values of all buckets of the file, in
 // order, as of the last commit. It leaves out the consistent index, the term, the storage version, the
-// current window, the checksum of the contents and the mark: members with the same data may differ in
+// current window, the checksum of the contents and the seal: members with the same data may differ in
 // them. It ends with ctx.Err() when ctx ends. Any goroutine.
 func (b *Backend) Hash(ctx context.Context) (uint32, error) {
-	return b.hash(ctx, MetaConsistentIndex, MetaTerm, MetaStorageVersion, metaWindow, metaSum, metaMark)
+	return b.hash(ctx, MetaConsistentIndex, MetaTerm, MetaStorageVersion, metaWindow, metaSum, metaSeal)
 }
 
 // Checksum is like Hash, but leaves out nothing.
@@ -171,19 +180,27 @@ func (b *Backend) Checksum(ctx context.Context) (uint32, error) { return b.hash(
 
 // hash computes the checksum without some keys of the bucket meta, and then also without the buckets that etcd lacks.
 func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
-	if err := b.CheckLeaves(ctx); err != nil {
-		return 0, err
-	}
-	db, tx, err := b.beginRead()
-	if err != nil {
-		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
-	}
-	defer db.end(tx)
-	rows, err := checksumRows(newSweep(ctx, db, tx, Sweep{}), nil)
-	if err != nil {
-		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
+	v := b.View()
+	defer v.Release()
+	if v.Closed() {
+		return 0, fmt.Errorf("data file %s: hash: %w", b.path, errClosed)
 	}
 	var sum uint32
+	err := v.sweep(ctx, func(s *rowSweep) error {
+		rows, err := checksumRows(s, nil)
+		if err != nil {
+			return err
+		}
+		return pages.Guard(func() (err error) { sum, err = hashBuckets(ctx, v.file.tx, rows, without); return err })
+	})
+	if err != nil && !isDamage(err) {
+		err = fmt.Errorf("data file %s: hash: %w", b.path, err)
+	}
+	return sum, err
+}
+
+// hashBuckets combines the checksums of the rows with the small buckets.
+func hashBuckets(ctx context.Context, tx *bbolt.Tx, rows crcParts, without []string) (sum uint32, err error) {
 	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
 		if len(without) > 0 && slices.Contains(bucketNames[BucketOutcomes:], string(name)) {
 			return nil // members of earlier releases lack them
@@ -200,8 +217,5 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 			return ctx.Err()
 		})
 	})
-	if err != nil {
-		return 0, fmt.Errorf("data file %s: hash: %w", b.path, err)
-	}
-	return sum, nil
+	return sum, err
 }

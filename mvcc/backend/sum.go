@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -23,31 +24,62 @@ var ErrChanged = errors.New("the data on the disk have changed since they were w
 // It is the sum of a number for each key with its value. A change of a single value always changes the sum.
 type contentSum uint64
 
-// add adds a key with its value, and remove removes it.
-func (s *contentSum) add(b Bucket, key, value []byte)    { *s += contentSum(numberOf(b, key, value)) }
-func (s *contentSum) remove(b Bucket, key, value []byte) { *s -= contentSum(numberOf(b, key, value)) }
+// sums are the contentSum of a file, and the part of it that belongs to the small buckets.
+type sums struct{ all, tables contentSum }
 
-// addEntry is add for a bucket with a name. It ignores BucketMeta and unknown buckets, and never fails.
-func (s *contentSum) addEntry(bucket, key, value []byte) error {
-	if b := slices.Index(bucketNames[:], string(bucket)); b >= 0 && Bucket(b) != BucketMeta {
+// add adds a key with its value.
+func (s *sums) add(b Bucket, key, value []byte) { s.change(b, numberOf(checksumOf(b, key, value))) }
+
+// change changes the sums that include a bucket.
+func (s *sums) change(b Bucket, by contentSum) {
+	if b != BucketMeta {
+		s.all += by
+	}
+	if b != BucketMeta && b != BucketKey {
+		s.tables += by
+	}
+}
+
+// addEntry is add for a bucket with a name. It ignores unknown buckets, and never fails.
+func (s *sums) addEntry(bucket, key, value []byte) error {
+	if b := slices.Index(bucketNames[:], string(bucket)); b >= 0 {
 		s.add(Bucket(b), key, value)
 	}
 	return nil
 }
 
-// numberOf returns the number of a key with its value: a bijective function of their CRC-32, which makes sums
-// of similar checksums differ.
-func numberOf(b Bucket, key, value []byte) uint64 {
-	crc := crc32.Update(uint32(b)<<16|uint32(len(key)), castagnoli, key)
-	x := uint64(crc32.Update(crc, castagnoli, value)) + 0x9e3779b97f4a7c15
+// checksumOf returns the CRC-32 (Castagnoli) of a key with its value.
+func checksumOf(b Bucket, key, value []byte) uint32 {
+	return crc32.Update(crc32.Update(uint32(b)<<16|uint32(len(key)), castagnoli, key), castagnoli, value)
+}
+
+// RowChecksum returns the checksum of a row with its key, see [CheckedRow].
+func RowChecksum(key, row []byte) uint32 { return checksumOf(BucketKey, key, row) }
+
+// pairChecksum is RowChecksum for a key of keyLen bytes that is directly followed by its row.
+func pairChecksum(pair []byte, keyLen int) uint32 {
+	return crc32.Update(uint32(BucketKey)<<16|uint32(keyLen), castagnoli, pair)
+}
+
+// numberOf returns the number for a checksum: a bijective function, which makes sums of similar checksums differ.
+func numberOf(checksum uint32) contentSum {
+	x := uint64(checksum) + 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
+	return contentSum(x ^ x>>31)
+}
+
+// compare returns an error that wraps ErrChanged unless s is the sum that was written.
+func (s contentSum) compare(written contentSum) error {
+	if s == written {
+		return nil
+	}
+	return fmt.Errorf("%w: expected checksum %016x, found %016x", ErrChanged, uint64(written), uint64(s))
 }
 
 // metaSum is the key in [BucketMeta] of the contentSum: index and term of the position, and the sum (8 bytes
 // each, big endian). Programs that do not know it, such as etcd, change the position and not the sum. Then the
-// sum is invalid, and Open computes it again.
+// sum is invalid, and Open computes it again, unless the file belongs to a member (see checkTables).
 const metaSum = "coorddSum"
 
 func putSum(tx *bbolt.Tx, s contentSum, pos Position) error {
@@ -82,38 +114,58 @@ func sumIn(meta func(key string) []byte) (s contentSum, ok bool) {
 	return contentSum(binary.BigEndian.Uint64(v[16:])), true
 }
 
-// sumOf checks all pages of a read transaction, and computes its contentSum. head is for hooks.To.
-func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (sum contentSum, err error) {
+// sumOf checks all pages of a read transaction, and computes its sums. head is for hooks.To.
+func sumOf(ctx context.Context, db *dataFile, tx *bbolt.Tx, hooks Sweep, head []byte) (found opening, err error) {
 	s := newSweep(ctx, db, tx, hooks)
-	s.Values, s.Head, s.Entry = true, head, sum.addEntry
-	s.Row = func(key, row []byte) error { sum.add(BucketKey, key, row); return nil }
+	found.meta = metaValues{}
+	s.Values, s.Head, s.Entry = true, head, found.addEntry
+	s.Row = func(key, row []byte) error { found.sums.add(BucketKey, key, row); return nil }
 	err = s.Run()
-	return sum, err
+	return found, err
 }
 
 // VerifyWith reads all data of the image, and checks its pages. It returns an error that wraps [ErrChanged] if they
-// are not what was written. A file that was last written by
-// another program has no checksum, and is correct.
+// are not what was written, and sets [Backend.Damage]. If they are, it clears damage that was known before the image.
+// A file that was last written by another program has no checksum, and is correct.
 func (s *Snapshot) VerifyWith(ctx context.Context, hooks Sweep) error {
-	want, ok := readSum(s.tx)
-	if !ok {
+	if !s.summed {
 		return nil
 	}
-	got, err := s.opened.sum, error(nil)
-	if !s.opened.summed || hooks.To != nil {
-		got, err = sumOf(ctx, s.db, s.tx, hooks, s.metaPages())
+	err := s.compare(ctx, hooks)
+	if isDamage(err) { // the device may have failed only once
+		copied := hooks.To != nil
+		hooks.To = nil
+		if again := s.compare(ctx, hooks); again != nil || !copied {
+			err = again
+		} else {
+			return fmt.Errorf("data file %s: %w", s.db.Path(), failedOnce(err))
+		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err == nil && got == want:
-		return nil
 	case err == nil:
-		err = fmt.Errorf("expected checksum %016x, found %016x", uint64(want), uint64(got))
-	case !errors.Is(err, errDamaged):
+		s.backend.forget(s.known)
+		return nil
+	case !isDamage(err):
 		return err // of a hook, or of a copy
+	case !errors.Is(err, ErrChanged):
+		err = fmt.Errorf("%w: %w", ErrChanged, err)
 	}
-	return fmt.Errorf("data file %s: %w: %w", s.db.Path(), ErrChanged, err)
+	_ = s.backend.Damaged(err)
+	return fmt.Errorf("data file %s: %w", s.db.Path(), err)
+}
+
+// compare reads the image once, and compares it with its checksums.
+func (s *Snapshot) compare(ctx context.Context, hooks Sweep) (err error) {
+	found := s.opened
+	if !found.summed || hooks.To != nil {
+		if found, err = sumOf(ctx, s.db, s.tx, hooks, s.metaPages()); err != nil {
+			return err
+		}
+	}
+	_, _, err = readSeal(found.meta, found.sums.tables)
+	return cmp.Or(found.sums.all.compare(s.sum), err)
 }
 
 // Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.VerifyWith].
@@ -123,44 +175,4 @@ func (b *Backend) Image() (*Snapshot, error) {
 		s.closed = func(time.Duration) {}
 	}
 	return s, err
-}
-
-// forgetSum removes the contentSum from a file that another member has written, so that loadSum computes it again.
-// That member has verified the file before it sent it. If the checksum was wrong nevertheless, no majority had better
-// data. All copies of the file would have the same wrong checksum, and their members would replace them for ever.
-func (b *Backend) forgetSum() error {
-	if b.o.ReadOnly {
-		return nil
-	}
-	foreign := false
-	err := b.db.Load().View(func(tx *bbolt.Tx) error {
-		foreign = isForeign(readWindow(tx), b.window.member)
-		return nil
-	})
-	if err != nil || !foreign {
-		return err
-	}
-	return update(b.db.Load().DB, func(tx *bbolt.Tx) error {
-		return tx.Bucket([]byte(BucketMeta.String())).Delete([]byte(metaSum))
-	})
-}
-
-// isForeign reports whether another member has written a file. window is its value of metaWindow.
-func isForeign(window []byte, member uint64) bool {
-	return member != 0 && len(window) == windowLen && binary.BigEndian.Uint64(window[1:]) != member
-}
-
-// loadSum reads the contentSum of the file, or computes it if another program has changed the file.
-func (b *Backend) loadSum(tx *bbolt.Tx) (err error) {
-	ok := b.o.ReadOnly
-	if !ok {
-		b.sum, ok = readSum(tx)
-	}
-	if ok {
-		return nil
-	}
-	if b.sum = b.opened.sum; !b.opened.summed {
-		b.sum, err = sumOf(context.Background(), b.db.Load(), tx, Sweep{}, nil)
-	}
-	return err
 }

@@ -44,8 +44,8 @@ func TestSumFollowsChanges(t *testing.T) {
 			c.b = b
 		}
 		err := b.db.Load().View(func(tx *bbolt.Tx) error {
-			if sum, ok := readSum(tx); !ok || sum != b.sum {
-				t.Errorf("step %d: the file has the checksum %x (%t), the committer has %x", step, sum, ok, b.sum)
+			if sum, ok := readSum(tx); !ok || sum != b.sums.all {
+				t.Errorf("step %d: the file has the checksum %x (%t), the committer has %x", step, sum, ok, b.sums.all)
 			}
 			return nil
 		})
@@ -55,8 +55,8 @@ func TestSumFollowsChanges(t *testing.T) {
 	}
 }
 
-// Each inverted bit of a row, or of a value in a small bucket, is found. It is still found after a
-// defragmentation, a restart, and the removal of the damaged row.
+// Each inverted bit of a row, or of a value in a small bucket, is found. A defragmentation refuses the file.
+// The damage is still found after a restart, and after a removal that does not know the checksum of the row.
 func TestVerifyFindsChangedBits(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, text := range []string{"the value of a row", "the value of a lease"} {
@@ -80,8 +80,8 @@ func TestVerifyFindsChangedBits(t *testing.T) {
 				}
 			}
 			check("after the damage")
-			if err := b.Defragment(t.Context()); err != nil {
-				t.Fatal(err)
+			if err := b.Defragment(t.Context()); !errors.Is(err, ErrChanged) {
+				t.Fatalf("a defragmentation: %v", err)
 			}
 			check("after a defragmentation")
 			b.DeleteRows([]RowID{{rev(2), false}})
@@ -89,7 +89,7 @@ func TestVerifyFindsChangedBits(t *testing.T) {
 			if err := errors.Join(b.Commit(Position{Index: 2, Term: 1}, true), b.Close()); err != nil {
 				t.Fatal(err)
 			}
-			b = open(t, path, Options{NoSync: true})
+			b = open(t, path, Options{ReadOnly: true})
 			check("after the removal")
 		}
 	}
@@ -157,34 +157,19 @@ func TestSumAfterAnotherProgram(t *testing.T) {
 	}
 }
 
-// A member that gets a file with a wrong checksum from another one trusts the data in it. It finds later damage.
+// A file keeps its checksum when another member receives it. No member writes to it if its rows are wrong.
 func TestSumOfAnotherMember(t *testing.T) {
-	path, rng := newPath(t), rand.New(rand.NewPCG(1, 3))
+	path := newPath(t)
 	b := open(t, path, Options{NoSync: true, Member: 1})
 	b.AppendRow(rev(2), false, []byte("first row"))
-	b.AppendRow(rev(3), false, []byte("second row"))
 	if err := errors.Join(b.Commit(Position{Index: 1, Term: 1}, true), b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	flip(t, path, "first row", rng)
-	b = open(t, path, Options{NoSync: true, Member: 1})
-	if err := errors.Join(verified(t, b), b.Close()); !errors.Is(err, ErrChanged) {
-		t.Errorf("the member that has written the file: %v", err)
-	}
-	b = open(t, path, Options{NoSync: true, Member: 2})
-	if err := verified(t, b); err != nil {
-		t.Errorf("another member: %v", err)
-	}
-	b.AppendRow(rev(4), false, []byte("third row"))
-	if err := errors.Join(b.Commit(Position{Index: 2, Term: 1}, true), b.Close()); err != nil {
-		t.Fatal(err)
-	}
-	b = open(t, path, Options{NoSync: true, Member: 2})
-	if err := verified(t, b); err != nil {
-		t.Errorf("after a commit: %v", err)
-	}
-	flip(t, path, "second row", rng)
-	if err := verified(t, b); !errors.Is(err, ErrChanged) {
-		t.Errorf("after more damage: %v", err)
+	flip(t, path, "first row", rand.New(rand.NewPCG(1, 3)))
+	for member := range uint64(2) {
+		b = open(t, path, Options{NoSync: true, Member: member + 1})
+		if err := errors.Join(b.Commit(Position{Index: 2, Term: 1}, true), b.Close()); !errors.Is(err, ErrChanged) || b.Summed() {
+			t.Errorf("member %d: %v", member+1, err)
+		}
 	}
 }

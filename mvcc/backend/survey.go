@@ -27,7 +27,7 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes
 	}
 	leaves, err := s.Leaves(paused(ctx).Pace)
 	if errors.Is(err, errDamaged) {
-		return nil, confirm(newSweep(ctx, db, tx, paused(ctx)), err)
+		return nil, confirmSurvey(newSweep(ctx, db, tx, paused(ctx)), err)
 	}
 	if err != nil {
 		return nil, err
@@ -35,9 +35,9 @@ func (b *Backend) surveyNow(ctx context.Context, known pages.Sizes) (pages.Sizes
 	return leaves.Sizes(), nil
 }
 
-// confirm checks all pages after a survey has failed. It returns the damage that this check finds.
+// confirmSurvey checks all pages after a survey has failed. It returns the damage that this check finds.
 // If there is none, only an assumption of the survey is wrong, and the error is not errDamaged.
-func confirm(full *pages.Sweep, failure error) error {
+func confirmSurvey(full *pages.Sweep, failure error) error {
 	if err := full.Run(); err != nil {
 		return err
 	}
@@ -50,9 +50,17 @@ func (b *Backend) newSurvey(f pages.File) *pages.Survey {
 	isKey := func(key []byte) bool { _, ok := DecodeRowKey(key); return ok }
 	return pages.NewSurvey(f, isKey, func(key, row []byte) error {
 		id, _ := DecodeRowKey(key)
-		if err := b.o.CheckRow(id, row); err != nil {
-			return fmt.Errorf("row %d.%d: %w", id.Main, id.Sub, err)
+		if err := twice(func() error { return damagedRow(id, b.o.CheckRow(id, row)) }); err != nil {
+			_ = b.Damaged(err) // its page is sound, so commits can go on
 		}
 		return nil
 	})
+}
+
+// damagedRow returns err, which may be nil, as damage of a row.
+func damagedRow(id RowID, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: row %d.%d: %w", errDamaged, id.Main, id.Sub, err)
 }

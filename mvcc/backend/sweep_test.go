@@ -79,12 +79,13 @@ const (
 var native = binary.NativeEndian
 
 // walked checks the pages in the order of keys, and returns the checksum of the contents.
-func walked(data []byte) (sum contentSum, err error) {
+func walked(data []byte) (_ contentSum, err error) {
+	var sum sums
 	w := pages.Walk{Entry: sum.addEntry, Row: func(key, row []byte) error { sum.add(BucketKey, key, row); return nil }}
 	if w.File, err = pages.Open(nil, int64(len(data)), data); err == nil {
 		err = w.Check()
 	}
-	return sum, err
+	return sum.all, err
 }
 
 func checkData(data []byte) error {
@@ -287,8 +288,8 @@ func TestOpenSweepsOnce(t *testing.T) {
 			t.Error("the leaves are not scattered")
 		}
 		slices.SortFunc(got, func(a, b RowID) int { return a.Compare(b.Revision) })
-		if !c.Swept() || !slices.Equal(got, ids) || c.sum != b.sum {
-			t.Errorf("%d of %d rows were passed on, and the checksum is %x instead of %x", len(got), len(ids), c.sum, b.sum)
+		if !c.Swept() || !slices.Equal(got, ids) || c.sums.all != b.sums.all {
+			t.Errorf("%d of %d rows were passed on, and the checksum is %x instead of %x", len(got), len(ids), c.sums.all, b.sums.all)
 		}
 		c.AppendRow(rev(1<<30), false, make([]byte, 1<<20))
 		must.OK(t, errors.Join(advance(c), verified(t, c)))

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,7 +90,7 @@ func (b *Backend) makeRoom(t *batch) {
 // trim implements Trim. The committer calls it, so there is no commit in progress.
 func (b *Backend) trim() {
 	total, used := b.Size()
-	if b.trims.off || time.Since(b.trims.failed) < trimPause || b.o.ReadOnly || b.o.Mlock || b.Err() != nil { // mlock reads the holes, which fills them on tmpfs
+	if b.trims.off || time.Since(b.trims.failed) < trimPause || b.o.ReadOnly || b.o.Mlock || cmp.Or(b.Err(), b.Damage()) != nil { // mlock reads the holes, which fills them on tmpfs
 		return
 	}
 	if free := b.freeSpace(); pace.Grade(free, used) == pace.Ample || min(b.trims.freed, total-used) < max(free/trimFraction, minTrim) {
@@ -106,9 +107,9 @@ func (b *Backend) trim() {
 			return
 		}
 	}
-	err := b.punchFreePages(db)
+	err := twice(func() error { return b.punchFreePages(db) })
 	if errors.Is(err, errDamaged) {
-		b.failDamaged(err)
+		_ = b.Halt(err)
 	} else if err != nil {
 		if b.trims.failed.IsZero() {
 			b.o.Logger.Info("cannot return free pages of the data file to the nearly full disk; a defragmentation can",

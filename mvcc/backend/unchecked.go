@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"sort"
 	"sync"
-
-	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
@@ -37,21 +33,39 @@ type unchecked struct {
 }
 
 // checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves.
-func (b *Backend) checkAtOpen(f *os.File, size int64) (err error) {
-	if b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.findIndex() {
-		// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
-		if err = vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size)); err == nil {
-			err = b.skipLeaves(f, size)
-		}
-		if err == nil || errors.Is(err, errSync) {
+func (b *Backend) checkAtOpen(f *os.File, size int64) error {
+	indexed, small := b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.findIndex(), size < b.o.SweepBelow
+	if indexed && !small {
+		if used, err := b.useIndex(f, size); used || err != nil {
 			return err
 		}
-		b.refuseIndex(err) // the sweep names the damage, if that was the reason
 	}
-	b.opened, err = sweepFile(f, size, b.o)
-	b.index.sizes.Store(b.opened.sizes)
-	b.opened.sizes = nil // the next survey replaces them
+	found, err := sweepFile(f, size, b.o)
+	if err == nil && indexed && small {
+		if found.mismatch == nil {
+			_ = b.RemoveIndex() // a leftover does no harm
+		} else if used, err := b.useIndex(f, size); used || err != nil {
+			_ = b.Damaged(found.mismatch)
+			return err
+		}
+	}
+	b.index.sizes.Store(found.sizes)
+	found.sizes = nil // the next survey replaces them
+	b.opened = found
 	return err
+}
+
+// useIndex reports whether f was prepared for a start with the saved index. If not, it deletes that index.
+func (b *Backend) useIndex(f *os.File, size int64) (used bool, err error) {
+	// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
+	if err = vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size)); err == nil {
+		err = b.skipLeaves(f, size)
+	}
+	if err == nil || errors.Is(err, errSync) {
+		return err == nil, err
+	}
+	b.refuseIndex(err) // the sweep names the damage, if that was the reason
+	return false, nil
 }
 
 // skipLeaves surveys f with the saved index, and prepares it for bbolt.
@@ -65,12 +79,15 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 			unmap()
 		}
 	}()
-	s, meta := b.newSurvey(file), metaValues{}
-	s.Entry = meta.addEntry
+	s, found := b.newSurvey(file), opening{meta: metaValues{}}
+	s.Entry = found.addEntry
 	if err := s.Check(); err != nil {
 		return err
 	}
-	if s.Known, err = b.readSizes(readMark(meta.get), s.End); err != nil {
+	if err := found.checkTables(b.o); err != nil {
+		return err
+	}
+	if s.Known, err = b.readSizes(found.seal.mark, s.End); err != nil {
 		return err
 	}
 	rows, err := s.Leaves(func(int) error { return nil })
@@ -80,6 +97,7 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 	if err := s.WriteFreelist(f, func() error { return syncFile(f, b.o.NoSync) }); err != nil {
 		return err
 	}
+	b.opened = found
 	b.unchecked.Store(&unchecked{b: b, rows: rows, unmap: unmap})
 	return nil
 }
@@ -148,33 +166,6 @@ func (u *unchecked) checkAll(ctx context.Context) error {
 	return u.end(nil)
 }
 
-// admit checks the leaf in which a row at rev would be, and the n leaves after it. A cursor may then
-// seek rev, and move on from each row before the revision safe. u may be nil.
-func (u *unchecked) admit(rev Revision, n int) (safe Revision, err error) {
-	safe = EndOf(math.MaxInt64)
-	if u == nil {
-		return safe, nil
-	}
-	err = u.use(func(l *pages.Leaves) error {
-		// A tombstone comes after the key that a cursor seeks for its revision.
-		key := pageKey(RowID{rev, true})
-		after := sort.Search(len(l.List), func(i int) bool { return string(l.List[i].Low.Bytes()) > string(key.Bytes()) })
-		from, last := max(after-1, 0), max(after-1, 0)+n
-		if from > 0 && l.List[from].Low == key {
-			from--
-		}
-		if last < len(l.List)-1 {
-			low, _ := DecodeRowKey(l.List[last].Low.Bytes())
-			safe = low.Revision
-		}
-		return u.check(l, l.Unchecked(from, last+1))
-	})
-	if errors.Is(err, errDamaged) {
-		err = fmt.Errorf("%w; %s", err, adviceDamaged)
-	}
-	return safe, err
-}
-
 // use calls f with the leaves, unless u has ended.
 func (u *unchecked) use(f func(l *pages.Leaves) error) error {
 	u.mu.RLock()
@@ -190,20 +181,11 @@ func (u *unchecked) check(l *pages.Leaves, todo []int) error {
 	if len(todo) == 0 {
 		return nil
 	}
-	err := l.Check(todo)
+	err := twice(func() error { return l.Check(slices.Clone(todo)) })
 	if err != nil {
-		u.b.failDamaged(err)
+		_ = u.b.Halt(err)
 	}
 	return err
-}
-
-// failDamaged stops the backend because of damage that was found after Open. It also deletes the
-// saved index, so that the next Open checks all pages and fails.
-func (b *Backend) failDamaged(damage error) {
-	if err := b.RemoveIndex(); err != nil {
-		b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
-	}
-	b.fail(describe(b.path, damage))
 }
 
 // end releases the mapped file. A nil reason means that all leaves are good. end returns the

@@ -2,10 +2,9 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
-	"runtime/debug"
 	"sort"
-	"sync"
 	"sync/atomic"
 
 	"go.etcd.io/bbolt"
@@ -18,6 +17,7 @@ type tailRow struct {
 	rev       Revision
 	row       []byte
 	tombstone bool
+	checksum  uint32
 }
 
 // state is what readers see. Every row is in exactly one of its parts. A stored state never changes.
@@ -31,30 +31,39 @@ type state struct {
 type fileView struct {
 	db      *dataFile
 	tx      *bbolt.Tx
-	rows    *bbolt.Bucket
-	cursors sync.Pool    // of *fileCursor, over rows
+	rows    pages.Bucket
+	sum     contentSum   // of the contents of tx
+	err     error        // why the file cannot be read; tx is nil then
 	refs    atomic.Int64 // readers, and one for the state; the transaction ends at 0
 	retired atomic.Bool  // new readers must wait for replaced
 	// replaced is closed when a state with another file view, or with none, has been stored.
 	replaced chan struct{}
 }
 
-// fileCursor is a cursor that remembers its revision, so that it can find the next row without a search.
-type fileCursor struct {
-	*bbolt.Cursor
-	at    Revision
-	valid bool
-}
-
-func newFileView(db *dataFile) (*fileView, error) {
+// newFileView returns a view of the last commit. Committer only.
+func (b *Backend) newFileView() (*fileView, error) {
+	db := b.db.Load()
 	tx, err := db.begin()
 	if err != nil {
 		return nil, err
 	}
-	f := &fileView{db: db, tx: tx, rows: tx.Bucket([]byte(BucketKey.String())), replaced: make(chan struct{})}
-	f.cursors.New = func() any { return &fileCursor{Cursor: f.rows.Cursor()} }
-	f.refs.Store(1)
+	f := newEmptyView(db, nil)
+	f.tx, f.sum = tx, b.sums.all
+	if b.o.ReadOnly && b.o.TablesOnly {
+		return f, nil
+	}
+	if err := pages.Guard(func() (err error) { f.rows, _, err = pages.OfTx(tx, db.file).Bucket(BucketKey.String()); return err }); err != nil {
+		db.end(tx)
+		return nil, err
+	}
 	return f, nil
+}
+
+// newEmptyView returns a view without a transaction, whose reads fail with err.
+func newEmptyView(db *dataFile, err error) *fileView {
+	f := &fileView{db: db, err: err, replaced: make(chan struct{})}
+	f.refs.Store(1)
+	return f
 }
 
 func (f *fileView) acquire() bool {
@@ -73,7 +82,7 @@ func (f *fileView) acquire() bool {
 }
 
 func (f *fileView) release() {
-	if f.refs.Add(-1) == 0 {
+	if f.refs.Add(-1) == 0 && f.tx != nil {
 		f.db.end(f.tx)
 	}
 }
@@ -82,14 +91,12 @@ func (f *fileView) release() {
 // goroutine, which must release it once, and must not take another one before. It must not be copied after
 // its first use.
 type View struct {
-	tail   []tailRow
-	sealed []tailRow
-	file   *fileView
-	live   *batch // if not nil, its rows replace tail; for the writer
-	cursor *fileCursor
-	// unchecked is not nil if leaves must be checked before bbolt reads them.
-	unchecked *unchecked
-	backend   *Backend // nil if file is
+	tail    []tailRow
+	sealed  []tailRow
+	file    *fileView
+	live    *batch      // if not nil, its rows replace tail; for the writer
+	cursor  *fileCursor // for single rows
+	backend *Backend    // nil if file is
 }
 
 // View returns a view of the current state. It waits only while the file's memory map moves (see the package
@@ -101,7 +108,7 @@ func (b *Backend) View() View {
 			return View{}
 		}
 		if st.file.acquire() {
-			return View{tail: st.tail, sealed: st.sealed, file: st.file, unchecked: b.unchecked.Load(), backend: b}
+			return View{tail: st.tail, sealed: st.sealed, file: st.file, backend: b}
 		}
 		<-st.file.replaced
 	}
@@ -127,77 +134,82 @@ func (v *View) Release() {
 		return
 	}
 	if v.cursor != nil {
-		v.file.cursors.Put(v.cursor)
+		v.cursor.release()
 	}
 	v.file.release()
 	*v = View{}
 }
 
-// Row returns the row at exactly rev, and whether it exists and is no tombstone. It is valid until Release.
-// A row in a damaged leaf does not exist, and [Backend.Err] names the page.
-func (v *View) Row(rev Revision) ([]byte, bool) {
-	tail := v.tail
-	if v.live != nil {
-		tail = v.live.rows
+// Row returns the row at exactly rev, and whether it exists and is no tombstone. It is valid until Release, and is
+// not checked. A row in a damaged leaf does not exist, and [Backend.Damage] names the page.
+func (v *View) Row(rev Revision) (row []byte, ok bool) {
+	if rows, ok := v.tailWith(rev); ok {
+		return findRow(rows, rev)
 	}
-	if len(tail) > 0 && rev.Compare(tail[0].rev) >= 0 {
-		return findRow(tail, rev)
+	err := twice(func() error {
+		return pages.Guard(func() (err error) {
+			if ok, err = v.seek(rev); ok {
+				row = v.cursor.Value()
+			}
+			return err
+		})
+	})
+	return row, v.backend.Damaged(err) == nil && ok
+}
+
+// ReadRow returns the row at rev, which must exist and be no tombstone, if it has the given checksum. The row is a
+// copy, so the disk cannot change it afterwards. It is valid until the next call. The caller adds the name of
+// the key to an error, and passes it to [Backend.Damaged].
+func (v *View) ReadRow(rev Revision, checksum uint32) (row []byte, err error) {
+	if rows, ok := v.tailWith(rev); ok {
+		if row, ok = findRow(rows, rev); ok {
+			return row, nil
+		}
 	}
-	if len(v.sealed) > 0 && rev.Compare(v.sealed[0].rev) >= 0 {
-		return findRow(v.sealed, rev)
+	read := func() error {
+		found, err := v.seek(rev)
+		if err != nil || !found {
+			return cmp.Or(err, errMissing)
+		}
+		var got uint32
+		if _, row, got = v.cursor.copy(v); got != checksum {
+			return ErrChanged
+		}
+		return nil
 	}
+	if pages.Guard(read) == nil {
+		return row, nil
+	}
+	if v.cursor != nil {
+		v.cursor.valid = false
+	}
+	if err = pages.Guard(read); err != nil { // the device may have failed only once
+		return nil, fmt.Errorf("row %d.%d: %w", rev.Main, rev.Sub, err)
+	}
+	return row, nil
+}
+
+// tailWith returns the part of the tail in which a row at rev would be. ok is false if it would be in the file.
+func (v *View) tailWith(rev Revision) (rows []tailRow, ok bool) {
+	if rows = v.tail; v.live != nil {
+		rows = v.live.rows
+	}
+	if len(rows) > 0 && rev.Compare(rows[0].rev) >= 0 {
+		return rows, true
+	}
+	return v.sealed, v.file == nil || len(v.sealed) > 0 && rev.Compare(v.sealed[0].rev) >= 0
+}
+
+// seek moves v.cursor to the row at rev in the file, and reports whether there is one. It needs a guard.
+func (v *View) seek(rev Revision) (found bool, err error) {
 	if v.file == nil {
-		return nil, false
-	}
-	if _, err := v.unchecked.admit(rev, 1); err != nil {
-		return nil, false
+		return false, errClosed
 	}
 	if v.cursor == nil {
-		v.cursor = v.file.cursors.Get().(*fileCursor)
+		v.cursor = newFileCursor(v.file)
 	}
-	var row []byte
-	var ok bool
-	if v.guard(func() { row, ok = v.cursor.row(rev) }) != nil {
-		return nil, false
-	}
-	if len(row) >= largeRow && v.Cold() {
-		Prefetch(row)
-	}
-	return row, ok
-}
-
-// guard calls move, which moves a cursor. bbolt panics at a page that was damaged after its check, or that the disk
-// cannot read. That stops the backend, and is the error. It runs for each row, and is cheaper than [pages.Guard].
-func (v *View) guard(move func()) (err error) {
-	before, moved := debug.SetPanicOnFault(true), false
-	defer func() {
-		if debug.SetPanicOnFault(before); !moved {
-			damage := fmt.Errorf("%w: cannot be read: %v", errDamaged, recover())
-			v.backend.failDamaged(damage)
-			err = describe(v.backend.path, damage)
-		}
-	}()
-	move()
-	moved = true
-	return nil
-}
-
-// row returns the row at rev in the file.
-func (c *fileCursor) row(rev Revision) ([]byte, bool) {
-	key := EncodeRowKey(RowID{Revision: rev})
-	if c.valid && (rev == Revision{Main: c.at.Main + 1} || rev == Revision{Main: c.at.Main, Sub: c.at.Sub + 1}) {
-		// Keys that were written one after another are often read in the same order.
-		if k, row := c.Next(); string(k) == string(key.Bytes()) {
-			c.at = rev
-			return row, true
-		}
-	}
-	k, row := c.Seek(key.Bytes())
-	if c.valid = string(k) == string(key.Bytes()); !c.valid {
-		return nil, false
-	}
-	c.at = rev
-	return row, true
+	found, err = v.cursor.seek(rev)
+	return found, cmp.Or(err, v.file.err)
 }
 
 // findRow returns the row at rev, and whether it exists and is no tombstone.
@@ -222,71 +234,85 @@ func searchRows(rows []tailRow, rev Revision) int {
 }
 
 // Scan calls visit for each row with from ≤ revision ≤ to, in order, until visit returns false. Rows are valid
-// until Release. The error names a malformed row key or a damaged page of the file.
+// until Release, and are not checked. The error names a malformed row key or a damaged page of the file.
 func (v *View) Scan(from, to Revision, visit func(id RowID, row []byte) bool) error {
-	if more, err := v.scanFile(from, to, visit); !more || err != nil {
+	return v.backend.Damaged(v.scan(from, to, false, func(r CheckedRow, row []byte) bool { return visit(r.RowID, row) }))
+}
+
+// ScanCopies is like Scan, but passes a copy of each row, which is valid during that call, and the checksum of that
+// copy. The caller must compare the checksums, and must notice rows that are missing. If that or ScanCopies fails a
+// second time, the caller passes the error to [Backend.Damaged].
+func (v *View) ScanCopies(from, to Revision, visit func(r CheckedRow, row []byte) bool) error {
+	return v.scan(from, to, true, visit)
+}
+
+func (v *View) scan(from, to Revision, copies bool, visit func(r CheckedRow, row []byte) bool) error {
+	if more, err := v.scanFile(from, to, copies, visit); !more || err != nil {
 		return err
 	}
 	v.scanTail(from, to, visit)
 	return nil
 }
 
-// scanTail is Scan for the rows in memory.
-func (v *View) scanTail(from, to Revision, visit func(id RowID, row []byte) bool) {
+// scanTail is scan for the rows in memory.
+func (v *View) scanTail(from, to Revision, visit func(r CheckedRow, row []byte) bool) {
 	tail := v.tail
 	if v.live != nil {
 		tail = v.live.rows
 	}
 	for _, rows := range [2][]tailRow{v.sealed, tail} {
 		for _, r := range rows[searchRows(rows, from):] {
-			if r.rev.Compare(to) > 0 || !visit(RowID{r.rev, r.tombstone}, r.row) {
+			if r.rev.Compare(to) > 0 || !visit(CheckedRow{RowID{r.rev, r.tombstone}, r.checksum}, r.row) {
 				return
 			}
 		}
 	}
 }
 
-// scanFile is Scan for the rows in the file. more is false if visit returned false.
-func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool) (more bool, err error) {
+// scanFile is scan for the rows in the file. more is false if visit returned false.
+func (v *View) scanFile(from, to Revision, copies bool, visit func(r CheckedRow, row []byte) bool) (more bool, err error) {
 	if v.file == nil {
 		return false, nil
 	}
-	c := v.file.cursors.Get().(*fileCursor)
-	defer v.file.cursors.Put(c)
-	c.valid = false
-	safe, err := v.unchecked.admit(from, 1)
-	if err != nil {
-		return false, err
+	if v.file.err != nil {
+		return false, v.file.err
 	}
+	c := newFileCursor(v.file)
+	defer c.release()
 	start := EncodeRowKey(RowID{Revision: from})
 	unfetched := start.Bytes() // the first key that was not fetched; nil after the last leaf
 	warm := 0                  // rows until the next call of Cold
-	var k, row []byte
-	seek, next := func() { k, row = c.Seek(start.Bytes()) }, func() { k, row = c.Next() }
-	for err = v.guard(seek); err == nil && k != nil; err = v.guard(next) {
+	var r CheckedRow
+	var row []byte
+	move, found := func() error { return c.Seek(start.Bytes()) }, false
+	next := func() (err error) {
+		if found, err = false, move(); err != nil || c.Key() == nil {
+			return err
+		}
+		key := c.Key()
 		if warm > 0 {
 			warm--
-		} else if unfetched != nil && bytes.Compare(k, unfetched) >= 0 {
+		} else if unfetched != nil && bytes.Compare(key, unfetched) >= 0 {
 			if v.Cold() {
-				unfetched = v.fetchFrom(k, to)
+				unfetched = bytes.Clone(v.fetchFrom(key, to))
 			} else {
 				warm = RecheckRows
 			}
 		}
-		id, err := ParseRowKey(k)
-		if err != nil {
-			return false, err
+		if r.RowID, err = ParseRowKey(key); err != nil || r.Compare(to) > 0 {
+			return err
 		}
-		if id.Compare(to) > 0 {
-			break
+		if found, row = true, c.Value(); copies {
+			key, row, r.Checksum = c.copy(v)
+			r.RowID, err = ParseRowKey(key)
 		}
-		if !visit(id, row) {
+		return err
+	}
+	err = pages.Guard(next)
+	move = c.Next
+	for ; err == nil && found; err = pages.Guard(next) {
+		if !visit(r, row) {
 			return false, nil
-		}
-		if id.Compare(safe) >= 0 {
-			if safe, err = v.unchecked.admit(id.Revision, pages.Batch); err != nil {
-				return false, err
-			}
 		}
 	}
 	return err == nil, err
@@ -295,16 +321,17 @@ func (v *View) scanFile(from, to Revision, visit func(id RowID, row []byte) bool
 // Bounds returns the revisions of the first and the last row, and whether there are rows.
 func (v *View) Bounds() (first, last Revision, ok bool) {
 	if v.file != nil {
-		c := v.file.cursors.Get().(*fileCursor)
-		defer v.file.cursors.Put(c)
-		c.valid = false
-		a, _ := c.First()
-		z, _ := c.Last()
-		low, ok1 := DecodeRowKey(a)
-		high, ok2 := DecodeRowKey(z)
-		if ok1 && ok2 {
-			first, last, ok = low.Revision, high.Revision, true
-		}
+		c := newFileCursor(v.file)
+		defer c.release()
+		_ = pages.Guard(func() error { // the readers of these rows report damage
+			err := c.Seek(nil)
+			low, ok1 := DecodeRowKey(c.Key())
+			err = cmp.Or(err, c.Last())
+			if high, ok2 := DecodeRowKey(c.Key()); ok1 && ok2 {
+				first, last, ok = low.Revision, high.Revision, true
+			}
+			return err
+		})
 	}
 	for _, rows := range [2][]tailRow{v.sealed, v.tail} {
 		if len(rows) == 0 {

@@ -20,6 +20,14 @@ type Change struct {
 	backend.RowID
 	// The content of the row of a put, zero for a tombstone.
 	Create, Version, Lease int64
+	// Checksum is that of the row, see [backend.CheckedRow].
+	Checksum uint32
+}
+
+func (c *Change) packed() change {
+	p := pack(c.Revision, c.Tombstone)
+	p.checksum = c.Checksum
+	return p
 }
 
 // Builder builds a part of a tree from rows. The rows must come in the order of keys, and those of
@@ -41,7 +49,7 @@ type Builder struct {
 // [Build].
 func (b *Builder) Add(c Change) {
 	if b.any && string(b.pending.Key) == string(c.Key) {
-		b.older = append(b.older, pack(b.pending.Revision, b.pending.Tombstone))
+		b.older = append(b.older, b.pending.packed())
 	} else {
 		b.flush()
 	}
@@ -54,7 +62,7 @@ func (b *Builder) flush() {
 		return
 	}
 	p := &b.pending
-	e := Entry{key: b.intern(p.Key), last: pack(p.Revision, p.Tombstone), create: p.Create, version: p.Version, lease: p.Lease}
+	e := Entry{key: b.intern(p.Key), last: p.packed(), create: p.Create, version: p.Version, lease: p.Lease}
 	if n := len(b.older); n > manyOlder {
 		e.older = slices.Clone(b.older)
 	} else if n > 0 {

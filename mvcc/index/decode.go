@@ -148,11 +148,13 @@ func (d *decoder) entry(key []byte, n uint64) {
 	d.changes += int64(n)
 	for main := int64(0); n > 0 && !d.invalid; n-- {
 		step, sub := d.number(), d.number()
-		if d.last < main || step > uint64(d.last-main) || sub>>33 != 0 {
+		if d.last < main || step > uint64(d.last-main) || sub>>32 != 0 || len(d.data)-d.at < 4 {
 			d.invalid = true
+			return
 		}
 		main += int64(step)
 		c := Change{Key: key, RowID: backend.RowID{Revision: backend.Revision{Main: main, Sub: int64(sub >> 1)}, Tombstone: sub&1 == 1}}
+		c.Checksum, d.at = binary.BigEndian.Uint32(d.data[d.at:]), d.at+4
 		if n == 1 && !c.Tombstone {
 			c.Create, c.Version, c.Lease = main-int64(d.number()), int64(d.number()), int64(d.number())
 		}

@@ -1,5 +1,5 @@
 // Package index keeps every key in memory, with the revisions of its versions. It answers which
-// rows a read at some revision needs.
+// rows a read at some revision needs, and which checksums these must have.
 //
 // # Nouns
 //

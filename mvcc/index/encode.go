@@ -7,12 +7,13 @@ import (
 )
 
 // An encoded index has the entries in the order of keys, in parts that can be decoded at the same time.
-// A 0 follows the last part. All numbers are varints.
+// A 0 follows the last part. All numbers are varints, except for checksums.
 //
 //	part     length of its entries, length of its last key, that key, the entries
 //	entry    number of changes, bytes shared with the previous key, number of other bytes, these bytes,
 //	         the changes (oldest first), and if the last one is a put: main − create, version, lease
-//	change   main − the main of the previous change of the key, 2 × sub + 1 for a deletion
+//	change   main − the main of the previous change of the key, 2 × sub + 1 for a deletion,
+//	         the checksum of its row (4 bytes, big endian)
 
 // partBytes is the length of entries at which a part ends.
 const partBytes = 64 << 10
@@ -97,7 +98,8 @@ func (c *encoder) entry(e *Entry, key []byte) {
 			next = e.older[i]
 		}
 		c.number(uint64(next.main - main))
-		c.number(uint64(uint32(next.sub))<<1 | uint64(one(next.dead)))
+		c.number(uint64(next.rest))
+		c.buf = binary.BigEndian.AppendUint32(c.buf, next.checksum)
 		main = next.main
 	}
 	if e.Live() {

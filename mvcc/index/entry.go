@@ -1,6 +1,8 @@
 package index
 
 import (
+	"cmp"
+	"slices"
 	"sort"
 
 	"github.com/coordd/coordd/mvcc/backend"
@@ -8,21 +10,23 @@ import (
 
 // change is one change of a key, packed.
 type change struct {
-	main int64
-	sub  int32
-	dead bool // a deletion
+	main     int64
+	rest     uint32 // 2 × sub, plus 1 for a deletion
+	checksum uint32 // of its row
 }
 
 func pack(rev backend.Revision, dead bool) change {
-	return change{main: rev.Main, sub: int32(rev.Sub), dead: dead}
+	return change{main: rev.Main, rest: uint32(rev.Sub)<<1 | uint32(one(dead))}
 }
+
+func (c change) dead() bool { return c.rest&1 == 1 }
 
 func (c change) revision() backend.Revision {
-	return backend.Revision{Main: c.main, Sub: int64(c.sub)}
+	return backend.Revision{Main: c.main, Sub: int64(c.rest >> 1)}
 }
 
-func (c change) row() backend.RowID {
-	return backend.RowID{Revision: c.revision(), Tombstone: c.dead}
+func (c change) row() backend.CheckedRow {
+	return backend.CheckedRow{RowID: backend.RowID{Revision: c.revision(), Tombstone: c.dead()}, Checksum: c.checksum}
 }
 
 // Entry holds the changes of one key. It is immutable, and 80 bytes long.
@@ -39,7 +43,7 @@ type Entry struct {
 func (e *Entry) Key() string { return e.key }
 
 // Live reports whether the key exists: its newest change is not a deletion.
-func (e *Entry) Live() bool { return !e.last.dead }
+func (e *Entry) Live() bool { return !e.last.dead() }
 
 // Rev returns the revision of the newest change.
 func (e *Entry) Rev() backend.Revision { return e.last.revision() }
@@ -61,7 +65,7 @@ func (e *Entry) changes() int { return len(e.older) + 1 }
 // changes).
 func (e *Entry) At(main int64) (rev backend.Revision, ok bool) {
 	c, ok := e.changeAt(main)
-	return c.revision(), ok && !c.dead
+	return c.revision(), ok && !c.dead()
 }
 
 // changeAt returns the newest change that is not after main.
@@ -76,8 +80,23 @@ func (e *Entry) changeAt(main int64) (c change, ok bool) {
 	return e.older[i-1], true
 }
 
+// Checksum returns the checksum of a row of the key, and whether the key has that row.
+func (e *Entry) Checksum(id backend.RowID) (checksum uint32, ok bool) {
+	c, want := e.last, pack(id.Revision, id.Tombstone)
+	if c.main != want.main || c.rest != want.rest {
+		i, found := slices.BinarySearchFunc(e.older, want, func(a, b change) int {
+			return cmp.Or(cmp.Compare(a.main, b.main), cmp.Compare(a.rest, b.rest))
+		})
+		if !found {
+			return 0, false
+		}
+		c = e.older[i]
+	}
+	return c.checksum, true
+}
+
 // garbage reports whether a compaction may find something to remove here.
-func (e *Entry) garbage() bool { return len(e.older) > 0 || e.last.dead }
+func (e *Entry) garbage() bool { return len(e.older) > 0 || e.last.dead() }
 
 // put returns the entry after a put of the key.
 func (e *Entry) put(rev backend.Revision, lease int64) *Entry {
@@ -96,11 +115,11 @@ func (e *Entry) remove(rev backend.Revision) *Entry {
 // compact returns the entry after a compaction at main revision at, or nil if nothing of it
 // remains. What remains is each change at or after that revision, and the row that the key had at
 // it. compact calls drop for each row that the compaction removes.
-func (e *Entry) compact(at int64, drop func(backend.RowID)) *Entry {
+func (e *Entry) compact(at int64, drop func(backend.CheckedRow)) *Entry {
 	all := append(e.older[:len(e.older):len(e.older)], e.last)
 	first := sort.Search(len(all), func(i int) bool { return all[i].main >= at }) // left in any case
 	newest := sort.Search(len(all), func(i int) bool { return all[i].main > at }) - 1
-	if newest >= 0 && newest < first && !all[newest].dead {
+	if newest >= 0 && newest < first && !all[newest].dead() {
 		first = newest
 	}
 	if first == 0 {

@@ -360,9 +360,9 @@ func TestCompactEntry(t *testing.T) {
 	} {
 		e := tree.Current().Get([]byte("k"))
 		var left, dropped []int64
-		after := e.compact(c.at, func(id backend.RowID) { dropped = append(dropped, id.Main*10+id.Sub) })
+		after := e.compact(c.at, func(id backend.CheckedRow) { dropped = append(dropped, id.Main*10+id.Sub) })
 		for _, x := range append(slices.Clone(after.older), after.last) {
-			left = append(left, x.main*10+int64(x.sub))
+			left = append(left, x.main*10+x.revision().Sub)
 		}
 		if !slices.Equal(left, c.want) || len(left)+len(dropped) != 6 {
 			t.Errorf("compact at %d leaves %v and drops %v, want %v", c.at, left, dropped, c.want)

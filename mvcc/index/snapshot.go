@@ -124,6 +124,7 @@ const (
 	walkAt                  // keys that existed at a main revision
 	walkGarbage             // entries that compaction may shorten
 	walkAll                 // all entries
+	walkChanged             // entries that may have changed after a main revision
 )
 
 // wants reports whether there may be entries to return below k.
@@ -133,6 +134,8 @@ func (it *Iter) wants(k *kid) bool {
 		return k.live > 0
 	case walkAt:
 		return k.live > 0 || k.newest > it.main
+	case walkChanged:
+		return k.newest > it.main
 	case walkAll:
 		return true
 	default:

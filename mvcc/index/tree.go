@@ -89,6 +89,11 @@ func one(b bool) int32 {
 // the previous entry and the new one. The previous entry may be dead, and is nil if there was none.
 // Put copies a new key.
 func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after *Entry) {
+	return t.PutRow(key, rev, lease, func(*Entry) uint32 { return 0 })
+}
+
+// PutRow is like Put, and stores the checksum that write returns. write makes the row from the new entry.
+func (t *Tree) PutRow(key []byte, rev backend.Revision, lease int64, write func(after *Entry) uint32) (before, after *Entry) {
 	var p path
 	t.find(key, &p)
 	if before = p.entry(); before != nil {
@@ -96,6 +101,7 @@ func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after
 	} else {
 		after = &Entry{key: string(key), last: pack(rev, false), create: rev.Main, version: 1, lease: lease}
 	}
+	after.last.checksum = write(after)
 	t.store(&p, before, after)
 	p.leaf.tidy()
 	return before, after
@@ -104,13 +110,20 @@ func (t *Tree) Put(key []byte, rev backend.Revision, lease int64) (before, after
 // Delete records the deletion of key at rev and returns the previous entry. If the key is not live,
 // Delete does nothing and ok is false.
 func (t *Tree) Delete(key []byte, rev backend.Revision) (before *Entry, ok bool) {
+	return t.DeleteRow(key, rev, 0)
+}
+
+// DeleteRow is like Delete, and stores the checksum of the tombstone.
+func (t *Tree) DeleteRow(key []byte, rev backend.Revision, checksum uint32) (before *Entry, ok bool) {
 	var p path
 	t.find(key, &p)
 	before = p.entry()
 	if before == nil || !before.Live() {
 		return before, false
 	}
-	t.store(&p, before, before.remove(rev))
+	after := before.remove(rev)
+	after.last.checksum = checksum
+	t.store(&p, before, after)
 	p.leaf.tidy()
 	return before, true
 }
@@ -222,6 +235,11 @@ const dropsPerEntry = 16
 // main revision at. It takes fewer if they have many rows. It calls drop for each row that the compaction removes.
 // next is the key to continue from, or nil if the compaction is complete.
 func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)) (next []byte) {
+	return t.CompactRows(from, at, most, func(r backend.CheckedRow) { drop(r.RowID) })
+}
+
+// CompactRows is like Compact, and also passes the checksums of the rows.
+func (t *Tree) CompactRows(from []byte, at int64, most int, drop func(backend.CheckedRow)) (next []byte) {
 	// Collect the entries first, since changes invalidate the iterator.
 	todo := make([]*Entry, 0, most)
 	it := t.Current().seek(from, walkGarbage, 0)
@@ -234,7 +252,7 @@ func (t *Tree) Compact(from []byte, at int64, most int, drop func(backend.RowID)
 	}
 	var changed *node // the last leaf; it is gathered only once for all its entries
 	dropped := 0
-	counted := func(id backend.RowID) { dropped++; drop(id) }
+	counted := func(r backend.CheckedRow) { dropped++; drop(r) }
 	for _, e := range todo {
 		if dropped >= dropsPerEntry*most {
 			next = []byte(e.key)

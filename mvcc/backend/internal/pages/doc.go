@@ -12,6 +12,8 @@
 //	layout.go  the types page, element and meta; no other file contains an offset
 //	File       returns pages, after a check of their headers
 //	node       checks the elements of one page
+//	Cursor     reads the keys of a bucket, whatever has happened to its pages
+//	Paths      checks the pages that a commit is going to change
 //	Tree       finds leaves from the branches alone
 //	Walk       checks pages in the order of keys, and records which are in use
 //	Sweep      continues a walk: checks all leaves of the rows, in the order of the file
@@ -39,6 +41,8 @@
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
 //     transaction moves it only when it commits.
+//   - The keys and values of a page follow its elements without a gap, and it has no more overflow pages than these
+//     need, or one more in old files (WriteInodeToPage, node.spill). Otherwise [Paths] reports damage.
 //   - All leaves of a bucket have the same depth. Otherwise a sweep reports damage.
 //   - No leaf below a branch is empty (node.rebalance). Otherwise [Leaves.Check] reports damage.
 //

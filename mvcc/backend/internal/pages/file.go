@@ -21,13 +21,15 @@ func damaged(format string, args ...any) error {
 
 // Guard calls f, which reads a mapped file, and returns a fault or a panic as ErrDamaged.
 func Guard(f func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file may have become shorter meanwhile
+	before, returned := debug.SetPanicOnFault(true), false // the file may have become shorter meanwhile
 	defer func() {
-		if p := recover(); p != nil {
-			err = damaged("cannot be read: %v", p)
+		if debug.SetPanicOnFault(before); !returned { // it runs for each row, and recover costs time
+			err = damaged("cannot be read: %v", recover())
 		}
 	}()
-	return f()
+	err = f()
+	returned = true
+	return err
 }
 
 // maxRead is the largest page, with its overflow, that is read without a memory map.
@@ -111,19 +113,23 @@ func (f *File) readMeta(size uint64) error {
 	for at := uint64(minPageSize); err == nil && f.meta == nil && at <= maxPageSize; at *= 2 {
 		err = f.tryMeta(at, size)
 	}
-	switch have := size / max(f.pageSize, 1); {
+	switch {
 	case err != nil:
 		return err
 	case f.meta == nil:
 		return damaged("it has no valid meta page")
 	case f.pageSize < minPageSize || f.pageSize > maxPageSize || f.pageSize&(f.pageSize-1) != 0:
 		return damaged("its page size is %d", f.pageSize)
-	case f.End > have:
-		return damaged("it has been cut off: %d pages of %d bytes are in use, %d are there", f.End, f.pageSize, have)
+	case f.End > size/f.pageSize:
+		return f.cutOff(size)
 	case f.End < 4:
 		return damaged("only %d pages are in use", f.End)
 	}
 	return nil
+}
+
+func (f *File) cutOff(size uint64) error {
+	return damaged("it has been cut off: %d pages of %d bytes are in use, %d are there", f.End, f.pageSize, size/f.pageSize)
 }
 
 // tryMeta uses the meta page at an offset if it is valid, and newer than f.meta.

@@ -65,6 +65,18 @@ func (p page) meta() meta                 { return meta(p[pageHeader:]) }
 // keyOffset returns the distance from the start of the leaf p to its key i.
 func (p page) keyOffset(i int) uint64 { return uint64(pageHeader+elementSize*i) + p.leaf(i).pos() }
 
+// contents returns the offsets at which the keys and values of a branch or a leaf begin and end.
+func (p page) contents() (first, end uint64) {
+	if p.count() == 0 {
+		return pageHeader, pageHeader
+	}
+	last := p.count() - 1
+	if p.kind() == kindBranch {
+		return pageHeader + p.branch(0).pos(), uint64(pageHeader+elementSize*last) + p.branch(last).pos() + p.branch(last).keySize()
+	}
+	return p.keyOffset(0), p.keyOffset(last) + p.leaf(last).keySize() + p.leaf(last).valueSize()
+}
+
 // branchElement is a branch from one of its elements on.
 type branchElement []byte
 

@@ -43,7 +43,6 @@ type Sweep struct {
 	Walk
 	Values bool   // Row reads whole rows, not only their ends
 	Head   []byte // replaces the first bytes for Hooks.To
-	Until  []byte // leaves that begin after this key are skipped; nil = none
 	Sizes  *Sizes // if not nil, receives the sizes of the leaves
 
 	Count   int // of the leaves; set by ListLeaves
@@ -91,7 +90,7 @@ func (s *Sweep) ListLeaves() error {
 
 func (s *Sweep) list(leaf node) error {
 	err := s.use(leaf.id, 1)
-	if err == nil && (s.Until == nil || string(leaf.low) <= string(s.Until)) {
+	if err == nil {
 		s.leaves.add(leaf.id)
 		s.Count++
 	}

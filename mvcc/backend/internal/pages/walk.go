@@ -6,9 +6,8 @@ const RowBucket = "key"
 // Walk checks the pages of a file in the order of keys, and records which are in use. It reads no values.
 type Walk struct {
 	File
-	Row        func(key, row []byte) error           // called for each row; may be nil
-	Entry      func(bucket, key, value []byte) error // called for each key of a table; may be nil
-	SkipTables bool
+	Row   func(key, row []byte) error           // called for each row; may be nil
+	Entry func(bucket, key, value []byte) error // called for each key of a table; may be nil
 
 	skipRows bool                 // set rows instead of checking their pages; rows that are inline are visited
 	skipFree bool                 // the pages on the freelist do not count as used
@@ -115,8 +114,6 @@ func (w *Walk) subtree(n node, in place) (err error) {
 // bucket checks the bucket that is element i of page id.
 func (w *Walk) bucket(id uint64, i int, b bucketRecord, in place) error {
 	switch {
-	case w.SkipTables && !in.isRows():
-		return nil
 	case len(b) < bucketHeader:
 		return damaged("page %d: bucket %d has a record of %d bytes", id, i, len(b))
 	case b.root() != 0 && w.skipRows && in.isRows():

@@ -1,0 +1,60 @@
+package backend
+
+import (
+	"sync"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+)
+
+// maxKeptCopy is the size of the largest buffer that a cursor keeps for its next user.
+const maxKeptCopy = 2 << 20
+
+// fileCursor reads the rows of a fileView. It remembers its revision, so that it can find the next row without a
+// search. Its reads need a guard.
+type fileCursor struct {
+	pages.Cursor
+	at    Revision
+	valid bool   // the cursor is at the row of that revision
+	pair  []byte // the last copy
+}
+
+var cursors = sync.Pool{New: func() any { return new(fileCursor) }}
+
+// newFileCursor returns a cursor, which the caller must release.
+func newFileCursor(f *fileView) *fileCursor {
+	c := cursors.Get().(*fileCursor)
+	c.Reset(&f.rows)
+	c.valid = false
+	return c
+}
+
+func (c *fileCursor) release() {
+	if c.Reset(nil); cap(c.pair) > maxKeptCopy {
+		c.pair = nil
+	}
+	cursors.Put(c)
+}
+
+// seek moves to the row at rev, and reports whether it exists and is no tombstone.
+func (c *fileCursor) seek(rev Revision) (found bool, err error) {
+	key := EncodeRowKey(RowID{Revision: rev})
+	// Keys that were written one after another are often read in the same order.
+	follows := c.valid && (rev == Revision{Main: c.at.Main + 1} || rev == Revision{Main: c.at.Main, Sub: c.at.Sub + 1})
+	if c.valid = false; !follows || c.Next() != nil || string(c.Key()) != string(key.Bytes()) {
+		if err := c.Seek(key.Bytes()); err != nil || string(c.Key()) != string(key.Bytes()) {
+			return false, err
+		}
+	}
+	c.at, c.valid = rev, true
+	return true, nil
+}
+
+// copy returns copies of the current key and row, which are valid until its next call, and their checksum.
+func (c *fileCursor) copy(v *View) (key, row []byte, checksum uint32) {
+	pair, n := c.Pair(), len(c.Key())
+	if len(pair) >= largeRow && v.Cold() {
+		Prefetch(pair)
+	}
+	c.pair = append(c.pair[:0], pair...)
+	return c.pair[:n], c.pair[n:], pairChecksum(c.pair, n)
+}

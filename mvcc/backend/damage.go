@@ -1,0 +1,107 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
+)
+
+var (
+	errDamaged = pages.ErrDamaged
+	errMissing = fmt.Errorf("%w: it is missing", ErrChanged)
+)
+
+// DamagedError is the error for a file that is damaged, or not a data file.
+type DamagedError struct {
+	Path string
+	Err  error // what is wrong
+}
+
+// Error returns a text with advice for the data file of a member.
+func (e *DamagedError) Error() string {
+	return fmt.Sprintf("data file %s: %v; %s", e.Path, e.Err, adviceDamaged)
+}
+
+// Unwrap returns Err.
+func (e *DamagedError) Unwrap() error { return e.Err }
+
+const adviceDamaged = "restore it from a snapshot, or remove this member and add it again with an empty data directory"
+
+// isDamage reports whether err is about the contents of a file.
+func isDamage(err error) bool {
+	return err != nil && (errors.Is(err, errDamaged) || errors.Is(err, ErrChanged))
+}
+
+// twice calls read again if it finds damage, since the device may have failed only once.
+func twice(read func() error) error {
+	if err := read(); !isDamage(err) {
+		return err
+	}
+	return read()
+}
+
+// failedOnce returns the error for work that has met damage which a second read did not find. It is no damage.
+func failedOnce(damage error) error {
+	return fmt.Errorf("a read has failed once (%v): try again, and check the disk if that happens more often", damage)
+}
+
+// Damaged is the one place that learns of damage. If err wraps [ErrChanged] or is about a damaged page, Damaged
+// returns it as a [DamagedError]. The first one is logged, and sets [Backend.Damage]. Other errors are returned
+// unchanged. Any goroutine.
+func (b *Backend) Damaged(err error) error {
+	if !isDamage(err) {
+		return err
+	}
+	return b.note(err)
+}
+
+func (b *Backend) note(cause error) error {
+	damage := &DamagedError{b.path, cause}
+	errors.As(cause, &damage) // it may have been noted before
+	if b.damage.CompareAndSwap(nil, damage) {
+		b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", b.path), zap.Error(damage.Err))
+	}
+	return damage
+}
+
+// Halt is like Damaged for any cause, and also sets [Backend.Err]. It is for damage after which the file must not be
+// written any more. It deletes the saved index, so that the next Open checks everything. Any goroutine.
+func (b *Backend) Halt(cause error) error {
+	damage := b.note(cause)
+	if err := b.RemoveIndex(); err != nil {
+		b.o.Logger.Warn("failed to delete the saved index of a damaged data file", zap.Error(err))
+	}
+	b.fail(damage)
+	return damage
+}
+
+// Damage returns the first damage that was found in the file, as a [DamagedError], or nil. Checked reads of other rows
+// are still right. Any goroutine.
+func (b *Backend) Damage() error {
+	if damage := b.damage.Load(); damage != nil {
+		return damage
+	}
+	return nil
+}
+
+// forget clears damage, which may be nil, after the whole file was found sound.
+func (b *Backend) forget(damage *DamagedError) {
+	if damage != nil && b.Err() == nil && b.damage.CompareAndSwap(damage, nil) {
+		b.o.Logger.Info("the data file of this member is sound again", zap.String("path", b.path))
+	}
+}
+
+// confirm verifies the file after other work has met damage, and returns the error for that work.
+func (b *Backend) confirm(ctx context.Context, damage error) error {
+	image, err := b.Image()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = image.Close() }() // only read
+	return cmp.Or(image.VerifyWith(ctx, paused(ctx)), failedOnce(damage))
+}

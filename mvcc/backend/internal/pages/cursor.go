@@ -1,0 +1,142 @@
+package pages
+
+import "bytes"
+
+// Bucket is a bucket of a mapped file. The zero value has no keys.
+type Bucket struct {
+	file   File
+	root   uint64 // 0 if the bucket is inline
+	inline page
+}
+
+// Bucket returns the bucket with a name, and whether the file has it. It needs a guard.
+func (f File) Bucket(name string) (b Bucket, ok bool, err error) {
+	var c Cursor
+	c.Reset(&Bucket{file: f, root: f.root})
+	if err := c.Seek([]byte(name)); err != nil || string(c.Key()) != name {
+		return Bucket{}, false, err
+	}
+	record := bucketRecord(c.Value())
+	return Bucket{file: f, root: record.root(), inline: record.inline()}, true, nil
+}
+
+// Tree returns the tree of b.
+func (b *Bucket) Tree() *Tree { return &Tree{file: b.file, root: b.root} }
+
+// Cursor reads the keys of a bucket in order. All its methods need a guard.
+//
+// It replaces bbolt's cursor for readers, because the pages may have changed since their check. That one follows a
+// circle of pages until the stack overflows, and returns slices beyond the memory map. This one ends on any bytes, and
+// its slices lie within their page. It may still skip keys or return wrong ones, which only checksums show.
+type Cursor struct {
+	bucket *Bucket
+	path   []step      // from the root to a leaf
+	at     leafElement // nil if there is no current key
+	steps  uint64      // pages that were entered since the last search
+}
+
+// step is a page and the index of an element in it.
+type step struct {
+	page page
+	i    int
+}
+
+// Reset makes c a cursor of b, without a current key.
+func (c *Cursor) Reset(b *Bucket) { c.bucket, c.path, c.at = b, c.path[:0], nil }
+
+// Key returns the current key, or nil after the last one.
+func (c *Cursor) Key() []byte {
+	if c.at == nil {
+		return nil
+	}
+	return c.at.key()
+}
+
+// Value returns the value of the current key.
+func (c *Cursor) Value() []byte { return c.at.value() }
+
+// Pair returns the current key, directly followed by its value.
+func (c *Cursor) Pair() []byte { return c.at[c.at.pos():][:c.at.keySize()+c.at.valueSize()] }
+
+// Seek moves to the first key that is not less than key.
+func (c *Cursor) Seek(key []byte) error {
+	return c.search(func(p page) int {
+		branch := p.kind() == kindBranch
+		low, high := 0, p.count()
+		for low < high {
+			mid := int(uint(low+high) >> 1)
+			if branch && bytes.Compare(p.branch(mid).key(), key) <= 0 || !branch && bytes.Compare(p.leaf(mid).key(), key) < 0 {
+				low = mid + 1
+			} else {
+				high = mid
+			}
+		}
+		if branch {
+			return max(low-1, 0)
+		}
+		return low
+	})
+}
+
+// Last moves to the last key.
+func (c *Cursor) Last() error { return c.search(func(p page) int { return max(p.count()-1, 0) }) }
+
+// Next moves to the key after the current one, if there is a current one.
+func (c *Cursor) Next() error {
+	if c.at == nil {
+		return nil
+	}
+	c.path[len(c.path)-1].i++
+	return c.settle(firstElement)
+}
+
+func firstElement(page) int { return 0 }
+
+// search descends from the root. choose returns the index of an element in each page.
+func (c *Cursor) search(choose func(page) int) error {
+	c.path, c.at, c.steps = c.path[:0], nil, 0
+	switch b := c.bucket; {
+	case b.root != 0:
+		if err := c.enter(b.root, choose); err != nil {
+			return err
+		}
+	case b.inline != nil:
+		c.path = append(c.path, step{b.inline, choose(b.inline)})
+	}
+	return c.settle(choose)
+}
+
+// settle moves from the end of the path to an element of a leaf, or beyond the last one.
+func (c *Cursor) settle(choose func(page) int) error {
+	for c.at = nil; len(c.path) > 0; {
+		switch last := c.path[len(c.path)-1]; {
+		case last.i >= last.page.count():
+			if c.path, choose = c.path[:len(c.path)-1], firstElement; len(c.path) > 0 {
+				c.path[len(c.path)-1].i++
+			}
+		case last.page.kind() == kindBranch:
+			if err := c.enter(last.page.branch(last.i).child(), choose); err != nil {
+				return err
+			}
+		default:
+			c.at = last.page.leaf(last.i)
+			return nil
+		}
+	}
+	return nil
+}
+
+// enter appends page id to the path.
+func (c *Cursor) enter(id uint64, choose func(page) int) error {
+	p, err := c.bucket.file.page(id, nil)
+	switch c.steps++; {
+	case err != nil:
+		return err
+	case p.kind() != kindBranch && p.kind() != kindLeaf:
+		return damaged("page %d is neither branch nor leaf", id)
+	case len(c.path) > maxHeight || c.steps > c.bucket.file.End:
+		return damaged("page %d is used twice", id)
+	}
+	c.path = append(c.path, step{p, choose(p)})
+	return nil
+}

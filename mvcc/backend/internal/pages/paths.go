@@ -1,0 +1,92 @@
+package pages
+
+import (
+	"bytes"
+	"math"
+	"os"
+)
+
+// Paths checks the pages that bbolt reads and frees when it changes some keys of a bucket. They may have changed since
+// the check of the whole file. bbolt would then overflow the stack, drop keys, or free pages that are in use. All
+// methods need a guard.
+type Paths struct {
+	bucket  Bucket
+	checked map[uint64]bool
+	leaf    node // of the last key
+}
+
+// Paths returns the Paths of the bucket with a name. It needs a guard.
+func (f File) Paths(name string) (*Paths, error) {
+	p := &Paths{bucket: Bucket{file: f, root: f.root}, checked: map[uint64]bool{}}
+	if err := p.Check([]byte(name)); err != nil {
+		return nil, err
+	}
+	b, ok, err := f.Bucket(name)
+	if err == nil && !ok {
+		err = damaged("it has no bucket %s", name)
+	}
+	return &Paths{bucket: b, checked: p.checked}, err
+}
+
+// Check checks the pages on the path to key, and the sibling with which a removal would merge each of them. Keys in
+// order are fastest.
+func (p *Paths) Check(key []byte) error {
+	if p.leaf.page != nil && bytes.Compare(key, p.leaf.low) >= 0 && p.leaf.below(key) {
+		return nil
+	}
+	n := node{id: p.bucket.root}
+	if n.id == 0 {
+		n.page = p.bucket.inline
+	}
+	for range maxHeight {
+		if err := p.read(&n); err != nil {
+			return err
+		}
+		if n.page.kind() == kindLeaf {
+			p.leaf = n
+			return nil
+		}
+		i := n.search(key)
+		if sibling := max(i-1, 1-i); sibling < n.page.count() {
+			if err := p.read(new(n.child(sibling))); err != nil {
+				return err
+			}
+		}
+		n = n.child(i)
+	}
+	return damaged("page %d is below too many branches", n.id)
+}
+
+// read sets the page of n, unless that is inline, and checks it once.
+func (p *Paths) read(n *node) (err error) {
+	if n.page == nil {
+		if n.page, err = p.bucket.file.page(n.id, nil); err != nil {
+			return err
+		}
+	}
+	if p.checked[n.id] {
+		return nil
+	}
+	p.checked[n.id] = true
+	if err := n.check(); err != nil {
+		return err
+	}
+	if first, end := n.page.contents(); first != pageHeader+elementSize*uint64(n.page.count()) || end < (n.page.span()-1)*p.bucket.file.pageSize {
+		return damaged("the header of page %d does not fit its contents", n.id)
+	}
+	return nil
+}
+
+// LastCommit returns the number of the commit with which bbolt would begin a transaction now. The error is damage if
+// there is none, or if the file has been cut off. It uses no memory map, since bbolt holds a lock when it meets that.
+func LastCommit(from *os.File) (uint64, error) {
+	f, err := Open(from, math.MaxInt64, nil)
+	if err != nil {
+		return 0, err
+	}
+	info, err := from.Stat() // afterwards, since a commit may extend the file meanwhile
+	if err == nil && uint64(info.Size())/f.pageSize < f.End {
+		err = f.cutOff(uint64(info.Size()))
+	}
+	return f.meta.txid(), err
+}
