@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/backup"
-	"github.com/coordd/coordd/server/internal/replica"
 )
 
 // backUp saves snapshots of this member, if that is configured, until ctx ends.
@@ -42,6 +42,17 @@ func (n *Node) backUp(ctx context.Context) error {
 			return image, revision, err
 		},
 	})
+}
+
+// restoreAdvice returns how to restore this member's cluster from what the member saves.
+func (c Config) restoreAdvice() string {
+	switch {
+	case c.Archive.Archive != nil:
+		return fmt.Sprintf("restore the cluster with `coordd backup restore %s --data-dir NEW-DIR` (docs/backup.md)", c.Archive.Archive.Location)
+	case c.Backup.Dir != "":
+		return fmt.Sprintf("restore the cluster from the newest file in %s with `coordd snapshot restore FILE --data-dir NEW-DIR` (docs/backup.md)", c.Backup.Dir)
+	}
+	return "restore the cluster from a backup with `coordd snapshot restore` (docs/backup.md)"
 }
 
 // backupAttempt is the outcome of saving a backup.
@@ -79,11 +90,11 @@ func registerBackups(r *registry, n *Node) {
 // VerifiedSnapshot is like Snapshot, but first compares the data with their checksum. If they are damaged and no
 // other member replaces them, the error wraps [backend.ErrChanged].
 func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
-	image, file, err := n.applier.Snapshot(ctx)
+	image, err := n.applier.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err = n.refuseDamage(ctx, file, image, image.VerifyWith(ctx, n.yielding(ctx))); err != nil {
+	if err = n.refuseDamage(image.VerifyWith(ctx, n.yielding(ctx))); err != nil {
 		_ = image.Close() // only read
 		return nil, err
 	}
@@ -93,14 +104,14 @@ func (n *Node) VerifiedSnapshot(ctx context.Context) (*backend.Snapshot, error) 
 // GuardedSnapshot is like VerifiedSnapshot, but the data are compared while WriteTo of the snapshot writes them. So
 // they are read once. WriteTo returns the error instead of writing the last bytes. ctx must last until then.
 func (n *Node) GuardedSnapshot(ctx context.Context) (*backend.Snapshot, error) {
-	if n.scrubber.Unrepaired() != nil { // no transfer in vain; and --force of release 0.3 needs the error at once
+	if n.data.Damage() != nil { // no transfer in vain; and --force of release 0.3 needs the error at once
 		return n.VerifiedSnapshot(ctx)
 	}
-	image, file, err := n.applier.Snapshot(ctx)
+	image, err := n.applier.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	image.VerifyOnWrite(ctx, n.yielding(ctx), func(err error) error { return n.refuseDamage(ctx, file, image, err) })
+	image.VerifyOnWrite(ctx, n.yielding(ctx), n.refuseDamage)
 	return image, nil
 }
 
@@ -110,11 +121,10 @@ func (n *Node) yielding(ctx context.Context) backend.Sweep {
 }
 
 // refuseDamage returns the error for a client after the verification of an image has ended with err.
-func (n *Node) refuseDamage(ctx context.Context, file replica.File, image *backend.Snapshot, err error) error {
+func (n *Node) refuseDamage(err error) error {
 	if !errors.Is(err, backend.ErrChanged) {
 		return err
 	}
-	_ = n.scrubber.Verify(ctx, file, image) // reports the damage, and logs its errors
 	return cmp.Or(n.data.Trusted(), err)
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/coordd/coordd/mvcc"
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/server/internal/boot"
+	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/snap"
 	"github.com/coordd/coordd/wal"
 )
@@ -78,7 +80,7 @@ func (c Config) applyOptions(m *metrics, id uint64) apply.Options {
 		Backend: backend.Options{
 			Member: id, CheckRow: mvcc.CheckRow, InitialMmap: c.initialMmap(), BatchBytes: c.fit(8 << 20), MaxTailBytes: c.fit(64 << 20),
 			BatchInterval: c.BatchInterval, BatchOps: c.BatchOps, NoSync: c.UnsafeNoFsync, Mlock: c.Mlock, CommitBy: c.CommitBy,
-			Pacer: c.pacer, Logger: c.Logger,
+			SweepBelow: cmp.Or(c.SaveIndexBytes, replica.DefaultSaveIndexBytes), Pacer: c.pacer, Logger: c.Logger,
 			OnCommit: observeSeconds(m.disk.commit), OnPhases: m.disk.phases, OnSnapshot: observeSeconds(m.disk.snapshot),
 		},
 	}

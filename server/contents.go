@@ -40,7 +40,6 @@ func (c *Contents) HashKV(ctx context.Context, revision int64) (*rpcpb.HashKVRes
 
 // Snapshot opens a snapshot of the data file with everything that is applied now. The caller must
 // close it.
-func (c *Contents) Snapshot(ctx context.Context) (image *backend.Snapshot, err error) {
-	image, _, err = c.loop.Snapshot(ctx)
-	return image, err
+func (c *Contents) Snapshot(ctx context.Context) (*backend.Snapshot, error) {
+	return c.loop.Snapshot(ctx)
 }

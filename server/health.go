@@ -16,7 +16,7 @@ func (n *Node) Health() health.State {
 	s := n.presence()
 	s.NoLeader = n.Leader() == 0
 	s.Diverged, s.Corrupt = n.data.Trusted() != nil, n.data.Alarms().Active(rpcpb.AlarmType_CORRUPT)
-	if err := n.scrubber.Unrepaired(); err != nil {
+	if err := n.data.Damage(); err != nil {
 		s.Damage = err.Error()
 	}
 	select {

@@ -26,7 +26,6 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/httpapi"
-	"github.com/coordd/coordd/server/internal/replica"
 	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/rpc"
 	"github.com/coordd/coordd/watch"
@@ -168,7 +167,7 @@ func TestAnswersDamagedAlone(t *testing.T) {
 		const often = 10 * time.Millisecond
 		c.cfgs[0].tuning.scrub = scrub.Intervals{Check: often, Scrub: often, Pause: often}
 		n := c.run().nodes[0]
-		put(t, n, "k", strings.Repeat("some value", 500))
+		put(t, n, "other", strings.Repeat("some value", 500))
 		if err := n.applier.Flush(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -185,7 +184,7 @@ func TestAnswersWithoutService(t *testing.T) {
 		c := newCluster(t, 3)
 		c.cfgs[2].tuning.repair = time.Hour
 		n := c.run().nodes[2]
-		n.data.Suspect(&replica.Damage{File: n.data.File(), Err: backend.ErrChanged})
+		_ = n.data.File().(*backend.Backend).Damaged(backend.ErrChanged)
 		c.wantAnswers(n, answers{reason: "being replaced"})
 		c.stop(2)
 		c.stop(1)

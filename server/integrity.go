@@ -32,11 +32,11 @@ func (n *Node) dataSource() *repair.Source {
 		Agreed: func() uint64 { return n.checker.Agreed() }, // n.checker is set later
 		Proven: func() uint64 { return n.checker.Proven() },
 		Snapshot: func(ctx context.Context) (*peer.Snapshot, error) {
-			image, file, err := n.applier.Snapshot(ctx)
+			image, err := n.applier.Snapshot(ctx)
 			if err != nil {
 				return nil, err
 			}
-			return n.snapshots.prepare(ctx, file, image)
+			return n.snapshots.prepare(ctx, image)
 		},
 	}
 }
@@ -44,7 +44,7 @@ func (n *Node) dataSource() *repair.Source {
 // repairer returns the part that replaces the data of this member if they are wrong.
 func (n *Node) repairer() *repair.Repairer {
 	return &repair.Repairer{
-		Data: n.data, Loop: n.applier, Leader: n.Leader, Fetch: n.fetchData,
+		Data: n.data, Loop: n.applier, Leader: n.Leader, Agrees: n.checker.Agrees, Fetch: n.fetchData,
 		Resign: n.handover.Retire, Propose: n.propose, Interval: n.cfg.tuning.repair, Logger: n.lg,
 	}
 }

@@ -161,6 +161,9 @@ func (k *Keys) writeInTurn(ctx context.Context, req *requestpb.InternalRaftReque
 
 // write replicates a write of keys, and returns its result.
 func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, c cost.Cost, later bool) (any, error) {
+	if err := k.data.CheckRows(req); err != nil {
+		return nil, k.unlessApplied(ctx, req, err)
+	}
 	if err := k.identify(ctx, req); err != nil {
 		return nil, err
 	}
@@ -172,7 +175,7 @@ func (k *Keys) write(ctx context.Context, req *requestpb.InternalRaftRequest, c 
 	if req.Header.GetWrite() != nil && errors.Is(err, errStandIn) {
 		err = errs.ErrPrefixQuota
 	}
-	return resp, err
+	return resp, k.data.ClientError(err)
 }
 
 func (k *Keys) readTxn(ctx context.Context, r *rpcpb.TxnRequest) (resp *rpcpb.TxnResponse, err error) {

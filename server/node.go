@@ -163,12 +163,12 @@ func newNode(cfg Config, store *boot.Storage, m *metrics, disks *stall.Guard) (_
 		Trusted: n.data.Trusted, Withdrawal: n.withdrawal, NoRetry: cfg.NoWriteRetry, PriorityRevoke: cfg.PriorityRevoke,
 		Waiting: m.proposalsPending, Failed: m.proposalsFailed, Observe: m.request.observeRequest,
 	}
-	n.scrubber = &scrub.Scrubber{Data: n.data, Propose: n.propose, Intervals: cfg.tuning.scrub, Pacer: cfg.pacer, Logger: n.lg}
+	n.scrubber = &scrub.Scrubber{Data: n.data, Intervals: cfg.tuning.scrub, Pacer: cfg.pacer, Logger: n.lg}
 	n.snapshots = &snapshots{
 		data: n.data, files: store.Snaps, saved: m.disk.snapSave,
 		commit: func() uint64 { return n.raft.Status().Commit },
 		settle: func(index uint64) { n.applier.SettleSnapshot(index) },
-		pace:   transfer.NewPacer(cfg.pacer, cfg.SnapshotRate, leaderView{n}.IsSelf), scrub: n.scrubber,
+		pace:   transfer.NewPacer(cfg.pacer, cfg.SnapshotRate, leaderView{n}.IsSelf),
 	}
 	n.space, n.defragmenter = n.newQuota(), n.newDefragmenter()
 	n.rights = &rights{data: n.data, leader: n.Leader, wait: func(ctx context.Context) error { return n.reads.Wait(ctx) }}

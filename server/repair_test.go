@@ -16,7 +16,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
-	"github.com/coordd/coordd/server/internal/replica"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/watch"
 )
 
@@ -190,38 +190,14 @@ func TestUnreadableRowIsRepaired(t *testing.T) {
 	}
 }
 
-// A member without others ends if it cannot read a row that a write needs. The error names the next step.
-func TestUnreadableRowWithoutOthers(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1).run()
-		n := c.nodes[0]
-		put(t, n, "k", "some value")
-		put(t, n, "l", strings.Repeat("another value", 200)) // as above
-		if err := n.applier.Flush(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		changeFile(t, c.cfgs[0].dir().Data(), "\x0asome value", "\x7fsome value")
-		if _, err := n.Put(t.Context(), &rpcpb.PutRequest{Key: []byte("k"), IgnoreValue: true}); err == nil {
-			t.Error("the write has succeeded")
-		}
-		<-n.Done()
-		err := n.Close()
-		c.nodes[0], c.cfgs[0].PeerListeners = nil, nil
-		if file := c.cfgs[0].dir().Data(); err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "remove this member") {
-			t.Errorf("ended with %v", err)
-		}
-	})
-}
-
-// A member cannot read a row that a write needs, and cannot be repaired because another one is down. It still helps the
-// leader to write, until it has kept too many entries.
+// A member cannot read a row that a write needs, and is not repaired. It still helps the
+// leader to write while another member is down, until it has kept too many entries.
 func TestUnreadableRowWithoutRepair(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		for i := range c.cfgs {
-			c.cfgs[i].tuning.maxStoppedBytes = 1 << 20
+			c.cfgs[i].tuning.maxStoppedBytes, c.cfgs[i].tuning.repair = 1<<20, time.Hour
 		}
 		c.run()
 		put(t, c.nodes[0], "k", "some value")
@@ -274,7 +250,7 @@ func TestLeaseMissingInWrongData(t *testing.T) {
 		err := leader.applier.Do(t.Context(), func(m *apply.Machine) error {
 			change, err := m.Leases.Revoke(id)
 			leader.leases.Observe([]lease.Change{change})
-			leader.data.Suspect(&replica.Damage{File: m.Backend, Err: errors.New("lacks a lease")})
+			_ = m.Backend.Damaged(fmt.Errorf("%w: a lease is missing", backend.ErrChanged))
 			return err
 		})
 		if err != nil {

@@ -17,6 +17,7 @@ const backgroundJobs = 16
 
 // newApplier returns the apply loop. n.raft and n.hub must be set.
 func (n *Node) newApplier() *replica.Loop {
+	n.data.Restore = n.cfg.restoreAdvice()
 	return replica.NewLoop(n.data, replica.Options{
 		Raft: n.raft, Hub: n.hub, Admit: n.withdrawal.Err, Waits: n.waits, Caller: n.proposer.Caller,
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,

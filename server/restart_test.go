@@ -46,7 +46,7 @@ func TestRestartWithSavedIndex(t *testing.T) {
 		}
 		c.stop(0)
 
-		changeFile(t, path, "\x0a\x06key-30", "\x0f\x06key-30")
+		changeFile(t, path, "_\x00\x00\x00\x00\x00\x00\x00\x00\x0a\x06key-30", "!\x00\x00\x00\x00\x00\x00\x00\x00\x0a\x06key-30")
 		c.cfgs[0].Verify = verify.Cheap
 		c.listen(0)
 		n, err := Open(t.Context(), c.cfgs[0])

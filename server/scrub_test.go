@@ -1,15 +1,16 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/watch"
 )
@@ -76,30 +77,6 @@ func TestDamagedLeaderSpreadsNothing(t *testing.T) {
 	})
 }
 
-// A member without others reports that its data have changed on the disk, and goes on.
-func TestDamageWithoutMajority(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1).run()
-		n := c.nodes[0]
-		put(t, n, "k", "some value")
-		if err := n.applier.Flush(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil {
-			t.Fatal(err)
-		}
-		changeFile(t, c.cfgs[0].dir().Data(), "some value", "none value")
-		if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil {
-			t.Fatal(err)
-		}
-		if text := strings.Join(n.Status().Errors, "; "); !strings.Contains(text, c.cfgs[0].dir().Data()) || !strings.Contains(text, "backup") {
-			t.Errorf("the status does not name the damage: %q", text)
-		}
-		put(t, n, "k", "new")
-	})
-}
-
 // A member that runs for long finds damage without the help of others, and is repaired.
 func TestScrubFindsDamage(t *testing.T) {
 	t.Parallel()
@@ -120,37 +97,6 @@ func TestScrubFindsDamage(t *testing.T) {
 		c.eventually("equal members", c.sameRows)
 		if got := get(t, n, "k", false); got != "some value" {
 			t.Errorf("reads %q", got)
-		}
-	})
-}
-
-// All members have the same wrong data, for example because they come from a damaged snapshot. The members do not
-// replace them for ever.
-func TestSameDamageEverywhere(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3).run()
-		put(t, c.nodes[0], "k", "some value")
-		for i, n := range c.nodes {
-			if err := n.LinearizableWait(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			if err := n.applier.Flush(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			changeFile(t, c.cfgs[i].dir().Data(), "some value", "none value")
-		}
-		n := c.nodes[0]
-		c.eventually("a replacement", func() error {
-			if err := n.scrubber.Scrub(t.Context(), n.data.File()); err == nil && n.data.ReplacedAt() == 0 {
-				return errors.New("not replaced")
-			}
-			return nil
-		})
-		c.eventually("equal members", c.sameRows)
-		replaced := n.data.ReplacedAt()
-		if err := n.scrubber.Scrub(t.Context(), n.data.File()); err != nil || replaced == 0 || n.scrubber.Unrepaired() != nil {
-			t.Errorf("the new data, of entry %d: %v, %v", replaced, err, n.scrubber.Unrepaired())
 		}
 	})
 }
@@ -180,19 +126,10 @@ func TestKnownDamageIsNotServed(t *testing.T) {
 			}
 		}
 		changeFile(t, c.cfgs[victim].dir().Data(), "some value", "none value")
-		ctx, cancel := context.WithCancel(t.Context())
-		scrubbed := make(chan error, 1)
-		go func() { scrubbed <- n.scrubber.Scrub(ctx, n.data.File()) }()
-		c.eventually("the damage", func() error {
-			if n.data.Suspected() == nil {
-				return errors.New("not found")
-			}
-			return nil
-		})
-		cancel()
-		if err := <-scrubbed; err == nil {
-			t.Fatal("a majority was found, although the others are down")
+		if err := n.scrubber.Scrub(t.Context(), n.data.File()); !errors.Is(err, backend.ErrChanged) {
+			t.Fatalf("the scrub ends with %v", err)
 		}
+		time.Sleep(time.Minute)
 		if text := strings.Join(n.Status().Errors, "; "); !strings.Contains(text, c.cfgs[victim].dir().Data()) {
 			t.Errorf("the status does not name the damage: %q", text)
 		}

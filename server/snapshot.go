@@ -16,7 +16,6 @@ import (
 	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/replica"
-	"github.com/coordd/coordd/server/internal/scrub"
 	"github.com/coordd/coordd/server/internal/transfer"
 	"github.com/coordd/coordd/snap"
 )
@@ -32,7 +31,6 @@ type snapshots struct {
 	commit func() uint64      // returns Raft's commit index
 	settle func(index uint64) // see replica.Loop.SettleSnapshot
 	pace   transfer.Pacer
-	scrub  *scrub.Scrubber
 	// arriving is the data file that this member is receiving, or nil. There is at most one, since each
 	// takes as much disk space as the data.
 	arriving atomic.Pointer[arrival]
@@ -45,7 +43,7 @@ type snapshots struct {
 // snapshot without itself, and Raft would send the file again and again.
 func (s *snapshots) latest() (*raftpb.Snapshot, error) {
 	pos := s.data.File().Position()
-	if pos.Index == 0 || s.data.Trusted() != nil {
+	if pos.Index == 0 || s.data.Trusted() != nil || s.data.Damage() != nil {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	at, err := positionSnapshot(pos)
@@ -60,22 +58,21 @@ func (s *snapshots) latest() (*raftpb.Snapshot, error) {
 
 // open opens the data file as of its last commit, to send it to a member that is too far behind.
 func (s *snapshots) open(ctx context.Context) (*peer.Snapshot, error) {
-	of := s.data.File()
-	file, err := of.Snapshot()
+	file, err := s.data.File().Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	return s.prepare(ctx, of, file)
+	return s.prepare(ctx, file)
 }
 
 // prepare returns an image of a data file for the peer layer, which sends it until ctx ends. The image is verified
 // meanwhile. Damage ends the transfer before its checksum, so the receiver drops the file.
-func (s *snapshots) prepare(ctx context.Context, of replica.File, file *backend.Snapshot) (*peer.Snapshot, error) {
+func (s *snapshots) prepare(ctx context.Context, file *backend.Snapshot) (*peer.Snapshot, error) {
 	at, err := positionSnapshot(file.Position())
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	s.scrub.VerifyOnWrite(ctx, of, file)
+	file.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return damage })
 	data := s.pace.File(ctx, file)
 	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: data, Close: file.Close}, nil
 }

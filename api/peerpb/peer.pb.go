@@ -1393,7 +1393,10 @@ type DataRequest struct {
 	// origin instead. The response has only the data.
 	Origin uint64 `protobuf:"fixed64,3,opt,name=origin,proto3" json:"origin,omitempty"`
 	// learner is true if the member that asks has no vote.
-	Learner       bool `protobuf:"varint,4,opt,name=learner,proto3" json:"learner,omitempty"`
+	Learner bool `protobuf:"varint,4,opt,name=learner,proto3" json:"learner,omitempty"`
+	// damaged is true if the file of the member that asks fails its own checksum. Then any member with
+	// a sound file may answer, and agreed does not count.
+	Damaged       bool `protobuf:"varint,5,opt,name=damaged,proto3" json:"damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1452,6 +1455,13 @@ func (x *DataRequest) GetOrigin() uint64 {
 func (x *DataRequest) GetLearner() bool {
 	if x != nil {
 		return x.Learner
+	}
+	return false
+}
+
+func (x *DataRequest) GetDamaged() bool {
+	if x != nil {
+		return x.Damaged
 	}
 	return false
 }
@@ -2345,12 +2355,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x05since\x18\x01 \x01(\x04R\x05since\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x04R\x05until\x12\x10\n" +
 	"\x03sum\x18\x03 \x01(\aR\x03sum\x12\x1a\n" +
-	"\boutcomes\x18\x04 \x01(\aR\boutcomes\"q\n" +
+	"\boutcomes\x18\x04 \x01(\aR\boutcomes\"\x8b\x01\n" +
 	"\vDataRequest\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x16\n" +
 	"\x06agreed\x18\x02 \x01(\x04R\x06agreed\x12\x16\n" +
 	"\x06origin\x18\x03 \x01(\x06R\x06origin\x12\x18\n" +
-	"\alearner\x18\x04 \x01(\bR\alearner\"Q\n" +
+	"\alearner\x18\x04 \x01(\bR\alearner\x12\x18\n" +
+	"\adamaged\x18\x05 \x01(\bR\adamaged\"Q\n" +
 	"\x0eFoundingMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\x12\x1b\n" +

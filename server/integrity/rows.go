@@ -86,21 +86,15 @@ func (c *Checker) Initial(ctx context.Context) error {
 	e.learners = slices.DeleteFunc(e.learners, func(id uint64) bool { return id != c.ID })
 	ctx = pace.Urgent(ctx) // the start waits
 	own, err := c.Member.HashKV(ctx, 0)
-	damaged := errors.As(err, new(mvcc.Damage))
-	if err != nil && !damaged {
+	if errors.As(err, new(mvcc.Damage)) && len(c.Member.Members()) > 1 {
+		return nil // this member serves nobody until it is repaired
+	} else if err != nil {
 		return fmt.Errorf("integrity: compute the checksum of the rows: %w", err)
 	}
-	var v verdict
-	if !damaged {
-		_, v = c.judgeRows(ctx, e, own.GetHashRevision(), func() (*rpcpb.HashKVResponse, error) { return own, nil })
-	}
-	switch {
-	case damaged || slices.Contains(v.diverged, c.ID):
+	switch _, v := c.judgeRows(ctx, e, own.GetHashRevision(), func() (*rpcpb.HashKVResponse, error) { return own, nil }); {
+	case slices.Contains(v.diverged, c.ID):
 		if !c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, max(index, 1), true) {
 			return fmt.Errorf("integrity: the data of this member differ from those of the majority, and no leader can be told: start the other members first")
-		}
-		if _, diverged := c.Member.Alarms().Diverged(c.ID); damaged && !diverged {
-			return fmt.Errorf("integrity: %w; no majority of other members can replace the data", err)
 		}
 	case v.split:
 		return fmt.Errorf("integrity: member %s found data inconsistency with peers, and no majority agrees: compare the members with `endpoint hashkv --cluster`, and remove those with wrong data", member.ID(c.ID))
@@ -177,7 +171,7 @@ func (c *Checker) compareRows(ctx context.Context, e electorate, rev int64) (rea
 		c.conclude(ctx, first, rev, index) // the compaction may have removed the rows that differ
 	}
 	second := c.compareAt(ctx, e, rev+1)
-	if second.verdict.agreed || second.verdict.split || errors.As(second.err, new(mvcc.Damage)) {
+	if second.verdict.agreed || second.verdict.split {
 		c.conclude(ctx, second, rev+1, index)
 	} else if !first.verdict.agreed {
 		c.conclude(ctx, first, rev, index)
@@ -210,11 +204,7 @@ func (c *Checker) compareAt(ctx context.Context, e electorate, rev int64) (r row
 // conclude logs and reports the comparison at rev, which began after the entry at index.
 func (c *Checker) conclude(ctx context.Context, r rowRound, rev int64, index uint64) {
 	switch {
-	case errors.As(r.err, new(mvcc.Damage)):
-		c.Logger.Error("this member cannot read its rows", zap.Error(r.err))
-		c.report(ctx, verdict{diverged: []uint64{c.ID}}, 0, index, true)
-		return
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, errors.As(r.err, new(mvcc.Damage)): // package repair acts on damage
 		return
 	case r.err != nil:
 		c.Logger.Warn("failed to compute the checksum of the rows", zap.Int64("revision", rev), zap.Error(r.err))

@@ -1,8 +1,12 @@
 package integrity
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -11,6 +15,9 @@ import (
 // maxWindows is the number of windows whose checksums a member keeps. Members that lag by more windows
 // are not compared.
 const maxWindows = 1024
+
+// agreeTimeout is how long Agrees waits for an answer.
+const agreeTimeout = 5 * time.Second
 
 // Windows are the checksums of the last windows that this member has applied. Any goroutine may call its
 // methods.
@@ -64,4 +71,23 @@ func (w *Windows) Answer(r *peerpb.WindowsRequest) *peerpb.WindowsResponse {
 		resp.Windows = append(resp.Windows, &peerpb.Window{Since: x.Since, Until: x.Until, Sum: x.Sum, Outcomes: x.Outcomes})
 	}
 	return resp
+}
+
+// Agrees returns nil if another member answers, and has made the same changes as this one in all windows that both
+// have completed and still remember.
+func (c *Checker) Agrees(ctx context.Context, id uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, agreeTimeout)
+	defer cancel()
+	theirs, err := c.Peers.Windows(ctx, id, new(peerpb.WindowsRequest))
+	if err != nil || theirs.GetVersion() != backend.WindowVersion {
+		return err
+	}
+	own := c.Windows.Answer(new(peerpb.WindowsRequest)).GetWindows()
+	for _, w := range theirs.GetWindows() {
+		i, found := slices.BinarySearchFunc(own, w.GetUntil(), func(x *peerpb.Window, until uint64) int { return cmp.Compare(x.GetUntil(), until) })
+		if found && own[i].GetSince() == w.GetSince() && own[i].GetSum() != w.GetSum() {
+			return fmt.Errorf("integrity: the entries after %d, up to %d, have had another effect there", w.GetSince(), w.GetUntil())
+		}
+	}
+	return nil
 }

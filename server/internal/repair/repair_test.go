@@ -50,7 +50,7 @@ func TestRequestNamesLearner(t *testing.T) {
 				got = request
 				return refused
 			}
-			if err := r.replace(ctx, 3, 7); !errors.Is(err, refused) || got.GetLearner() != learner || got.GetAgreed() != 7 {
+			if err := r.replace(ctx, 3, true); !errors.Is(err, refused) || got.GetLearner() != learner || !got.GetDamaged() {
 				t.Errorf("learner %v asks for %v: %v", learner, got, err)
 			}
 		})

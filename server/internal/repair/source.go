@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -10,11 +11,15 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/errs/grpcerr"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
-// Source sends the data file of the leader to members whose data are wrong: to one voter and one learner at a time,
+// catchUpTime is how long a Source waits for the entries that the asking member has applied.
+const catchUpTime = 5 * time.Second
+
+// Source sends the data file of this member to members whose data are wrong: to one voter and one learner at a time,
 // so that no voter waits for a far replica.
 type Source struct {
 	Data     *replica.State
@@ -30,10 +35,12 @@ type Source struct {
 // Open opens the data file for another member.
 func (s *Source) Open(ctx context.Context, r *peerpb.DataRequest) (*peer.Snapshot, error) {
 	switch agreed := s.Agreed(); {
+	case s.Data.Trusted() != nil || s.Data.Damage() != nil:
+		return nil, status.Error(codes.Unavailable, "server: its data are wrong, too")
+	case r.GetDamaged() && !s.Data.File().Summed() && !s.Data.Alarms().Active(rpcpb.AlarmType_CORRUPT):
+		// The checksum of this file proves it, and nothing says that the members have computed different data.
 	case !s.IsLeader():
 		return nil, grpcerr.ToStatus(errs.ErrNotLeader)
-	case s.Data.Trusted() != nil:
-		return nil, grpcerr.ToStatus(errs.ErrDiverged)
 	case agreed < r.GetAgreed():
 		return nil, status.Errorf(codes.Unavailable, "server: the leader waits for a majority that agrees with its data after entry %d", r.GetAgreed())
 	case s.Proven() < r.GetAgreed():
@@ -44,7 +51,7 @@ func (s *Source) Open(ctx context.Context, r *peerpb.DataRequest) (*peer.Snapsho
 		sending = &s.toLearner
 	}
 	if !sending.CompareAndSwap(false, true) {
-		return nil, status.Error(codes.Unavailable, "server: the leader sends its data to another member")
+		return nil, status.Error(codes.Unavailable, "server: it sends its data to another member")
 	}
 	file, err := s.openAt(ctx, r.GetApplied())
 	if err != nil {
@@ -63,6 +70,8 @@ func (s *Source) Open(ctx context.Context, r *peerpb.DataRequest) (*peer.Snapsho
 func (s *Source) openAt(ctx context.Context, index uint64) (*peer.Snapshot, error) {
 	select {
 	case <-s.Data.Applied().Wait(index):
+	case <-time.After(catchUpTime):
+		return nil, status.Error(codes.Unavailable, "server: its data are too old")
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -46,7 +46,7 @@ type Loop struct {
 // NewLoop returns the loop that writes s. The caller must call Run.
 func NewLoop(s *State, o Options) *Loop {
 	o.MaxStoppedBytes = cmp.Or(o.MaxStoppedBytes, 256<<20)
-	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, 64<<20)
+	o.SaveIndexBytes = cmp.Or(o.SaveIndexBytes, DefaultSaveIndexBytes)
 	o.Pacer = cmp.Or(o.Pacer, new(pace.Pacer))
 	return &Loop{o: o, state: s, calls: make(chan applyCall), ended: make(chan struct{}),
 		releaser: &releaser{
@@ -76,9 +76,16 @@ func (l *Loop) Run(ctx context.Context) error {
 	l.origin, l.level = l.state.Members().Origin(), l.state.Members().Level()
 	l.publishTrust()
 	for {
-		next := committed
+		m := l.state.machine.Load()
+		next, fatal := committed, m.Backend.Fatal()
 		if l.held {
 			next = nil
+		}
+		if m.Damage() != nil {
+			fatal = nil
+		}
+		if err := l.endure(m, m.Damage()); err != nil {
+			return err
 		}
 		select {
 		case batch, ok := <-next:
@@ -90,18 +97,21 @@ func (l *Loop) Run(ctx context.Context) error {
 				return err
 			}
 		case call := <-l.calls:
-			call.done <- call.do(l.state.machine.Load())
+			call.done <- call.do(m)
 			if l.failed != nil {
 				return l.failed
 			}
 		case <-tick.C:
-			l.publishTrust() // the scrubber may have found damage
-			if err := l.upkeep(l.state.machine.Load()); err != nil {
+			l.publishTrust() // a reader may have found damage
+			if err := l.upkeep(m); err != nil {
 				return err
 			}
-		case <-l.state.machine.Load().Backend.Fatal():
-			return fmt.Errorf("server: %w", l.state.machine.Load().Backend.Err())
+		case <-fatal:
+			if err := l.endure(m, m.Backend.Err()); err != nil {
+				return err
+			}
 		case <-ctx.Done():
+			l.saveAtEnd(&saver, m)
 			return nil
 		}
 	}
@@ -186,10 +196,7 @@ func (l *Loop) keepOrigin(m *apply.Machine) error {
 		return nil
 	}
 	l.origin, l.level = origin, level
-	if err := m.Commit(true); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return nil
+	return l.endure(m, m.Commit(true))
 }
 
 // publishUsers notifies the observer if users or roles have changed.
@@ -203,16 +210,13 @@ func (l *Loop) publishUsers(m *apply.Machine) {
 // upkeep does one step of a compaction and commits to the data file if that is due. Then it
 // releases the part of the WAL that is in the data file.
 func (l *Loop) upkeep(m *apply.Machine) error {
-	if m.Damage() != nil { // see endures
+	if m.Damage() != nil { // see endure
 		if m.KV.Compacting() {
 			l.publishWait(damaged)
 		}
 		return nil
 	}
-	if err := errors.Join(l.compact(m), l.releaser.step(m)); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return nil
+	return l.endure(m, cmp.Or(l.compact(m), l.releaser.step(m)))
 }
 
 // applyEntry applies one entry.
@@ -223,8 +227,8 @@ func (l *Loop) applyEntry(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 	begin := time.Now()
 	id, res := m.Apply(e, l.o.Caller)
 	res.Begin = begin
-	if err := m.Err(); err != nil && !l.endures(m) {
-		return answer{}, fmt.Errorf("server: %w", err)
+	if err := l.endure(m, m.Err()); err != nil {
+		return answer{}, err
 	}
 	l.o.Meter.Entry(res)
 	if res.Request != nil {
@@ -258,8 +262,8 @@ func (l *Loop) checkVersion(m *apply.Machine) error {
 // stays as it is, too.
 func (l *Loop) applyConf(m *apply.Machine, e *raftpb.Entry) (answer, error) {
 	cc, info := m.ApplyConf(e)
-	if err := m.Err(); err != nil && !l.endures(m) {
-		return answer{}, fmt.Errorf("server: %w", err)
+	if err := l.endure(m, m.Err()); err != nil {
+		return answer{}, err
 	}
 	_, err := l.o.Raft.ApplyConf(cc)
 	if errors.Is(err, raftnode.ErrStopped) {

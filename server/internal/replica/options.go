@@ -20,6 +20,9 @@ import (
 	"github.com/coordd/coordd/watch"
 )
 
+// DefaultSaveIndexBytes is the default of [Options].SaveIndexBytes.
+const DefaultSaveIndexBytes = 64 << 20
+
 // Options are everything that a Loop may touch.
 type Options struct {
 	Raft     Raft
@@ -48,7 +51,7 @@ type Options struct {
 	// MaxStoppedBytes is the size of the entries that the loop accepts while its machine has stopped. They stay in
 	// memory and in the WAL until the data are replaced. 0 = 256 MiB.
 	MaxStoppedBytes int
-	// SaveIndexBytes is the size of the live data from which the index is saved. 0 = 64 MiB.
+	// SaveIndexBytes is the size of the live data from which the index is saved while the loop runs.
 	SaveIndexBytes int64
 
 	Ending <-chan struct{} // closed when the member begins to end

@@ -41,7 +41,7 @@ func (s *State) ReadKeys(f func(*mvcc.Store) error) (err error) {
 		}
 		return nil
 	})
-	return err
+	return s.ClientError(err)
 }
 
 // CountKeys returns the number of keys.
@@ -74,18 +74,17 @@ func (l *Loop) Hash(ctx context.Context) (hash uint32, revision int64, err error
 	return hash, revision, err
 }
 
-// Snapshot opens a snapshot with everything that is applied now, unless the data are not trusted. It also returns the
-// file of the snapshot. The caller must close the snapshot.
-func (l *Loop) Snapshot(ctx context.Context) (image *backend.Snapshot, of File, err error) {
+// Snapshot opens a snapshot with everything that is applied now, unless the data are not trusted. The caller must
+// close the snapshot.
+func (l *Loop) Snapshot(ctx context.Context) (image *backend.Snapshot, err error) {
 	if err := cmp.Or(l.o.Admit(), l.state.Trusted()); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	err = l.readFlushed(ctx, func(m *apply.Machine) error {
-		of = m.Backend
-		image, err = of.Snapshot()
+		image, err = m.Backend.Snapshot()
 		return err
 	})
-	return image, of, err
+	return image, l.state.ClientError(err)
 }
 
 // Flush waits until everything that was applied before the call is in the data file. The loop continues meanwhile.

@@ -3,13 +3,14 @@ package replica
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc"
 )
 
@@ -23,7 +24,7 @@ const (
 )
 
 // saveLoop completes the check of the data file after the start, and keeps its saved index current,
-// until ctx ends. Damage of the data file ends Run. Other failures only make the next start slower.
+// until ctx ends. A failure only makes the next start slower, unless it is damage of the data file.
 func (l *Loop) saveLoop(ctx context.Context) {
 	var rested time.Time // no save begins before it
 	for {
@@ -34,7 +35,7 @@ func (l *Loop) saveLoop(ctx context.Context) {
 		}
 		m := l.state.machine.Load()
 		if m.Backend.CheckLeaves(m.Backend.Background(ctx)) != nil {
-			continue // damage ends Run
+			continue // the backend has recorded the damage
 		}
 		begin := time.Now()
 		resting := begin.Before(rested)
@@ -50,18 +51,24 @@ func (l *Loop) saveLoop(ctx context.Context) {
 }
 
 // saveIndex saves the index of m if that is due, unless it is resting. In any case, it deletes the saved index of a
-// small store, on a nearly full disk, and when it is outdated.
+// small and sound store, on a nearly full disk, and when it is outdated.
+//
+// A small store starts fast without a saved index. But only its checksums tell which rows are damaged. So a small store
+// saves it when it knows of damage, and at its end.
 func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine, resting bool) error {
-	if _, used := m.Backend.Size(); used < l.o.SaveIndexBytes || !m.Backend.RoomForIndex() {
+	least := l.o.SaveIndexBytes
+	if m.Backend.Damage() != nil {
+		least = 0
+	}
+	if _, used := m.Backend.Size(); used < least || !m.Backend.RoomForIndex() {
 		return m.Backend.RemoveIndex()
 	}
 	m.Backend.LookForIndex()
 	due, outdated := make(chan *mvcc.IndexImage, 1), false // the loop sets outdated before it uses due
 	err := l.Do(ctx, func(now *apply.Machine) error {
 		outdated = now == m && m.KV.IndexOutdated()
-		// Releases before this level would include the mark in the hash of the data file.
-		if now == m && !resting && m.Err() == nil && l.state.Trusted() == nil && m.Members.Level() >= member.FailoverLevel {
-			due <- m.KV.IndexToSave(l.o.SaveIndexBytes)
+		if now == m && !resting && m.Err() == nil && l.state.Trusted() == nil {
+			due <- m.KV.IndexToSave(least)
 		}
 		close(due)
 		return nil
@@ -97,4 +104,30 @@ func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine, resting bool) er
 		l.o.Logger.Info("saved the index", zap.Duration("took", time.Since(begin)))
 	}
 	return err
+}
+
+// saveAtEnd saves the index of a small or damaged store when the loop ends. saver is the goroutine of saveLoop.
+func (l *Loop) saveAtEnd(saver *sync.WaitGroup, m *apply.Machine) {
+	saver.Wait()
+	if _, used := m.Backend.Size(); used >= l.o.SaveIndexBytes && m.Backend.Damage() == nil || m.Err() != nil || !m.Backend.RoomForIndex() {
+		return
+	}
+	image, ctx := m.KV.IndexToSave(-1), pace.Urgent(context.Background())
+	if image == nil {
+		return
+	}
+	err := m.Backend.CheckLeaves(ctx)
+	if err == nil {
+		err = image.Write(ctx)
+	}
+	if err == nil {
+		image.Mark()
+		err = m.Commit(true)
+	}
+	if err == nil {
+		err = m.Backend.InstallIndex()
+	}
+	if err != nil {
+		l.o.Logger.Info("did not save the index", zap.Error(err))
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/apply"
-	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -33,10 +32,7 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 			t.Fatalf("%s: there is a saved index: %v", when, !want)
 		}
 	}
-	m.Members.SetLevel(member.FailoverLevel - 1)
-	expect("before the format level", false)
-	m.Members.SetLevel(member.FailoverLevel)
-	expect("at the format level", true)
+	expect("in a large store", true)
 	if err := os.Remove(path + ".index"); err != nil {
 		t.Fatal(err)
 	}
@@ -61,4 +57,6 @@ func TestWhichStoresHaveASavedIndex(t *testing.T) {
 	expect("after that compaction", true)
 	l.o.SaveIndexBytes = 1 << 30
 	expect("in a small store", false)
+	_ = m.Backend.Damaged(backend.ErrChanged)
+	expect("in a small store with damage", true)
 }

@@ -17,18 +17,21 @@ import (
 // State is what the apply loop publishes. Any goroutine may call its methods. The tables that they return belong to
 // the current machine, so callers must not keep them.
 type State struct {
+	// Restore completes the advice for damage without a sound copy. Set it before the first use.
+	Restore string
+
 	self         uint64 // id of this member
 	machine      atomic.Pointer[apply.Machine]
 	appliedIndex atomic.Uint64
 	appliedBytes atomic.Int64
 	applied      *wait.WaitTime
 	replacedAt   atomic.Uint64
-	suspect      atomic.Pointer[Damage]
+	stranded     atomic.Pointer[File] // see SetStranded
 }
 
 // NewState returns the state of the member self, which begins with m. The State owns m from now on.
 func NewState(m *apply.Machine, self uint64) *State {
-	s := &State{applied: wait.NewWaitTime(), self: self}
+	s := &State{applied: wait.NewWaitTime(), self: self, Restore: "restore the cluster from a backup"}
 	s.machine.Store(m)
 	s.appliedIndex.Store(m.Position().Index)
 	s.applied.Trigger(m.Position().Index)
@@ -40,6 +43,9 @@ func (s *State) Close() (err error) {
 	m := s.machine.Load()
 	if m.Err() == nil { // then the next start need not apply the last entries again
 		err = m.Commit(true)
+	}
+	if m.Damage() != nil { // the WAL has the entries, and the next start deals with the damage
+		err = nil
 	}
 	return errors.Join(err, m.Close())
 }
@@ -97,7 +103,10 @@ type File interface {
 	Trim(ctx context.Context) error
 	OpenReads() int
 	Copied() uint64
+	Swept() bool
 	Summed() bool
+	Damage() error
+	Get(bucket backend.Bucket, key []byte) (value []byte, ok bool)
 	Background(ctx context.Context) context.Context
 	CheckLeaves(ctx context.Context) error
 	Image() (*backend.Snapshot, error)

@@ -1,74 +1,107 @@
 package replica
 
 import (
-	"go.uber.org/zap"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
-// Damage is a fault that this member has found in its own data.
-type Damage struct {
-	File    File
-	Err     error
-	Stopped bool // the machine has stopped, so this member cannot serve these data again
-}
-
-// Trusted returns nil, or errs.ErrDiverged if the data of this member are known to be wrong. See package
-// integrity.
+// Trusted returns nil, or errs.ErrDiverged if this member must send its clients elsewhere: its data file is damaged,
+// or the cluster has found that its data differ, see package integrity.
+//
+// All reads are checked, so a damaged member gives no wrong answers. It goes on with its sound keys if nobody has
+// better data, unless its machine has stopped.
 func (s *State) Trusted() error {
-	if s.Suspected() != nil { // checked first, because the alarm takes its place
+	m := s.machine.Load()
+	if m.Backend.Damage() != nil && (m.Backend.Err() != nil || !s.lacksSource(m)) {
 		return errs.ErrDiverged
 	}
-	if _, diverged := s.Alarms().Diverged(s.self); diverged {
+	if _, diverged := m.Alarms.Diverged(s.self); diverged {
 		return errs.ErrDiverged
 	}
 	return nil
 }
 
-// Suspect ends the trust in the data until Settle, if a majority seems to remain without this member. Otherwise nobody
-// has better data.
-func (s *State) Suspect(d *Damage) {
-	if known := s.Suspected(); s.dispensable() && (known == nil || !known.Stopped) {
-		s.suspect.CompareAndSwap(known, d)
+// SetStranded records whether no other member can replace a damaged file at present.
+func (s *State) SetStranded(file File, stranded bool) {
+	if !stranded {
+		file = nil
 	}
+	s.stranded.Store(&file)
 }
 
-// Settle ends a suspicion, since the cluster has decided. The alarm takes its place, if there is one.
-func (s *State) Settle(d *Damage) {
-	if !d.Stopped {
-		s.suspect.CompareAndSwap(d, nil)
-	}
+// lacksSource reports whether no other member can replace the data of m.
+func (s *State) lacksSource(m *apply.Machine) bool {
+	file := s.stranded.Load()
+	return m.Alone() || file != nil && *file == File(m.Backend)
 }
 
-// Suspected returns the damage in the current data about which the cluster has not decided yet, or nil.
-func (s *State) Suspected() *Damage {
-	d := s.suspect.Load()
-	if d != nil && d.File != s.File() { // the data were replaced
-		s.suspect.CompareAndSwap(d, nil)
+// Damage returns the damage in the data file of this member with the next step for an operator, or nil.
+func (s *State) Damage() error {
+	m := s.machine.Load()
+	return s.explain(m, m.Backend.Damage())
+}
+
+// explain replaces the advice in an error about damage by that for this member. It returns other errors unchanged.
+func (s *State) explain(m *apply.Machine, err error) error {
+	var damage *backend.DamagedError
+	if !errors.As(err, &damage) {
+		return err
+	}
+	e := &explained{DamagedError: damage}
+	switch {
+	case !s.lacksSource(m):
+		e.advice = "this member serves no clients until it has the data of another member; if members are down, start them"
+	case m.Backend.Err() == nil:
+		e.advice = "no other member has a sound copy: overwrite or delete the keys whose reads fail and compact the history, or " + s.Restore
+	default:
+		e.advice = "no other member has a sound copy: " + s.Restore
+	}
+	return e
+}
+
+// explained is damage with other advice.
+type explained struct {
+	*backend.DamagedError
+	advice string
+}
+
+func (e *explained) Error() string {
+	return fmt.Sprintf("data file %s: %v; %s", e.Path, e.Err, e.advice)
+}
+
+func (e *explained) Unwrap() error { return e.DamagedError }
+
+// ClientError returns the error for a client whose request has failed with err. After damage, that is
+// errs.ErrDiverged if another member can answer, and otherwise an error with the code DataLoss.
+func (s *State) ClientError(err error) error {
+	if err == nil || !errors.As(err, new(*backend.DamagedError)) {
+		return err
+	}
+	m := s.machine.Load()
+	if s.Trusted() != nil || m.Backend.Damage() == nil { // the data may have been replaced meanwhile
+		return errs.ErrDiverged
+	}
+	return status.Errorf(codes.DataLoss, "coordd: %v", s.explain(m, err))
+}
+
+// endure returns nil if the loop can continue although the machine has failed with err, which may be nil. That is so
+// after damage, if there are other members. Then this member serves nobody until it is repaired, but stores entries and
+// votes. If the others cannot repair it for long, it ends.
+func (l *Loop) endure(m *apply.Machine, err error) error {
+	if err == nil || errors.As(err, new(*backend.DamagedError)) && !m.Alone() && l.releaser.bytes <= l.o.MaxStoppedBytes {
 		return nil
 	}
-	return d
-}
-
-// dispensable reports whether a majority with the right data seems to remain without this member.
-func (s *State) dispensable() bool {
-	m := s.machine.Load()
-	return m.Alarms.HealthyWithout(s.self, m.Members.ConfState().GetVoters())
-}
-
-// endures reports whether this member can continue although a write needed a row that cannot be read. That is so if a
-// majority seems to remain without this member. Then this member serves nobody until it is repaired, but stores entries
-// and votes. If the others cannot repair it for long, it ends.
-func (l *Loop) endures(m *apply.Machine) bool {
-	if m.Damage() == nil || l.releaser.bytes > l.o.MaxStoppedBytes || !l.state.dispensable() {
-		return false
+	if m.Alone() {
+		err = l.state.explain(m, err)
 	}
-	if d := l.state.Suspected(); d == nil || !d.Stopped {
-		l.state.suspect.Store(&Damage{File: m.Backend, Err: m.Damage(), Stopped: true})
-		l.o.Logger.Error("cannot read a row that a write needs; this member needs the data of the leader", zap.Error(m.Damage()))
-	}
-	return true
+	return fmt.Errorf("server: %w", err)
 }
 
 // publishTrust notifies the observer if the data of this member are known to be wrong from now on, or if
