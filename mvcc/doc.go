@@ -37,7 +37,14 @@
 //
 // A saved index ends with the revision up to which rows may have a flaw ([Store.Flaw]). Without it, each
 // compare after a start would read its row, which means a wait for the disk if the page cache is cold.
-// An index of release 0.3 lacks it, so its rows stay in doubt until a start reads all rows.
+//
+// # Damage
+//
+// The index has the checksum of each row. A read uses only a copy of the row that matches it, and otherwise fails with
+// a [Damage]. A scan of the history also counts the rows of each revision, so it skips none (history.go).
+//
+// A checksum that Open computes from the file counts only after a sum has confirmed it: that of the whole file, or
+// that of the rows after the saved index. A file without a sum, such as etcd's, is trusted once.
 //
 // # Who calls what
 //
@@ -59,8 +66,8 @@
 // # Locks and goroutines
 //
 // pages.mu guards the few remembered snapshots of the index. Store.waits.mu guards the list of
-// those who wait for a compaction. Both are held only briefly. Readers of the current revision take
-// no lock.
+// those who wait for a compaction. Both are held only briefly. Only scans of the history take lengths.mu.
+// Readers of the current revision take no lock.
 //
 // Open starts goroutines that end before it returns. After a compaction of a small store, one goroutine computes a
 // checksum (see [Store.HashKV]). It ends when it is done, at the next compaction, or with Close.

@@ -20,6 +20,9 @@ var exportedAnyway = map[string]string{
 	"pkg/interval":  "permissions for ranges of keys need it",
 	"pkg/transport": "TLS needs it",
 
+	"apply Alarms.HealthyWithout":      "an earlier release has exported it",
+	"mvcc/backend Backend.AppendRow":   "an earlier release has exported it",
+	"mvcc/backend Backend.DeleteRows":  "an earlier release has exported it",
 	"mvcc Store.Prev":                  "an earlier release has exported it",
 	"server/membership UnusedRevision": "an earlier release has exported it",
 	"snapshot Copy":                    "an earlier release has exported it",

@@ -345,6 +345,21 @@ func (b *Backend) Fatal() <-chan struct{} { return b.fatal }
 // ForEach calls f for each key and value of a bucket in the file, in key order. It does not see the tail.
 // The slices are valid during the call only. ForEach stops at the first error of f and returns it.
 func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
+	return b.readBucket(bucket, func(rows *pages.Bucket) error { return rows.ForEach(f) })
+}
+
+// Get returns a copy of the value of a key in the file, and whether the key exists. It does not see the tail.
+func (b *Backend) Get(bucket Bucket, key []byte) (value []byte, ok bool) {
+	_ = b.readBucket(bucket, func(rows *pages.Bucket) error { // damage is recorded
+		stored, err := rows.Get(key)
+		value = slices.Clone(stored)
+		return err
+	})
+	return value, value != nil
+}
+
+// readBucket calls read with a bucket of the file, under a guard. A bucket that an old file lacks is empty.
+func (b *Backend) readBucket(bucket Bucket, read func(*pages.Bucket) error) error {
 	v := b.View()
 	defer v.Release()
 	if v.Closed() {
@@ -353,30 +368,13 @@ func (b *Backend) ForEach(bucket Bucket, f func(k, v []byte) error) error {
 	if err := cmp.Or(v.file.err, b.checkBucket(bucket)); err != nil {
 		return err
 	}
-	var stop error // of f
-	err := pages.Guard(func() error {
-		if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil { // a read-only file may be older than the bucket
-			stop = rows.ForEach(f)
+	return b.Damaged(pages.Guard(func() error {
+		rows, err := pages.OfTx(v.file.tx, v.file.db.file).Bucket(bucket.String())
+		if err != nil {
+			return err
 		}
-		return nil
-	})
-	return cmp.Or(b.Damaged(err), stop)
-}
-
-// Get returns a copy of the value of a key in the file, and whether the key exists. It does not see the tail.
-func (b *Backend) Get(bucket Bucket, key []byte) (value []byte, ok bool) {
-	v := b.View()
-	defer v.Release()
-	if v.Closed() || v.file.err != nil || b.checkBucket(bucket) != nil {
-		return nil, false
-	}
-	_ = b.Damaged(pages.Guard(func() error {
-		if rows := v.file.tx.Bucket([]byte(bucket.String())); rows != nil {
-			value = slices.Clone(rows.Get(key))
-		}
-		return nil
+		return read(&rows)
 	}))
-	return value, value != nil
 }
 
 // Close writes the sealed batch, ends the committer and closes the file. The active batch is dropped, since

@@ -94,7 +94,7 @@ func (b *Backend) newCopy() (c *fileCopy, err error) {
 		return nil, err
 	}
 	err = pages.Guard(func() error {
-		return tx.ForEach(func(name []byte, _ *bbolt.Bucket) error {
+		return pages.OfTx(tx, nil).Root().ForEach(func(name, _ []byte) error {
 			if string(name) != BucketKey.String() {
 				c.buckets = append(c.buckets, bytes.Clone(name))
 			}
@@ -219,7 +219,7 @@ func (c *fileCopy) fill(from, to *bbolt.Tx, limit int) (added int, complete bool
 	for {
 		bucket := to.Bucket(c.buckets[0])
 		bucket.FillPercent = rowFill
-		source, _, err := pages.OfTx(from, nil).Bucket(string(c.buckets[0]))
+		source, err := pages.OfTx(from, nil).Bucket(string(c.buckets[0]))
 		if err != nil {
 			return added, false, err
 		}

@@ -17,7 +17,7 @@
 //
 // # Goroutines
 //
-// The writer is one goroutine, the apply loop. It calls AppendRow, Put, Delete, DeleteRows, EndWindow, Publish,
+// The writer is one goroutine, the apply loop. It calls AppendChecked, Put, Delete, DeleteChecked, EndWindow, Publish,
 // MarkIndex, CommitIfDue, Commit, Flush and WriterView. The committer is one goroutine of this package, which Open
 // starts and Close ends. It writes sealed batches, renews the read transaction and replaces the file. Any goroutine
 // may call the other methods.
@@ -50,7 +50,7 @@
 // The checksum of the contents does not depend on that order. The hashes do: they keep 8 bytes for each leaf, and
 // combine them at the end (rows.go).
 //
-// Open also passes the rows to the index, computes a missing checksum, notes the sizes of the leaves for the saved
+// Open also passes the rows to the index, compares them with the checksum, notes the sizes of the leaves for the saved
 // index, and writes the free pages of a large file as bbolt's freelist. So it reads the file once.
 //
 // A sweep has one goroutine that reads ahead, and ends with it. The caller paces a sweep through [Sweep].
@@ -104,24 +104,44 @@
 // # The saved index and unchecked leaves
 //
 // A saved index is a file beside the data file, with the index of package mvcc (saved.go). The mark in the
-// data file names it by its checksum (mark.go). With a valid mark and [Options].CheckRow, Open skips most
+// data file names it by its checksum (seal.go). With a valid mark and [Options].CheckRow, Open skips most
 // leaves of the bucket key:
 //
 //  1. A survey reads the branch pages, and as few leaves as it needs to find the free pages (pages.Survey).
 //  2. Open writes these as bbolt's freelist, since bbolt would read all leaves otherwise.
-//  3. Each other leaf is checked before bbolt reads it, or by [Backend.CheckLeaves] (unchecked.go).
+//  3. [Backend.CheckLeaves] checks the other leaves (unchecked.go).
 //
 // These invariants hold until CheckLeaves has ended:
 //
-//   - bbolt reads no unchecked leaf. Views check the leaves that they need. Whatever reads the whole file
+//   - bbolt reads no unchecked leaf. Views have a cursor of their own. Whatever reads the whole file
 //     calls CheckLeaves first. Commits write the freelist, or bbolt would read all leaves after a failed one.
 //   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls CheckLeaves.
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
 //     has checked. A commit that removes rows calls CheckLeaves first.
 //
-// A damaged leaf sets Err and deletes the saved index. So the next Open checks all pages, and fails. The
-// same holds for damage that [Backend.WriteIndex] finds. If a survey fails, the full check decides whether
-// the file is damaged. If it is not, Open continues without the saved index, and WriteIndex saves none.
+// If a survey fails, the full check decides whether the file is damaged. If it is not, Open continues without the
+// saved index, and WriteIndex saves none.
+//
+// # Damage
+//
+// The disk may change any byte at any time, and bbolt trusts its file. So each use has a check:
+//
+//	use                           check
+//	a row                         a copy of it against its checksum, which the caller keeps ([View.ReadRow])
+//	a sweep                       all contents against their sum (sum.go)
+//	the small buckets, at Open    against the seal (seal.go)
+//	a new transaction             the meta pages and BucketMeta against the last commit (datafile.go)
+//	a commit                      the structure of the pages that bbolt will change (pages.Paths)
+//	a defragmentation             the copy against the sum, before it replaces the file
+//
+// All reads of the memory map run under pages.Guard, which turns a fault or a panic into an error. A check that fails
+// is repeated once, since the device may have failed only once. Then [Backend.Damaged] records the damage.
+//
+// Commits go on beside a damaged row, and its removal makes the file sound again. [Backend.Halt] ends them if their
+// own pages are damaged, if a check of all pages fails, or if nothing tells which rows are right.
+//
+// The first start of a member with a file of release 0.5 has no seal. It checks the small buckets by the sum, and
+// trusts BucketMeta except for the position.
 //
 // # Locks
 //
@@ -144,7 +164,7 @@
 //	                 scheduledCompactRev, finishedCompactRev          17 bytes, as a row key
 //	                 coorddWindow                                     see window.go
 //	                 coorddSum                                        see sum.go
-//	                 coorddIndex                                      see mark.go
+//	                 coorddIndex                                      see seal.go
 //	lease            lease id (8 bytes, big endian)                   marshalled leasepb.Lease
 //	alarm            marshalled alarm                                 empty
 //	members          member id in hex                                 JSON
@@ -163,8 +183,5 @@
 // channel of Fatal is closed. No data is lost: the WAL holds everything after the durable position. Reads go
 // on.
 //
-// bbolt trusts its file. It would panic on a damaged one, partly in goroutines of its own. So Open first
-// checks the structure of all pages and returns an error that names the file. With a saved
-// index, most leaves are checked later. If [View.Row], [View.Scan] or [Backend.Snapshot] meets a page that was
-// damaged after its check, it sets Err, too.
+// Open returns a [DamagedError] if the pages or the small buckets are damaged.
 package backend

@@ -43,7 +43,7 @@ func (found *opening) addEntry(bucket, key, value []byte) error {
 //
 // A file without a valid sum is trusted once, since another program has written it. But only its member writes a file
 // that has the member's window. Release 0.5 removed the sum from a file that it had received.
-func (found *opening) checkTables(o Options) (err error) {
+func (found *opening) checkTables(o Options, file *pages.File) (err error) {
 	found.written, found.hasSum = sumIn(found.meta.get)
 	if o.ReadOnly || o.Adopt { // the caller verifies such a file
 		return nil
@@ -54,7 +54,7 @@ func (found *opening) checkTables(o Options) (err error) {
 	case o.Member == 0 || found.hasSum:
 	case own, found.meta[metaSum] != nil:
 		return fmt.Errorf("%w: %w: its position is not that of its checksum", errDamaged, ErrChanged)
-	case len(found.meta) == 0 && found.sums.tables != 0:
+	case len(found.meta) == 0 && !file.New():
 		return fmt.Errorf("%w: it has no bucket %s", errDamaged, BucketMeta)
 	}
 	if found.seal, found.sealed, err = readSeal(found.meta, found.sums.tables); o.Member == 0 {
@@ -135,7 +135,7 @@ func sweepAtOpen(s *pages.Sweep, o Options) (found opening, err error) {
 	if err := s.ListLeaves(); err != nil {
 		return opening{}, err
 	}
-	if err := found.checkTables(o); err != nil {
+	if err := found.checkTables(o, &s.File); err != nil {
 		return opening{}, err
 	}
 	if o.CheckRow != nil && !o.ReadOnly {

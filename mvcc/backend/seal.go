@@ -91,17 +91,12 @@ func (m metaValues) sum() (s contentSum) {
 
 // readMeta returns BucketMeta as of the beginning of tx. It needs a guard.
 func readMeta(tx *bbolt.Tx) (metaValues, error) {
-	bucket, _, err := pages.OfTx(tx, nil).Bucket(BucketMeta.String())
+	bucket, err := pages.OfTx(tx, nil).Bucket(BucketMeta.String())
 	if err != nil {
 		return nil, err
 	}
-	var c pages.Cursor
-	c.Reset(&bucket)
 	meta := metaValues{}
-	for err = c.Seek(nil); err == nil && c.Key() != nil; err = c.Next() {
-		meta[string(c.Key())] = bytes.Clone(c.Value())
-	}
-	return meta, err
+	return meta, bucket.ForEach(func(key, value []byte) error { meta[string(key)] = bytes.Clone(value); return nil })
 }
 
 // metaOf returns a function that reads the keys of BucketMeta in tx.

@@ -201,13 +201,18 @@ func (b *Backend) hash(ctx context.Context, without ...string) (uint32, error) {
 
 // hashBuckets combines the checksums of the rows with the small buckets.
 func hashBuckets(ctx context.Context, tx *bbolt.Tx, rows crcParts, without []string) (sum uint32, err error) {
-	err = tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
+	file := pages.OfTx(tx, nil)
+	err = file.Root().ForEach(func(name, _ []byte) error {
 		if len(without) > 0 && slices.Contains(bucketNames[BucketOutcomes:], string(name)) {
 			return nil // members of earlier releases lack them
 		}
 		if sum = crc32.Update(sum, castagnoli, name); string(name) == BucketKey.String() {
 			sum = rows.after(sum)
 			return nil
+		}
+		bucket, err := file.Bucket(string(name))
+		if err != nil {
+			return err
 		}
 		meta := string(name) == BucketMeta.String()
 		return bucket.ForEach(func(k, v []byte) error {

@@ -32,7 +32,8 @@ type unchecked struct {
 	ended error // guarded by mu; nil if all leaves were good
 }
 
-// checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves.
+// checkAtOpen checks the structure of the locked file f. With a saved index, it skips most leaves, unless
+// the file is small.
 func (b *Backend) checkAtOpen(f *os.File, size int64) error {
 	indexed, small := b.o.CheckRow != nil && !b.o.ReadOnly && !b.o.Adopt && b.findIndex(), size < b.o.SweepBelow
 	if indexed && !small {
@@ -84,7 +85,7 @@ func (b *Backend) skipLeaves(f *os.File, size int64) (err error) {
 	if err := s.Check(); err != nil {
 		return err
 	}
-	if err := found.checkTables(b.o); err != nil {
+	if err := found.checkTables(b.o, &file); err != nil {
 		return err
 	}
 	if s.Known, err = b.readSizes(found.seal.mark, s.End); err != nil {

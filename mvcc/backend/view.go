@@ -49,10 +49,7 @@ func (b *Backend) newFileView() (*fileView, error) {
 	}
 	f := newEmptyView(db, nil)
 	f.tx, f.sum = tx, b.sums.all
-	if b.o.ReadOnly && b.o.TablesOnly {
-		return f, nil
-	}
-	if err := pages.Guard(func() (err error) { f.rows, _, err = pages.OfTx(tx, db.file).Bucket(BucketKey.String()); return err }); err != nil {
+	if err := pages.Guard(func() (err error) { f.rows, err = pages.OfTx(tx, db.file).Bucket(BucketKey.String()); return err }); err != nil {
 		db.end(tx)
 		return nil, err
 	}

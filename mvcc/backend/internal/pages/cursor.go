@@ -6,18 +6,40 @@ import "bytes"
 type Bucket struct {
 	file   File
 	root   uint64 // 0 if the bucket is inline
-	inline page
+	inline page   // nil only in the zero value and the root; empty unless the bucket is inline
 }
 
-// Bucket returns the bucket with a name, and whether the file has it. It needs a guard.
-func (f File) Bucket(name string) (b Bucket, ok bool, err error) {
-	var c Cursor
-	c.Reset(&Bucket{file: f, root: f.root})
-	if err := c.Seek([]byte(name)); err != nil || string(c.Key()) != name {
-		return Bucket{}, false, err
+// Root returns the bucket whose keys are the names of all others.
+func (f File) Root() *Bucket { return &Bucket{file: f, root: f.root} }
+
+// Bucket returns the bucket with a name. It is the zero value if the file has none. It needs a guard.
+func (f File) Bucket(name string) (Bucket, error) {
+	record, err := f.Root().Get([]byte(name))
+	if record == nil {
+		return Bucket{}, err
 	}
-	record := bucketRecord(c.Value())
-	return Bucket{file: f, root: record.root(), inline: record.inline()}, true, nil
+	return Bucket{file: f, root: bucketRecord(record).root(), inline: bucketRecord(record).inline()}, nil
+}
+
+// Get returns the value of a key, or nil if there is none. It needs a guard.
+func (b *Bucket) Get(key []byte) ([]byte, error) {
+	c := Cursor{bucket: b}
+	if err := c.Seek(key); err != nil || c.at == nil || !bytes.Equal(c.Key(), key) {
+		return nil, err
+	}
+	return c.Value(), nil
+}
+
+// ForEach calls visit for each key in order, up to the first error. It needs a guard.
+func (b *Bucket) ForEach(visit func(key, value []byte) error) error {
+	c := Cursor{bucket: b}
+	err := c.Seek(nil)
+	for ; err == nil && c.at != nil; err = c.Next() {
+		if err := visit(c.Key(), c.Value()); err != nil {
+			return err
+		}
+	}
+	return err
 }
 
 // Tree returns the tree of b.

@@ -18,7 +18,7 @@ func TestLookahead(t *testing.T) {
 		db, _ := scattered(t, newRand(t), 8<<20, func() int { return size })
 		tx, _ := begin(t, db)
 		bucket := tx.Bucket([]byte(RowBucket))
-		tree := TreeOf(bucket)
+		tree := RowTree(tx)
 		var a Lookahead
 		steps, read := 0, copyStep
 		must.OK(t, bucket.ForEach(func(k, v []byte) error {
@@ -53,7 +53,7 @@ func TestRemovalsAreFetched(t *testing.T) {
 	must.OK(t, errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)))
 	var before, after unix.Rusage
 	must.OK(t, unix.Getrusage(unix.RUSAGE_SELF, &before))
-	tree := TreeOf(tx.Bucket([]byte(RowBucket)))
+	tree := RowTree(tx)
 	must.OK(t, tree.measure())
 	n := tree.fetchRemovals(Keys{len(ids), func(i int) Key { return KeyOf(ids[i]) }}, 0)
 	if n*20_000 < maxAhead*block/2 || n*20_000 > maxAhead*block*9/8 {

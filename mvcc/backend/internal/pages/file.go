@@ -97,6 +97,9 @@ func DeclaredSize(head []byte) (size int64, ok bool) {
 	return int64(min(end, 1<<44) * pageSize), true
 }
 
+// New reports whether bbolt has only initialized a file from Open or Map, and has made no commit.
+func (f *File) New() bool { return f.meta.txid() <= 1 }
+
 // HasFreelist reports whether a file from Open or Map contains a freelist.
 func (f *File) HasFreelist() bool { return f.meta != nil && f.meta.freelist() != noFreelist }
 

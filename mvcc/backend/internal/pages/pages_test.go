@@ -183,7 +183,7 @@ func TestSizeNumber(t *testing.T) {
 func TestReadingDoesNotAllocate(t *testing.T) {
 	db, keys := scattered(t, newRand(t), 100<<10, func() int { return 500 })
 	tx, _ := begin(t, db)
-	tree := TreeOf(tx.Bucket([]byte(RowBucket)))
+	tree := RowTree(tx)
 	must.OK(t, tree.measure())
 	if n := testing.AllocsPerRun(10, func() {
 		key := KeyOf(keys[len(keys)/2])

@@ -17,12 +17,12 @@ type Paths struct {
 
 // Paths returns the Paths of the bucket with a name. It needs a guard.
 func (f File) Paths(name string) (*Paths, error) {
-	p := &Paths{bucket: Bucket{file: f, root: f.root}, checked: map[uint64]bool{}}
+	p := &Paths{bucket: *f.Root(), checked: map[uint64]bool{}}
 	if err := p.Check([]byte(name)); err != nil {
 		return nil, err
 	}
-	b, ok, err := f.Bucket(name)
-	if err == nil && !ok {
+	b, err := f.Bucket(name)
+	if err == nil && b.inline == nil {
 		err = damaged("it has no bucket %s", name)
 	}
 	return &Paths{bucket: b, checked: p.checked}, err

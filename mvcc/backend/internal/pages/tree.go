@@ -12,22 +12,23 @@ const maxHeight = 32
 // Tree finds the leaves of a bucket from its branches, which must have been checked.
 type Tree struct {
 	file   File
-	tx     *bbolt.Tx // if it is set, measure looks up root
-	root   uint64    // 0 if the bucket is inline
-	height int       // branches above each leaf; set by measure
-	near   node      // the lowest branch of the last search
+	rows   bool   // if it is set, measure looks up root
+	root   uint64 // 0 if the bucket is inline
+	height int    // branches above each leaf; set by measure
+	near   node   // the lowest branch of the last search
 }
 
-// TreeOf returns the tree of b, without the changes of its transaction. It is valid until that transaction ends.
-func TreeOf(b *bbolt.Bucket) *Tree { return &Tree{file: OfTx(b.Tx(), nil), root: uint64(b.Root())} }
-
-// RowTree is TreeOf for the rows in tx. It reads no page yet, so damage above the bucket causes no panic.
-func RowTree(tx *bbolt.Tx) *Tree { return &Tree{file: OfTx(tx, nil), tx: tx} }
+// RowTree returns the tree of the rows, without the changes of tx. It is valid until tx ends. It reads no page yet, so
+// damage above the bucket causes no panic.
+func RowTree(tx *bbolt.Tx) *Tree { return &Tree{file: OfTx(tx, nil), rows: true} }
 
 // measure sets t.height. It needs a guard.
 func (t *Tree) measure() error {
-	if t.tx != nil {
-		t.root = uint64(t.tx.Bucket([]byte(RowBucket)).Root())
+	if t.rows {
+		rows, err := t.file.Bucket(RowBucket)
+		if t.root = rows.root; err != nil {
+			return err
+		}
 	}
 	if t.root == 0 {
 		return nil

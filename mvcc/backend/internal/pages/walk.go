@@ -104,6 +104,8 @@ func (w *Walk) subtree(n node, in place) (err error) {
 	for i := 0; err == nil && i < n.page.count(); i++ {
 		if e := n.page.leaf(i); e.isBucket() {
 			err = w.bucket(n.id, i, e.value(), place{e.key(), in.depth + 1})
+		} else if in.depth == 0 {
+			err = damaged("page %d: element %d is not a bucket", n.id, i)
 		} else if w.Entry != nil && in.depth == 1 {
 			err = w.Entry(in.name, e.key(), e.value())
 		}
