@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/watch"
 )
 
 // withAccounts writes the keys "a" and "b", and waits until the data files of all members have them.
@@ -188,6 +189,14 @@ func TestDamagedKeyOfOnlyMember(t *testing.T) {
 			_, keep := n.Put(t.Context(), &rpcpb.PutRequest{Key: []byte("a"), IgnoreValue: true})
 			_, compare := n.Txn(t.Context(), ifAmount("a", "9000"))
 			_, remove := n.DeleteRange(t.Context(), &rpcpb.DeleteRangeRequest{Key: []byte("a"), PrevKv: true})
+			stream := n.Hub().Open(watch.StreamOptions{})
+			_, err := stream.Create(watch.CreateOptions{Key: []byte("a"), Start: 1})
+			for err == nil {
+				_, err = stream.Next(within(t, testWait))
+			}
+			if stream.Close(); status.Code(err) != codes.DataLoss || strings.Contains(strings.Join(n.Status().Errors, " "), `"a"`) {
+				t.Errorf("a watch ends with %v; the status has %q", err, n.Status().Errors)
+			}
 			for i, err := range []error{keep, compare, remove, readAccount(t, n, "a")} {
 				if status.Code(err) != codes.DataLoss || !strings.Contains(err.Error(), `key "a"`) || !strings.Contains(err.Error(), "snapshot restore") {
 					t.Errorf("call %d: %v", i, err)

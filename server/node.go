@@ -181,7 +181,7 @@ func (n *Node) assemble(ctx context.Context, reg *registry) (err error) {
 	n.hub = watch.New(n.store.Machine.KV, watch.Options{
 		KeepRows:         true,
 		ProgressInterval: n.cfg.WatchProgressInterval, FragmentBytes: int(n.cfg.MaxRequestBytes) + 512<<10,
-		MayWatch: n.mayWatch, Logger: n.lg,
+		MayWatch: n.mayWatch, Explain: n.data.ClientError, Logger: n.lg,
 	})
 	n.failover = n.newFailover(reg)
 	if n.transport, err = n.cfg.network.newTransport(n.peerConfig()); err != nil {

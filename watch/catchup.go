@@ -253,10 +253,18 @@ func (h *Hub) failed(p *pass) {
 		zap.Int64("from-revision", p.from), zap.Int64("to-revision", p.to), zap.Error(err))
 	for _, w := range p.members {
 		if w.state == lagging {
-			w.stream.fail(err)
+			w.stream.fail(h.explain(err))
 			h.forget(w)
 		}
 	}
+}
+
+// explain returns the error for a stream after a read of the store has failed with err.
+func (h *Hub) explain(err error) error {
+	if h.o.Explain == nil {
+		return err
+	}
+	return h.o.Explain(err)
 }
 
 // rotate moves the members of a pass to the end of the lagging watchers of their streams, and these streams to the end of

@@ -114,7 +114,7 @@ func (e *event) withPrev(store *mvcc.Store, s *Stream) *event {
 	}
 	row, ok, err := store.ReadPrev(e.key, e.rev)
 	if err != nil {
-		s.fail(err)
+		s.fail(s.hub.explain(err))
 		return nil
 	}
 	if !ok {

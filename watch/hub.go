@@ -38,6 +38,8 @@ type Options struct {
 	// KeepRows lets the hub keep long rows of published events instead of copying them. The rows must never change,
 	// which is so for the events of a transaction.
 	KeepRows bool
+	// Explain, if set, returns the error with which a stream ends if the store cannot be read. It must not block.
+	Explain func(error) error
 	// MayWatch returns an error if a caller may not read a range of the API. The error is the reason for the client. It is
 	// called with the hub's lock held, so it must return at once. nil = all callers may watch everything.
 	MayWatch func(c *auth.Caller, key, end []byte) error

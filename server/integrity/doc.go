@@ -5,8 +5,8 @@
 //
 // # What is compared
 //
-// There are two comparisons. They need no pause, and no member waits for another one. Besides, each member compares
-// its data file with the checksum in it (package mvcc/backend, Snapshot.Verify).
+// There are two comparisons. They need no pause, and no member waits for another one. Damage by the disk needs
+// no comparison: each member finds it by its own checksums (package mvcc/backend).
 //
 //   - Changes. Each member keeps a checksum of what the entries of the log change (package
 //     mvcc/backend, type Window). Special entries divide the log into windows. So all members have a
@@ -14,7 +14,7 @@
 //     seconds, and names the entries that have caused it. It does not find rows that were changed on the
 //     disk. The end of a window also has a checksum of the whole table of outcomes (package internal/tables/outcome).
 //   - Rows. Members compute a checksum of all keys with their history: after a compaction, or at any
-//     other time. This reads all rows, so it finds those that were changed on the disk. The more data there are,
+//     other time. A member whose file fails its own checksum answers with that error. The more data there are,
 //     the more compactions pass without it. If members base their checksums at the compacted revision on different
 //     compactions, they also compare the next revision.
 //
@@ -43,8 +43,8 @@
 //
 // The other members continue. The diverged member serves no client, because its answers may be wrong.
 // If it is the leader, it first transfers the leadership. Then it replaces its data file by that of the
-// leader, and clears the alarm. It keeps its log and its vote, which are not affected. Package server
-// contains this part.
+// leader, and clears the alarm. It keeps its log and its vote, which are not affected. Package
+// server/internal/repair contains this part, and the repair of a damaged file.
 //
 // The leader sends its file to one member at a time, and only after a majority has agreed with its own
 // changes and with all of its rows since the difference was found. So wrong data cannot spread.
@@ -52,8 +52,8 @@
 // # How often
 //
 // Changes are compared about once a second. Rows are compared after a compaction if, for each GB, 17 minutes have
-// passed since the last comparison or the leader's start. A member verifies its data file after its start, daily, and
-// for each backup or transfer. The members read their rows as background work, with pauses, unless a start or a repair
+// passed since the last comparison or the leader's start.
+// The members read their rows as background work, with pauses, unless a start or a repair
 // waits for the comparison. One that has begun keeps its pauses, and so does the checksum that a small store computes
 // at a compaction, see mvcc.Store.HashKV.
 //

@@ -6,6 +6,9 @@
 // The machine is the apply.Machine of the current data file. A snapshot that Raft has accepted is installed. Data
 // that are wrong are replaced, without Raft, see [Loop.Replace]. Both put a new machine in the place of the old one.
 //
+// The backend records damage of the data file. [State.Trusted] derives from it whether this member serves. A machine
+// that damage has stopped still follows the log, until its data are replaced.
+//
 // Between entries, the loop compacts in steps. One function, decideRemoval, sets the size of each step, or names the
 // reason to wait, which the log and [Loop.CompactionWait] show. No wait changes what clients read.
 //

@@ -42,10 +42,14 @@ func (s *State) lacksSource(m *apply.Machine) bool {
 	return m.Alone() || file != nil && *file == File(m.Backend)
 }
 
-// Damage returns the damage in the data file of this member with the next step for an operator, or nil.
+// Damage returns an error with the next step for an operator if the data file of this member is damaged. All users can
+// see it, so it names no key. The log has the details.
 func (s *State) Damage() error {
 	m := s.machine.Load()
-	return s.explain(m, m.Backend.Damage())
+	if m.Backend.Damage() == nil {
+		return nil
+	}
+	return s.explain(m, &backend.DamagedError{Path: m.Backend.Path(), Err: backend.ErrChanged})
 }
 
 // explain replaces the advice in an error about damage by that for this member. It returns other errors unchanged.
