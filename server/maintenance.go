@@ -36,7 +36,7 @@ func (n *Node) Status() *rpcpb.StatusResponse {
 	for _, a := range n.data.Alarms().List() {
 		text := fmt.Sprintf("memberID:%d alarm:%s", a.Member, a.Type)
 		switch {
-		case a.Since != 0:
+		case a.Since != 0 && a.Since != a.Until:
 			text += fmt.Sprintf(" (data differ because of log entries %d to %d)", a.Since+1, a.Until)
 		case a.Until != 0:
 			text += fmt.Sprintf(" (rows differ, found at log entry %d)", a.Until)

@@ -94,6 +94,8 @@ func (r *Repairer) Run(ctx context.Context) error {
 		case !diverged:
 		case max(r.Data.ReplacedAt(), file.Copied()) > alarm.Until: // the new data include the alarm, which is later
 			_ = r.propose(ctx, alarm.Until, true) // tried again after an error
+		case alarm.Since == alarm.Until: // it is about damage, which a compaction may have removed since
+			err = r.repairDamage(ctx, &t)
 		case r.Leader() == r.Data.ID():
 			r.Resign()
 		case r.Leader() != 0:
@@ -107,21 +109,21 @@ func (r *Repairer) Run(ctx context.Context) error {
 	}
 }
 
-// propose raises or clears the alarm for this member.
+// propose raises or clears the alarm for this member. The alarm names no entries, since none has caused the damage.
 func (r *Repairer) propose(ctx context.Context, until uint64, repaired bool) error {
 	_, err := r.Propose(auth.AsMember(ctx), &requestpb.InternalRaftRequest{
-		Divergence: &requestpb.DivergenceRequest{Member: r.Data.ID(), Until: until, Repaired: repaired},
+		Divergence: &requestpb.DivergenceRequest{Member: r.Data.ID(), Since: until, Until: until, Repaired: repaired},
 	})
 	return err
 }
 
 // repairDamage reports damage to the cluster, and asks each other member for its data.
 func (r *Repairer) repairDamage(ctx context.Context, t *trouble) error {
+	if r.Data.Trusted() != nil { // also between attempts: such a leader renews and expires no leases
+		r.Resign()
+	}
 	if time.Now().Before(t.next) {
 		return nil
-	}
-	if r.Data.Trusted() != nil {
-		r.Resign()
 	}
 	if _, diverged := r.Data.Alarms().Diverged(r.Data.ID()); t.reported.IsZero() && !diverged {
 		if err := r.propose(ctx, max(r.Data.AppliedIndex(), 1), false); err != nil {
