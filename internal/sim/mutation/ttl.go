@@ -18,8 +18,8 @@ func ttlMutations() []Mutation {
 		{"ttl-mark-a-revoke-as-an-expiry", "apply/leases.go",
 			"c.Request.GetHeader().GetLeaseTerm() != 0 && x.members",
 			"x.members"},
-		{"ttl-forget-the-mark-in-the-history", "mvcc/read.go",
-			"Expired: h.expired, ",
+		{"ttl-forget-the-mark-in-the-history", "mvcc/history.go",
+			"Expired: head.expired, ",
 			""},
 	}
 }
