@@ -90,7 +90,7 @@ func (u *archiving) configure(m *member, cfg *server.Config) {
 		m.set(func() { ok = m.lives == life })
 		return ok
 	}
-	cfg.HoldWhileDown, cfg.CompactCheck, cfg.CorruptCheck, cfg.WallClock = true, 0, 0, u.wall
+	cfg.HoldWhileDown, cfg.WallClock = true, u.wall
 	cfg.Archive.Archive = &archive.Archive{Store: bucketLink{u.bucket, alive}, Location: "bucket"}
 	cfg.Archive.Retention, cfg.Archive.Review = u.retention, review
 }

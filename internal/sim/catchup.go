@@ -56,7 +56,6 @@ func CatchUp(seed uint64, dir string) *Result {
 	for _, m := range c.all() {
 		m.flags = func(cfg *server.Config) {
 			cfg.HoldWhileDown, cfg.FS = true, sizedFS{cfg.FS, &u.free}
-			cfg.CompactCheck, cfg.CorruptCheck = 0, 0
 		}
 	}
 	// Each seed has one step in which a hold lasts and one in which it ends.

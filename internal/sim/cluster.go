@@ -39,6 +39,8 @@ type cluster struct {
 	outage   outage            // used by Run's goroutine; zero until there was an outage
 	struck   map[int][]*member // members that each fault of the plan has affected; used by Run's goroutine
 	cures    map[int]func()    // end the ailments of the plan; used by Run's goroutine
+	earlier  map[int][]byte    // the data file at the beginning of each Rot; used by Run's goroutine
+	probes   []*watcher        // see member.probe; used by Run's goroutine
 
 	mu         sync.Mutex // guards the fields below, and the standing of members
 	members    []*member  // all members that the cluster has or had, in the order in which they were added
@@ -59,7 +61,7 @@ func peerURL(i int) string { return fmt.Sprintf("http://m%d:2380", i+1) }
 func newCluster(seed uint64, s shape, dir string) (*cluster, error) {
 	c := &cluster{
 		seed: seed, shape: s, begun: time.Now(), network: newNetwork(seed), struck: map[int][]*member{},
-		history: &history{}, ledger: newLedger(), cures: map[int]func(){},
+		history: &history{}, ledger: newLedger(), cures: map[int]func(){}, earlier: map[int][]byte{},
 	}
 	c.timeline = &timeline{begun: c.begun}
 	c.stop, c.stopNow = context.WithCancel(context.Background())
@@ -256,6 +258,11 @@ func (c *cluster) found() bool {
 func (c *cluster) settle() bool {
 	begin := c.now()
 	for _, m := range c.all() {
+		if m.stands() == damaged && !m.waitRepaired() {
+			return false
+		}
+	}
+	for _, m := range c.all() {
 		if m.stands() != belongs {
 			continue
 		}
@@ -279,7 +286,7 @@ func (c *cluster) settle() bool {
 		cancel()
 	}
 	for _, m := range c.all() {
-		if m.stands() == damaged && !m.waitRepaired() || m.stands() == lost && !m.waitEnded() {
+		if m.stands() == lost && !m.waitEnded() {
 			return false
 		}
 	}

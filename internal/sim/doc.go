@@ -99,9 +99,11 @@
 //     members serve within the time recovery after the last fault.
 //   - A member whose WAL was damaged refuses to start and names the place, or has lost nothing (flip).
 //     A bit was inverted, or a write that the disk had acknowledged is missing or at another place.
-//   - A member whose data file was damaged in the same ways refuses the file, or gets the data of the
-//     others (damage). No client uses it meanwhile, and all others keep their promises. When it knows that its
-//     data are wrong, it does not serve them, also after a restart (distrust).
+//   - A member whose data file is damaged, while it runs or while it is down (damage). The harm aims at bytes in use: a
+//     bit is inverted, a sector is zeroed or has its earlier content, or the file is cut or old. All clients go on
+//     using the member, under all checks above, and one asks for the harmed row (probe). The checks of integrity have
+//     their default settings. After up to 10 s the whole file is read, as by the daily scrub. The member must then
+//     be repaired, also if another one is damaged or down. It may refuse to start only if more than a value has changed.
 //   - A member that has lost its files ends by itself after each start, and explains why (wipe).
 //   - In every second run, a new cluster from a snapshot of this one (cluster.restore). It has all keys,
 //     uses no revision again, and tells old watchers that their history is compacted. The snapshot is then
@@ -189,10 +191,11 @@
 // on which only one member can connect is left to the tests of package peer.
 //
 // The data file never loses what bbolt has flushed. It contains a part of a commit only if it was
-// copied during the commit. Its damage is limited to the rows of keys, and to runs without snapshots
-// between members: a leader may send wrong data before its damage is found. A WAL cannot notice that its
-// last write was lost, so that is not simulated. At most one member at a time is damaged, without its
-// files, or being removed (member.become).
+// copied during the commit. It is never damaged during a commit. A WAL cannot notice that its
+// last write was lost, so that is not simulated. At most one member at a time is without its files, is being
+// removed, or has damage that can keep it from starting (member.become). Beside a damaged member, others get only damaged
+// values, and only in runs that keep the whole log. A member that cannot start does not return by itself
+// (server.Config.KeepDamagedMember): an operator deletes its files (discard).
 //
 // An owner key whose write had an unknown outcome may exist until its lease ends. The short limit
 // for notifying waiters applies only after the last fault (faultFree), because faults follow each

@@ -132,7 +132,6 @@ func (d *drill) setFlags(m *member, listed []*member, founds bool) {
 	}
 	m.set(func() {
 		m.flags = func(cfg *server.Config) {
-			cfg.CompactCheck, cfg.CorruptCheck = 0, 0
 			cfg.InitialCluster, cfg.NewCluster = strings.Join(named, ","), founds
 			if d.holds && m.i == 0 && m.lives == 0 {
 				cfg.MaxFormatLevel = members.FirstLevel

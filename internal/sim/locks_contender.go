@@ -269,9 +269,9 @@ func (k *contender) ask(x *claim, f lockCall) {
 				x.err = "the answer was too late"
 			}
 		})
-		// A member whose WAL has failed refuses calls shortly before it reports that it ends.
+		// A member whose WAL has failed refuses calls shortly before it reports that it ends. A damaged one refuses them, too.
 		time.Sleep(time.Millisecond)
-		serves := s.running() && !k.c.refusesAllWrites(s.node)
+		serves := s.running() && k.c.all()[s.i].stands() != damaged
 		k.book.change(func() { x.running = x.running && serves })
 		close(done)
 	})

@@ -52,7 +52,6 @@ type member struct {
 	opening  bool // the node is being opened, so there is no node yet
 	up       bool
 	sick     bool // a disk fault was added in this life
-	refuses  bool // the member has ended because of its damaged data file
 	lives    int
 	end      context.CancelFunc // ends server.Open of this life
 
@@ -60,6 +59,10 @@ type member struct {
 	// cutWritten selects whether it happens after the file is written or before.
 	cutCommit, cutWritten bool
 	full                  bool // commits of the data file in this life find no space
+
+	// mayRefuse is set if the last damage of the data file may keep the member from starting, and refuses if it has.
+	mayRefuse, refuses bool
+	harmed             bool // the data file of some life was damaged
 
 	locks *lockService // of this life
 
@@ -82,7 +85,7 @@ func (m *member) config(others string) server.Config {
 		initial = m.name + "=" + m.url + others
 	}
 	check := verify.All
-	if m.stands() == damaged { // damage must lead to an error, not to a panic
+	if c.shape.rots { // the expensive checks take damage for a bug, and panic
 		check = verify.Cheap
 	}
 	cfg := server.Config{
@@ -97,7 +100,7 @@ func (m *member) config(others string) server.Config {
 			m.endpoint = c.network.newEndpoint(p, m.id, m.url)
 			return m.endpoint, nil
 		},
-		CommitBy: m.commitBy(m.lives), Verify: check, CompactCheck: 3 * time.Second, CorruptCheck: 7 * time.Second,
+		CommitBy: m.commitBy(m.lives), Verify: check,
 		AuthToken: "simple", AuthTokenTTL: tokenTTL, BcryptCost: 4, OutcomeBytes: outcomeBytes(c.seed),
 		FS: vfs.WithFaults(m.mem, m.plan), Logger: zap.New(&logCore{c.timeline, m.name, m.onLogLine, nil}),
 	}
@@ -155,7 +158,8 @@ func (m *member) start() error {
 	}
 	m.opening = false
 	if err != nil {
-		if m.mayEnd(err) {
+		m.refuses = m.stands() == damaged && m.mayRefuse && isDamageError(err)
+		if m.refuses || m.mayEnd(err) {
 			m.c.timeline.add(m.name, "did not start: %v", err)
 			return nil
 		}
@@ -381,7 +385,7 @@ func (m *member) stop() {
 	if !m.up {
 		return // lost power meanwhile
 	}
-	if err != nil && !m.sick && !m.mayEnd(err) {
+	if err != nil && !m.sick && !m.mayEnd(err) && (m.stands() != damaged || !isDamageError(err)) {
 		m.c.violate("%s failed to close: %v", m.name, err)
 	}
 	m.c.timeline.add(m.name, "stopped")

@@ -102,7 +102,7 @@ func (a *memberAdmin) step(ending bool) (more bool) {
 	}
 	size := len(by[belongs]) + len(by[joining]) + len(by[damaged]) + len(by[lost])
 	switch {
-	case len(by[damaged]) > 0 && !by[damaged][0].repaired():
+	case len(by[damaged]) > 0: // see member.scrub
 	case len(by[leaving]) > 0:
 		a.remove(by[leaving][0])
 	case len(by[lost]) > 0 && (size > a.c.shape.members || a.rng.IntN(2) == 0):

@@ -34,7 +34,7 @@ const (
 	Transfer  Kind = "transfer"   // leadership is transferred to a member
 	Stall     Kind = "stall"      // all members are paused, as if they shared a machine that stands still
 	Flip      Kind = "flip"       // a member is stopped, and its WAL is damaged
-	Rot       Kind = "rot"        // a member is stopped, and its data file is damaged
+	Rot       Kind = "rot"        // the data file of a member is damaged at the end of the fault, while it runs or is stopped
 	Wipe      Kind = "wipe"       // a member is killed and loses its files; it must not take part again
 )
 
@@ -44,8 +44,8 @@ type Fault struct {
 	Kind    Kind
 	Member  int    // the affected member, as an index of the present members (cluster.targets)
 	Group   uint64 // members in the group of Partition, OneWay and Refuse, one bit each
-	Count   int    // number of disk operations before the fault happens; for a link, it selects the other end
-	Sync    bool   // count fsyncs instead of writes; for Refuse, all members instead of the group
+	Count   int    // number of disk operations before the fault happens; for a link, it selects the other end; for Rot, the harm
+	Sync    bool   // count fsyncs instead of writes; for Refuse, all members instead of the group; for Rot, stop the member
 	Weather weather
 	Leader  bool          // an ailment affects the leader instead of Member, if there is one
 	Delay   time.Duration // of each fsync for SlowDisk, and of each pause for Starved
@@ -65,6 +65,8 @@ func (f Fault) String() string {
 		return s + fmt.Sprintf(" all=%v group=%05b", f.Sync, f.Group)
 	case PowerAll, Stall:
 		return s
+	case Rot:
+		return s + fmt.Sprintf(" m%d, stopped: %v, harm %d", f.Member+1, f.Sync, f.Count)
 	case DiskFull:
 		return s + fmt.Sprintf(" m%d, data file: %v", f.Member+1, f.Count%3 == 0)
 	case PowerIn, SyncFails, TornWrite:
@@ -108,10 +110,13 @@ type shape struct {
 	forms          bool // the members find each other by --join, see formed
 
 	scaled bool // see scaleDown
+	rots   bool // data files are damaged
 }
 
 // keepLog makes the members keep their whole WAL, so that nobody needs a snapshot.
-func (s *shape) keepLog() { s.snapshotCount, s.catchUp = 1<<40, 1<<40 }
+func (s *shape) keepLog() { s.snapshotCount, s.catchUp = wholeLog, wholeLog }
+
+const wholeLog = 1 << 40
 
 // nominalTick is the duration of a tick on a member's own clock.
 const nominalTick = 100 * time.Millisecond
@@ -209,9 +214,7 @@ func Plan(r *rand.Rand, members int, length time.Duration) []Fault {
 		plan = append(plan, last)
 	}
 	if room := length - 12*time.Second; r.IntN(4) == 0 && room > 0 { // the member can be repaired before the next damage
-		for range 1 + r.IntN(2) {
-			plan = append(plan, Fault{At: 2*time.Second + time.Duration(r.Int64N(int64(room))), For: time.Second, Kind: Rot, Member: r.IntN(members)})
-		}
+		plan = append(plan, drawRot(r, members, room)...)
 	} else if room := length - 3*time.Second; r.IntN(4) == 0 && room > 0 {
 		for range 1 + r.IntN(3) { // the second one has an effect only if the first member was replaced, since a majority must remain
 			plan = append(plan, Fault{At: 2*time.Second + time.Duration(r.Int64N(int64(room))), For: time.Second, Kind: Wipe, Member: r.IntN(members)})
@@ -219,6 +222,18 @@ func Plan(r *rand.Rand, members int, length time.Duration) []Fault {
 	}
 	plan = append(plan, drawAilments(r, members, length)...)
 	slices.SortStableFunc(plan, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	return plan
+}
+
+// drawRot draws damage of data files within the time room. Sometimes it strikes two members at once.
+func drawRot(r *rand.Rand, members int, room time.Duration) (plan []Fault) {
+	for range 2 + r.IntN(3) {
+		f := Fault{At: 2*time.Second + time.Duration(r.Int64N(int64(room))), For: 3 * time.Second, Kind: Rot, Member: r.IntN(members)}
+		for range 1 + r.IntN(3)/2 {
+			f.Member, f.Count, f.Sync = (f.Member+1)%members, r.IntN(1000), r.IntN(3) == 0
+			plan = append(plan, f)
+		}
+	}
 	return plan
 }
 
@@ -347,7 +362,7 @@ func (c *cluster) begin(i int, f Fault) {
 		m.stop()
 		m.flip()
 	case Rot:
-		m.damage()
+		c.earlier[i] = m.readData()
 	case PowerIn:
 		if commit, written := f.atCommit(); commit {
 			m.cutAtCommit(written)
@@ -406,7 +421,16 @@ func (c *cluster) end(i int, f Fault) {
 	case Flip:
 		struck[0].refuse()
 		c.revive(struck[0])
-	case Power, PowerAll, Killed, Restart, Wipe, Rot:
+	case Rot:
+		m := struck[0]
+		if f.Sync && m.stands() == belongs {
+			m.stop()
+		}
+		m.damage(rand.New(rand.NewPCG(c.seed, uint64(80000+f.Count))), c.earlier[i], f.Count%3 != 0)
+		if f.Sync {
+			c.revive(m)
+		}
+	case Power, PowerAll, Killed, Restart, Wipe:
 		for _, m := range struck {
 			c.revive(m)
 		}

@@ -49,6 +49,9 @@ const (
 	removalPostponed
 	removalPaused
 	coldFetch
+	damagedWhileRunning
+	twoDamaged
+	damageReplaced
 	combinations // their number
 )
 
@@ -87,6 +90,10 @@ var combinationNames = [combinations]string{
 	removalPostponed: "compaction is postponed",
 	removalPaused:    "compaction pauses for the WAL",
 	coldFetch:        "rows are fetched from a cold file",
+
+	damagedWhileRunning: "data file of a running member is damaged",
+	twoDamaged:          "two members are damaged at once",
+	damageReplaced:      "damaged member gets the data of another one",
 
 	archiveGap:       "archive goes on after a gap",
 	archiveExpired:   "retention deletes a base",
@@ -147,6 +154,8 @@ func (m *member) onLogLine(message string) {
 		m.c.reached(removalPostponed)
 	case strings.HasPrefix(message, "a compaction waits because fsyncs of the WAL"):
 		m.c.reached(removalPaused)
+	case strings.HasPrefix(message, "replaced the data of this member"):
+		m.c.reached(damageReplaced)
 	case message == "loaded the saved index":
 		m.c.reached(indexLoaded)
 	case message == "sending entries from disk to a member that is behind":

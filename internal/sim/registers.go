@@ -247,6 +247,9 @@ func (k *compactor) compare(must bool) {
 			continue
 		}
 		if err != nil {
+			if m.stands() == damaged && (errors.Is(err, errs.ErrDiverged) || isDamageError(err)) {
+				continue
+			}
 			// The revision may be compacted meanwhile, and the member may install a snapshot.
 			if must || !errors.Is(err, errs.ErrCompacted) && !errors.Is(err, errs.ErrFutureRev) && !errors.Is(err, errs.ErrStopped) {
 				k.c.violate("HashKV at revision %d failed at %s: %v", rev, m.name, err)

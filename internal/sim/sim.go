@@ -35,9 +35,9 @@ type Stats struct {
 	Leases, Renewals, Compactions, Defrags, Hashes           int
 	LeaderChanges, Snapshots, Formed, Joined, Removed, Moved int
 	// Files: damaged, lost and without space, and what members and people did about it.
-	Flips, Filled, Wipes, Rotten, Withheld, Repaired, Restored int
-	Revisions                                                  int64
-	Virtual                                                    time.Duration
+	Flips, Filled, Wipes, Rotten, Repaired, Restored int
+	Revisions                                        int64
+	Virtual                                          time.Duration
 	// For locks and elections: attempts to acquire, successful attempts, writes that were refused
 	// because of an old token, and messages to observers.
 	Claims, Holds, Refused, News int
@@ -68,7 +68,6 @@ func (s *Stats) Add(o Stats) {
 	s.Filled += o.Filled
 	s.Wipes += o.Wipes
 	s.Rotten += o.Rotten
-	s.Withheld += o.Withheld
 	s.Repaired += o.Repaired
 	s.Restored += o.Restored
 	s.Formed += o.Formed
@@ -159,8 +158,9 @@ func Run(o Options) (*Result, error) {
 	if plan == nil {
 		plan = Plan(rng, shape.members, o.Length)
 	}
-	if !o.Changes && slices.ContainsFunc(plan, func(f Fault) bool { return f.Kind == Rot }) {
-		shape.keepLog()
+	shape.rots = slices.ContainsFunc(plan, func(f Fault) bool { return f.Kind == Rot })
+	if shape.rots && !o.Changes {
+		shape.keepLog() // see member.damage
 	}
 	c, err := newCluster(o.Seed, shape, o.Dir)
 	if err != nil {
@@ -364,7 +364,7 @@ func (w *workload) verify() {
 	for _, err := range bad {
 		w.c.violate("%v", err)
 	}
-	for _, x := range w.watchers {
+	for _, x := range slices.Concat(w.watchers, w.c.probes) {
 		for _, s := range x.sessions {
 			if err := s.check(r, w.compactor.taken); err != nil {
 				w.c.violate("%v", err)

@@ -8,7 +8,7 @@ type standing string
 const (
 	belongs standing = "a member" // serves clients, and has a vote unless it is a replica
 	joining standing = "joining"  // was added, and has no vote yet
-	damaged standing = "damaged"  // its data file was damaged, so its answers may be wrong
+	damaged standing = "damaged"  // serves clients, but its data file was damaged
 	lost    standing = "lost"     // has lost its files, and must not take part again
 	leaving standing = "leaving"  // is being removed
 	gone    standing = "gone"     // was removed, and all others know that
@@ -31,26 +31,28 @@ func (m *member) is(s standing) {
 // serves reports whether clients use the member.
 func (m *member) serves() bool {
 	s := m.stands()
-	return s == belongs || s == leaving
+	return s == belongs || s == damaged || s == leaving
 }
 
 // become changes the standing of the member if the cluster can do without the member. There must
 // always be a quorum without the members that are lost or leaving, also for members that have not
 // applied the latest change. So only one member at a time may be damaged, lost or leaving, except for one that
-// leaves because it is lost.
+// leaves because it is lost. More members may be damaged while one stays sound, since they can still start (damage).
 func (m *member) become(s standing) bool {
 	m.c.mu.Lock()
 	defer m.c.mu.Unlock()
-	voters := 0
+	voters, sound := 0, 0
 	for _, o := range m.c.members {
-		if o != m && (o.standing == damaged || o.standing == lost || o.standing == leaving) {
+		if o != m && (o.standing == damaged && s != damaged || o.standing == lost || o.standing == leaving) {
 			return false
 		}
-		if o.standing == belongs && !o.replica {
+		if o.standing == damaged {
 			voters++
+		} else if o.standing == belongs && !o.replica {
+			voters, sound = voters+1, sound+1
 		}
 	}
-	if m.standing == belongs && voters < 3 {
+	if m.standing == belongs && (voters < 3 || sound < 2) {
 		return false
 	}
 	m.standing = s
@@ -64,10 +66,6 @@ func (m *member) mayEnd(err error) bool {
 	noMember := isRejoinError(err) || // it has no files
 		m.joins && strings.Contains(text, "cannot join a running cluster") ||
 		!m.joins && strings.Contains(text, "both must have the same URLs") // it has moved since its cluster was founded
-	if s == damaged && isDamageError(err) {
-		m.refuses = true
-		return true
-	}
 	// The end of a fault may start a member that is gone.
 	return m.mayStop && !isRemovalError(err) || s == lost && noMember || (s == leaving || s == gone) && (noMember || isRemovalError(err))
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -43,6 +44,18 @@ func (t *timeline) between(from, to time.Duration, most int) string {
 		}
 	}
 	return strings.Join(out[max(0, len(out)-most):], "")
+}
+
+// count returns the number of events that contain all of the texts.
+func (t *timeline) count(texts ...string) (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.events {
+		if !slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(m.what, s) }) {
+			n++
+		}
+	}
+	return n
 }
 
 // logCore writes a member's log to the timeline.
