@@ -206,6 +206,7 @@ func openBolt(f *os.File, o Options, mapped int) (db *bbolt.DB, err error) {
 			NoSync:          o.NoSync,
 			ReadOnly:        o.ReadOnly,
 			Mlock:           o.Mlock,
+			Logger:          newRollbackStopper(),
 			OpenFile:        func(string, int, fs.FileMode) (*os.File, error) { return f, nil },
 		})
 		return err

@@ -105,7 +105,7 @@ func (b *Backend) write(t *batch) error {
 			if last.meta = meta.sum(); err != nil {
 				return err
 			}
-			return tx.Commit()
+			return commit(tx)
 		})
 	}
 	if err != nil {
@@ -113,6 +113,11 @@ func (b *Backend) write(t *batch) error {
 		return err
 	}
 	b.sums, b.mark = sums, mark
+	if !db.NoFreelistSync {
+		if err := twice(func() (err error) { _, last.freelist, err = pages.LastCommit(db.file); return err }); err != nil {
+			return err
+		}
+	}
 	db.last.Store(&last)
 	if l := b.defrag.log.Load(); l != nil {
 		l.add(t)

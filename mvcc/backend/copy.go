@@ -172,7 +172,7 @@ func (c *fileCopy) seal(from *bbolt.Tx, want sums) (last lastCommit, err error) 
 	}
 	err = update(c.to, func(to *bbolt.Tx) error {
 		meta, err := readMeta(from)
-		last = lastCommit{to.ID(), meta.sum()}
+		last = lastCommit{id: to.ID(), meta: meta.sum()}
 		if err == nil {
 			err = to.DeleteBucket([]byte(BucketMeta.String()))
 		}

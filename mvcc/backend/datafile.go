@@ -57,15 +57,20 @@ func (f *dataFile) begin() (*bbolt.Tx, error) {
 
 // lastCommit is what a process remembers of its last commit to a file.
 type lastCommit struct {
-	id   int        // of the transaction
-	meta contentSum // of BucketMeta
+	id       int        // of the transaction
+	meta     contentSum // of BucketMeta
+	freelist string     // see pages.LastCommit
 }
 
 // remember records that tx has the contents of the last commit.
 func (f *dataFile) remember(tx *bbolt.Tx) error {
+	_, freelist, err := pages.LastCommit(f.file)
+	if err != nil {
+		return err
+	}
 	return pages.Guard(func() error {
 		meta, err := readMeta(tx)
-		f.last.Store(&lastCommit{tx.ID(), meta.sum()})
+		f.last.Store(&lastCommit{tx.ID(), meta.sum(), freelist})
 		return err
 	})
 }
@@ -78,14 +83,16 @@ func (f *dataFile) beginChecked(writable bool) (tx *bbolt.Tx, err error) {
 		return f.Begin(writable)
 	}
 	err = twice(func() error {
-		id, err := pages.LastCommit(f.file)
-		if err == nil && id < uint64(last.id) {
-			err = fmt.Errorf("%w: the meta page of its last commit is not valid", errDamaged)
+		id, freelist, err := pages.LastCommit(f.file)
+		switch {
+		case err != nil:
+			return err
+		case id < uint64(last.id):
+			return fmt.Errorf("%w: the meta page of its last commit is not valid", errDamaged)
+		case writable && freelist != last.freelist:
+			return fmt.Errorf("%w: the header of its freelist has changed", errDamaged)
 		}
-		if err == nil {
-			tx, err = f.Begin(writable)
-		}
-		if err != nil {
+		if tx, err = f.Begin(writable); err != nil {
 			return err
 		}
 		if err = pages.Guard(func() error { return last.check(tx) }); err != nil {

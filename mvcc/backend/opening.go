@@ -45,7 +45,7 @@ func (found *opening) addEntry(bucket, key, value []byte) error {
 // that has the member's window. Release 0.5 removed the sum from a file that it had received.
 func (found *opening) checkTables(o Options, file *pages.File) (err error) {
 	found.written, found.hasSum = sumIn(found.meta.get)
-	if o.ReadOnly || o.Adopt { // the caller verifies such a file
+	if o.Adopt { // the caller has verified the file
 		return nil
 	}
 	window := found.meta[metaWindow]
@@ -57,8 +57,8 @@ func (found *opening) checkTables(o Options, file *pages.File) (err error) {
 	case len(found.meta) == 0 && !file.New():
 		return fmt.Errorf("%w: it has no bucket %s", errDamaged, BucketMeta)
 	}
-	if found.seal, found.sealed, err = readSeal(found.meta, found.sums.tables); o.Member == 0 {
-		return nil // a tool may have to rescue the file
+	if found.seal, found.sealed, err = readSeal(found.meta, found.sums.tables); o.Member == 0 || o.ReadOnly {
+		return nil // a tool verifies the file itself, and may have to rescue it
 	}
 	return err
 }

@@ -24,7 +24,8 @@ const (
 
 // Options are the options of [Open]. The zero value of a field means its default.
 type Options struct {
-	// Member is the id of the member that the file belongs to, for [Backend.EndWindow].
+	// Member is the id of the member that the file belongs to, for [Backend.EndWindow]. With it, Open takes a
+	// checksum of another position for damage, and not for the trace of another program.
 	Member uint64
 	// BatchInterval is the age of the oldest change at which a commit is due. Default 100 ms.
 	BatchInterval time.Duration

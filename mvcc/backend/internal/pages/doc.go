@@ -38,6 +38,7 @@
 //     removal their siblings (node.spill, node.rebalance).
 //   - bbolt trusts a freelist in the file, also with NoFreelistSync. Without one, it reads all leaves when it opens the
 //     file and after a failed commit (DB.loadFreelist, Tx.rollback).
+//   - Before it rolls back a failed commit, bbolt logs the messages in rollback.go of package backend (Tx.Commit).
 //   - A freelist of any length may have its count in the first entry (Page.FreelistPageCount).
 //   - DB.Info returns the address of a map of the whole file, which does not move during a read transaction. A write
 //     transaction moves it only when it commits.

@@ -77,16 +77,23 @@ func (p *Paths) read(n *node) (err error) {
 	return nil
 }
 
-// LastCommit returns the number of the commit with which bbolt would begin a transaction now. The error is damage if
-// there is none, or if the file has been cut off. It uses no memory map, since bbolt holds a lock when it meets that.
-func LastCommit(from *os.File) (uint64, error) {
+// LastCommit returns the number of the commit with which bbolt would begin a transaction now, and the header of its
+// freelist, if it has one. The next commit frees the pages that this header names.
+//
+// The error is damage if there is no such commit, or if the file has been cut off. LastCommit uses no memory map, since
+// bbolt holds a lock when it meets that.
+func LastCommit(from *os.File) (id uint64, freelist string, err error) {
 	f, err := Open(from, math.MaxInt64, nil)
 	if err != nil {
-		return 0, err
+		return 0, "", err
 	}
 	info, err := from.Stat() // afterwards, since a commit may extend the file meanwhile
 	if err == nil && uint64(info.Size())/f.pageSize < f.End {
 		err = f.cutOff(uint64(info.Size()))
 	}
-	return f.meta.txid(), err
+	var header page
+	if err == nil && f.HasFreelist() {
+		header, err = f.read(f.meta.freelist()*f.pageSize, pageHeader)
+	}
+	return f.meta.txid(), string(header), err
 }

@@ -1,0 +1,80 @@
+package backend
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// memberWithRows returns the backend of a member with rows in several leaves. Row 100 begins with "needle".
+func memberWithRows(t *testing.T, o Options) *Backend {
+	o.Member, o.NoSync = 7, true
+	b := open(t, newPath(t), o)
+	for main := int64(2); main < 300; main++ {
+		row := make([]byte, 200)
+		if main == 100 {
+			copy(row, "needle")
+		}
+		b.AppendRow(rev(main), false, row)
+	}
+	must.OK(t, advance(b))
+	return b
+}
+
+// invert inverts the bits of mask in the byte of a file that find returns.
+func invert(t *testing.T, path string, mask byte, find func(data []byte) int) {
+	data := must.Get(os.ReadFile(path))(t)
+	f, at := must.Get(os.OpenFile(path, os.O_WRONLY, 0))(t), find(data)
+	_, err := f.WriteAt([]byte{data[at] ^ mask}, int64(at))
+	must.OK(t, err, f.Close())
+}
+
+// bbolt's own rollback would meet the damaged page, and end the process.
+func TestFailedCommitBesideDamage(t *testing.T) {
+	for cause, prepare := range map[error]func(b *Backend){
+		bolterrors.ErrMaxSizeReached: func(b *Backend) { b.db.Load().MaxSize = 1 },
+		os.ErrClosed: func(b *Backend) {
+			b.db.Load().last.Store(nil) // or the check before the commit would fail
+			must.OK(t, b.db.Load().file.Close())
+		},
+	} {
+		b := memberWithRows(t, Options{})
+		invert(t, b.Path(), 1, func(data []byte) int { return bytes.Index(data, []byte("needle")) &^ (os.Getpagesize() - 1) })
+		prepare(b)
+		b.AppendRow(rev(400), false, make([]byte, 1<<20))
+		if err := advance(b); err == nil || !strings.Contains(err.Error(), cause.Error()) || b.Damage() != nil {
+			t.Errorf("the commit ends with %v, want %v", err, cause)
+		}
+	}
+}
+
+// A commit frees the pages that the header of the freelist names.
+func TestCommitChecksFreelist(t *testing.T) {
+	var o Options
+	o.Limits.FreelistFrom = 1
+	b := memberWithRows(t, o)
+	must.OK(t, b.Close())
+	b = open(t, b.Path(), o)
+	invert(t, b.Path(), 8, func(data []byte) int {
+		return int(native.Uint64([]byte(b.db.Load().last.Load().freelist))) * os.Getpagesize()
+	})
+	must.OK(t, named(advance(b), b.Path()))
+}
+
+// Tools that know the member must not take a damaged position for a write of etcd, which has no checksum.
+func TestPositionOfReadOnlyFile(t *testing.T) {
+	b := memberWithRows(t, Options{})
+	must.OK(t, b.Close())
+	invert(t, b.Path(), 4, func(data []byte) int {
+		return bytes.Index(data, []byte(MetaConsistentIndex)) + len(MetaConsistentIndex) + 7
+	})
+	if _, err := Open(b.Path(), Options{Member: 7, ReadOnly: true}); !errors.Is(err, ErrChanged) {
+		t.Error(err)
+	}
+}
