@@ -41,7 +41,9 @@ func openOwn(d datadir.Dir, lock func(datadir.Dir) (io.Closer, error)) (_ *sourc
 	if err != nil {
 		return nil, err
 	}
-	if s.file, err = backend.Open(path, readOnly); err != nil {
+	own := readOnly
+	own.Member = log.Meta.MemberID // or a damaged position would turn off the checksum
+	if s.file, err = backend.Open(path, own); err != nil {
 		return nil, err
 	}
 	s.id, s.cluster = member.ID(log.Meta.MemberID), member.ID(log.Meta.ClusterID)

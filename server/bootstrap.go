@@ -56,8 +56,8 @@ func (c Config) bootConfig(m *metrics) boot.Config {
 		Network: c.network.Network, Dialing: c.dialing(), Listeners: c.network.relays, LookupHost: c.LookupHost,
 		Tick: c.Tick, ElectionTimeout: c.electionTimeout(), RequestTimeout: c.requestTimeout(),
 		WAL: c.walOptions(m), Snaps: snap.Options{UnsafeNoSync: c.UnsafeNoFsync, OnSync: observeSeconds(m.disk.snapSync)},
-		Data:   func(id uint64) apply.Options { return c.applyOptions(m, id) },
-		OnWait: c.OnWait, Logger: c.Logger,
+		Data:            func(id uint64) apply.Options { return c.applyOptions(m, id) },
+		MaxStoppedBytes: c.maxStoppedBytes(), OnWait: c.OnWait, Logger: c.Logger,
 	}
 }
 

@@ -286,3 +286,47 @@ func TestDamageOnAllMembers(t *testing.T) {
 		c.awaitRepair(t, 0, 1, 2)
 	})
 }
+
+// A member with damaged rows cannot be the beginning of a new cluster. It stays as it is, so the others can repair it.
+func TestForceRefusesDamage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run().withAccounts()
+		c.stopAll()
+		c.flip(t, 2, "a")
+		c.listen(2)
+		forced := c.cfgs[2]
+		forced.ForceNewCluster = true
+		if _, err := Open(within(t, testWait), forced); !errors.Is(err, backend.ErrChanged) {
+			t.Errorf("the start ends with %v", err)
+		}
+		c.cfgs[2].PeerListeners = nil
+		for i := range c.nodes {
+			c.start(i)
+		}
+		c.awaitRepair(t, 2)
+	})
+}
+
+// A member that has ended because it had kept too many entries would end again before its repair. So it returns.
+func TestLongBacklogAfterDamage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		for i := range c.cfgs {
+			c.cfgs[i].tuning.maxStoppedBytes, c.cfgs[i].tuning.repair = 1<<20, time.Hour
+		}
+		victim := c.run().withAccounts().follower()
+		n := c.nodes[victim]
+		c.flip(t, victim, "a")
+		must.Get(c.leader().Txn(t.Context(), ifAmount("a", "1000")))(t)
+		put(t, c.leader(), "large", strings.Repeat("v", 1<<20))
+		<-n.Done()
+		if err := n.Close(); !errors.Is(err, backend.ErrChanged) {
+			t.Errorf("ended with %v", err)
+		}
+		c.nodes[victim], c.cfgs[victim].PeerListeners = nil, nil
+		c.ready(c.start(victim))
+		c.awaitRepair(t, victim)
+	})
+}

@@ -23,10 +23,13 @@ func (n *Node) newApplier() *replica.Loop {
 		Observer: applied{n}, Meter: applyMeter{n.metrics}, BeforeApply: n.cfg.BeforeApply, Behind: n.reporting.catchUps.Behind,
 		Snaps: n.store.Snaps, Pacer: n.cfg.pacer, Install: n.install, Jobs: n.jobs,
 		Version: n.cfg.Version, ReleaseEntries: n.cfg.SnapshotCount, CompactionBatch: n.cfg.CompactionBatch,
-		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: cmp.Or(n.cfg.tuning.maxStoppedBytes, n.cfg.fit(256<<20)),
+		WarnApply: n.cfg.WarnApply, LogTimeout: n.cfg.requestTimeout(), MaxStoppedBytes: n.cfg.maxStoppedBytes(),
 		SaveIndexBytes: n.cfg.SaveIndexBytes, QuotaBytes: n.cfg.QuotaBytes, Ending: n.ending, Logger: n.lg,
 	})
 }
+
+// maxStoppedBytes returns the value for [replica.Options].MaxStoppedBytes.
+func (c Config) maxStoppedBytes() int { return cmp.Or(c.tuning.maxStoppedBytes, c.fit(256<<20)) }
 
 // install makes a received file the data file, and opens it.
 func (n *Node) install(path string) (*apply.Machine, error) {

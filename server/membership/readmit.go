@@ -62,6 +62,13 @@ func (c *Changes) addSuccessor(ctx context.Context, old, id uint64, urls []strin
 	if err := c.checkLost(ctx, lost, id); err != nil {
 		return err
 	}
+	for _, earlier := range c.State().Members() { // of a return that the member has given up
+		if slices.Equal(earlier.PeerURLs, urls) && !earlier.Started() {
+			if _, err := c.Remove(ctx, uint64(earlier.ID)); err != nil {
+				return err
+			}
+		}
+	}
 	m := member.Member{
 		ID: member.ID(id), PeerURLs: urls, IsLearner: true, AutoPromote: !lost.IsLearner || lost.AutoPromote, IsReplica: lost.IsReplica,
 	}

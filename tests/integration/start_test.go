@@ -106,7 +106,7 @@ func TestDamagedFiles(t *testing.T) {
 	m.Stop()
 	var files []string
 	if err := filepath.WalkDir(m.Dir, func(path string, d os.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() && d.Name() != "LOCK" {
+		if err == nil && d.Type().IsRegular() && d.Name() != "LOCK" && d.Name() != "db.index" { // which is only a cache
 			files = append(files, path)
 		}
 		return err

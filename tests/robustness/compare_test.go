@@ -161,7 +161,7 @@ func TestContentsDiffer(t *testing.T) {
 	}
 }
 
-// changeRow changes the value of a key in the data file of a member that is down. It removes the checksum of
+// changeRow changes the value of a key in the data file of a member that is down. It removes the checksums of
 // the file, because the member would find the change without a comparison.
 func changeRow(t *testing.T, m *cluster.Member, key string) {
 	t.Helper()
@@ -171,8 +171,10 @@ func changeRow(t *testing.T, m *cluster.Member, key string) {
 	}
 	defer db.Close()
 	if err := db.Update(func(tx *bbolt.Tx) error {
-		if err := tx.Bucket([]byte("meta")).Delete([]byte("coorddSum")); err != nil {
-			return err
+		for _, checksum := range []string{"coorddSum", "coorddWindow"} {
+			if err := tx.Bucket([]byte("meta")).Delete([]byte(checksum)); err != nil {
+				return err
+			}
 		}
 		rows := tx.Bucket([]byte("key"))
 		cur := rows.Cursor()

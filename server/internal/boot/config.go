@@ -53,6 +53,8 @@ type Config struct {
 	Snaps snap.Options
 	Data  func(member uint64) apply.Options // returns the options for the data file of a member
 
-	OnWait func(reason string)
+	OnWait          func(reason string)
+	MaxStoppedBytes int // see replica.Options
+
 	Logger *zap.Logger
 }

@@ -72,6 +72,9 @@ func (s *Storage) removeOthers(ctx context.Context, cfg Config) error {
 		ID: s.Meta.MemberID, ClusterID: s.Meta.ClusterID, Members: members, Info: cfg.info,
 		ElectionTimeout: cfg.ElectionTimeout, Pause: cfg.Tick,
 	}
+	if err := s.Machine.Backend.Damage(); err != nil { // no other member could repair it afterwards
+		return fmt.Errorf("--force-new-cluster needs sound data; use another member, or start this one without the flag: %w", err)
+	}
 	if err := survivor.Check(ctx); err != nil {
 		return fmt.Errorf("%w; start this member without the flag to join them, or stop all other members first", err)
 	}

@@ -71,6 +71,9 @@ func (s *Storage) reopen(cfg Config) (err error) {
 	if err := checkEnd(cfg.Dir, rec, pos); err != nil {
 		return err
 	}
+	if err := s.Machine.Damage(); err != nil && !repairable(cfg, rec, pos) {
+		return err
+	}
 	s.Start = raftnode.Start{
 		Index: rec.Start.Index, Term: rec.Start.Term, Entries: rec.Entries, HardState: rec.HardState,
 		ConfState: s.Machine.Members.ConfState(), Applied: pos.Index,
@@ -109,6 +112,16 @@ func checkEnd(d datadir.Dir, rec *wal.Recovered, data backend.Position) error {
 	}
 	return lostWrites{fmt.Errorf("the WAL in %s lacks the committed entry %d: the log has lost entries; check the disk, "+
 		"then remove this member and add it again with an empty data directory, or restore data file %s", d.WALDir(), committed, d.Data())}
+}
+
+// repairable reports whether a member with damaged rows can run until it is repaired. It ends when it has kept too many
+// entries, and would do so again after each start.
+func repairable(cfg Config, rec *wal.Recovered, data backend.Position) bool {
+	size := 0
+	for _, e := range rec.Entries[data.Index-rec.Start.Index:] {
+		size += len(e.GetData())
+	}
+	return size <= cfg.MaxStoppedBytes/2
 }
 
 // openWAL opens the WAL. Meanwhile it opens a data file with a saved index, because both take long.

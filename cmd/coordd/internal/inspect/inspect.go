@@ -113,7 +113,7 @@ func (in *inspection) readWAL(exists bool) error {
 }
 
 func (in *inspection) readData(ctx context.Context) error {
-	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{ReadOnly: true, ReadValues: true}})
+	m, err := apply.Open(in.dir.Data(), apply.Options{Backend: backend.Options{Member: uint64(in.id), ReadOnly: true, ReadValues: true}})
 	if err != nil {
 		return err
 	}
