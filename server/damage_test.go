@@ -146,6 +146,22 @@ func TestTwoDamagedMembers(t *testing.T) {
 	}
 }
 
+// The only sound member comes back when the others have given up waiting. It does not lead, and repairs them.
+func TestSoundFollowerRepairs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3).run().withAccounts()
+		c.stop(2)
+		for i := range 2 {
+			c.flip(t, i, "a")
+			_ = readAccount(t, c.nodes[i], "a")
+		}
+		time.Sleep(30 * time.Second)
+		c.start(2)
+		c.awaitRepair(t, 0, 1)
+	})
+}
+
 // A member goes on voting if its data file cannot take a commit, and is repaired without a restart.
 func TestFileThatTakesNoCommit(t *testing.T) {
 	t.Parallel()

@@ -36,7 +36,7 @@ func (n *Node) dataSource() *repair.Source {
 			if err != nil {
 				return nil, err
 			}
-			return n.snapshots.prepare(ctx, image)
+			return prepareImage(ctx, image, n.snapshots.pace.ForRepair())
 		},
 	}
 }

@@ -62,18 +62,18 @@ func (s *snapshots) open(ctx context.Context) (*peer.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.prepare(ctx, file)
+	return prepareImage(ctx, file, s.pace)
 }
 
-// prepare returns an image of a data file for the peer layer, which sends it until ctx ends. The image is verified
+// prepareImage returns an image of a data file for the peer layer, which sends it until ctx ends. The image is verified
 // meanwhile. Damage ends the transfer before its checksum, so the receiver drops the file.
-func (s *snapshots) prepare(ctx context.Context, file *backend.Snapshot) (*peer.Snapshot, error) {
+func prepareImage(ctx context.Context, file *backend.Snapshot, pace transfer.Pacer) (*peer.Snapshot, error) {
 	at, err := positionSnapshot(file.Position())
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	file.VerifyOnWrite(ctx, backend.Sweep{}, func(damage error) error { return damage })
-	data := s.pace.File(ctx, file)
+	data := pace.File(ctx, file)
 	return &peer.Snapshot{Metadata: at.Metadata, Size: file.Size(), Data: data, Close: file.Close}, nil
 }
 

@@ -1,8 +1,8 @@
-// Package transfer limits the rate at which a leader sends data files to other members.
+// Package transfer limits the rate at which a member sends data files to other members.
 //
-// A file is sent in pieces of at most a megabyte. Before each piece, the sender checks that it still leads, yields to
-// the WAL (package pace), and waits for the operator's limit, which all files of a [Pacer] share. The bytes themselves
-// pass unchanged. Package peer carries them.
+// A file is sent in pieces of at most a megabyte. Before each piece, the sender of a Raft snapshot checks that it
+// still leads. Each sender yields to the WAL (package pace), and waits for the operator's limit, which all files of a
+// [Pacer] share. The bytes themselves pass unchanged. Package peer carries them.
 //
 // The package starts no goroutine and has no lock of its own. Several files may be sent at once.
 package transfer
@@ -46,6 +46,12 @@ func NewPacer(disk *pace.Pacer, bytesPerSecond int64, leads func() bool) Pacer {
 // is not the leader any more. The next leader then sends its own data file.
 func (p Pacer) File(ctx context.Context, file io.WriterTo) io.WriterTo {
 	return pacedFile{file, ctx, p}
+}
+
+// ForRepair returns a Pacer with the same limit, whose files need no leadership.
+func (p Pacer) ForRepair() Pacer {
+	p.leads = func() bool { return true }
+	return p
 }
 
 type pacedFile struct {
