@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/recovery/etcdwal"
 	"github.com/coordd/coordd/wal"
@@ -79,7 +80,7 @@ type Recovery struct {
 	// PeerURLs are those of the new member. By default, they are those of the old member in To, or of the
 	// one whose data is used. With InsteadOf, the first of From takes the place of the latter.
 	PeerURLs []string
-	// Force creates the new cluster even if the old one can have a quorum again.
+	// Force creates the new cluster even if the old one can have a quorum again, or if the data are damaged.
 	Force bool
 	// Clock is the clock by which the revision is raised. The default is that of the data.
 	Clock apply.Clock
@@ -136,10 +137,9 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			if err != nil {
 				return n, err
 			}
-			if r = data.Report; !c.Force {
-				if err := check(ctx, port, members, data, mistake); err != nil {
-					return n, fmt.Errorf("%w. To create a new cluster in spite of that, add --force", err)
-				}
+			r = data.Report
+			if err := c.admit(ctx, port, members, data, mistake); err != nil {
+				return n, err
 			}
 			if mistake != nil {
 				if err := mistake.overtake(data); err != nil {
@@ -181,6 +181,18 @@ func (c *Recovery) describe(members []*source, data *data) (self member.Member) 
 		self.PeerURLs = c.PeerURLs
 	}
 	return self
+}
+
+// admit calls check, unless the recovery is forced. Then it accepts damaged data, which the new member would refuse.
+func (c *Recovery) admit(ctx context.Context, port *ask.Port, members []*source, data *data, mistake *restored) error {
+	if !c.Force {
+		if err := check(ctx, port, members, data, mistake); err != nil {
+			return fmt.Errorf("%w. To create a new cluster in spite of that, add --force", err)
+		}
+	} else if errors.Is(data.newest.verify(ctx), backend.ErrChanged) {
+		return backend.AcceptContents(data.path, noSync)
+	}
+	return nil
 }
 
 // check returns an error if the old cluster can have a quorum again, if the data is that of a removed

@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
+	"github.com/coordd/coordd/mvcc/backend"
 )
 
 // The addresses do not answer: port 1 of loopback is closed.
@@ -167,6 +168,10 @@ func TestWrongData(t *testing.T) {
 		c.Force = true
 		if _, _, err := c.Run(t.Context()); err != nil {
 			t.Errorf("%s, with force: %v", want, err)
+		}
+		m, err := apply.Open(d.Data(), apply.Options{Backend: backend.Options{Member: 1}})
+		if err != nil || m.Close() != nil {
+			t.Errorf("%s: the new member does not accept its data: %v", want, err)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func newRecover(s *settings) *cobra.Command {
 	f.StringVar(&r.InsteadOf.Root, "instead-of", "", "data directory of a stopped member of a cluster that was restored by mistake; may be that of --data-dir")
 	clock.registerWithLevel(f)
 	f.StringVar(&r.SecretFile, "secret-file", "", "file with the secret of the cluster, to ask the members that still run")
-	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again")
+	f.BoolVar(&r.Force, "force", false, "create a new cluster even if the old one can have a quorum again, or if the data are damaged")
 	c.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if r.To.Root == "" {
 			return fail(exitArguments, "name the data directory of a stopped member with --data-dir")
