@@ -16,7 +16,7 @@ import (
 const never = -1
 
 // adviceRestore ends the errors about a damaged file.
-const adviceRestore = "restore it from a snapshot, or remove this member and add it again with an empty data directory"
+const adviceRestore = "keep the file; if other members have the data, remove this member and add it again with an empty data directory, and otherwise restore it from a snapshot (docs/recovery.md)"
 
 // state is what readers see. A stored state never changes.
 type state struct {

@@ -42,7 +42,7 @@ func (h lobbyHandler) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerp
 	return h.found(ctx, r)
 }
 
-const noCluster = "peer: this member has no data and does not belong to a cluster yet"
+const noCluster = "peer: this member does not belong to a cluster yet: it has no data, or its log reports damaged files"
 
 // NewLobby returns a Lobby that answers with found.
 func NewLobby(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) *Lobby {

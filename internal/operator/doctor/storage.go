@@ -170,14 +170,16 @@ func (e *exam) integrity() {
 	for _, m := range e.members {
 		switch {
 		case m.Report.GetRepairing():
-			e.add("member-repairs", Urgent, fmt.Sprintf("The data of %s are wrong, and it replaces them by those of the leader.", m.name),
-				"It serves no keys meanwhile. The repair needs a quorum, and no command. The data of a healthy machine do not change.",
+			e.add("member-repairs", Urgent, fmt.Sprintf("The data of %s are wrong, and it replaces them by those of a sound member.", m.name),
+				"It serves no keys meanwhile. The repair needs a quorum with one sound member, and no command. The data of a healthy machine do not change.",
 				Step{"Check the memory and the disk of its machine (docs/recovery.md#corrupt-data):", "dmesg -T | tail -n 50"})
 		case m.Report.GetDamage() != "":
 			e.add("data-damaged", Broken, fmt.Sprintf("%s has found damage: %s", m.name, sentence(m.Report.Damage)),
-				"No majority of other members can repair it. Its answers may be wrong.",
-				Step{"Rescue a copy of what it has:", e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")},
-				Step{Text: "Start the members that are down, if there are any. Otherwise restore a backup from before the damage into a new directory (docs/backup.md)."})
+				"No running member can repair it. Its damaged keys fail, and it saves no backups.",
+				Step{Text: "Start the members that are down, if there are any. Otherwise overwrite the damaged keys and compact the history, " +
+					"or stop all members and restore a backup (docs/recovery.md#no-member-has-a-sound-copy)."},
+				Step{"To keep a copy of what it has, in which nothing marks the wrong values:",
+					e.at(first(m.Member.GetClientURLs()), "snapshot", "save", "--force", "damaged-"+m.argument()+".db")})
 		}
 	}
 	for _, a := range e.GetAlarms() {

@@ -84,7 +84,7 @@ func (s State) Refuses(c Call) string {
 	case s.Promoting:
 		return "it waits until the leader has made it a voter"
 	case s.Diverged && c == Data:
-		return "its data differ from those of the majority and are being replaced: use another member"
+		return "its data are damaged or differ from those of the majority, and are being replaced: use another member"
 	}
 	return ""
 }

@@ -58,16 +58,19 @@ func (s *State) explain(m *apply.Machine, err error) error {
 	if !errors.As(err, &damage) {
 		return err
 	}
-	e := &explained{DamagedError: damage}
+	advice := "stop all members, and " + s.Restore
+	if m.Backend.Err() == nil {
+		advice = "overwrite or delete the keys whose reads fail and compact the history, or " + advice
+	}
 	switch {
 	case !s.lacksSource(m):
-		e.advice = "this member serves no clients until it has the data of another member; if members are down, start them"
-	case m.Backend.Err() == nil:
-		e.advice = "no other member has a sound copy: overwrite or delete the keys whose reads fail and compact the history, or " + s.Restore
+		advice = "this member serves no clients until it has the data of another member; if members are down, start them"
+	case m.Alone():
+		advice = "no other member has a copy: " + advice
 	default:
-		e.advice = "no other member has a sound copy: " + s.Restore
+		advice = "start the members that are down, which may have a sound copy; if none has, " + advice
 	}
-	return e
+	return &explained{damage, advice}
 }
 
 // explained is damage with other advice.

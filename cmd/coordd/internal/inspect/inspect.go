@@ -153,7 +153,7 @@ func (in *inspection) judge(walErr, dataErr error) {
 	}
 	if dataErr != nil {
 		rescue = doctor.Step{Text: "Otherwise use the data of another member (docs/recovery.md), or restore a backup (docs/backup.md)."}
-		in.add("data-damaged", doctor.Broken, "The data file is not whole: "+dataErr.Error(), "The member may not start, or may answer wrongly.", replace, rescue)
+		in.add("data-damaged", doctor.Broken, "The data file is not whole: "+dataErr.Error(), "The member may not start, or may fail the damaged keys.", replace, rescue)
 	}
 	switch {
 	case errors.As(walErr, new(otherWAL)):
