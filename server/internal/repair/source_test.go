@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/mvcc/backend"
 	"github.com/coordd/coordd/peer"
 	"github.com/coordd/coordd/server/internal/replica"
 )
@@ -80,5 +81,14 @@ func TestVotersDoNotWaitForLearners(t *testing.T) {
 		if _, err := s.Open(t.Context(), &peerpb.DataRequest{Learner: x.learner}); status.Code(err) != x.want {
 			t.Errorf("request %d: %v", i, err)
 		}
+	}
+}
+
+// A transfer of damaged data would fail at its end, and keep the asking member from a sound source until then.
+func TestDamagedDataAreNotSent(t *testing.T) {
+	s, open := sourceOf(t, 0, 0)
+	_ = s.Data.File().(*backend.Backend).Damaged(backend.ErrChanged) // returns it
+	if _, err := s.Open(t.Context(), &peerpb.DataRequest{Damaged: true}); status.Code(err) != codes.Unavailable || *open != 0 {
+		t.Errorf("%v, with %d open files", err, *open)
 	}
 }

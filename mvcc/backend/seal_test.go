@@ -1,0 +1,45 @@
+package backend
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// A member starts with changed rows, so that it can be repaired. It does not start with a changed table, which may be
+// the list of members.
+func TestOpenFindsChanges(t *testing.T) {
+	for text, starts := range map[string]bool{"the value of a row": true, "the value of a lease": false} {
+		path, o := newPath(t), Options{Member: 1, NoSync: true}
+		b := must.Get(Open(path, o))(t)
+		b.AppendRow(rev(2), false, []byte("the value of a row"))
+		b.Put(BucketLease, []byte("12345678"), []byte("the value of a lease"))
+		must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true), b.Close())
+		flip(t, path, text, rand.New(rand.NewPCG(1, 1)))
+		b, err := Open(path, o)
+		if started := err == nil; started != starts {
+			t.Errorf("%s has changed, and Open returns %v", text, err)
+		}
+		if err == nil {
+			err = b.Err()
+			_ = b.Close() // may repeat the damage
+		}
+		if !errors.Is(err, ErrChanged) {
+			t.Errorf("%s has changed, and the error is %v", text, err)
+		}
+	}
+}
+
+// A commit must not seal a value of BucketMeta that has changed on the disk.
+func TestCommitFindsChangedMeta(t *testing.T) {
+	path := newPath(t)
+	b := must.Get(Open(path, Options{Member: 1, NoSync: true}))(t)
+	defer b.Close() //nolint:errcheck // may repeat the damage
+	must.OK(t, b.Commit(Position{Index: 1, Term: 1, ConfState: []byte("the voters")}, true))
+	flip(t, path, "the voters", rand.New(rand.NewPCG(1, 1)))
+	if err := b.Commit(Position{Index: 2, Term: 1}, true); !errors.Is(err, ErrChanged) {
+		t.Errorf("the commit returns %v", err)
+	}
+}
