@@ -29,7 +29,10 @@ func (n *Node) newApplier() *replica.Loop {
 }
 
 // maxStoppedBytes returns the value for [replica.Options].MaxStoppedBytes.
-func (c Config) maxStoppedBytes() int { return cmp.Or(c.tuning.maxStoppedBytes, c.fit(256<<20)) }
+func (c Config) maxStoppedBytes() int {
+	const usual = 256 << 20
+	return cmp.Or(c.tuning.maxStoppedBytes, c.fit(usual), usual)
+}
 
 // install makes a received file the data file, and opens it.
 func (n *Node) install(path string) (*apply.Machine, error) {
