@@ -141,7 +141,8 @@ type IndexImage struct {
 
 // IndexToSave returns the current index if it is time to save it, or else nil. That is so if there is
 // no saved index, after a compaction, and when an eighth of the rows or of their bytes is new. New
-// rows count from least bytes on. If least is negative, one new row is enough. Nothing is saved while a compaction removes rows.
+// rows count from least bytes on. If least is negative, one new row is enough.
+// Nothing is saved while a compaction removes rows.
 //
 // The caller then calls Write, Mark, commits, and calls [backend.Backend.InstallIndex]. Writer only,
 // between transactions.

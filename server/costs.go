@@ -41,8 +41,9 @@ func (k *Keys) endTurn(ctx context.Context, turn cost.Turn) {
 	}()
 }
 
-// unlessApplied returns the refusal of a write for its cost or for a damaged row, or errs.ErrResponseGone if an earlier attempt was applied. That
-// attempt may have caused the refusal, whose advice to divide the write would run it twice. req has no header yet.
+// unlessApplied returns the refusal of a write for its cost or for a damaged row, or errs.ErrResponseGone if an earlier
+// attempt was applied. That attempt may have caused the refusal, whose advice to divide the write would run it twice.
+// req has no header yet.
 func (k *Keys) unlessApplied(ctx context.Context, req *requestpb.InternalRaftRequest, refusal error) error {
 	if code := status.Code(refusal); code != codes.InvalidArgument && code != codes.FailedPrecondition && code != codes.DataLoss {
 		return refusal

@@ -332,7 +332,7 @@ func (b *Backend) Background(ctx context.Context) context.Context {
 	return b.o.Pacer.Background(ctx)
 }
 
-// Err returns the error after which nothing more is written, or nil: that of a failed commit, or that of [Backend.Halt].
+// Err returns the error after which nothing more is written, or nil: that of a failed commit or of [Backend.Halt].
 func (b *Backend) Err() error {
 	if err := b.err.Load(); err != nil {
 		return *err
