@@ -3,8 +3,10 @@ package backend
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -76,5 +78,24 @@ func TestPositionOfReadOnlyFile(t *testing.T) {
 	})
 	if _, err := Open(b.Path(), Options{Member: 7, ReadOnly: true}); !errors.Is(err, ErrChanged) {
 		t.Error(err)
+	}
+}
+
+// A device may return wrong bytes only once. That is no damage, but a copy that has got them must fail.
+func TestOneFailedReadIsNoDamage(t *testing.T) {
+	for _, to := range []io.Writer{nil, io.Discard} {
+		b := memberWithRows(t, Options{})
+		at := bytes.Index(must.Get(os.ReadFile(b.Path()))(t), []byte("needle"))
+		flip := func() { invert(t, b.Path(), 1, func([]byte) int { return at }) }
+		flip()
+		restore, image := sync.OnceFunc(flip), must.Get(b.Image())(t)
+		err := image.VerifyWith(t.Context(), Sweep{To: to, Progress: func(done, size int64) {
+			if done == size {
+				restore()
+			}
+		}})
+		if must.OK(t, image.Close(), b.Damage()); (err != nil) != (to != nil) || errors.Is(err, ErrChanged) {
+			t.Errorf("with the copy %v: %v", to, err)
+		}
 	}
 }
