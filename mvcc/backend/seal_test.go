@@ -43,3 +43,15 @@ func TestCommitFindsChangedMeta(t *testing.T) {
 		t.Errorf("the commit returns %v", err)
 	}
 }
+
+// The removal of a damaged row makes the file sound again.
+func TestRemovalOfChangedRow(t *testing.T) {
+	path, id, row := newPath(t), RowID{rev(2), false}, "the value of a row"
+	b := open(t, path, Options{NoSync: true})
+	b.AppendRow(id.Revision, false, []byte(row))
+	must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true))
+	flip(t, path, row, rand.New(rand.NewPCG(1, 1)))
+	key := EncodeRowKey(id)
+	b.DeleteChecked([]CheckedRow{{id, RowChecksum(key.Bytes(), []byte(row))}})
+	must.OK(t, b.Commit(Position{Index: 2, Term: 1}, true), verified(t, b))
+}
