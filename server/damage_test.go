@@ -162,6 +162,28 @@ func TestSoundFollowerRepairs(t *testing.T) {
 	})
 }
 
+// The only voter stays the leader while a learner repairs it. Afterwards it renews and expires leases again.
+func TestRepairedLeaderKeepsLeases(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1).run()
+		n, learner := c.nodes[0], c.newcomer()
+		c.eventually("the learner", func() error {
+			_, _, err := n.MemberAdd(t.Context(), c.cfgs[learner].PeerURLs, true)
+			return err
+		})
+		c.ready(c.start(learner))
+		id := grant(t, n, 20)
+		c.withAccounts().flip(t, 0, "a")
+		c.awaitRepair(t, 0)
+		must.Get(n.Leases().LeaseRenew(within(t, time.Second), id))(t)
+		time.Sleep(25 * time.Second)
+		if left := n.data.Leases().List(); len(left) > 0 {
+			t.Errorf("the lease has not expired: %v", left)
+		}
+	})
+}
+
 // A member goes on voting if its data file cannot take a commit, and is repaired without a restart.
 func TestFileThatTakesNoCommit(t *testing.T) {
 	t.Parallel()

@@ -79,7 +79,7 @@ func (a applied) TrustChanged() { a.n.monitor.Announce() }
 func (a applied) Replaced(term uint64) {
 	a.n.proposer.Skipped(term)
 	a.n.checker.Windows.Forget()
-	a.n.leases.Demote()
+	a.n.leases.Replaced(a.n.data.AppliedIndex(), term)
 	a.n.access.Forget()
 	a.n.members.UpdatePeers()
 }

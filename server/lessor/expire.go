@@ -49,11 +49,19 @@ func (l *Lessor) Applied(index, term uint64) {
 	}
 }
 
-// Demote stops the expirer. It must be called when this member stops leading, and when a snapshot has
-// replaced the table of leases.
+// Demote stops the expirer. It must be called when this member stops leading.
 func (l *Lessor) Demote() {
 	l.expirer.Demote()
 	l.ends.wakeAll()
+}
+
+// Replaced must be called by the apply loop when other data have replaced the table of leases. They end with an entry
+// of the given index and term. If this member leads, the expirer begins again, as in a new term. [Lessor.Screen] drops
+// what the earlier one has proposed.
+func (l *Lessor) Replaced(index, term uint64) {
+	l.Demote()
+	l.term = 0
+	l.Applied(index, term)
 }
 
 // expire proposes to revoke expired leases, and the checkpoints that are due, until ctx ends.
