@@ -122,7 +122,8 @@ func TestRowChangedOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		changeFile(t, c.cfgs[victim].dir().Data(), "some value", "none value")
-		if _, err := c.nodes[0].Compact(t.Context(), &rpcpb.CompactionRequest{Revision: rev}); err != nil {
+		// The victim may find the damage before it answers.
+		if _, err := c.leader().Compact(t.Context(), &rpcpb.CompactionRequest{Revision: rev}); err != nil {
 			t.Fatal(err)
 		}
 		c.eventually("the replacement", func() error {
