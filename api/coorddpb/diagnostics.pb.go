@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -532,7 +532,10 @@ type MemberReport struct {
 	Fitness *Fitness `protobuf:"bytes,64,opt,name=fitness,proto3" json:"fitness,omitempty"`
 	// damaged_files contains patterns for the old files that it has kept when it returned with a new
 	// id, as long as they exist.
-	DamagedFiles  []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
+	DamagedFiles []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
+	// left_behind contains the replicas of the cluster from which its own was recovered or restored,
+	// as long as they have not joined it.
+	LeftBehind    []*FormerReplica `protobuf:"bytes,80,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -805,6 +808,77 @@ func (x *MemberReport) GetDamagedFiles() []string {
 	return nil
 }
 
+func (x *MemberReport) GetLeftBehind() []*FormerReplica {
+	if x != nil {
+		return x.LeftBehind
+	}
+	return nil
+}
+
+// FormerReplica is a replica of the cluster whose place another one has taken.
+type FormerReplica struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// peer_urls contains its URLs for other members.
+	PeerUrls []string `protobuf:"bytes,2,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
+	// runs is true if it has answered the member's last question, with data of the earlier cluster.
+	Runs          bool `protobuf:"varint,3,opt,name=runs,proto3" json:"runs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerReplica) Reset() {
+	*x = FormerReplica{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerReplica) ProtoMessage() {}
+
+func (x *FormerReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
+func (*FormerReplica) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FormerReplica) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FormerReplica) GetPeerUrls() []string {
+	if x != nil {
+		return x.PeerUrls
+	}
+	return nil
+}
+
+func (x *FormerReplica) GetRuns() bool {
+	if x != nil {
+		return x.Runs
+	}
+	return false
+}
+
 // Fitness is what one voter knows about sick voters and links, and about the cluster's response.
 type Fitness struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -823,7 +897,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +909,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +922,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -901,7 +975,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +987,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1000,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -988,7 +1062,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1074,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1087,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1061,7 +1135,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1147,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1160,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1152,7 +1226,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1238,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1251,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1282,7 +1356,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1368,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1381,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1363,7 +1437,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1449,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1462,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -1457,7 +1531,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1543,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1556,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -1548,7 +1622,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1634,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1647,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -1693,7 +1767,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1779,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1792,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -1801,7 +1875,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1887,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1900,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -1919,7 +1993,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2005,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2018,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2081,7 +2155,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2167,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2180,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2164,7 +2238,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2250,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2263,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Refusal) GetClient() string {
@@ -2248,7 +2322,7 @@ type Setup struct {
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2260,7 +2334,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2273,7 +2347,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -2393,7 +2467,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2479,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2492,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -2475,7 +2549,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2561,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2574,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2552,7 +2626,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2638,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2651,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -2624,7 +2698,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2710,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2723,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -2734,7 +2808,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2820,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2833,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -2810,7 +2884,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +2896,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +2909,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2878,7 +2952,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\x93\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd2\n" +
 	"\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
@@ -2915,7 +2989,13 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\alagging\x18> \x01(\bR\alagging\x12\x17\n" +
 	"\acut_off\x18? \x01(\tR\x06cutOff\x120\n" +
 	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\x12#\n" +
-	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\"\xa0\x01\n" +
+	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\x12=\n" +
+	"\vleft_behind\x18P \x03(\v2\x1c.coordd.native.FormerReplicaR\n" +
+	"leftBehind\"T\n" +
+	"\rFormerReplica\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
+	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
+	"\x04runs\x18\x03 \x01(\bR\x04runs\"\xa0\x01\n" +
 	"\aFitness\x122\n" +
 	"\bsymptoms\x18\x01 \x03(\v2\x16.coordd.native.SymptomR\bsymptoms\x12/\n" +
 	"\x05moves\x18\x02 \x03(\v2\x19.coordd.native.LeaderMoveR\x05moves\x12\x14\n" +
@@ -3132,7 +3212,7 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
@@ -3141,72 +3221,74 @@ var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(*MemberDescription)(nil),    // 4: coordd.native.MemberDescription
 	(*StoredAlarm)(nil),          // 5: coordd.native.StoredAlarm
 	(*MemberReport)(nil),         // 6: coordd.native.MemberReport
-	(*Fitness)(nil),              // 7: coordd.native.Fitness
-	(*Symptom)(nil),              // 8: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 9: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 10: coordd.native.Hold
-	(*CatchUp)(nil),              // 11: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 12: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 13: coordd.native.Link
-	(*MemberCopy)(nil),           // 14: coordd.native.MemberCopy
-	(*Sample)(nil),               // 15: coordd.native.Sample
-	(*Space)(nil),                // 16: coordd.native.Space
-	(*Backups)(nil),              // 17: coordd.native.Backups
-	(*Archive)(nil),              // 18: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 19: coordd.native.ArchiveVerdict
-	(*Refusal)(nil),              // 20: coordd.native.Refusal
-	(*Setup)(nil),                // 21: coordd.native.Setup
-	(*UsedCredentials)(nil),      // 22: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 23: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 24: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 25: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 26: coordd.native.MethodActivity
-	(*Tally)(nil),                // 27: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 28: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 29: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 30: coordd.rpc.Member
+	(*FormerReplica)(nil),        // 7: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 8: coordd.native.Fitness
+	(*Symptom)(nil),              // 9: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 10: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 11: coordd.native.Hold
+	(*CatchUp)(nil),              // 12: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 13: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 14: coordd.native.Link
+	(*MemberCopy)(nil),           // 15: coordd.native.MemberCopy
+	(*Sample)(nil),               // 16: coordd.native.Sample
+	(*Space)(nil),                // 17: coordd.native.Space
+	(*Backups)(nil),              // 18: coordd.native.Backups
+	(*Archive)(nil),              // 19: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 20: coordd.native.ArchiveVerdict
+	(*Refusal)(nil),              // 21: coordd.native.Refusal
+	(*Setup)(nil),                // 22: coordd.native.Setup
+	(*UsedCredentials)(nil),      // 23: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 24: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 25: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 26: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 27: coordd.native.MethodActivity
+	(*Tally)(nil),                // 28: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 29: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 30: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 31: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	28, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	29, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
 	5,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	29, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	30, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	30, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	31, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
 	6,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	14, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	13, // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	15, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	16, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	17, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	20, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	21, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	27, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	12, // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	11, // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	10, // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	7,  // 17: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	8,  // 18: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	9,  // 19: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 20: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	8,  // 21: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 22: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	18, // 23: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	19, // 24: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	23, // 25: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	22, // 26: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	28, // 27: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	26, // 28: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	27, // 29: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	27, // 30: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	27, // 31: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	27, // 32: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	27, // 33: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	27, // 34: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	15, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	14, // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	16, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	17, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	18, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	21, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	22, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	28, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	13, // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	12, // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	11, // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	8,  // 17: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	7,  // 18: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	9,  // 19: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	10, // 20: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 21: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	9,  // 22: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 23: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	19, // 24: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	20, // 25: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	24, // 26: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	23, // 27: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	29, // 28: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	27, // 29: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	28, // 30: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	28, // 31: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	28, // 32: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	28, // 33: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	28, // 34: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	28, // 35: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -3221,7 +3303,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1606,7 +1606,10 @@ type FoundRequest struct {
 	// ballot is the ballot for PROMISE and CAST.
 	Ballot uint64 `protobuf:"varint,3,opt,name=ballot,proto3" json:"ballot,omitempty"`
 	// verdict is the verdict for CAST.
-	Verdict       FoundRequest_Verdict `protobuf:"varint,4,opt,name=verdict,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"verdict,omitempty"`
+	Verdict FoundRequest_Verdict `protobuf:"varint,4,opt,name=verdict,proto3,enum=coordd.peer.FoundRequest_Verdict" json:"verdict,omitempty"`
+	// inviter_urls contains the peer URLs of a caller whose cluster was recovered or restored in the
+	// place of one that had a member at this address.
+	InviterUrls   []string `protobuf:"bytes,5,rep,name=inviter_urls,json=inviterUrls,proto3" json:"inviter_urls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1667,6 +1670,13 @@ func (x *FoundRequest) GetVerdict() FoundRequest_Verdict {
 		return x.Verdict
 	}
 	return FoundRequest_NONE
+}
+
+func (x *FoundRequest) GetInviterUrls() []string {
+	if x != nil {
+		return x.InviterUrls
+	}
+	return nil
 }
 
 // FoundResponse is the response to a FoundRequest.
@@ -2370,12 +2380,13 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x125\n" +
 	"\amembers\x18\x02 \x03(\v2\x1b.coordd.peer.FoundingMemberR\amembers\x12\x12\n" +
-	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xab\x02\n" +
+	"\x04seed\x18\x03 \x01(\tR\x04seed\"\xce\x02\n" +
 	"\fFoundRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.coordd.peer.FoundingRecordR\x06record\x122\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x1e.coordd.peer.FoundRequest.StepR\x04step\x12\x16\n" +
 	"\x06ballot\x18\x03 \x01(\x04R\x06ballot\x12;\n" +
-	"\averdict\x18\x04 \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\averdict\"3\n" +
+	"\averdict\x18\x04 \x01(\x0e2!.coordd.peer.FoundRequest.VerdictR\averdict\x12!\n" +
+	"\finviter_urls\x18\x05 \x03(\tR\vinviterUrls\"3\n" +
 	"\x04Step\x12\b\n" +
 	"\x04LOOK\x10\x00\x12\n" +
 	"\n" +
