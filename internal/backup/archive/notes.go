@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,6 +19,15 @@ const (
 	precedes noteKind = "precedes"
 	// encrypts: logs up to the entry note.index, and later ones, may be for the recipients note.other.
 	encrypts noteKind = "encrypts"
+
+	// The kinds below are those of a claim.
+
+	// begins: the cluster has begun to write to an archive that had others.
+	begins noteKind = "begins"
+	// chosen: an operator has chosen the line.
+	chosen noteKind = "chosen"
+	// yields: the line had this end when a restored cluster or a chosen line took its place.
+	yields noteKind = "yields"
 )
 
 // note is a fact about a cluster that its bases and logs do not show. Its name has all of it.
@@ -94,5 +104,47 @@ func (a *Archive) NoteRecipients(ctx context.Context, b Base, applied uint64) er
 func onlyFor(recipients uint32, b Base, notes []note) bool {
 	return b.Recipients == recipients && !slices.ContainsFunc(notes, func(n note) bool {
 		return n.kind == encrypts && n.origin == b.At.Origin && n.index >= b.At.Index && n.other != uint64(recipients)
+	})
+}
+
+// claim is a note of the kind begins, chosen or yields. The claims of one restore or one choice share a turn, which is
+// higher than all before it.
+type claim struct {
+	kind   noteKind
+	at     Position // the end of the line that it is about; only the origin for begins
+	winner uint64   // the origin to which that line yields
+	turn   uint64
+}
+
+const claimFormat = "-%d-%x"
+
+func (c claim) note() note {
+	return note{origin: c.at.Origin, kind: c.kind + noteKind(fmt.Sprintf(claimFormat, c.turn, c.at.Print)), other: c.winner, index: c.at.Index}
+}
+
+// claimsOf returns the claims among notes, ordered by their turns.
+func claimsOf(notes []note) (claims []claim) {
+	for _, n := range notes {
+		kind, _, _ := strings.Cut(string(n.kind), "-")
+		c := claim{kind: noteKind(kind), at: Position{Origin: n.origin, Index: n.index}, winner: n.other}
+		_, err := fmt.Sscanf(string(n.kind[len(kind):]), claimFormat, &c.turn, &c.at.Print)
+		if err == nil && slices.Contains([]noteKind{begins, chosen, yields}, c.kind) {
+			claims = append(claims, c)
+		}
+	}
+	slices.SortStableFunc(claims, func(a, b claim) int { return cmp.Compare(a.turn, b.turn) })
+	return claims
+}
+
+// chosenOver reports whether the latest choice of an operator has preferred the origin winner to the origin loser.
+func chosenOver(notes []note, winner, loser uint64) bool {
+	claims, latest := claimsOf(notes), claim{}
+	for _, c := range claims {
+		if c.kind == chosen {
+			latest = c
+		}
+	}
+	return winner != loser && latest.at.Origin == winner && slices.ContainsFunc(claims, func(c claim) bool {
+		return c.kind == yields && c.turn == latest.turn && c.winner == winner && c.at.Origin == loser
 	})
 }
