@@ -1761,8 +1761,13 @@ type Space struct {
 	CompactionWaitMs int64 `protobuf:"varint,7,opt,name=compaction_wait_ms,json=compactionWaitMs,proto3" json:"compaction_wait_ms,omitempty"`
 	// compaction_advice is what an operator can do about that wait.
 	CompactionAdvice string `protobuf:"bytes,8,opt,name=compaction_advice,json=compactionAdvice,proto3" json:"compaction_advice,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// retained_ms is the period of the history that it keeps if auto_compaction is true. It is 0 if the
+	// member keeps a number of revisions, and for a release that does not report it.
+	RetainedMs int64 `protobuf:"varint,9,opt,name=retained_ms,json=retainedMs,proto3" json:"retained_ms,omitempty"`
+	// retained_revisions is that number of revisions, or 0.
+	RetainedRevisions int64 `protobuf:"varint,10,opt,name=retained_revisions,json=retainedRevisions,proto3" json:"retained_revisions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Space) Reset() {
@@ -1849,6 +1854,20 @@ func (x *Space) GetCompactionAdvice() string {
 		return x.CompactionAdvice
 	}
 	return ""
+}
+
+func (x *Space) GetRetainedMs() int64 {
+	if x != nil {
+		return x.RetainedMs
+	}
+	return 0
+}
+
+func (x *Space) GetRetainedRevisions() int64 {
+	if x != nil {
+		return x.RetainedRevisions
+	}
+	return 0
 }
 
 // Backups describes the backups of a member.
@@ -1986,7 +2005,10 @@ type Archive struct {
 	// may_begin_empty is true if the member has --backup-restore without --backup-restore-required.
 	MayBeginEmpty bool `protobuf:"varint,15,opt,name=may_begin_empty,json=mayBeginEmpty,proto3" json:"may_begin_empty,omitempty"`
 	// restores is true if it has either of these flags.
-	Restores      bool `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`
+	Restores bool `protobuf:"varint,16,opt,name=restores,proto3" json:"restores,omitempty"`
+	// retention_ms is its --backup-retention, or -1 if it keeps everything. It is 0 for a release that
+	// does not report it.
+	RetentionMs   int64 `protobuf:"varint,30,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2131,6 +2153,13 @@ func (x *Archive) GetRestores() bool {
 		return x.Restores
 	}
 	return false
+}
+
+func (x *Archive) GetRetentionMs() int64 {
+	if x != nil {
+		return x.RetentionMs
+	}
+	return 0
 }
 
 // ArchiveVerdict says whether a restore without options, from the place that a member sees, would
@@ -3085,7 +3114,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	" \x01(\x03R\rreceivedBytes\x12\x1a\n" +
 	"\bwatchers\x18\v \x01(\x03R\bwatchers\x12#\n" +
 	"\rslow_watchers\x18\f \x01(\x03R\fslowWatchers\x12#\n" +
-	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\xb2\x02\n" +
+	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\x82\x03\n" +
 	"\x05Space\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x01 \x01(\x03R\tfileBytes\x12\x1f\n" +
@@ -3098,7 +3127,11 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\x12'\n" +
 	"\x0fcompaction_wait\x18\x06 \x01(\tR\x0ecompactionWait\x12,\n" +
 	"\x12compaction_wait_ms\x18\a \x01(\x03R\x10compactionWaitMs\x12+\n" +
-	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\"\xf6\x01\n" +
+	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\x12\x1f\n" +
+	"\vretained_ms\x18\t \x01(\x03R\n" +
+	"retainedMs\x12-\n" +
+	"\x12retained_revisions\x18\n" +
+	" \x01(\x03R\x11retainedRevisions\"\xf6\x01\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +
@@ -3109,7 +3142,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fsent_unix_ms\x18\x05 \x01(\x03R\n" +
 	"sentUnixMs\x120\n" +
 	"\aarchive\x18\x06 \x01(\v2\x16.coordd.native.ArchiveR\aarchive\x12\x1a\n" +
-	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xff\x03\n" +
+	"\bmistakes\x18\a \x03(\tR\bmistakes\"\xa2\x04\n" +
 	"\aArchive\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x18\n" +
 	"\awriting\x18\x02 \x01(\bR\awriting\x12$\n" +
@@ -3132,7 +3165,8 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\fon_data_disk\x18\x0e \x01(\bR\n" +
 	"onDataDisk\x12&\n" +
 	"\x0fmay_begin_empty\x18\x0f \x01(\bR\rmayBeginEmpty\x12\x1a\n" +
-	"\brestores\x18\x10 \x01(\bR\brestores\"\xbe\x01\n" +
+	"\brestores\x18\x10 \x01(\bR\brestores\x12!\n" +
+	"\fretention_ms\x18\x1e \x01(\x03R\vretentionMs\"\xbe\x01\n" +
 	"\x0eArchiveVerdict\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\bR\achecked\x12\x15\n" +

@@ -1420,6 +1420,16 @@ func (m *Space) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RetainedRevisions != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetainedRevisions))
+		i--
+		dAtA[i] = 0x50
+	}
+	if m.RetainedMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetainedMs))
+		i--
+		dAtA[i] = 0x48
+	}
 	if len(m.CompactionAdvice) > 0 {
 		i -= len(m.CompactionAdvice)
 		copy(dAtA[i:], m.CompactionAdvice)
@@ -1585,6 +1595,13 @@ func (m *Archive) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.RetentionMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetentionMs))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xf0
 	}
 	if m.Restores {
 		i--
@@ -3012,6 +3029,12 @@ func (m *Space) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.RetainedMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetainedMs))
+	}
+	if m.RetainedRevisions != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetainedRevisions))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3110,6 +3133,9 @@ func (m *Archive) SizeVT() (n int) {
 	}
 	if m.Restores {
 		n += 3
+	}
+	if m.RetentionMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.RetentionMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7292,6 +7318,44 @@ func (m *Space) UnmarshalVT(dAtA []byte) error {
 			}
 			m.CompactionAdvice = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetainedMs", wireType)
+			}
+			m.RetainedMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetainedMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetainedRevisions", wireType)
+			}
+			m.RetainedRevisions = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetainedRevisions |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -7968,6 +8032,25 @@ func (m *Archive) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Restores = bool(v != 0)
+		case 30:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetentionMs", wireType)
+			}
+			m.RetentionMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetentionMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -13814,6 +13897,44 @@ func (m *Space) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.CompactionAdvice = stringValue
 			iNdEx = postIndex
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetainedMs", wireType)
+			}
+			m.RetainedMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetainedMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetainedRevisions", wireType)
+			}
+			m.RetainedRevisions = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetainedRevisions |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -14514,6 +14635,25 @@ func (m *Archive) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 			}
 			m.Restores = bool(v != 0)
+		case 30:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RetentionMs", wireType)
+			}
+			m.RetentionMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RetentionMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
