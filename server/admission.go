@@ -19,7 +19,7 @@ func (n *Node) newPlace() (*admission.Place, error) {
 		Name: c.Name, DataDir: c.DataDir, Version: c.Version, PeerURLs: c.PeerURLs, ClientURLs: c.ClientURLs, Join: c.Join,
 		InitialCluster: c.InitialCluster, ClusterToken: c.ClusterToken, KeepPeerURLs: c.KeepPeerURLs, PeerOnlyTLS: c.PeerOnlyTLS,
 		PreVote: c.PreVote, InitialTickAdvance: c.InitialTickAdvance, Tick: c.Tick, ElectionTicks: c.ElectionTicks, Timeout: c.requestTimeout(),
-		FS: c.FS, Store: n.store, Data: n.data,
+		Archive: c.Archive.location(), FS: c.FS, Store: n.store, Data: n.data,
 		Network: c.network.cards, LookupHost: c.LookupHost, Listeners: c.network.relays, Listens: c.network.listens,
 		Leader: n.Leader, Logger: n.lg,
 	})

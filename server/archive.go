@@ -43,6 +43,14 @@ func (c ArchiveConfig) heldBytes() int64 {
 	return archiveHold
 }
 
+// location returns that of the archive, or "" if there is none.
+func (c ArchiveConfig) location() string {
+	if c.Archive == nil {
+		return ""
+	}
+	return c.Archive.Location
+}
+
 // newArchiver returns the archiver, or nil if there is no archive.
 func (n *Node) newArchiver() *archiver.Archiver {
 	c := n.cfg.Archive
@@ -54,7 +62,8 @@ func (n *Node) newArchiver() *archiver.Archiver {
 			"the volume is not mounted: make the file writable, or list the volume in /etc/fstab", zap.Error(err))
 	})
 	return archiver.New(archiver.Options{
-		Archive: c.Archive, Member: archivedMember{n}, ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Withhold: c.Withhold, Logger: n.lg,
+		Archive: c.Archive, Member: archivedMember{n}, Place: archivedPlace{n},
+		ID: n.id, DataDir: n.cfg.dir().Snap(), Policy: c.Policy, Withhold: c.Withhold, Logger: n.lg,
 	})
 }
 
@@ -66,12 +75,13 @@ func (n *Node) runArchiver(ctx context.Context) error {
 	return n.archiver.Run(ctx)
 }
 
-// flushArchive lets a leader that stops archive its last writes.
+// flushArchive lets a leader that stops archive its last writes, and note that it has run until now.
 func (n *Node) flushArchive() {
 	if n.archiver != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), archiveFlush)
 		defer cancel()
 		n.archiver.Flush(ctx)
+		n.archiver.LookOnceMore(ctx)
 	}
 }
 

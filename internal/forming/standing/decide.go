@@ -34,6 +34,9 @@ type facts struct {
 	twins     []twin
 	overruled []sideID
 	answers   []answer
+
+	archive    string // its location, for messages
+	successors []Successor
 }
 
 // decision is the result of decide.
@@ -77,6 +80,9 @@ func decide(f facts) (d decision) {
 		return decision{verdict: Aside, original: url, presumed: presumed, floor: floor, reason: f.copied(url, presumed)}
 	}
 	d.add(f.callers())
+	if r, ok := f.notedRival(); ok {
+		rivals = append(rivals, r)
+	}
 	for _, r := range rivals {
 		d.add(f.against(own, r))
 	}

@@ -11,9 +11,12 @@
 //   - Kin: a member with our cluster id and origin, whose committed entries agree with ours. A member and its
 //     kin are a side.
 //   - Fork: a side with our cluster id and origin that has committed other entries. See [History].
-//   - Rival: another side that claims our place. It is a fork, lists our address, or is a related cluster at
-//     the address of one of our members. Other clusters affect nobody.
+//   - Rival: another side that claims our place. It is a fork, lists our address, is a related cluster at the
+//     address of one of our members, or is a successor to which our --join leads. Other clusters affect nobody.
 //   - Successor: a cluster that recover, restore or --force-new-cluster has made of the data of its predecessor.
+//     If they share an archive, the later clusters that it shows count, too.
+//   - Noted: a successor that has recorded one of our addresses in our archive. It is a rival without answering.
+//     Staging is a successor, too, and may be further behind or ahead. Only the addresses tell the two apart.
 //   - Intruder: a side that is no successor, and consists of a minority of the members of its rival.
 //   - Twin: another process with our cluster id, origin and member id. Of two twins, the one at the stored
 //     address is the original, and the other one is a copy. The kin with the most changes knows that address.
@@ -35,6 +38,7 @@
 //   - A rival has a leader only if it has confirmed that with its quorum during the question.
 //   - A member answers questions before it asks its own. So of two sides that start together and know the
 //     other's addresses, at least one sees the other.
+//   - A cluster that starts looks into its archive first, for at most archiveWait.
 //   - Silence ends nothing. The card of the rival to which a member has yielded is stored, and counts as an
 //     answer in each later decision.
 //   - No verdict changes the WAL or the data file.
@@ -54,6 +58,10 @@
 //
 //   - chosen twice: Both clusters were chosen with overrule, and the other serves. The member waits.
 //   - chosen: Its cluster was chosen with overrule. The member serves.
+//   - address taken: Its whole cluster has just started, and has had no quorum since a noted successor began. The
+//     member stands aside.
+//   - address shared: The other cluster is a noted successor. The member serves, with the alarm SPLIT until the
+//     archive shows that an operator has chosen its cluster, or has deleted the other one.
 //   - unwritten: Its cluster is empty, or an old image of a lone founder without writes since its start. The member
 //     stands aside.
 //   - outnumbered: It has no leader, and the other cluster serves at half of its voters' addresses or more. The
@@ -75,7 +83,7 @@
 // lacks stands aside, since it may have their only copy. Members compare the last 256 terms, but after a crash they
 // can miss the very last entries. A founder of --initial-cluster with an empty disk stops with has already been
 // bootstrapped. A member with a data file but no WAL stops, too: check --wal-dir. A cluster that was restored at
-// other addresses affects nobody.
+// other addresses affects nobody, unless --join leads there.
 //
 // Before they start, the founders of an empty cluster and a single member with a peer listener wait for callers, for
 // three heartbeats and at least 0.3 s.

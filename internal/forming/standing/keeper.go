@@ -41,6 +41,7 @@ type Options struct {
 	Name, DataDir string // of this member, for messages
 	FS            vfs.FS
 	Dir           string // the member's directory
+	Archive       string // the location of its archive, or ""; with one, the first decision waits for Keeper.Noted
 
 	Fresh     bool            // the log has no entries
 	OwnID     bool            // the id was made together with the directory
@@ -77,6 +78,8 @@ type Keeper struct {
 	doubted atomic.Pointer[leadership] // the leader whose History the next round compares with ours, see trusts
 	trusted atomic.Pointer[leadership] // the last leader that needs no such comparison
 	removed atomic.Bool
+	noted   atomic.Pointer[[]Successor]
+	looked  chan struct{} // closed when noted is set
 	wake    chan struct{} // holds a token if a round is due
 	open    chan struct{} // closed when admitted is set
 
@@ -111,7 +114,7 @@ func New(o Options) (*Keeper, error) {
 		return nil, err
 	}
 	k := &Keeper{
-		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}),
+		o: o, process: rand.Uint64() | 1, wake: make(chan struct{}, 1), open: make(chan struct{}), looked: make(chan struct{}),
 		rec: rec, stored: rec, floor: rec.Floor, began: time.Now(),
 	}
 	k.reminders.Interval, k.notices.Interval, k.failures.Interval = 30*time.Second, time.Minute, time.Minute
@@ -205,6 +208,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			answers = k.round(ctx)
 		}
 		listens = false
+		k.awaitArchive(ctx, answers)
 		if ctx.Err() != nil {
 			break
 		}
@@ -236,10 +240,14 @@ func (k *Keeper) missed(answers []answer) bool {
 }
 
 func (k *Keeper) facts(answers []answer) facts {
-	return facts{
-		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
+	f := facts{
+		self: k.Card(), name: k.o.Name, dir: k.o.DataDir, archive: k.o.Archive, fresh: k.o.Fresh && !k.admitted, ownID: k.o.OwnID,
 		floor: k.floor, rival: k.rec.Rival, copyOf: k.rec.Original, presumed: k.rec.Presumed, twins: k.rec.Twins, overruled: k.rec.Overruled, answers: answers,
 	}
+	if noted := k.noted.Load(); noted != nil {
+		return f.withSuccessors(*noted)
+	}
+	return f
 }
 
 // conclude decides, and publishes and stores the result.
@@ -431,7 +439,7 @@ func (k *Keeper) report(old, d decision) {
 	switch {
 	case d.verdict == Aside:
 		var mismatch error // start scripts for etcd look for this text
-		if d.rival != nil && d.rival.Card.GetClusterId() != k.o.Self().ClusterId {
+		if d.rival != nil && !d.rival.Noted && d.rival.Card.GetClusterId() != k.o.Self().ClusterId {
 			mismatch = errors.New("cluster ID mismatch")
 		}
 		k.reminders.Do(func() { lg.Error("this member stands aside", zap.String("reason", d.reason), zap.Error(mismatch)) })

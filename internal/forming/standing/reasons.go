@@ -43,7 +43,23 @@ func (f facts) both(a answer, id sideID) string {
 	return fmt.Sprintf("this member has data of %s, but the member at %s answered for %s, %s", describe(f.self), a.URL, describe(a.Card), relation)
 }
 
+// succeeded describes our side and a successor in the archive.
+func (f facts) succeeded(a answer) string {
+	return fmt.Sprintf("this member has data of %s, but the archive %s shows that a later cluster (origin %016x) was restored or recovered, "+
+		"and has served at the same addresses", describe(f.self), a.URL, a.Card.Origin)
+}
+
+func (f facts) sharedWith(a answer) string {
+	return f.succeeded(a) + ". Compare both with coordd backup list. To keep this cluster, stop the other one, " +
+		"and name the position of this one in coordd backup choose (docs/recovery.md#old-disks-return)"
+}
+
 func (f facts) yielded(a answer, id sideID) string {
+	if a.Noted {
+		return fmt.Sprintf("%s. This member keeps its files. Compare both with coordd backup list. If clients have used the later cluster, "+
+			"go on with its data, which a volume at %s may hide now (docs/recovery.md#old-disks-return). If it was only a drill, run %s",
+			f.succeeded(a), f.dir, f.overrule())
+	}
 	kept := "This member keeps its files, which may have writes that the other cluster lacks"
 	if f.self.Unused {
 		kept = "This member has started empty, and has no writes"

@@ -34,6 +34,12 @@ var rules = []rule{
 	// An operator knows more than a member.
 	{"chosen", func(c contest) bool { return c.overrules(c.other.id) }, contest.continues},
 
+	// The disks of our side are late, and a successor has served in their place. It may be down now.
+	{"address taken", func(c contest) bool { return c.them.Noted && c.starting() && !c.outlived() }, contest.yields},
+
+	// Our side has served beside that successor. It may be a drill, so it must not stop ours.
+	{"address shared", func(c contest) bool { return c.them.Noted }, contest.alarms},
+
 	// Our side has nothing that the rival lacks.
 	{"unwritten", func(c contest) bool {
 		return (c.empty || stale(c.self, c.them.Card, c.other.id)) && (c.starting() || c.rivalServes() || c.other.quorum(takesPart))
@@ -103,6 +109,20 @@ func (c contest) successor() bool {
 	return c.other.has(func(a answer) bool { return succeeds(a.Card, c.self) })
 }
 
+// outlived reports whether the archive shows that our side has had a quorum after the rival had begun.
+func (c contest) outlived() bool {
+	s, _ := c.noted(c.other.id.Origin)
+	return s.Outlived
+}
+
+// alarms lets our side serve with the alarm, although nobody knows whether the rival still serves.
+func (c contest) alarms() decision {
+	if _, noted := c.noted(c.other.id.Origin); !noted || !c.own.has(served) {
+		return decision{}
+	}
+	return decision{split: c.sharedWith(c.them)}
+}
+
 func (c contest) yields() decision {
 	return decision{verdict: Aside, rival: &c.them, reason: c.yielded(c.them, c.other.id)}
 }
@@ -161,8 +181,12 @@ func precedes(a, b *card) bool {
 		cmp.Compare(a.ClusterId, b.ClusterId), cmp.Compare(a.Changes, b.Changes)) > 0
 }
 
-// overrules reports whether an operator has chosen our side over another, which may have had no origin then.
+// overrules reports whether an operator has chosen our side over another, which may have had no origin then. The
+// archive shows only the origin of a side.
 func (f facts) overrules(id sideID) bool {
+	if id.Cluster == 0 {
+		return slices.ContainsFunc(f.overruled, func(o sideID) bool { return o.Origin == id.Origin })
+	}
 	return slices.Contains(f.overruled, id) || id.Cluster != f.self.ClusterId && slices.Contains(f.overruled, sideID{Cluster: id.Cluster})
 }
 

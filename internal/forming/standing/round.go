@@ -17,6 +17,7 @@ type Address struct {
 	Dial   string // host:port to connect to instead of that of URL, or ""
 	Name   string // URL with the host of Dial
 	Member uint64 // the member that our data have at this address, or 0
+	Joined bool   // it comes from --join
 }
 
 // question is an address, and the answer as far as it is known before.
@@ -44,7 +45,7 @@ func (k *Keeper) questions(self *card, configured []Address) []question {
 	}
 	know := func(to Address) {
 		name := cmp.Or(to.Name, to.URL)
-		all[name] = question{to, answer{URL: name, Known: true}}
+		all[name] = question{to, answer{URL: name, Known: true, Joined: to.Joined || all[name].Joined}}
 	}
 	for _, m := range self.Predecessor.GetMembers() {
 		for _, url := range m.GetPeerURLs() {

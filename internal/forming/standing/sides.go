@@ -15,6 +15,8 @@ type card = peerpb.InfoResponse
 type answer struct {
 	URL       string `json:"url"`
 	Known     bool   `json:"known,omitempty"`     // the address is in our settings or data
+	Joined    bool   `json:"joined,omitempty"`    // --join leads to the address
+	Noted     bool   `json:"noted,omitempty"`     // the archive at URL has answered for a successor, with only its origin
 	Verified  bool   `json:"verified,omitempty"`  // a caller with a verified certificate has given the address
 	Accepted  bool   `json:"accepted,omitempty"`  // a caller with the ids of our cluster has given the address
 	Confirmed bool   `json:"confirmed,omitempty"` // a leader has confirmed Card with its quorum
@@ -163,7 +165,8 @@ func (f facts) concerns(a answer, id sideID) bool {
 	switch {
 	case c.Blank && !succeeds(c, f.self):
 		return false
-	case id.Fork != 0, intrudes(f.self, c, id), claims(c, f.self) && (a.Known || related || len(f.self.Members) == 1 || f.fresh && f.self.Unused):
+	case id.Fork != 0, intrudes(f.self, c, id), a.Joined && succeeds(c, f.self),
+		claims(c, f.self) && (a.Known || related || len(f.self.Members) == 1 || f.fresh && f.self.Unused):
 		return true
 	}
 	return slices.ContainsFunc(f.self.Members, replaces) || slices.ContainsFunc(f.self.Predecessor.GetMembers(), replaces)

@@ -35,6 +35,8 @@ func (e *exam) sides() {
 				Step{Text: "Either cluster can be the right one. Compare their members and their keys. docs/recovery.md#split-brain shows how to read those of a member that stands aside."},
 				Step{Text: "To keep the other cluster, check that it is healthy, stop " + m.name +
 					", move its data directory and its WAL to a safe place, and add it to that cluster as a new member. If that cluster still lists it, remove it first (docs/recovery.md#split-brain)."},
+				Step{Text: "If the other cluster was restored from this one, and clients have used it, the revisions and fencing tokens of " + m.name +
+					" are too low. To return to its data, follow docs/backup.md#undo-a-restore instead of the next step."},
 				Step{"To keep the data of " + m.name + ", save a snapshot of the other cluster, stop all its members, and run on the machine of " + m.name + ":",
 					keytext.Command("coordd", "overrule", "--data-dir", m.dataDir())})
 		}
@@ -48,7 +50,8 @@ func (e *exam) sides() {
 		e.add("split", Broken, fmt.Sprintf("%s knows of a second cluster that serves: %s", split[0].name, sentence(split[0].Report.Split)),
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
 			Step{"Save a snapshot of each cluster, with only its own endpoints:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "cluster-"+split[0].argument()+".db")},
-			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."})
+			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."},
+			Step{Text: "If both have written to one archive, also record your choice there with coordd backup choose (docs/recovery.md#old-disks-return)."})
 	}
 }
 

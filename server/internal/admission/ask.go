@@ -26,7 +26,7 @@ func (p *Place) configured(ctx context.Context) (all []standing.Address) {
 		for name, a := range founding.Resolve(ctx, founding.Config{
 			PeerURLs: p.o.PeerURLs, Join: p.o.Join, LookupHost: p.o.LookupHost, Timeout: p.o.Timeout,
 		}) {
-			all = append(all, standing.Address{URL: a.URL, Dial: a.Dial, Name: name})
+			all = append(all, standing.Address{URL: a.URL, Dial: a.Dial, Name: name, Joined: true})
 		}
 		return all
 	}

@@ -30,6 +30,7 @@ type Options struct {
 	Name, DataDir, Version       string
 	PeerURLs, ClientURLs, Join   []string
 	InitialCluster, ClusterToken string
+	Archive                      string // its location, or ""
 	KeepPeerURLs, PeerOnlyTLS    bool
 	PreVote, InitialTickAdvance  bool
 	Tick                         time.Duration
@@ -147,7 +148,7 @@ func (p *Place) newKeeper() (*standing.Keeper, error) {
 		}
 	}
 	return standing.New(standing.Options{
-		Name: p.o.Name, DataDir: p.o.DataDir, FS: p.o.FS, Dir: p.o.Store.Dir,
+		Name: p.o.Name, DataDir: p.o.DataDir, FS: p.o.FS, Dir: p.o.Store.Dir, Archive: p.o.Archive,
 		Fresh: p.fresh, OwnID: p.o.Store.OwnID, Listens: p.o.Listens, Committed: committed,
 		Self: p.card, Quiet: p.quiet, Settled: p.settled, Configured: p.configured, Ask: p.ask,
 		Found: p.found, Chosen: p.readvertise,

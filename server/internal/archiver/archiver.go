@@ -88,6 +88,7 @@ type failure struct {
 type Options struct {
 	Archive  *archive.Archive
 	Member   Member
+	Place    Place
 	ID       uint64 // of the member
 	DataDir  string // directory of its data file
 	Policy   Policy
@@ -100,6 +101,7 @@ type Archiver struct {
 	Options
 	probeName string        // differs for each start, since some stores never replace an object
 	recheck   chan struct{} // a check may be due
+	elected   chan struct{} // this member has begun to lead
 	spools    bool          // see session.upload, which alone uses it
 
 	mu       sync.Mutex // guards the fields below, and some of the session
@@ -107,6 +109,7 @@ type Archiver struct {
 	failed   uint64
 	gap      time.Time
 	verdict  verdict
+	listable bool     // the last look for successors has succeeded
 	session  *session // nil while this member does not lead
 }
 
@@ -114,7 +117,10 @@ type Archiver struct {
 func New(o Options) *Archiver {
 	o.Policy.Interval, o.Policy.BaseBytes = cmp.Or(o.Policy.Interval, time.Second), cmp.Or(o.Policy.BaseBytes, 64<<20)
 	o.Policy.Review = cmp.Or(o.Policy.Review, time.Minute)
-	return &Archiver{Options: o, probeName: fmt.Sprintf("%s%x-%d", archive.ProbePrefix, o.ID, time.Now().UnixMilli()), recheck: make(chan struct{}, 1)}
+	return &Archiver{
+		Options: o, probeName: fmt.Sprintf("%s%x-%d", archive.ProbePrefix, o.ID, time.Now().UnixMilli()),
+		recheck: make(chan struct{}, 1), elected: make(chan struct{}, 1),
+	}
 }
 
 // Run tries the store, checks the archive, and writes it whenever this member leads, until ctx ends.
@@ -122,12 +128,14 @@ func (a *Archiver) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { a.judge(ctx) })
+	wg.Go(func() { a.watchSuccessors(ctx) })
 	wg.Go(func() {
 		for !a.attempt(ctx, probing, a.probe) && ctx.Err() == nil {
 		}
 	})
 	for {
 		if term, _ := a.Member.Leadership(); term != 0 {
+			wakeup.Send(a.elected)
 			a.lead(ctx, term)
 		}
 		if !sleep(ctx, poll) {

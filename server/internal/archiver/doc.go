@@ -20,6 +20,12 @@
 //
 // The verdict is the only source of the statement that the archive works. It needs no replicated state.
 //
+// # Successors
+//
+// Each member lists the top folder at its start and once a minute, and tells package standing which restored clusters
+// have begun since its own. The leader does so every 5 s, and when it stops. The leader of a restored cluster notes
+// its addresses. A member with a quorum notes that its cluster has outlived the successors that it finds.
+//
 // # Invariants
 //
 //   - Only applied entries are archived. They are committed, so a leader that was replaced writes nothing wrong.
@@ -52,7 +58,7 @@
 //
 // # Goroutines and locks
 //
-// [Archiver.Run] has a goroutine that probes, and one for the verdict. A session has one each for logs, for bases, for the
+// [Archiver.Run] has a goroutine that probes, one for the verdict, and one for successors. A session has one each for logs, for bases, for the
 // disk during an upload, and one that merges and deletes. All have ended when Run returns. Archiver.mu guards the status
 // and what they tell each other, and is never held during a call.
 package archiver

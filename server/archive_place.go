@@ -1,0 +1,54 @@
+package server
+
+import (
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/forming/standing"
+)
+
+// archivedPlace implements [archiver.Place].
+type archivedPlace struct{ n *Node }
+
+func (p archivedPlace) Origin() uint64 { return p.n.place.Origin.Get() }
+
+func (p archivedPlace) Noted(successors []archive.Successor) {
+	var all []standing.Successor
+	for _, s := range successors {
+		all = append(all, standing.Successor(s))
+	}
+	p.n.place.Keeper.Noted(all)
+}
+
+// Addresses tells the voters apart from copies elsewhere. A loopback address is a different place on each machine. A
+// member without a peer listener shares its URL with any other, so its place is its data directory.
+func (p archivedPlace) Addresses() (all []string) {
+	machine, _ := os.Hostname() // without a name, all machines look alike
+	if !p.n.cfg.network.listens {
+		dir, _ := filepath.Abs(p.n.cfg.DataDir)
+		return []string{machine + " " + dir}
+	}
+	urls := slices.Clone(p.n.place.Keeper.Card().PeerUrls) // an old disk may have come to a new machine
+	for _, m := range p.n.data.Members().Members() {
+		if !m.IsLearner {
+			urls = append(urls, m.PeerURLs...)
+		}
+	}
+	for _, text := range urls {
+		u, err := url.Parse(text)
+		if err != nil {
+			continue
+		}
+		at := u.Host + u.Path
+		if ip, _ := netip.ParseAddr(u.Hostname()); ip.IsLoopback() || u.Hostname() == "localhost" || strings.HasPrefix(u.Scheme, "unix") {
+			at = machine + " " + at
+		}
+		all = append(all, at)
+	}
+	return all
+}

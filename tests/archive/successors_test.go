@@ -1,0 +1,61 @@
+package archive
+
+import (
+	"os"
+	"testing"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// The cluster has been restored twice at its own addresses, and then its first disks come back.
+func TestLateDisksWait(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir)
+	m, native := c.Members[0], c.Native(t)
+	put(t, native, "k", "first")
+	awaitArchived(t, c)
+	m.Kill()
+	must.OK(t, os.Rename(m.Dir, m.Dir+".late"))
+	for range 2 {
+		run(t, nil, "backup", "restore", dir, "--data-dir", m.Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+		c.Start(t)
+		put(t, native, "k", "later")
+		awaitArchived(t, c)
+		wipe(t, m)
+	}
+	must.OK(t, os.Rename(m.Dir+".late", m.Dir))
+	must.OK(t, m.Start())
+	awaitLog(t, "has served at the same addresses", m)
+	refused(t, "a later cluster", "get", "k", "--consistency", "s", "--endpoints", m.ClientURL, "--command-timeout", "1s")
+	awaitOutput(t, "undo-a-restore", "doctor", "--endpoints", m.ClientURL)
+
+	run(t, nil, "overrule", "--data-dir", m.Dir)
+	must.OK(t, m.WaitReady(patience))
+	if got, _ := value(t, native, "k"); got != "first" {
+		t.Errorf("got %q", got)
+	}
+}
+
+// A drill in a network of its own has the address and the archive of production.
+func TestDrillAtTheSameAddress(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 1, "--backup-url", dir)
+	m, native := c.Members[0], c.Native(t)
+	put(t, native, "k", "production")
+	awaitArchived(t, c)
+
+	drill := &cluster.Cluster{Members: []*cluster.Member{cluster.NewMember(t, m.Name, "--backup-url", dir)}}
+	drill.Members[0].Advertised = m.PeerURL
+	run(t, nil, "backup", "restore", dir, "--data-dir", drill.Members[0].Dir, "--name", m.Name, "--initial-advertise-peer-urls", m.PeerURL)
+	drill.Start(t)
+	awaitArchived(t, drill)
+	drill.Kill()
+
+	m.Stop()
+	c.Start(t)
+	put(t, native, "k", "still production")
+	awaitOutput(t, "alarm:SPLIT", "endpoint", "status", "-w", "json", "--endpoints", m.ClientURL)
+}
