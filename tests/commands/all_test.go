@@ -39,6 +39,7 @@ var ownCommands = map[string]struct{ line, want string }{
 // testedElsewhere are the other commands of coordd that etcd's programs do not have, with the place of their tests.
 var testedElsewhere = map[string]string{
 	"abort-takeover":   "tests/takeover",
+	"backup choose":    "tests/archive",
 	"backup delete":    "tests/archive",
 	"backup list":      "tests/archive",
 	"backup restore":   "tests/archive",

@@ -22,7 +22,7 @@ const archiveArgument = "the URL or directory of the archive, as in --backup-url
 
 func newBackup(s *settings) *cobra.Command {
 	return group("backup", "List, verify and restore the continuous archive of --backup-url",
-		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupDelete(s))
+		newBackupList(s), newBackupVerify(s), newBackupRestore(s), newBackupChoose(s), newBackupDelete(s))
 }
 
 func newBackupVerify(s *settings) *cobra.Command {

@@ -28,13 +28,49 @@ func newBackupList(s *settings) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			newest, err := catalog.Choose(cmd.Context(), archive.Target{})
 			if len(catalog.Clusters) == 0 {
-				_, err = catalog.Choose(cmd.Context(), archive.Target{})
 				return err
+			} else if err != nil {
+				defer note(cmd, "Warning: a restore without options would fail: %v.", err)
 			}
-			return s.printer(cmd).show(periodsView(listPeriods(catalog)))
+			all := listPeriods(catalog)
+			for i, p := range all {
+				all[i].Newest, all[i].among = p.period == newest.Period, len(all) > 1
+			}
+			return s.printer(cmd).show(periodsView(all))
 		},
 	}
+}
+
+func newBackupChoose(s *settings) *cobra.Command {
+	var from archiveFlags
+	c := &cobra.Command{
+		Use:   "choose <url>",
+		Short: "Choose the cluster, or the side of a fork, that restores take",
+		Long: "Records that a restore without options takes the line with --position, up to its newest state. It deletes nothing, and\n" +
+			"you can repeat it with another position. Stop the other lines first: a further write of a client makes them rivals again.",
+		Example: "  coordd backup choose s3://backups/prod --position 5f0c93d1a27be644-4711-9b1c03e7",
+		Args:    arguments(1, 1, archiveArgument),
+	}
+	c.Flags().Var(&from.position, "position", "a position in the last period of the line, as backup list shows it")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !cmd.Flags().Changed("position") {
+			return fail(exitArguments, "name the line with --position: `coordd backup list` shows them")
+		}
+		catalog, err := from.load(cmd, args[0])
+		if err := cmp.Or(s.textOrJSON(), err); err != nil {
+			return err
+		}
+		end, err := catalog.Prefer(cmd.Context(), from.position.Position)
+		if err != nil {
+			return archiveError(cmd, err)
+		}
+		return s.printer(cmd).show(view{json: map[string]string{"position": end.String()}, simple: func(w *lines) {
+			w.line("Restores now take the line that has reached %v. Nothing was deleted.", end)
+		}})
+	}
+	return c
 }
 
 // listedPeriod is a line of backup list.
@@ -50,8 +86,10 @@ type listedPeriod struct {
 	Encrypted   bool      `json:"encrypted"`
 	AfterGap    bool      `json:"after_gap"`
 	Fork        bool      `json:"fork"`
+	Newest      bool      `json:"newest,omitempty"` // a restore without options takes it
 
 	period *archive.Period
+	among  bool // the list has others
 }
 
 func listPeriods(catalog *archive.Catalog) (all []listedPeriod) {
@@ -91,6 +129,9 @@ func (p listedPeriod) notes() (notes []string) {
 		notes = append(notes, "encrypted")
 	} else if slices.ContainsFunc(p.period.Bases, func(b archive.Base) bool { return b.Recipients != 0 }) {
 		notes = append(notes, "partly encrypted")
+	}
+	if p.Newest && p.among {
+		notes = append(notes, "a restore takes this one")
 	}
 	return notes
 }

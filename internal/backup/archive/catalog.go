@@ -28,12 +28,19 @@ type Cluster struct {
 
 func (c *Cluster) last() *Period { return c.Periods[len(c.Periods)-1] }
 
+func (c *Cluster) forked() bool {
+	return slices.ContainsFunc(c.Periods, func(p *Period) bool { return p.Fork })
+}
+
 // Catalog lists an archive.
 type Catalog struct {
 	*Archive
-	Clusters []*Cluster // ordered by the beginning of their first periods
+	Clusters []*Cluster // in the order in which they have begun
 	notes    []note
 	hollow   []uint64 // origins that have a folder in a directory, but no object
+	claims   []claim
+	next     map[*Period]*Period // the next period of the same cluster, or the line that has taken its place; nil for an end
+	running  *Period             // that of the member that checks the archive, or nil
 }
 
 // Load lists the archive. The result takes about 100 bytes for each object.
@@ -57,7 +64,7 @@ func (a *Archive) load(ctx context.Context) (*Catalog, error) {
 			return nil, err
 		}
 	}
-	return newCatalog(a, clusters, t.notes), nil
+	return newCatalog(ctx, a, clusters, t.notes), nil
 }
 
 // loadCluster lists an origin. The result may have no periods.
@@ -74,16 +81,20 @@ func (a *Archive) loadCluster(ctx context.Context, origin uint64) (*Cluster, err
 	return c, err
 }
 
-func newCatalog(a *Archive, clusters []*Cluster, notes []note) *Catalog {
-	c := &Catalog{Archive: a, notes: notes}
+func newCatalog(ctx context.Context, a *Archive, clusters []*Cluster, notes []note) *Catalog {
+	c := &Catalog{Archive: a, notes: notes, claims: claimsOf(notes)}
 	for _, cluster := range clusters {
 		if len(cluster.Periods) > 0 {
+			markForks(cluster.Periods, notes)
 			c.Clusters = append(c.Clusters, cluster)
 		} else if a.volume != nil {
 			c.hollow = append(c.hollow, cluster.Origin)
 		}
 	}
-	slices.SortFunc(c.Clusters, func(a, b *Cluster) int { return a.Periods[0].begun().Compare(b.Periods[0].begun()) })
+	slices.SortFunc(c.Clusters, func(a, b *Cluster) int {
+		return cmp.Or(cmp.Compare(c.turn(a), c.turn(b)), a.Periods[0].begun().Compare(b.Periods[0].begun()))
+	})
+	c.order(ctx)
 	return c
 }
 
@@ -143,7 +154,7 @@ func (c *Catalog) baseless(p *Period) error {
 	if i := slices.Index(all, p); i > 0 && !p.Fork {
 		why = fmt.Sprintf("those from %d to %d are missing, and no snapshot follows yet", all[i-1].End().Index+1, p.First())
 	}
-	return refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because %s", p.First()+1, p.End().Index, why), c.restorable())
+	return c.refusal(fmt.Sprintf("the entries from %d to %d cannot be restored, because %s", p.First()+1, p.End().Index, why), c.restorable())
 }
 
 // period returns the period for a target.
@@ -156,17 +167,25 @@ func (c *Catalog) period(ctx context.Context, t Target) (*Period, error) {
 				return p, err
 			}
 		}
-		return nil, refusal(fmt.Sprintf("%s does not have the position %v", c.Location, t.Position), c.restorable())
+		return nil, c.refusal(fmt.Sprintf("%s does not have the position %v", c.Location, t.Position), c.restorable())
 	case !t.At.IsZero():
 		return c.periodAt(t.At)
 	case t.Revision != 0:
 		return c.periodOfRevision(ctx, t.Revision)
 	}
 	ends := c.ends()
-	if len(ends) != 1 {
-		return nil, fmt.Errorf("%w; `coordd backup delete` removes a period that nobody needs", refusal(several("a newest state", ends), ends))
+	if len(ends) == 1 {
+		return ends[0], nil
+	} else if len(ends) == 0 { // times and claims contradict each other
+		ends = all
 	}
-	return ends[0], nil
+	return nil, c.undecided(several("a newest state", ends), ends)
+}
+
+// undecided returns an error that names the lines among which an operator must choose, and the command.
+func (c *Catalog) undecided(problem string, lines []*Period) error {
+	return fmt.Errorf("%w; `coordd backup choose '%s' --position POSITION` records which one restores take, and deletes nothing",
+		c.refusal(problem, lines), strings.ReplaceAll(cmp.Or(c.URL, "URL"), "'", `'\''`))
 }
 
 // cluster returns the cluster of an origin, or nil.
@@ -185,8 +204,8 @@ func (c *Catalog) periodAt(at time.Time) (*Period, error) {
 	if err != nil {
 		return nil, err
 	}
-	if next := c.next(p); next != nil && next.End().Origin == p.End().Origin && at.After(p.Until().Add(timeline.Span)) {
-		return nil, refusal(fmt.Sprintf("%s is in a gap of the archive, which lacks the entries from %d to %d",
+	if next := c.next[p]; next != nil && !p.Fork && next.End().Origin == p.End().Origin && at.After(p.Until().Add(timeline.Span)) {
+		return nil, c.refusal(fmt.Sprintf("%s is in a gap of the archive, which lacks the entries from %d to %d",
 			text(at), p.End().Index+1, next.First()), c.restorable())
 	}
 	return p, nil
@@ -194,14 +213,14 @@ func (c *Catalog) periodAt(at time.Time) (*Period, error) {
 
 // only returns the one period that can be restored and fits.
 func (c *Catalog) only(what string, fits func(p, next *Period) bool) (*Period, error) {
-	found := slices.DeleteFunc(c.restorable(), func(p *Period) bool { return !fits(p, c.next(p)) })
+	found := slices.DeleteFunc(c.restorable(), func(p *Period) bool { return !fits(p, c.next[p]) })
 	switch len(found) {
 	case 0:
-		return nil, refusal(fmt.Sprintf("%s does not cover %s", c.Location, what), c.restorable())
+		return nil, c.refusal(fmt.Sprintf("%s does not cover %s", c.Location, what), c.restorable())
 	case 1:
 		return found[0], nil
 	}
-	return nil, refusal(several(what, found), found)
+	return nil, c.refusal(several(what, found), found)
 }
 
 func (c *Catalog) restorable() []*Period {
@@ -216,7 +235,7 @@ func several(what string, periods []*Period) string {
 }
 
 // refusal returns an error that names the periods among which a person can choose.
-func refusal(problem string, choices []*Period) error {
+func (c *Catalog) refusal(problem string, choices []*Period) error {
 	if len(choices) == 0 {
 		return errors.New(problem + "; nothing in the archive can be restored")
 	}
@@ -224,7 +243,13 @@ func refusal(problem string, choices []*Period) error {
 	for _, p := range choices[max(len(choices)-namedChoices, 0):] {
 		what := "has no snapshot"
 		if len(p.Bases) > 0 {
-			what = fmt.Sprintf("from %s to %s", text(p.from()), text(Later(p.from(), p.Until())))
+			what = fmt.Sprintf("from %s to its last change at %s, revision %d or later", text(p.from()), text(Later(p.from(), p.LastChange())), p.lastBase().Revision)
+		}
+		if parent := c.cluster(p.End().Origin).Parent; parent != 0 {
+			what += fmt.Sprintf(", restored from %016x", parent)
+		}
+		if p == c.running {
+			what = "this cluster, " + what
 		}
 		lines = append(lines, fmt.Sprintf("--position %v (%s)", p.End(), what))
 	}

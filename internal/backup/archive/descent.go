@@ -1,36 +1,123 @@
 package archive
 
-import "slices"
+import (
+	"context"
+	"slices"
+	"time"
+)
 
-// next returns the period that follows p: the next one of its cluster, or the first one of a cluster that has taken
-// its place. It returns nil for a side of a fork, and if the cluster went on after a copy was made of it.
-func (c *Catalog) next(p *Period) *Period {
-	own := c.cluster(p.End().Origin)
-	if i := slices.Index(own.Periods, p); i+1 < len(own.Periods) && !p.Fork {
-		return own.Periods[i+1]
+// clockSlack is the time by which a cluster may seem to end after a successor without claims has begun.
+const clockSlack = 10 * time.Second
+
+// order finds the period that follows each one. It reads a log only of a line that has grown since it was replaced, or
+// that has a fork. If that fails, the line remains a rival.
+func (c *Catalog) order(ctx context.Context) {
+	c.next = map[*Period]*Period{}
+	for _, own := range c.Clusters {
+		for i, p := range own.Periods {
+			if i+1 < len(own.Periods) && !p.Fork {
+				c.next[p] = own.Periods[i+1]
+			} else if c.next[p] = c.nextByTime(ctx, own, p); c.next[p] == nil {
+				c.next[p] = c.nextByClaim(ctx, own, p)
+			}
+		}
 	}
+}
+
+// nextByClaim returns the first line to which the line p has yielded, and still yields.
+func (c *Catalog) nextByClaim(ctx context.Context, own *Cluster, p *Period) *Period {
+	var won uint64
+	for _, x := range c.claims {
+		if x.kind == chosen && c.concerns(ctx, x, own, p) {
+			won = x.turn
+		}
+	}
+	for _, x := range c.claims {
+		winner := c.cluster(x.winner)
+		if x.kind != yields || x.turn <= won || winner == nil || !c.concerns(ctx, x, own, p) {
+			continue
+		}
+		choice, byHand := c.choiceOf(x)
+		if !byHand && c.objects(ctx, own, winner) || p.End().Index > x.at.Index && c.lastWrite(ctx, p).index > x.at.Index {
+			continue
+		}
+		for _, next := range winner.Periods {
+			if winner != own || next != p && byHand && c.concerns(ctx, choice, own, next) {
+				return next
+			}
+		}
+	}
+	return nil
+}
+
+// concerns reports whether a claim is about the line that ends with the period p of the cluster own.
+func (c *Catalog) concerns(ctx context.Context, x claim, own *Cluster, p *Period) bool {
+	if x.at.Origin != own.Origin || !own.forked() {
+		return x.at.Origin == own.Origin
+	}
+	has, _ := c.Has(ctx, p, x.at) // without the claim, a restore asks
+	return has
+}
+
+// choiceOf returns the choice to which a claim belongs. ok is false if it belongs to a restore.
+func (c *Catalog) choiceOf(x claim) (choice claim, ok bool) {
+	for _, choice := range c.claims {
+		if choice.kind == chosen && choice.turn == x.turn && choice.at.Origin == x.winner {
+			return choice, true
+		}
+	}
+	return claim{}, false
+}
+
+func (c *Catalog) noted(old *Cluster, kind noteKind, later *Cluster) bool {
+	return slices.Contains(c.notes, note{origin: old.Origin, kind: kind, other: later.Origin})
+}
+
+// objects reports whether a cluster has recorded that it runs beside a later one. Release 0.5 has only outlives for that.
+func (c *Catalog) objects(ctx context.Context, old, later *Cluster) bool {
+	return c.noted(old, rivals, later) || c.noted(old, outlives, later) && !c.lastWrite(ctx, old.last()).exact
+}
+
+// succeeds reports whether a restore has made a cluster the successor of an old one, whatever has happened since.
+func (c *Catalog) succeeds(later, old *Cluster) bool {
+	return later != old && later.Parent == old.Origin || c.replacesByTime(later, old) || slices.ContainsFunc(c.claims, func(x claim) bool {
+		_, byHand := c.choiceOf(x)
+		return x.kind == yields && x.at.Origin == old.Origin && x.winner == later.Origin && later != old && !byHand
+	})
+}
+
+// turn returns the turn in which a cluster has begun. It is 0 for the first one, and for those of releases 0.4 and 0.5.
+func (c *Catalog) turn(cluster *Cluster) (turn uint64) {
+	for _, x := range c.claims {
+		if x.kind == begins && x.at.Origin == cluster.Origin {
+			turn = x.turn
+		}
+	}
+	return turn
+}
+
+// nextByTime returns the first period of a cluster of release 0.4 or 0.5 that has taken the place of the line p. Those
+// releases have left nothing but times to show that p had ended.
+func (c *Catalog) nextByTime(ctx context.Context, own *Cluster, p *Period) *Period {
 	for _, later := range c.Clusters {
-		if c.replaces(later, own) && p.endsBefore(later.Periods[0]) {
+		reversed := slices.ContainsFunc(c.claims, func(x claim) bool { return x.at.Origin == later.Origin && x.winner == own.Origin })
+		if !reversed && c.replacesByTime(later, own) && p.endsBefore(later.Periods[0]) && !c.objects(ctx, own, later) {
 			return later.Periods[0]
 		}
 	}
 	return nil
 }
 
-// replaces reports whether a cluster takes the place of an old one, if that has ended before it.
+// replacesByTime reports whether a cluster without claims takes the place of an old one, if that has ended before it.
 //
-// A restored cluster takes the place of its parent, and of those that have run only between the two: a restore to a
-// wrong time, or an empty start by mistake.
-func (c *Catalog) replaces(later, old *Cluster) bool {
-	noted := func(kind noteKind) bool {
-		return slices.Contains(c.notes, note{origin: old.Origin, kind: kind, other: later.Origin})
-	}
-	if later == old || noted(outlives) {
+// It takes the place of its parent, and of those that have run only between the two.
+func (c *Catalog) replacesByTime(later, old *Cluster) bool {
+	if later == old || c.turn(later) != 0 {
 		return false
 	}
 	parent := c.cluster(later.Parent)
-	between := parent != nil && parent.last().endsBefore(old.Periods[0]) && !later.Periods[0].begun().Before(old.Periods[0].begun())
-	return old == parent || between || noted(precedes)
+	between := parent != nil && c.turn(old) == 0 && parent.last().endsBefore(old.Periods[0]) && !later.Periods[0].begun().Before(old.Periods[0].begun())
+	return old == parent || between || c.noted(old, precedes, later)
 }
 
 func (p *Period) endsBefore(next *Period) bool {
@@ -47,25 +134,27 @@ func (c *Catalog) periods() (all []*Period) {
 
 // ends returns the periods that no other one follows. Each has a newest state.
 func (c *Catalog) ends() []*Period {
-	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return c.next(p) != nil })
+	return slices.DeleteFunc(c.periods(), func(p *Period) bool { return c.next[p] != nil })
 }
 
 // bridges returns the notes that keep the order of the other clusters when a period is deleted.
-func (c *Catalog) bridges(gone *Period) (notes []note) {
-	rest := &Catalog{notes: c.notes}
+func (c *Catalog) bridges(ctx context.Context, gone *Period) (notes []note) {
+	rest := &Catalog{Archive: c.Archive, notes: c.notes, claims: c.claims}
 	for _, cluster := range c.Clusters {
 		periods := slices.DeleteFunc(slices.Clone(cluster.Periods), func(p *Period) bool { return p == gone })
 		if len(periods) > 0 {
 			rest.Clusters = append(rest.Clusters, &Cluster{cluster.Origin, cluster.Parent, periods})
 		}
 	}
+	rest.order(ctx)
 	for _, p := range rest.ends() {
-		next := c.next(p)
+		next := c.next[p]
 		if next == gone {
-			next = c.next(gone)
+			next = c.next[gone]
 		}
 		if next != nil && next.End().Origin != p.End().Origin {
-			notes = append(notes, note{origin: p.End().Origin, kind: precedes, other: next.End().Origin})
+			notes = append(notes, note{origin: p.End().Origin, kind: precedes, other: next.End().Origin},
+				claim{yields, p.End(), next.End().Origin, c.nextTurn()}.note())
 		}
 	}
 	return notes

@@ -13,9 +13,24 @@
 //   - Period: logs that continue each other, and the bases among them. It can be restored from its first base on.
 //   - Gap: entries between two periods of an origin, which the archive lacks.
 //   - Fork: periods of an origin that contradict each other. Two sides of a split cluster have written them.
+//   - Line: the last period of a cluster, or a side of a fork. Lines that yield to no other one are rivals.
+//   - Claim: a note that orders lines. The claims of one restore or one choice share a turn, which counts upwards.
 //   - Note: an object whose name states what bases and logs do not show, such as that a cluster has outlived its
-//     successor. Release 0.4 ignores notes.
+//     successor. Release 0.4 ignores notes, and 0.5 ignores claims.
 //   - Verdict: whether a restore without options would reach a position. A [Survey] finds it with [Catalog.Choose].
+//
+// # The newest state
+//
+// A restore without options takes the only line that does not yield. Claims decide that, and clocks do not:
+//
+//   - Before its first log, a restored cluster records where its parent ends, and the lines that came after the parent
+//     ([Archive.NoteBeginning]). They yield to it.
+//   - An operator can make all other lines yield to one ([Catalog.Prefer]). That ends the earlier claims against it.
+//   - A line stops yielding when it archives a write of a client after the recorded end ([Header.LastWrite]).
+//   - Unless an operator has decided, it also stops when it notes that it runs beside the successor ([Archive.NoteRival]).
+//
+// A line yields only to one with a later turn, so claims have no cycle. Restored clusters of releases 0.4 and 0.5 have
+// left no claims. Only for those, times still show whether the predecessor had ended.
 //
 // # Invariants
 //
@@ -32,8 +47,9 @@
 //	ORIGIN/base/INDEX-PRINT-REVISION-TIME-PARENT-RECIPIENTS
 //	ORIGIN/log/INDEX-PRINT-INDEX-PRINT-EARLIEST-LATEST
 //	note-ORIGIN-OTHER-INDEX-KIND
+//	note-ORIGIN-WINNER-INDEX-KIND-TURN-PRINT
 //
-// [Base], [Log] and note describe the fields. A log's name begins with its last position, so a listing can skip the older
+// [Base], [Log], note and claim describe the fields. A log's name begins with its last position, so a listing can skip the older
 // ones. Other names are ignored.
 //
 // # Contents

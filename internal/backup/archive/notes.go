@@ -15,6 +15,10 @@ type noteKind string
 const (
 	// outlives: the cluster still had a leader when the cluster note.other had begun.
 	outlives noteKind = "outlives"
+	// rivals: the cluster runs beside the cluster note.other, and has not merely booted for a moment.
+	rivals noteKind = "rivals"
+	// differs: the side that had the entry note.other does not lead to the period with the entry note.index.
+	differs noteKind = "differs"
 	// precedes: the cluster note.other has taken its place. The period that showed this was deleted.
 	precedes noteKind = "precedes"
 	// encrypts: logs up to the entry note.index, and later ones, may be for the recipients note.other.
@@ -82,9 +86,19 @@ func (a *Archive) Origins(ctx context.Context) ([]uint64, error) {
 	return t.origins, err
 }
 
-// NoteAlive records that a cluster still runs, so that no restore takes its successor in its place.
+// NoteAlive records that a cluster has had a quorum after its successor had begun.
 func (a *Archive) NoteAlive(ctx context.Context, origin, successor uint64) error {
 	return a.writeNote(ctx, note{origin: origin, kind: outlives, other: successor})
+}
+
+// NoteRival records that a cluster runs beside its successor, so that no restore takes that one in its place.
+func (a *Archive) NoteRival(ctx context.Context, origin, successor uint64) error {
+	return a.writeNote(ctx, note{origin: origin, kind: rivals, other: successor})
+}
+
+// NoteFork records that the entries up to own do not lead to a later position of their origin.
+func (a *Archive) NoteFork(ctx context.Context, own, later Position) error {
+	return a.writeNote(ctx, note{own.Origin, differs, own.Index, later.Index})
 }
 
 // NoteRecipients must be called before a leader adds logs to the period of the base b. If its recipients are not the

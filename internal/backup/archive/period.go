@@ -13,15 +13,14 @@ import (
 	"github.com/coordd/coordd/internal/tables/timeline"
 )
 
-// clockSlack is the time by which the end of a period may lie after the beginning of the next one without a fork.
-const clockSlack = 10 * time.Second
-
 // Period is a part of the history of a cluster without a gap. It has a base or a log.
 type Period struct {
 	Bases []Base // ascending
 	Logs  []Log  // ascending; each continues the one before it, and may repeat some of its entries
 	Spare []Log  // further logs, whose entries are in Logs or before them
 	Fork  bool   // another period of the origin contradicts this one
+
+	written write // result of lastWrite; zero until it is known
 }
 
 // First returns the index after which the logs begin.
@@ -166,7 +165,7 @@ func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period
 		}
 	}
 	slices.SortStableFunc(periods, func(a, b *Period) int { return cmp.Compare(a.End().Index, b.End().Index) })
-	markForks(periods)
+	markForks(periods, nil)
 	return periods, err
 }
 
@@ -252,11 +251,15 @@ func (a *Archive) attach(ctx context.Context, periods []*Period, b Base) ([]*Per
 	return periods, nil
 }
 
-// markForks marks the periods that have the same indexes, or whose times contradict the order of their indexes.
-func markForks(periods []*Period) {
+// markForks marks the periods that have the same indexes, or of which a leader has noted that they differ.
+func markForks(periods []*Period, notes []note) {
 	for i, early := range periods {
 		for _, late := range periods[i+1:] {
-			if late.First() < early.End().Index || late.End().Index == early.End().Index || !early.endsBefore(late) {
+			end := early.End()
+			if late.First() < end.Index || late.End().Index == end.Index || slices.ContainsFunc(notes, func(n note) bool {
+				return n.kind == differs && n.origin == end.Origin && early.First() <= n.other && n.other <= end.Index &&
+					late.First() <= n.index && n.index <= late.End().Index
+			}) {
 				early.Fork, late.Fork = true, true
 			}
 		}

@@ -81,7 +81,7 @@ func (s *Survey) catalog(ctx context.Context, a *Archive, own Position) (*Catalo
 	for _, origin := range t.origins {
 		clusters = append(clusters, s.known[origin].Cluster)
 	}
-	return newCatalog(a, clusters, t.notes), nil
+	return newCatalog(ctx, a, clusters, t.notes), nil
 }
 
 func (a *Archive) listWhole(ctx context.Context, origin uint64, check int) listed {
@@ -139,7 +139,7 @@ func (s *Survey) beginTurn(ctx context.Context) bool {
 // extend lists the cluster of a position from its newest known base on. If that shows anything but one period that
 // continues this base, it lists the whole cluster.
 func (s *Survey) extend(ctx context.Context, a *Archive, own Position) error {
-	if l, ok := s.known[own.Origin]; ok && len(l.Periods) > 0 && len(l.last().Bases) > 0 && !l.last().Fork {
+	if l, ok := s.known[own.Origin]; ok && len(l.Periods) > 0 && len(l.last().Bases) > 0 && !l.forked() {
 		old := l.last()
 		bases, err := a.Bases(ctx, own.Origin)
 		if err != nil {
@@ -169,12 +169,15 @@ func (s *Survey) keep(c *Catalog) {
 		s.known[l.Origin] = l
 	}
 	for _, cluster := range c.Clusters {
+		if cluster.forked() { // claims name its sides by positions
+			continue
+		}
 		for i, p := range cluster.Periods {
 			dated := max(len(p.Logs)-1, 0)
 			for dated > 0 && p.Logs[dated].Latest == 0 {
 				dated--
 			}
-			cluster.Periods[i] = &Period{Bases: p.Bases, Logs: slices.Clone(p.Logs[dated:]), Fork: p.Fork}
+			cluster.Periods[i] = &Period{Bases: p.Bases, Logs: slices.Clone(p.Logs[dated:]), written: p.written}
 		}
 	}
 }

@@ -107,11 +107,17 @@ func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff ti
 	if err != nil {
 		return err
 	}
+	t, err := a.listTop(ctx)
+	if err != nil {
+		return err
+	}
+	markForks(periods, t.notes)
 	var names []string
 	var logs []Log
 	for _, p := range periods {
 		if p.Fork {
-			return errors.New("nothing is deleted while the archive has a fork: see `coordd backup list`")
+			return errors.New("nothing is deleted while the archive has a fork: compare its sides in `coordd backup list`, " +
+				"and delete one when you are sure that nobody needs it")
 		}
 		for _, b := range p.Bases {
 			if b.At.Index < keep.At.Index {
@@ -131,10 +137,6 @@ func (a *Archive) Expire(ctx context.Context, bases []Base, keep Base, cutoff ti
 	}
 	if err := a.ReadBase(ctx, keep, nil); err != nil {
 		return fmt.Errorf("older objects are kept: %w", err)
-	}
-	t, err := a.listTop(ctx)
-	if err != nil {
-		return err
 	}
 	for _, n := range t.notes {
 		if n.kind == encrypts && n.origin == keep.At.Origin && n.index < keep.At.Index {
@@ -161,7 +163,7 @@ func (c *Catalog) Discard(ctx context.Context, p *Period) (int, error) {
 		}
 	}
 	names := slices.DeleteFunc(p.names(), func(name string) bool { return shared[name] })
-	for _, n := range c.bridges(p) {
+	for _, n := range c.bridges(ctx, p) {
 		if err := c.writeNote(ctx, n); err != nil {
 			return 0, err
 		}

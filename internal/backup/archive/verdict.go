@@ -17,17 +17,22 @@ type Verdict struct {
 
 	// Period has the position, or is nil. It may lack the logs before its last base.
 	Period *Period
+	// Mergeable has those logs of Period that no other side of a fork needs.
+	Mergeable *Period
+	// Beyond is the end of a later period of the same origin that is not known as a fork, or zero.
+	Beyond Position
 	// Lost is set if objects that lead to the position are missing or damaged. OtherKey is set if some are for other
 	// recipients. A new base cures both.
 	Lost     error
 	OtherKey bool
-	Fork     bool // the cluster of the position has one
+	Fork     bool // the cluster of the position has another side that has not yielded
 	Shared   bool // another cluster has a newest state
 	Plain    bool // a base of any cluster is not encrypted
-	// Successors are the clusters that seem to take the place of that of the position, see [Archive.NoteAlive].
-	Successors []uint64
-	Hollow     []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
-	Requests   int      // that the check has made
+	// Successors are the clusters that seem to take the place of that of the position, and lack [Archive.NoteAlive].
+	// Unopposed are those that lack [Archive.NoteRival].
+	Successors, Unopposed []uint64
+	Hollow                []uint64 // origins for [Archive.Prune], as `backup delete` of release 0.4 leaves them
+	Requests              int      // that the check has made
 }
 
 // Check makes the choice of a restore without options, and reads some of the objects that it needs. A position without
@@ -63,8 +68,11 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		return v
 	}
 	for _, later := range c.Clusters {
-		if c.replaces(later, own) {
+		if c.succeeds(later, own) && !c.noted(own, outlives, later) {
 			v.Successors = append(v.Successors, later.Origin)
+		}
+		if c.succeeds(later, own) && !c.noted(own, rivals, later) {
+			v.Unopposed = append(v.Unopposed, later.Origin)
 		}
 	}
 	for _, p := range own.Periods {
@@ -72,8 +80,14 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 		if err != nil {
 			return Verdict{Problem: err}
 		}
-		if v.Fork = v.Fork || p.Fork; has || want.Print == 0 {
+		if has || want.Print == 0 {
 			v.Period = p
+		}
+	}
+	v.Fork = slices.ContainsFunc(own.Periods, func(p *Period) bool { return p.Fork && p != v.Period && c.next[p] == nil })
+	if c.running = v.Period; v.Period != nil {
+		if v.Mergeable = own.unshared(v.Period); v.Period != own.last() && !v.Period.Fork {
+			v.Beyond = own.last().End()
 		}
 	}
 	var unusable error
@@ -91,10 +105,23 @@ func (s *Survey) judge(ctx context.Context, c *Catalog, want Position) (v Verdic
 	}
 	plan, err := c.Choose(ctx, Target{})
 	if err == nil && plan.Period != v.Period {
-		err = fmt.Errorf("a restore would choose the position %v, which another cluster has written", plan.Period.End())
+		lines := slices.DeleteFunc([]*Period{plan.Period, v.Period}, func(p *Period) bool { return p == nil })
+		err = c.undecided(fmt.Sprintf("a restore would choose the position %v, which another cluster has written", plan.Period.End()), lines)
 	}
 	if v.Problem = cmp.Or(v.Lost, err, unusable); v.Problem == nil {
 		v.Hollow = c.hollow
 	}
 	return v
+}
+
+// unshared returns p without the logs that another side of a fork may need.
+func (c *Cluster) unshared(p *Period) *Period {
+	if !p.Fork {
+		return p
+	}
+	logs := slices.Clone(p.Logs)
+	for _, other := range c.Periods {
+		logs = slices.DeleteFunc(logs, func(l Log) bool { return other != p && other.Fork && l.From.Index < other.End().Index })
+	}
+	return &Period{Logs: logs}
 }

@@ -36,17 +36,12 @@ func (e *exam) archive() {
 		}
 		if a.Fork {
 			e.add("archive-fork", Urgent, "Another side of this cluster, or a copy of a member, has written to the archive.",
-				"A restore must choose a side, an automatic one waits, and old objects are not deleted.",
-				list, Step{Text: "Stop the other side, and delete its period with `coordd backup delete` when you are sure that you do not need it."})
+				"A restore may need a choice or take the other side, and old objects are not deleted.", e.chooseLine(m, list)...)
 		}
 		if a.Shared {
 			e.add("archive-shared", Urgent, "The archive also has the newest state of another cluster.",
-				"This cluster may have started empty by mistake, or one of the two is a copy with the flags of the other. "+
-					"A restore must choose a cluster, and an automatic one waits.",
-				list, Step{Text: fmt.Sprintf("Decide which cluster owns this place: usually the first one in that list. The positions of this cluster "+
-					"begin with %016x. If it should have the data of the other one, restore those.", e.GetOrigin())},
-				Step{Text: "Otherwise give the cluster that does not own the place, which may be this one, another --backup-url. " +
-					"Then delete only its periods with `coordd backup delete`."})
+				"This cluster may have started empty or from old disks, or one of the two is a copy with the flags of the other. "+
+					"A restore may need a choice or take the other cluster.", e.chooseLine(m, list)...)
 		}
 		if a.GapUnixMs != 0 && m.since(a.GapUnixMs) < day {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
@@ -57,6 +52,19 @@ func (e *exam) archive() {
 				"The archive keeps growing.", Step{Text: "Correct that error. If an object is damaged, check what can be restored with `coordd backup verify`."})
 		}
 	}
+}
+
+// chooseLine returns the steps for an archive with several lines. Only the operator knows which one has the right data.
+func (e *exam) chooseLine(m *member, list Step) []Step {
+	lines := fmt.Sprintf("Compare the lines. The positions of this cluster begin with %016x.", e.GetOrigin())
+	if problem, _, _ := strings.Cut(m.problem(), "; `"); problem != "" {
+		lines += fmt.Sprintf(" %s reports: %s", m.name, sentence(problem))
+	}
+	return []Step{list, {Text: lines},
+		{Text: "See how the keys of a line differ with `coordd revert PREFIX --prefix --from-backup URL --position POSITION --dry-run`."},
+		{Text: "Stop the cluster that should not write here, which may be this one, or give it another --backup-url. " +
+			"Then run `coordd backup choose URL --position POSITION` for the line to keep. That deletes nothing, and you can choose again."},
+		{Text: "If this cluster should have the data of the other line, restore those."}}
 }
 
 // archiveVerdict reports the bad verdicts whose reasons have no finding of their own.

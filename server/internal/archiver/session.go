@@ -50,6 +50,7 @@ type progress struct {
 	period int              // counts those of the session; 0 until it has one
 	end    archive.Position // of the last log
 	seen   uint64           // index up to which all entries with data are in the logs
+	wrote  uint64           // index after which the logs have no write of a client
 	newest int64            // time of the last write in the logs
 	based  *archive.Base    // the last base; nil if there is none
 	bytes  int64            // size of the logs since that base
@@ -131,6 +132,11 @@ func (s *session) resume(ctx context.Context) error {
 			s.parent = cmp.Or(s.parent, b.Parent) // a member that has joined later may not know it
 		}
 	})
+	if len(periods) == 0 && len(bases) == 0 {
+		if err := s.Archive.NoteBeginning(ctx, s.origin, s.parent); err != nil {
+			return err
+		}
+	}
 	// All that this side has archived is then applied here, even if this member is not the leader any more.
 	if err := s.Member.CatchUp(ctx); err != nil {
 		return err
@@ -177,7 +183,7 @@ func (s *session) recent(ctx context.Context) ([]*archive.Period, []archive.Base
 
 // take continues a period.
 func (s *session) take(ctx context.Context, p *archive.Period) error {
-	next := progress{end: p.End(), seen: p.End().Index}
+	next := progress{end: p.End(), seen: p.End().Index, wrote: s.Archive.LastWrite(ctx, p)}
 	if last := p.LastChange(); !last.IsZero() {
 		next.newest = last.UnixMilli()
 	}
@@ -204,7 +210,7 @@ func (s *session) begin(ctx context.Context, index uint64) error {
 		}
 		if len(entries) > 0 && len(entries[0].GetData()) > 0 {
 			s.Logger.Info("beginning a period of the archive", zap.String("backup-url", s.Archive.Location), zap.Uint64("index", index))
-			return s.enter(ctx, progress{end: archive.Position{Origin: s.origin, Index: index - 1}, seen: index - 1})
+			return s.enter(ctx, progress{end: archive.Position{Origin: s.origin, Index: index - 1}, seen: index - 1, wrote: index - 1})
 		}
 	}
 }
@@ -271,7 +277,8 @@ func (s *session) writeLog(ctx context.Context) error {
 		s.locked(func() { s.seen = seen })
 		return nil
 	}
-	l, object, err := s.Archive.EncodeLog(s.header(p.end, entries), entries)
+	h := s.header(p, entries)
+	l, object, err := s.Archive.EncodeLog(h, entries)
 	if err != nil {
 		return err
 	}
@@ -282,7 +289,7 @@ func (s *session) writeLog(ctx context.Context) error {
 		return err
 	}
 	s.locked(func() {
-		s.end, s.seen = l.To, seen
+		s.end, s.seen, s.wrote = l.To, seen, h.LastWrite
 		s.add(l)
 		s.noteRestorable()
 	})
@@ -312,9 +319,16 @@ func (s *session) next(ctx context.Context, after uint64) (entries []*raftpb.Ent
 	return entries, seen, nil
 }
 
-// header returns the header of the log with the entries after a position.
-func (s *session) header(from archive.Position, entries []*raftpb.Entry) archive.Header {
-	h := archive.Header{From: from, WindowVersion: backend.WindowVersion}
+// header returns the header of the log with the entries that follow.
+func (s *session) header(p progress, entries []*raftpb.Entry) archive.Header {
+	from := p.end
+	h := archive.Header{From: from, LastWrite: max(p.wrote, 1), WindowVersion: backend.WindowVersion}
+	for _, e := range slices.Backward(entries) {
+		if apply.IsClientWrite(e) {
+			h.LastWrite = e.GetIndex()
+			break
+		}
+	}
 	for _, e := range entries {
 		if ms, ok := apply.StampOf(e); ok {
 			h.Marks = append(h.Marks, archive.Mark{Index: e.GetIndex(), UnixMs: max(ms, 1)})

@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type verdict struct {
 func (a *Archiver) judge(ctx context.Context) {
 	survey := &archive.Survey{Archive: a.Archive, Wait: a.Policy.Review / 4}
 	defer survey.Close()
+	beside := &company{review: a.Policy.Review}
 	for pause := poll; await(ctx, pause, a.recheck); pause = min(pause+pause/4, a.Policy.Review/30) {
 		var s *session
 		var last verdict
@@ -38,17 +40,17 @@ func (a *Archiver) judge(ctx context.Context) {
 		case s != nil:
 			if p := s.current(); p.based != nil && (due || p.based != s.judged) {
 				s.judged = p.based
-				s.check(ctx, survey, p)
+				s.check(ctx, survey, beside, p)
 			}
 		case a.Member.Votes() && (due || last.problem != nil):
-			a.checkAsFollower(ctx, survey, last)
+			a.checkAsFollower(ctx, survey, beside, last)
 		}
 	}
 }
 
 // checkAsFollower checks that this member sees the position that the leader has written. It repeats a bad verdict early
 // if the leader has a newer and better one.
-func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, last verdict) {
+func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, beside *company, last verdict) {
 	began := time.Now()
 	leader, err := a.Member.LeaderArchive(ctx)
 	switch {
@@ -66,6 +68,7 @@ func (a *Archiver) checkAsFollower(ctx context.Context, survey *archive.Survey, 
 	}
 	want.Origin, _ = a.Member.Origins() // release 0.4 names no position
 	v := survey.Check(ctx, want)
+	beside.rivals(v) // for the time when this member leads
 	if v.Lost != nil && !errors.Is(v.Lost, archive.ErrDamaged) {
 		v.Problem = fmt.Errorf("%w, so this member and the leader may see different places", v.Problem)
 	}
@@ -78,13 +81,13 @@ func goodSince(v *coorddpb.ArchiveVerdict, t time.Time) bool {
 }
 
 // check checks the position that this leader has written, and begins the cures that need no operator.
-func (s *session) check(ctx context.Context, survey *archive.Survey, was progress) {
+func (s *session) check(ctx context.Context, survey *archive.Survey, beside *company, was progress) {
 	began := time.Now()
 	v := survey.Check(ctx, was.end)
 	if v.Problem == nil && v.Period.End().Index > s.current().end.Index {
 		v.Fork, v.Problem = s.checkEnd(ctx, v.Period.End())
 	}
-	if err := s.noteAlive(ctx, v.Successors); err != nil {
+	if err := cmp.Or(s.noteAlive(ctx, v.Successors, s.Archive.NoteAlive), s.noteAlive(ctx, beside.rivals(v), s.Archive.NoteRival), s.noteFork(ctx, v)); err != nil {
 		v.Problem = errors.Join(v.Problem, err)
 	}
 	switch {
@@ -92,7 +95,7 @@ func (s *session) check(ctx context.Context, survey *archive.Survey, was progres
 		s.cure(was, v)
 	case v.Period != nil:
 		s.cures = cures{}
-		s.locked(func() { s.listed = &v })
+		s.locked(func() { s.listed = &archive.Verdict{Period: v.Mergeable, Hollow: v.Hollow} })
 		wakeup.Send(s.untidy)
 	}
 	s.conclude(ctx, began, v)
@@ -131,12 +134,23 @@ func (s *session) checkEnd(ctx context.Context, end archive.Position) (fork bool
 	return false, err
 }
 
+// noteFork records that a later period of this origin was written by a copy. A listing would show only a gap.
+func (s *session) noteFork(ctx context.Context, v archive.Verdict) error {
+	if v.Beyond == (archive.Position{}) {
+		return nil
+	}
+	if fork, err := s.checkEnd(ctx, v.Beyond); !fork {
+		return err
+	}
+	return s.Archive.NoteFork(ctx, v.Period.End(), v.Beyond)
+}
+
 // noteAlive records that this cluster has outlived its seeming successors, if it still has a quorum.
-func (s *session) noteAlive(ctx context.Context, successors []uint64) error {
+func (s *session) noteAlive(ctx context.Context, successors []uint64, note func(ctx context.Context, origin, successor uint64) error) error {
 	for _, successor := range successors {
 		err := s.Member.CatchUp(ctx)
 		if err == nil {
-			err = s.Archive.NoteAlive(ctx, s.origin, successor)
+			err = note(ctx, s.origin, successor)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot record in the archive that this cluster still runs: %w", err)

@@ -1,0 +1,101 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+func (c *Catalog) nextTurn() uint64 {
+	if len(c.claims) == 0 {
+		return 1
+	}
+	return c.claims[len(c.claims)-1].turn + 1
+}
+
+// NoteBeginning must be called before the first log of a cluster is written. parent is 0 unless it was restored.
+//
+// A restored cluster takes the place of its parent and of the lines that came after the parent: a restore to a wrong
+// time, or an empty start by mistake. Older lines remain rivals.
+func (a *Archive) NoteBeginning(ctx context.Context, origin, parent uint64) error {
+	c, err := a.Load(ctx)
+	if err != nil || len(c.Clusters) == 0 || c.cluster(origin) != nil {
+		return err
+	}
+	var passed []*Period
+	if from := c.cluster(parent); from != nil {
+		var heirs []*Period
+		for p := from.last(); p != nil && !slices.Contains(heirs, p); p = c.next[p] {
+			heirs = append(heirs, p)
+		}
+		passed = slices.DeleteFunc(c.ends(), func(p *Period) bool {
+			other := c.cluster(p.End().Origin)
+			return other != from && c.turn(other) <= c.turn(from) && !slices.Contains(heirs, p)
+		})
+	}
+	return c.writeTurn(ctx, claim{kind: begins, at: Position{Origin: origin}}, passed)
+}
+
+// Prefer makes the line with a position the one that a restore without options takes. It returns the end of that line,
+// and deletes nothing.
+func (c *Catalog) Prefer(ctx context.Context, at Position) (Position, error) {
+	lines := slices.DeleteFunc(c.periods(), func(p *Period) bool { return !p.Fork && p != c.cluster(p.End().Origin).last() })
+	var found []*Period
+	for _, p := range lines {
+		if has, err := c.Has(ctx, p, at); err != nil {
+			return Position{}, err
+		} else if has {
+			found = append(found, p)
+		}
+	}
+	switch {
+	case len(found) != 1:
+		return Position{}, c.refusal(fmt.Sprintf("the position %v is not in the last period of exactly one line", at), lines)
+	case len(found[0].Bases) == 0:
+		return Position{}, c.baseless(found[0])
+	}
+	end := found[0].End()
+	return end, c.writeTurn(ctx, claim{kind: chosen, at: end}, slices.DeleteFunc(lines, func(p *Period) bool { return p == found[0] }))
+}
+
+// writeTurn writes the claim of a winner, and then those of the lines that yield to it. So an interruption leaves rivals.
+func (c *Catalog) writeTurn(ctx context.Context, winner claim, losers []*Period) error {
+	winner.turn = c.nextTurn()
+	err := c.writeNote(ctx, winner.note())
+	for i := 0; i < len(losers) && err == nil; i++ {
+		err = c.writeNote(ctx, claim{yields, losers[i].End(), winner.at.Origin, winner.turn}.note())
+	}
+	return err
+}
+
+// write is the last write of a client in a period.
+type write struct {
+	index uint64 // no later entry is one
+	exact bool   // it was not estimated from the marks of release 0.4 or 0.5
+}
+
+// LastWrite returns an index after which a period has no write of a client. It needs no identity.
+func (a *Archive) LastWrite(ctx context.Context, p *Period) uint64 { return a.lastWrite(ctx, p).index }
+
+func (a *Archive) lastWrite(ctx context.Context, p *Period) write {
+	for i, l := range slices.Backward(p.Logs) {
+		if p.written.index != 0 || l.Latest == 0 && i < len(p.Logs)-1 {
+			continue
+		}
+		chunks, err := a.ReadLog(ctx, l, nil)
+		if err != nil {
+			return write{index: l.To.Index}
+		}
+		for _, c := range chunks {
+			if c.LastWrite != 0 {
+				p.written = write{c.LastWrite, true}
+			} else if len(c.Marks) > 0 {
+				p.written = write{index: c.Last()}
+			}
+		}
+	}
+	if p.written.index == 0 {
+		p.written.index = p.First()
+	}
+	return p.written
+}
