@@ -202,6 +202,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.use }} expires in {{ $value | humanizeDuration }}."
+      # The metric has only credentials in the last quarter of their lifetime, so short-lived ones may be renewed in time.
+      - alert: CoorddCredentialsExpire
+        expr: min by (job) (coordd_credentials_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a program uses credentials that {{ if gt $value 0.0 }}expire in {{ $value | humanizeDuration }}{{ else }}have expired{{ end }}."
       - alert: CoorddFilesLow
         expr: os_fd_used / os_fd_limit > 0.8
         for: 10m

@@ -71,6 +71,7 @@ tests:
       - {alertname: CoorddArchiveBehind, eval_time: 59m}
       - {alertname: CoorddArchiveFails, eval_time: 59m}
       - {alertname: CoorddCertificateExpires, eval_time: 59m}
+      - {alertname: CoorddCredentialsExpire, eval_time: 59m}
       - {alertname: CoorddFilesLow, eval_time: 59m}
       - {alertname: CoorddClientsLimited, eval_time: 59m}
 
@@ -442,6 +443,25 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a, use: clients}
             exp_annotations: {summary: "a: the certificate for clients expires in 1d 0h 0m 0s."}
+
+  - name: CoorddCredentialsExpire
+    interval: 1m
+    input_series:
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="a"}', values: '2592000 2592000 60 stale'}
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="b"}', values: '3e6 2505660 2505660 stale'}
+    alert_rule_test:
+      - {alertname: CoorddCredentialsExpire, eval_time: 0m}
+      - alertname: CoorddCredentialsExpire
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: a program uses credentials that expire in 29d 0h 0m 0s."}
+      - alertname: CoorddCredentialsExpire
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: a program uses credentials that have expired."}
+      - {alertname: CoorddCredentialsExpire, eval_time: 3m}
 
   - name: CoorddFilesLow
     interval: 1m

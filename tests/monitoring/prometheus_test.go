@@ -142,6 +142,7 @@ func work(t *testing.T, cl *cluster.Cluster) {
 
 // only explains the metrics that this cluster does not have.
 var only = map[string]string{
+	"coordd_credentials_expiry_timestamp_seconds":     "members whose clients have credentials that expire soon",
 	"coordd_tls_certificate_expiry_timestamp_seconds": "members with TLS; see TestExpiry in package embed",
 }
 
