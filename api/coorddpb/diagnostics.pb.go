@@ -94,7 +94,7 @@ func (x Symptom_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Symptom_Kind.Descriptor instead.
 func (Symptom_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9, 0}
 }
 
 // Phase is what the catch-up waits for.
@@ -155,7 +155,7 @@ func (x CatchUp_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatchUp_Phase.Descriptor instead.
 func (CatchUp_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10, 0}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12, 0}
 }
 
 // DescribeRequest asks for the state of all members.
@@ -319,6 +319,8 @@ type MemberDescription struct {
 	// clock_offset_ms is the time by which the clock of the member is at least ahead of that of the
 	// answering one. It is negative if the clock is behind.
 	ClockOffsetMs int64 `protobuf:"varint,5,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
+	// waiting is set if the member has no report, but runs and has said why it takes no part.
+	Waiting       *Waiting `protobuf:"bytes,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +390,60 @@ func (x *MemberDescription) GetClockOffsetMs() int64 {
 	return 0
 }
 
+func (x *MemberDescription) GetWaiting() *Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// Waiting describes a process that runs, but has not opened its member. It is also a detail of the
+// errors with which that process refuses the calls of other members.
+type Waiting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// reason is what the process waits for, as a clause for people. Details follow after a colon.
+	Reason        string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Waiting) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // StoredAlarm is an alarm in the replicated state.
 type StoredAlarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -403,7 +459,7 @@ type StoredAlarm struct {
 
 func (x *StoredAlarm) Reset() {
 	*x = StoredAlarm{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +471,7 @@ func (x *StoredAlarm) String() string {
 func (*StoredAlarm) ProtoMessage() {}
 
 func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[3]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +484,7 @@ func (x *StoredAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredAlarm.ProtoReflect.Descriptor instead.
 func (*StoredAlarm) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{3}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StoredAlarm) GetMemberId() uint64 {
@@ -535,14 +591,19 @@ type MemberReport struct {
 	DamagedFiles []string `protobuf:"bytes,70,rep,name=damaged_files,json=damagedFiles,proto3" json:"damaged_files,omitempty"`
 	// left_behind contains the replicas of the cluster from which its own was recovered or restored,
 	// as long as they have not joined it.
-	LeftBehind    []*FormerReplica `protobuf:"bytes,80,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
+	LeftBehind []*FormerReplica `protobuf:"bytes,80,rep,name=left_behind,json=leftBehind,proto3" json:"left_behind,omitempty"`
+	// crashes is the number of its recent runs in a row that have ended without an orderly stop. It
+	// returns to 0 when the member has run for five minutes.
+	Crashes uint32 `protobuf:"varint,100,opt,name=crashes,proto3" json:"crashes,omitempty"`
+	// crowding is set if the member has lacked room for connections of clients in the last ten minutes.
+	Crowding      *Crowding `protobuf:"bytes,101,opt,name=crowding,proto3" json:"crowding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MemberReport) Reset() {
 	*x = MemberReport{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +615,7 @@ func (x *MemberReport) String() string {
 func (*MemberReport) ProtoMessage() {}
 
 func (x *MemberReport) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[4]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +628,7 @@ func (x *MemberReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberReport.ProtoReflect.Descriptor instead.
 func (*MemberReport) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{4}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MemberReport) GetRelease() string {
@@ -815,6 +876,102 @@ func (x *MemberReport) GetLeftBehind() []*FormerReplica {
 	return nil
 }
 
+func (x *MemberReport) GetCrashes() uint32 {
+	if x != nil {
+		return x.Crashes
+	}
+	return 0
+}
+
+func (x *MemberReport) GetCrowding() *Crowding {
+	if x != nil {
+		return x.Crowding
+	}
+	return nil
+}
+
+// Crowding describes the last time at which a member was near its limit of open files.
+type Crowding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// client is the user or the address of the client with the most connections.
+	Client string `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// connections is the number of connections of that client.
+	Connections int64 `protobuf:"varint,2,opt,name=connections,proto3" json:"connections,omitempty"`
+	// total is the number of connections of all clients.
+	Total int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// file_limit is the number of files that the process may have open.
+	FileLimit int64 `protobuf:"varint,4,opt,name=file_limit,json=fileLimit,proto3" json:"file_limit,omitempty"`
+	// age_ms is the time since then.
+	AgeMs         int64 `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Crowding) Reset() {
+	*x = Crowding{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Crowding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Crowding) ProtoMessage() {}
+
+func (x *Crowding) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Crowding.ProtoReflect.Descriptor instead.
+func (*Crowding) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Crowding) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Crowding) GetConnections() int64 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *Crowding) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *Crowding) GetFileLimit() int64 {
+	if x != nil {
+		return x.FileLimit
+	}
+	return 0
+}
+
+func (x *Crowding) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 // FormerReplica is a replica of the cluster whose place another one has taken.
 type FormerReplica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -830,7 +987,7 @@ type FormerReplica struct {
 
 func (x *FormerReplica) Reset() {
 	*x = FormerReplica{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +999,7 @@ func (x *FormerReplica) String() string {
 func (*FormerReplica) ProtoMessage() {}
 
 func (x *FormerReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[5]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +1012,7 @@ func (x *FormerReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerReplica.ProtoReflect.Descriptor instead.
 func (*FormerReplica) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{5}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FormerReplica) GetName() string {
@@ -897,7 +1054,7 @@ type Fitness struct {
 
 func (x *Fitness) Reset() {
 	*x = Fitness{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -909,7 +1066,7 @@ func (x *Fitness) String() string {
 func (*Fitness) ProtoMessage() {}
 
 func (x *Fitness) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[6]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -922,7 +1079,7 @@ func (x *Fitness) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fitness.ProtoReflect.Descriptor instead.
 func (*Fitness) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{6}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Fitness) GetSymptoms() []*Symptom {
@@ -975,7 +1132,7 @@ type Symptom struct {
 
 func (x *Symptom) Reset() {
 	*x = Symptom{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1144,7 @@ func (x *Symptom) String() string {
 func (*Symptom) ProtoMessage() {}
 
 func (x *Symptom) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[7]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1157,7 @@ func (x *Symptom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Symptom.ProtoReflect.Descriptor instead.
 func (*Symptom) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{7}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Symptom) GetKind() Symptom_Kind {
@@ -1062,7 +1219,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1231,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[8]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1244,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{8}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LeaderMove) GetCause() *Symptom {
@@ -1135,7 +1292,7 @@ type Hold struct {
 
 func (x *Hold) Reset() {
 	*x = Hold{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +1304,7 @@ func (x *Hold) String() string {
 func (*Hold) ProtoMessage() {}
 
 func (x *Hold) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[9]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +1317,7 @@ func (x *Hold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hold.ProtoReflect.Descriptor instead.
 func (*Hold) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{9}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Hold) GetMember() uint64 {
@@ -1226,7 +1383,7 @@ type CatchUp struct {
 
 func (x *CatchUp) Reset() {
 	*x = CatchUp{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1395,7 @@ func (x *CatchUp) String() string {
 func (*CatchUp) ProtoMessage() {}
 
 func (x *CatchUp) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[10]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1408,7 @@ func (x *CatchUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
 func (*CatchUp) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{10}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CatchUp) GetMember() uint64 {
@@ -1356,7 +1513,7 @@ type ClientsAhead struct {
 
 func (x *ClientsAhead) Reset() {
 	*x = ClientsAhead{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1525,7 @@ func (x *ClientsAhead) String() string {
 func (*ClientsAhead) ProtoMessage() {}
 
 func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[11]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1538,7 @@ func (x *ClientsAhead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsAhead.ProtoReflect.Descriptor instead.
 func (*ClientsAhead) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{11}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClientsAhead) GetAgeMs() int64 {
@@ -1437,7 +1594,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1606,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[12]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1619,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{12}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Link) GetTo() uint64 {
@@ -1531,7 +1688,7 @@ type MemberCopy struct {
 
 func (x *MemberCopy) Reset() {
 	*x = MemberCopy{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1700,7 @@ func (x *MemberCopy) String() string {
 func (*MemberCopy) ProtoMessage() {}
 
 func (x *MemberCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[13]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1713,7 @@ func (x *MemberCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberCopy.ProtoReflect.Descriptor instead.
 func (*MemberCopy) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{13}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MemberCopy) GetPeerUrls() []string {
@@ -1622,7 +1779,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1791,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[14]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1804,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{14}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Sample) GetAgeMs() int64 {
@@ -1772,7 +1929,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1941,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[15]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1954,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{15}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Space) GetFileBytes() int64 {
@@ -1894,7 +2051,7 @@ type Backups struct {
 
 func (x *Backups) Reset() {
 	*x = Backups{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2063,7 @@ func (x *Backups) String() string {
 func (*Backups) ProtoMessage() {}
 
 func (x *Backups) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[16]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2076,7 @@ func (x *Backups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backups.ProtoReflect.Descriptor instead.
 func (*Backups) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{16}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Backups) GetIntervalMs() int64 {
@@ -2015,7 +2172,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2184,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[17]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2197,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{17}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Archive) GetLocation() string {
@@ -2184,7 +2341,7 @@ type ArchiveVerdict struct {
 
 func (x *ArchiveVerdict) Reset() {
 	*x = ArchiveVerdict{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2353,7 @@ func (x *ArchiveVerdict) String() string {
 func (*ArchiveVerdict) ProtoMessage() {}
 
 func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[18]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2366,7 @@ func (x *ArchiveVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveVerdict.ProtoReflect.Descriptor instead.
 func (*ArchiveVerdict) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{18}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ArchiveVerdict) GetProblem() string {
@@ -2267,7 +2424,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2436,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[19]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2449,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{19}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Refusal) GetClient() string {
@@ -2344,14 +2501,19 @@ type Setup struct {
 	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// credentials contains certificates of these secrets with which clients have connected, and which
 	// are not revoked. Those that expire first come first, and there are at most 256.
-	Credentials   []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	Credentials []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	// shared contains the settings that should be equal on all voters. It is empty for a release that
+	// does not report them.
+	Shared []*Setting `protobuf:"bytes,30,rep,name=shared,proto3" json:"shared,omitempty"`
+	// join contains the addresses in its --join.
+	Join          []string `protobuf:"bytes,31,rep,name=join,proto3" json:"join,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Setup) Reset() {
 	*x = Setup{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2363,7 +2525,7 @@ func (x *Setup) String() string {
 func (*Setup) ProtoMessage() {}
 
 func (x *Setup) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[20]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2376,7 +2538,7 @@ func (x *Setup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Setup.ProtoReflect.Descriptor instead.
 func (*Setup) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{20}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Setup) GetDataDir() string {
@@ -2477,6 +2639,84 @@ func (x *Setup) GetCredentials() []*UsedCredentials {
 	return nil
 }
 
+func (x *Setup) GetShared() []*Setting {
+	if x != nil {
+		return x.Shared
+	}
+	return nil
+}
+
+func (x *Setup) GetJoin() []string {
+	if x != nil {
+		return x.Join
+	}
+	return nil
+}
+
+// Setting is the value of a flag.
+type Setting struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// flag is the name of the flag, without dashes.
+	Flag string `protobuf:"bytes,1,opt,name=flag,proto3" json:"flag,omitempty"`
+	// value is the value that is in effect. Of a secret value, it is a hash.
+	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	// effect is a sentence about what happens if the voters differ in the value.
+	Effect        string `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Setting) Reset() {
+	*x = Setting{}
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Setting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Setting) ProtoMessage() {}
+
+func (x *Setting) ProtoReflect() protoreflect.Message {
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Setting.ProtoReflect.Descriptor instead.
+func (*Setting) Descriptor() ([]byte, []int) {
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Setting) GetFlag() string {
+	if x != nil {
+		return x.Flag
+	}
+	return ""
+}
+
+func (x *Setting) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Setting) GetEffect() string {
+	if x != nil {
+		return x.Effect
+	}
+	return ""
+}
+
 // UsedCredentials is a certificate that a client has used since the start of a member.
 type UsedCredentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2496,7 +2736,7 @@ type UsedCredentials struct {
 
 func (x *UsedCredentials) Reset() {
 	*x = UsedCredentials{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2748,7 @@ func (x *UsedCredentials) String() string {
 func (*UsedCredentials) ProtoMessage() {}
 
 func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[21]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2761,7 @@ func (x *UsedCredentials) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsedCredentials.ProtoReflect.Descriptor instead.
 func (*UsedCredentials) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{21}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UsedCredentials) GetUser() string {
@@ -2578,7 +2818,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2830,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[22]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2843,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{22}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Certificate) GetFile() string {
@@ -2655,7 +2895,7 @@ type ActivityRequest struct {
 
 func (x *ActivityRequest) Reset() {
 	*x = ActivityRequest{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2907,7 @@ func (x *ActivityRequest) String() string {
 func (*ActivityRequest) ProtoMessage() {}
 
 func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[23]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2920,7 @@ func (x *ActivityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityRequest.ProtoReflect.Descriptor instead.
 func (*ActivityRequest) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{23}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ActivityRequest) GetDurationMs() int64 {
@@ -2727,7 +2967,7 @@ type ActivityResponse struct {
 
 func (x *ActivityResponse) Reset() {
 	*x = ActivityResponse{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2739,7 +2979,7 @@ func (x *ActivityResponse) String() string {
 func (*ActivityResponse) ProtoMessage() {}
 
 func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[24]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2752,7 +2992,7 @@ func (x *ActivityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActivityResponse.ProtoReflect.Descriptor instead.
 func (*ActivityResponse) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{24}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ActivityResponse) GetHeader() *rpcpb.ResponseHeader {
@@ -2837,7 +3077,7 @@ type MethodActivity struct {
 
 func (x *MethodActivity) Reset() {
 	*x = MethodActivity{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +3089,7 @@ func (x *MethodActivity) String() string {
 func (*MethodActivity) ProtoMessage() {}
 
 func (x *MethodActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[25]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3102,7 @@ func (x *MethodActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodActivity.ProtoReflect.Descriptor instead.
 func (*MethodActivity) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{25}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MethodActivity) GetMethod() string {
@@ -2913,7 +3153,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3165,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_coordd_native_diagnostics_proto_msgTypes[26]
+	mi := &file_coordd_native_diagnostics_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3178,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{26}
+	return file_coordd_native_diagnostics_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Tally) GetName() []byte {
@@ -2971,18 +3211,20 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\n" +
 	"restricted\x18\a \x01(\bR\n" +
 	"restricted\x12,\n" +
-	"\x06quotas\x18\b \x03(\v2\x14.coordd.native.QuotaR\x06quotas\"\xd4\x01\n" +
+	"\x06quotas\x18\b \x03(\v2\x14.coordd.native.QuotaR\x06quotas\"\x86\x02\n" +
 	"\x11MemberDescription\x12*\n" +
 	"\x06member\x18\x01 \x01(\v2\x12.coordd.rpc.MemberR\x06member\x12\x1c\n" +
 	"\tpromoting\x18\x02 \x01(\bR\tpromoting\x123\n" +
 	"\x06report\x18\x03 \x01(\v2\x1b.coordd.native.MemberReportR\x06report\x12\x18\n" +
 	"\asilence\x18\x04 \x01(\tR\asilence\x12&\n" +
-	"\x0fclock_offset_ms\x18\x05 \x01(\x03R\rclockOffsetMs\"Z\n" +
+	"\x0fclock_offset_ms\x18\x05 \x01(\x03R\rclockOffsetMs\x120\n" +
+	"\awaiting\x18\x06 \x01(\v2\x16.coordd.native.WaitingR\awaiting\"!\n" +
+	"\aWaiting\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"Z\n" +
 	"\vStoredAlarm\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1a\n" +
-	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xd2\n" +
-	"\n" +
+	"\bcompared\x18\x03 \x01(\bR\bcompared\"\xa1\v\n" +
 	"\fMemberReport\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12(\n" +
 	"\x10max_format_level\x18\x02 \x01(\rR\x0emaxFormatLevel\x12\x1b\n" +
@@ -3020,7 +3262,16 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\afitness\x18@ \x01(\v2\x16.coordd.native.FitnessR\afitness\x12#\n" +
 	"\rdamaged_files\x18F \x03(\tR\fdamagedFiles\x12=\n" +
 	"\vleft_behind\x18P \x03(\v2\x1c.coordd.native.FormerReplicaR\n" +
-	"leftBehind\"T\n" +
+	"leftBehind\x12\x18\n" +
+	"\acrashes\x18d \x01(\rR\acrashes\x123\n" +
+	"\bcrowding\x18e \x01(\v2\x17.coordd.native.CrowdingR\bcrowding\"\x90\x01\n" +
+	"\bCrowding\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12 \n" +
+	"\vconnections\x18\x02 \x01(\x03R\vconnections\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\x12\x1d\n" +
+	"\n" +
+	"file_limit\x18\x04 \x01(\x03R\tfileLimit\x12\x15\n" +
+	"\x06age_ms\x18\x05 \x01(\x03R\x05ageMs\"T\n" +
 	"\rFormerReplica\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tpeer_urls\x18\x02 \x03(\tR\bpeerUrls\x12\x12\n" +
@@ -3177,7 +3428,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\x97\x04\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xdb\x04\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -3194,7 +3445,13 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
 	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
-	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\"\x9d\x01\n" +
+	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12.\n" +
+	"\x06shared\x18\x1e \x03(\v2\x16.coordd.native.SettingR\x06shared\x12\x12\n" +
+	"\x04join\x18\x1f \x03(\tR\x04join\"K\n" +
+	"\aSetting\x12\x12\n" +
+	"\x04flag\x18\x01 \x01(\tR\x04flag\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
+	"\x06effect\x18\x03 \x01(\tR\x06effect\"\x9d\x01\n" +
 	"\x0fUsedCredentials\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
@@ -3246,83 +3503,89 @@ func file_coordd_native_diagnostics_proto_rawDescGZIP() []byte {
 }
 
 var file_coordd_native_diagnostics_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_coordd_native_diagnostics_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_coordd_native_diagnostics_proto_goTypes = []any{
 	(Symptom_Kind)(0),            // 0: coordd.native.Symptom.Kind
 	(CatchUp_Phase)(0),           // 1: coordd.native.CatchUp.Phase
 	(*DescribeRequest)(nil),      // 2: coordd.native.DescribeRequest
 	(*DescribeResponse)(nil),     // 3: coordd.native.DescribeResponse
 	(*MemberDescription)(nil),    // 4: coordd.native.MemberDescription
-	(*StoredAlarm)(nil),          // 5: coordd.native.StoredAlarm
-	(*MemberReport)(nil),         // 6: coordd.native.MemberReport
-	(*FormerReplica)(nil),        // 7: coordd.native.FormerReplica
-	(*Fitness)(nil),              // 8: coordd.native.Fitness
-	(*Symptom)(nil),              // 9: coordd.native.Symptom
-	(*LeaderMove)(nil),           // 10: coordd.native.LeaderMove
-	(*Hold)(nil),                 // 11: coordd.native.Hold
-	(*CatchUp)(nil),              // 12: coordd.native.CatchUp
-	(*ClientsAhead)(nil),         // 13: coordd.native.ClientsAhead
-	(*Link)(nil),                 // 14: coordd.native.Link
-	(*MemberCopy)(nil),           // 15: coordd.native.MemberCopy
-	(*Sample)(nil),               // 16: coordd.native.Sample
-	(*Space)(nil),                // 17: coordd.native.Space
-	(*Backups)(nil),              // 18: coordd.native.Backups
-	(*Archive)(nil),              // 19: coordd.native.Archive
-	(*ArchiveVerdict)(nil),       // 20: coordd.native.ArchiveVerdict
-	(*Refusal)(nil),              // 21: coordd.native.Refusal
-	(*Setup)(nil),                // 22: coordd.native.Setup
-	(*UsedCredentials)(nil),      // 23: coordd.native.UsedCredentials
-	(*Certificate)(nil),          // 24: coordd.native.Certificate
-	(*ActivityRequest)(nil),      // 25: coordd.native.ActivityRequest
-	(*ActivityResponse)(nil),     // 26: coordd.native.ActivityResponse
-	(*MethodActivity)(nil),       // 27: coordd.native.MethodActivity
-	(*Tally)(nil),                // 28: coordd.native.Tally
-	(*rpcpb.ResponseHeader)(nil), // 29: coordd.rpc.ResponseHeader
-	(*Quota)(nil),                // 30: coordd.native.Quota
-	(*rpcpb.Member)(nil),         // 31: coordd.rpc.Member
+	(*Waiting)(nil),              // 5: coordd.native.Waiting
+	(*StoredAlarm)(nil),          // 6: coordd.native.StoredAlarm
+	(*MemberReport)(nil),         // 7: coordd.native.MemberReport
+	(*Crowding)(nil),             // 8: coordd.native.Crowding
+	(*FormerReplica)(nil),        // 9: coordd.native.FormerReplica
+	(*Fitness)(nil),              // 10: coordd.native.Fitness
+	(*Symptom)(nil),              // 11: coordd.native.Symptom
+	(*LeaderMove)(nil),           // 12: coordd.native.LeaderMove
+	(*Hold)(nil),                 // 13: coordd.native.Hold
+	(*CatchUp)(nil),              // 14: coordd.native.CatchUp
+	(*ClientsAhead)(nil),         // 15: coordd.native.ClientsAhead
+	(*Link)(nil),                 // 16: coordd.native.Link
+	(*MemberCopy)(nil),           // 17: coordd.native.MemberCopy
+	(*Sample)(nil),               // 18: coordd.native.Sample
+	(*Space)(nil),                // 19: coordd.native.Space
+	(*Backups)(nil),              // 20: coordd.native.Backups
+	(*Archive)(nil),              // 21: coordd.native.Archive
+	(*ArchiveVerdict)(nil),       // 22: coordd.native.ArchiveVerdict
+	(*Refusal)(nil),              // 23: coordd.native.Refusal
+	(*Setup)(nil),                // 24: coordd.native.Setup
+	(*Setting)(nil),              // 25: coordd.native.Setting
+	(*UsedCredentials)(nil),      // 26: coordd.native.UsedCredentials
+	(*Certificate)(nil),          // 27: coordd.native.Certificate
+	(*ActivityRequest)(nil),      // 28: coordd.native.ActivityRequest
+	(*ActivityResponse)(nil),     // 29: coordd.native.ActivityResponse
+	(*MethodActivity)(nil),       // 30: coordd.native.MethodActivity
+	(*Tally)(nil),                // 31: coordd.native.Tally
+	(*rpcpb.ResponseHeader)(nil), // 32: coordd.rpc.ResponseHeader
+	(*Quota)(nil),                // 33: coordd.native.Quota
+	(*rpcpb.Member)(nil),         // 34: coordd.rpc.Member
 }
 var file_coordd_native_diagnostics_proto_depIdxs = []int32{
-	29, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
+	32, // 0: coordd.native.DescribeResponse.header:type_name -> coordd.rpc.ResponseHeader
 	4,  // 1: coordd.native.DescribeResponse.members:type_name -> coordd.native.MemberDescription
-	5,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
-	30, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
-	31, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
-	6,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
-	15, // 6: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
-	14, // 7: coordd.native.MemberReport.links:type_name -> coordd.native.Link
-	16, // 8: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
-	17, // 9: coordd.native.MemberReport.space:type_name -> coordd.native.Space
-	18, // 10: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
-	21, // 11: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
-	22, // 12: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
-	28, // 13: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
-	13, // 14: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
-	12, // 15: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
-	11, // 16: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
-	8,  // 17: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
-	7,  // 18: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
-	9,  // 19: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
-	10, // 20: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
-	0,  // 21: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
-	9,  // 22: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
-	1,  // 23: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
-	19, // 24: coordd.native.Backups.archive:type_name -> coordd.native.Archive
-	20, // 25: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
-	24, // 26: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
-	23, // 27: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	29, // 28: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	27, // 29: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	28, // 30: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	28, // 31: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	28, // 32: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	28, // 33: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	28, // 34: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	28, // 35: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	6,  // 2: coordd.native.DescribeResponse.alarms:type_name -> coordd.native.StoredAlarm
+	33, // 3: coordd.native.DescribeResponse.quotas:type_name -> coordd.native.Quota
+	34, // 4: coordd.native.MemberDescription.member:type_name -> coordd.rpc.Member
+	7,  // 5: coordd.native.MemberDescription.report:type_name -> coordd.native.MemberReport
+	5,  // 6: coordd.native.MemberDescription.waiting:type_name -> coordd.native.Waiting
+	17, // 7: coordd.native.MemberReport.copies:type_name -> coordd.native.MemberCopy
+	16, // 8: coordd.native.MemberReport.links:type_name -> coordd.native.Link
+	18, // 9: coordd.native.MemberReport.samples:type_name -> coordd.native.Sample
+	19, // 10: coordd.native.MemberReport.space:type_name -> coordd.native.Space
+	20, // 11: coordd.native.MemberReport.backups:type_name -> coordd.native.Backups
+	23, // 12: coordd.native.MemberReport.refusals:type_name -> coordd.native.Refusal
+	24, // 13: coordd.native.MemberReport.setup:type_name -> coordd.native.Setup
+	31, // 14: coordd.native.MemberReport.slow_clients:type_name -> coordd.native.Tally
+	15, // 15: coordd.native.MemberReport.clients_ahead:type_name -> coordd.native.ClientsAhead
+	14, // 16: coordd.native.MemberReport.catch_ups:type_name -> coordd.native.CatchUp
+	13, // 17: coordd.native.MemberReport.holds:type_name -> coordd.native.Hold
+	10, // 18: coordd.native.MemberReport.fitness:type_name -> coordd.native.Fitness
+	9,  // 19: coordd.native.MemberReport.left_behind:type_name -> coordd.native.FormerReplica
+	8,  // 20: coordd.native.MemberReport.crowding:type_name -> coordd.native.Crowding
+	11, // 21: coordd.native.Fitness.symptoms:type_name -> coordd.native.Symptom
+	12, // 22: coordd.native.Fitness.moves:type_name -> coordd.native.LeaderMove
+	0,  // 23: coordd.native.Symptom.kind:type_name -> coordd.native.Symptom.Kind
+	11, // 24: coordd.native.LeaderMove.cause:type_name -> coordd.native.Symptom
+	1,  // 25: coordd.native.CatchUp.phase:type_name -> coordd.native.CatchUp.Phase
+	21, // 26: coordd.native.Backups.archive:type_name -> coordd.native.Archive
+	22, // 27: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
+	27, // 28: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
+	26, // 29: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
+	25, // 30: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	32, // 31: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	30, // 32: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	31, // 33: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	31, // 34: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	31, // 35: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	31, // 36: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	31, // 37: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	31, // 38: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }
@@ -3337,7 +3600,7 @@ func file_coordd_native_diagnostics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordd_native_diagnostics_proto_rawDesc), len(file_coordd_native_diagnostics_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
