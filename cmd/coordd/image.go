@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,9 @@ const (
 
 // etcdWorkDirs are the working directories in the releases of etcd's image.
 var etcdWorkDirs = []string{"/", "/var/lib/etcd"}
+
+// etcdVolume matches the usual mount points for the data of etcd.
+var etcdVolume = regexp.MustCompile(`^/(bitnami/etcd|etcd([-_]data)?|var/(lib/)?etcd)(/data)?$|\.etcd$`)
 
 // splitProgram returns the name of the program that a command line calls, and its arguments. etcd's
 // image has no entry point, so its commands begin with a program. Here that follows the entry point.
@@ -39,22 +43,47 @@ func splitProgram(args []string) (name string, rest []string) {
 // dataDir returns the data directory of a member.
 func dataDir(cfg *embed.Config) string { return cmp.Or(cfg.Dir, cfg.Name+".etcd") }
 
+// container is the file system of a process that may run in the image.
+type container struct {
+	root   string   // "/" but in tests
+	mounts []string // mount points below root; empty if they are unknown
+}
+
+// mounted reports whether a path is in a volume.
+func (c container) mounted(path string) bool {
+	path, _ = filepath.Abs(path) // without a working directory, the member fails anyway
+	return slices.ContainsFunc(c.mounts, func(m string) bool { return strings.HasPrefix(path+"/", m+"/") })
+}
+
+// loses reports whether this is the image, and dir vanishes with the container. Unlike a machine with the package,
+// the image has no shell.
+func (c container) loses(dir string) bool {
+	_, shell := os.Stat(filepath.Join(c.root, "bin/sh"))
+	_, home := os.Stat(filepath.Join(c.root, imageWorkDir))
+	return errors.Is(shell, fs.ErrNotExist) && home == nil && len(c.mounts) > 0 && !c.mounted(dir)
+}
+
 // checkVolumes returns an error if a member would start empty beside the volume of an image of etcd.
-// It does not choose that volume itself, since a takeover cannot be undone. root is "/" but in tests.
-func checkVolumes(root string, cfg *embed.Config) error {
-	dir, bitnami := dataDir(cfg), filepath.Join(root, bitnamiVolume, "data")
+// It does not choose that volume itself, since a takeover cannot be undone.
+func (c container) checkVolumes(cfg *embed.Config) error {
+	dir, bitnami := dataDir(cfg), filepath.Join(c.root, bitnamiVolume, "data")
 	if mayHaveData(dir) {
 		return nil
 	}
-	var others []string
+	var others []string // where etcd would have its data
 	_, err := os.Stat(filepath.Dir(bitnami))
 	mounted := err == nil
 	if mounted {
 		others = append(others, bitnami)
 	}
-	if wd, _ := os.Getwd(); wd == filepath.Join(root, imageWorkDir) && !filepath.IsAbs(dir) {
+	if wd, _ := os.Getwd(); wd == filepath.Join(c.root, imageWorkDir) && !filepath.IsAbs(dir) {
 		for _, wd := range etcdWorkDirs {
-			others = append(others, filepath.Join(root, wd, dir))
+			others = append(others, filepath.Join(c.root, wd, dir))
+		}
+	}
+	for _, m := range c.mounts {
+		if c.loses(dir) && etcdVolume.MatchString(filepath.Join("/", strings.TrimPrefix(m, c.root))) && (isEmpty(m) || mayHaveData(m)) { // others have settings or certificates
+			others = append(others, m)
 		}
 	}
 	if i := slices.IndexFunc(others, mayHaveData); i >= 0 {
@@ -65,7 +94,19 @@ func checkVolumes(root string, cfg *embed.Config) error {
 		return fmt.Errorf("this member would keep its data in %s, outside of the volume %s: set --data-dir or "+
 			"ETCD_DATA_DIR to %s (docs/migration.md#containers)", dir, filepath.Dir(bitnami), bitnami)
 	}
+	others = append(others, bitnami) // its volume may be a parent
+	if i := slices.IndexFunc(others, c.mounted); i >= 0 && c.loses(dir) {
+		return fmt.Errorf("this member would keep its data in %s, which vanishes with the container, and not in its volume: set --data-dir or "+
+			"ETCD_DATA_DIR to %s (docs/install.md#image)", dir, others[i])
+	}
 	return nil
+}
+
+// isEmpty reports whether dir is as empty as a new volume, or is closed to this user.
+func isEmpty(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	used := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name()[0] != '.' })
+	return !used && (err == nil || errors.Is(err, fs.ErrPermission))
 }
 
 // mayHaveData reports whether dir has the data of a member, or is closed to this user.

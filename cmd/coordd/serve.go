@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/embed/offsite"
+	"github.com/coordd/coordd/internal/disk/fstab"
 )
 
 // serve runs the server with its flags until ctx ends.
@@ -35,7 +36,8 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	case loaded.Version:
 		return printVersion(stdout, stderr, false)
 	}
-	if err := cmp.Or(checkMemory(loaded.Config.MemoryBytes), checkVolumes("/", loaded.Config)); err != nil {
+	image := container{"/", fstab.Mounted()}
+	if err := cmp.Or(checkMemory(loaded.Config.MemoryBytes), image.checkVolumes(loaded.Config)); err != nil {
 		return fail(stderr, err)
 	}
 	lg, closeLog, err := embed.NewLogger(loaded.Config.Log, stdout, stderr)
@@ -47,6 +49,9 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	loaded.Config.Archive.Driver = offsite.Driver()
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)
+	if dir := dataDir(loaded.Config); image.loses(dir) {
+		lg.Warn("the data directory is in no volume, so the data vanish with the container (docs/install.md#image)", zap.String("data-dir", dir))
+	}
 	loaded.Config.OnState = notifySystemd(ctx, lg)
 	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
 	tune := tuneGC(environ, dataDir(loaded.Config))

@@ -18,7 +18,7 @@ import (
 // disks, Unmounted finds nothing.
 func Unmounted(dir string) string {
 	dir = resolve(dir)
-	mounted := mountPoints("/proc/self/mountinfo", 4)
+	mounted := Mounted()
 	for _, point := range mountPoints("/etc/fstab", 1) {
 		if len(mounted) == 0 || slices.Contains(mounted, point) { // resolve could hang on a network disk
 			continue
@@ -30,6 +30,9 @@ func Unmounted(dir string) string {
 	}
 	return ""
 }
+
+// Mounted returns the mount points of this process, except for the root. The result is empty if they are unknown.
+func Mounted() []string { return mountPoints("/proc/self/mountinfo", 4) }
 
 // MountPoint returns the directory at which the file system of dir begins, or "" for the root. dir may be missing.
 func MountPoint(dir string) string {
