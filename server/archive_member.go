@@ -122,3 +122,17 @@ func (m archivedMember) Now() time.Time { return m.n.clock.Now() }
 func (m archivedMember) TrustsClock(ctx context.Context, within time.Duration) bool {
 	return len(m.n.data.Members().ConfState().GetVoters()) == 1 || retentionMember(m).TrustsClock(ctx, within)
 }
+
+// Retentions counts a voter of release 0.5 as unknown, since that release does not report its retention.
+func (m archivedMember) Retentions(ctx context.Context) (known []time.Duration, unknown []string) {
+	for _, d := range m.n.Describe(ctx).Members {
+		switch a := d.Report.GetBackups().GetArchive(); {
+		case d.Member.IsLearner, d.Report.GetRelease() != "" && a == nil:
+		case a.GetRetentionMs() == 0:
+			unknown = append(unknown, cmp.Or(d.Member.Name, member.ID(d.Member.ID).String()))
+		default:
+			known = append(known, time.Duration(max(a.RetentionMs, 0))*time.Millisecond)
+		}
+	}
+	return known, unknown
+}

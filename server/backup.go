@@ -64,6 +64,9 @@ type backupAttempt struct {
 // backups describes the backups of this member.
 func (n *Node) backups() *coorddpb.Backups {
 	b := &coorddpb.Backups{Archive: n.archiveReport()}
+	if b.Archive != nil {
+		b.Archive.RetentionMs = cmp.Or(n.cfg.Archive.Retention.Milliseconds(), -1)
+	}
 	for _, mistake := range n.cfg.Mistakes {
 		b.Mistakes = append(b.Mistakes, mistake.Error())
 	}

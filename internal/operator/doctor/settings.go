@@ -107,6 +107,59 @@ func (e *exam) heldLevel() {
 		"That keeps the way back to an older release open during an upgrade. The features of the higher levels are off until then (docs/upgrade.md).", next...)
 }
 
+// retentions reports voters that differ in the settings by which a leader deletes for all members.
+func (e *exam) retentions() {
+	e.compareVoters("backup-retention", "The leader keeps the archive for the longest of these times. A leader of release 0.5 uses its own.",
+		func(m *member) string {
+			switch ms := m.archive().GetRetentionMs(); {
+			case ms < 0:
+				return keepsAll
+			case ms > 0:
+				return period(ms)
+			}
+			return ""
+		})
+	e.compareVoters("auto-compaction-retention", "Each leader compacts by its own setting. So a change of the leader can delete history "+
+		"that watchers and reverts need, or let it fill the quota.",
+		func(m *member) string {
+			switch s := m.Report.GetSpace(); {
+			case s.GetRetainedRevisions() > 0:
+				return fmt.Sprintf("%d revisions", s.RetainedRevisions)
+			case s.GetRetainedMs() > 0:
+				return period(s.RetainedMs)
+			case s != nil && !s.AutoCompaction:
+				return keepsAll
+			}
+			return ""
+		})
+}
+
+// keepsAll describes the retention 0.
+const keepsAll = "0 (keeps everything)"
+
+// period returns a duration without rounding it.
+func period(ms int64) string {
+	if d := millis(ms); d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return millis(ms).String()
+}
+
+// compareVoters reports voters with different values of a flag. value returns "" if a voter has reported none.
+func (e *exam) compareVoters(flag, means string, value func(*member) string) {
+	var seen []string
+	for _, m := range e.voters() {
+		same := e.those(func(other *member) bool { return other.votes() && value(other) == value(m) })
+		if value(m) != "" && same[0] == m {
+			seen = append(seen, value(m)+" on "+names(same))
+		}
+	}
+	if len(seen) > 1 {
+		e.add(flag+"-differs", Advice, fmt.Sprintf("The voters differ in --%s: %s.", flag, strings.Join(seen, "; ")), means,
+			Step{"Give all voters the intended value, one after another. Before each restart, see which members may be restarted:", e.command("status")})
+	}
+}
+
 // clocks reports members whose clocks differ.
 func (e *exam) clocks() {
 	var seen []string

@@ -54,6 +54,9 @@ type Member interface {
 	Now() time.Time
 	// TrustsClock reports whether the clocks of most voters are that close to this one.
 	TrustsClock(ctx context.Context, within time.Duration) bool
+	// Retentions asks the voters for their [Policy.Retention]. It omits those without an archive. unknown names the voters
+	// that have announced nothing.
+	Retentions(ctx context.Context) (known []time.Duration, unknown []string)
 }
 
 // Policy configures an [Archiver]. "0 = x" names a default.

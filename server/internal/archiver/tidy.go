@@ -4,7 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/internal/backup/archive"
 )
@@ -29,7 +35,7 @@ func (s *session) tidy(ctx context.Context) {
 		var p progress
 		var listed *archive.Verdict
 		s.locked(func() { p, listed, s.listed = s.progress, s.listed, nil })
-		due := p.based != expired.based || s.Policy.Retention > 0 && time.Since(expired.at) >= every
+		due := p.based != expired.based || s.Policy.Retention > 0 && time.Since(expired.at) >= every || errors.Is(expired.err, errNotAgreed)
 		if p.based == nil || listed == nil && !due {
 			continue
 		}
@@ -60,20 +66,56 @@ func (s *session) merge(ctx context.Context, was progress, p *archive.Period, fr
 	return nil
 }
 
-// expire deletes what no restore within the retention needs.
+// errNotAgreed is the reason why old objects are kept while the retention of a voter is unknown.
+var errNotAgreed = errors.New("old objects are kept until all voters have announced their --backup-retention")
+
+// expire deletes what no restore within the longest retention of the voters needs. It asks them each time, since a
+// voter that is down may be the one with the right setting.
 func (s *session) expire(ctx context.Context, now time.Time) error {
 	if s.Policy.Retention == 0 {
 		return nil
 	}
+	known, unknown := s.Member.Retentions(ctx)
+	if slices.Contains(known, 0) {
+		return nil
+	}
+	retention := slices.Max(append(known, s.Policy.Retention))
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
 		return err
 	}
-	tolerance := s.Policy.Retention / 20
-	cutoff := now.Add(-s.Policy.Retention - tolerance)
+	tolerance := retention / 20
+	cutoff := now.Add(-retention - tolerance)
 	keep, ok := archive.Aged(bases, cutoff, now)
-	if !ok || keep.At.Index > s.current().end.Index || !s.Member.TrustsClock(ctx, tolerance) {
+	switch {
+	case !ok || keep.At.Index > s.current().end.Index:
+		return nil
+	case len(unknown) > 0:
+		return fmt.Errorf("%w: start, upgrade or remove %s", errNotAgreed, strings.Join(unknown, ", "))
+	case !s.Member.TrustsClock(ctx, tolerance):
 		return nil
 	}
-	return s.Archive.Expire(ctx, bases, keep, cutoff)
+	counted, store := *s.Archive, &countingStore{Store: s.Archive.Store}
+	counted.Store = store
+	err = counted.Expire(ctx, bases, keep, cutoff)
+	if n := store.deleted.Load(); n > 0 { // also before an error
+		s.Logger.Info("deleted old snapshots and logs from the archive", zap.String("backup-url", s.Archive.Location), zap.Int64("objects", n),
+			zap.Time("before", time.UnixMilli(keep.UnixMs)), zap.Int64("before-revision", keep.Revision),
+			zap.Stringer("longest-backup-retention", retention))
+	}
+	return err
+}
+
+// countingStore counts the objects that are deleted through it.
+type countingStore struct {
+	archive.Store
+	deleted atomic.Int64
+}
+
+func (c *countingStore) Delete(ctx context.Context, name string) error {
+	err := c.Store.Delete(ctx, name)
+	if err == nil {
+		c.deleted.Add(1)
+	}
+	return err
 }
