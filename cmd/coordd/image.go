@@ -81,8 +81,13 @@ func (c container) checkVolumes(cfg *embed.Config) error {
 			others = append(others, filepath.Join(c.root, wd, dir))
 		}
 	}
+	var empty []string
 	for _, m := range c.mounts {
-		if c.loses(dir) && etcdVolume.MatchString(filepath.Join("/", strings.TrimPrefix(m, c.root))) && (isEmpty(m) || mayHaveData(m)) { // others have settings or certificates
+		switch {
+		case !etcdVolume.MatchString(filepath.Join("/", strings.TrimPrefix(m, c.root))) || !c.loses(dir):
+		case isEmpty(m):
+			empty = append(empty, m)
+		case mayHaveData(m): // otherwise it has settings or certificates
 			others = append(others, m)
 		}
 	}
@@ -94,7 +99,7 @@ func (c container) checkVolumes(cfg *embed.Config) error {
 		return fmt.Errorf("this member would keep its data in %s, outside of the volume %s: set --data-dir or "+
 			"ETCD_DATA_DIR to %s (docs/migration.md#containers)", dir, filepath.Dir(bitnami), bitnami)
 	}
-	others = append(others, bitnami) // its volume may be a parent
+	others = append(append(others, empty...), bitnami) // Bitnami's volume may be a parent
 	if i := slices.IndexFunc(others, c.mounted); i >= 0 && c.loses(dir) {
 		return fmt.Errorf("this member would keep its data in %s, which vanishes with the container, and not in its volume: set --data-dir or "+
 			"ETCD_DATA_DIR to %s (docs/install.md#image)", dir, others[i])
