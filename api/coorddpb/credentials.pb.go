@@ -132,7 +132,10 @@ type GenerationResponse struct {
 	// header identifies the member and the revision that the response is from.
 	Header *rpcpb.ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	// generation has 32 hexadecimal digits. It is empty if the user has no valid credentials.
-	Generation    string `protobuf:"bytes,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation string `protobuf:"bytes,2,opt,name=generation,proto3" json:"generation,omitempty"`
+	// login is "certificate" for a user who was created without a password, and otherwise "password".
+	// Only Get sets it, from release 0.6 on.
+	Login         string `protobuf:"bytes,3,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -181,6 +184,13 @@ func (x *GenerationResponse) GetGeneration() string {
 	return ""
 }
 
+func (x *GenerationResponse) GetLogin() string {
+	if x != nil {
+		return x.Login
+	}
+	return ""
+}
+
 var File_coordd_native_credentials_proto protoreflect.FileDescriptor
 
 const file_coordd_native_credentials_proto_rawDesc = "" +
@@ -192,12 +202,13 @@ const file_coordd_native_credentials_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\tR\n" +
-	"generation\"h\n" +
+	"generation\"~\n" +
 	"\x12GenerationResponse\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.coordd.rpc.ResponseHeaderR\x06header\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\tR\n" +
-	"generationB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
+	"generation\x12\x14\n" +
+	"\x05login\x18\x03 \x01(\tR\x05loginB'Z%github.com/coordd/coordd/api/coorddpbb\x06proto3"
 
 var (
 	file_coordd_native_credentials_proto_rawDescOnce sync.Once

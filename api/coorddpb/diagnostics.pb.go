@@ -2500,8 +2500,11 @@ type Setup struct {
 	// secrets contains the public ids of its secrets, oldest first.
 	Secrets []string `protobuf:"bytes,13,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	// credentials contains certificates of these secrets with which clients have connected, and which
-	// are not revoked. Those that expire first come first, and there are at most 256.
+	// are not revoked. Replaced ones come last, and otherwise those that expire first come first. There
+	// are at most 1,000.
 	Credentials []*UsedCredentials `protobuf:"bytes,14,rep,name=credentials,proto3" json:"credentials,omitempty"`
+	// refused_credentials contains the certificate that the member has refused last, for each user.
+	RefusedCredentials []*UsedCredentials `protobuf:"bytes,15,rep,name=refused_credentials,json=refusedCredentials,proto3" json:"refused_credentials,omitempty"`
 	// shared contains the settings that should be equal on all voters. It is empty for a release that
 	// does not report them.
 	Shared []*Setting `protobuf:"bytes,30,rep,name=shared,proto3" json:"shared,omitempty"`
@@ -2639,6 +2642,13 @@ func (x *Setup) GetCredentials() []*UsedCredentials {
 	return nil
 }
 
+func (x *Setup) GetRefusedCredentials() []*UsedCredentials {
+	if x != nil {
+		return x.RefusedCredentials
+	}
+	return nil
+}
+
 func (x *Setup) GetShared() []*Setting {
 	if x != nil {
 		return x.Shared
@@ -2729,7 +2739,16 @@ type UsedCredentials struct {
 	// idle_ms is the time since a connection with it was last open, to within 2 seconds.
 	IdleMs int64 `protobuf:"varint,4,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
 	// lifetime_ms is the time from its issue to its expiry.
-	LifetimeMs    int64 `protobuf:"varint,5,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	LifetimeMs int64 `protobuf:"varint,5,opt,name=lifetime_ms,json=lifetimeMs,proto3" json:"lifetime_ms,omitempty"`
+	// used_for_ms is the time from its first use to its last. Release 0.5 omits this field and the next ones.
+	UsedForMs int64 `protobuf:"varint,6,opt,name=used_for_ms,json=usedForMs,proto3" json:"used_for_ms,omitempty"`
+	// open_for_ms is the time from the start of its newest connection to its last use.
+	OpenForMs int64 `protobuf:"varint,7,opt,name=open_for_ms,json=openForMs,proto3" json:"open_for_ms,omitempty"`
+	// pause_ms is the longest time between two uses.
+	PauseMs int64 `protobuf:"varint,8,opt,name=pause_ms,json=pauseMs,proto3" json:"pause_ms,omitempty"`
+	// refusal is "expired", "revoked" or "unknown secret" in refused_credentials. There, idle_ms is the
+	// time since the refusal.
+	Refusal       string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2797,6 +2816,34 @@ func (x *UsedCredentials) GetLifetimeMs() int64 {
 		return x.LifetimeMs
 	}
 	return 0
+}
+
+func (x *UsedCredentials) GetUsedForMs() int64 {
+	if x != nil {
+		return x.UsedForMs
+	}
+	return 0
+}
+
+func (x *UsedCredentials) GetOpenForMs() int64 {
+	if x != nil {
+		return x.OpenForMs
+	}
+	return 0
+}
+
+func (x *UsedCredentials) GetPauseMs() int64 {
+	if x != nil {
+		return x.PauseMs
+	}
+	return 0
+}
+
+func (x *UsedCredentials) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
 }
 
 // Certificate is a certificate that a member uses.
@@ -3428,7 +3475,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"plainParts\"5\n" +
 	"\aRefusal\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xdb\x04\n" +
+	"\x04flag\x18\x02 \x01(\tR\x04flag\"\xac\x05\n" +
 	"\x05Setup\x12\x19\n" +
 	"\bdata_dir\x18\x01 \x01(\tR\adataDir\x12\x17\n" +
 	"\awal_dir\x18\x02 \x01(\tR\x06walDir\x12\x1d\n" +
@@ -3445,20 +3492,25 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\ttls_error\x18\v \x01(\tR\btlsError\x125\n" +
 	"\x17clients_pass_as_members\x18\f \x01(\bR\x14clientsPassAsMembers\x12\x18\n" +
 	"\asecrets\x18\r \x03(\tR\asecrets\x12@\n" +
-	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12.\n" +
+	"\vcredentials\x18\x0e \x03(\v2\x1e.coordd.native.UsedCredentialsR\vcredentials\x12O\n" +
+	"\x13refused_credentials\x18\x0f \x03(\v2\x1e.coordd.native.UsedCredentialsR\x12refusedCredentials\x12.\n" +
 	"\x06shared\x18\x1e \x03(\v2\x16.coordd.native.SettingR\x06shared\x12\x12\n" +
 	"\x04join\x18\x1f \x03(\tR\x04join\"K\n" +
 	"\aSetting\x12\x12\n" +
 	"\x04flag\x18\x01 \x01(\tR\x04flag\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\x12\x16\n" +
-	"\x06effect\x18\x03 \x01(\tR\x06effect\"\x9d\x01\n" +
+	"\x06effect\x18\x03 \x01(\tR\x06effect\"\x92\x02\n" +
 	"\x0fUsedCredentials\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
 	"\x0eexpiry_unix_ms\x18\x03 \x01(\x03R\fexpiryUnixMs\x12\x17\n" +
 	"\aidle_ms\x18\x04 \x01(\x03R\x06idleMs\x12\x1f\n" +
 	"\vlifetime_ms\x18\x05 \x01(\x03R\n" +
-	"lifetimeMs\"\x9d\x01\n" +
+	"lifetimeMs\x12\x1e\n" +
+	"\vused_for_ms\x18\x06 \x01(\x03R\tusedForMs\x12\x1e\n" +
+	"\vopen_for_ms\x18\a \x01(\x03R\topenForMs\x12\x19\n" +
+	"\bpause_ms\x18\b \x01(\x03R\apauseMs\x12\x18\n" +
+	"\arefusal\x18\t \x01(\tR\arefusal\"\x9d\x01\n" +
 	"\vCertificate\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12$\n" +
@@ -3572,20 +3624,21 @@ var file_coordd_native_diagnostics_proto_depIdxs = []int32{
 	22, // 27: coordd.native.Archive.verdict:type_name -> coordd.native.ArchiveVerdict
 	27, // 28: coordd.native.Setup.certificates:type_name -> coordd.native.Certificate
 	26, // 29: coordd.native.Setup.credentials:type_name -> coordd.native.UsedCredentials
-	25, // 30: coordd.native.Setup.shared:type_name -> coordd.native.Setting
-	32, // 31: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
-	30, // 32: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
-	31, // 33: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
-	31, // 34: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
-	31, // 35: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
-	31, // 36: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
-	31, // 37: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
-	31, // 38: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	26, // 30: coordd.native.Setup.refused_credentials:type_name -> coordd.native.UsedCredentials
+	25, // 31: coordd.native.Setup.shared:type_name -> coordd.native.Setting
+	32, // 32: coordd.native.ActivityResponse.header:type_name -> coordd.rpc.ResponseHeader
+	30, // 33: coordd.native.ActivityResponse.methods:type_name -> coordd.native.MethodActivity
+	31, // 34: coordd.native.ActivityResponse.prefixes:type_name -> coordd.native.Tally
+	31, // 35: coordd.native.ActivityResponse.clients:type_name -> coordd.native.Tally
+	31, // 36: coordd.native.ActivityResponse.watches:type_name -> coordd.native.Tally
+	31, // 37: coordd.native.ActivityResponse.locks:type_name -> coordd.native.Tally
+	31, // 38: coordd.native.ActivityResponse.waiters:type_name -> coordd.native.Tally
+	31, // 39: coordd.native.ActivityResponse.queues:type_name -> coordd.native.Tally
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_coordd_native_diagnostics_proto_init() }

@@ -27,7 +27,11 @@ func (s credentialsService) Get(ctx context.Context, r *coorddpb.GenerationReque
 	if u == nil {
 		return nil, errs.ErrUserNotFound
 	}
-	return &coorddpb.GenerationResponse{Header: complete(s.auth.id, nil), Generation: u.Generation}, nil
+	login := "password"
+	if u.NoPassword {
+		login = "certificate"
+	}
+	return &coorddpb.GenerationResponse{Header: complete(s.auth.id, nil), Generation: u.Generation, Login: login}, nil
 }
 
 // Issue returns the generation of a user, and creates one if there is none. Each call proposes
