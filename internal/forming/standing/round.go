@@ -136,7 +136,7 @@ func (k *Keeper) ask(ctx context.Context, f facts, q question) answer {
 	if !a.Known && !a.Card.Copy && claims(a.Card, f.self) && a.Card.Process != f.self.Process { // an accepted caller calls only once
 		k.callers.add(a.URL, false, false)
 	}
-	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(a, id)
+	matters := kin && (f.fresh || slices.Contains(a.Card.Removed, f.self.MemberId)) || !kin && f.concerns(f.completed(a), id)
 	if matters && follows(a) {
 		if c, err := k.askOnce(ctx, q.to, &peerpb.InfoRequest{Confirmed: true}); err == nil {
 			a.Card, a.Confirmed = c, true

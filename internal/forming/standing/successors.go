@@ -48,20 +48,23 @@ func (k *Keeper) awaitArchive(ctx context.Context, answers []answer) {
 	}
 }
 
-// withSuccessors returns the facts with the successors in the archive. A card names only the last predecessor, so
-// the archive completes those that have come from our own addresses and settings.
+// withSuccessors returns the facts with the successors in the archive.
 func (f facts) withSuccessors(successors []Successor) facts {
-	if f.successors = successors; len(successors) == 0 {
-		return f
-	}
-	f.answers = slices.Clone(f.answers)
+	f.successors, f.answers = successors, slices.Clone(f.answers)
 	for i, a := range f.answers {
-		if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
-			f.answers[i].Card = proto.CloneOf(a.Card)
-			f.answers[i].Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin}
-		}
+		f.answers[i] = f.completed(a)
 	}
 	return f
+}
+
+// completed makes an answer from our own addresses and settings show what the archive knows: that its cluster is our
+// successor. A card names only the last predecessor.
+func (f facts) completed(a answer) answer {
+	if _, noted := f.noted(a.Card.GetOrigin()); noted && a.Known && !succeeds(a.Card, f.self) {
+		a.Card = proto.CloneOf(a.Card)
+		a.Card.Predecessor = &peerpb.Predecessor{Origin: f.self.Origin}
+	}
+	return a
 }
 
 // noted returns what the archive shows of the cluster with an origin.
