@@ -19,11 +19,12 @@ import (
 
 var errBucket = errors.New("sim: the bucket fails")
 
-// bucketWeather is what a bucket does to requests. The fields are probabilities.
+// bucketWeather is what a bucket does to requests. The numbers are probabilities.
 type bucketWeather struct {
 	fail  float64 // the request has no effect
 	stall float64 // it takes seconds, and a write takes effect even if its caller is gone
 	mute  float64 // it has its effect, but the answer is lost
+	hangs bool    // no request ends before the weather changes, unless its caller gives up
 }
 
 // bucket is a store of objects in memory.
@@ -46,6 +47,11 @@ func (b *bucket) set(f func()) {
 	f()
 }
 
+func (b *bucket) hanging() (hangs bool) {
+	b.set(func() { hangs = b.weather.hangs })
+	return hangs
+}
+
 // bucketLink implements [archive.Store] for one caller.
 type bucketLink struct {
 	*bucket
@@ -60,6 +66,11 @@ func (l bucketLink) request(ctx context.Context, effect func()) error {
 	}
 	if !l.alive() {
 		return errPowerOff
+	}
+	for l.hanging() {
+		if pause(ctx, 100*time.Millisecond); ctx.Err() != nil {
+			return ctx.Err()
+		}
 	}
 	var took time.Duration
 	var fails, mute bool

@@ -144,7 +144,17 @@
 // cluster's state. Then all voters are lost. They must not return with less than a founder or a replica can see, and
 // they must return after a good verdict.
 //
-// A sixth drill, [Sickness], holds one fault under a light load, and checks progress. The seeds
+// In a sixth drill, [Latecomers], all voters are lost once or twice, and new machines restore themselves, some with wrong
+// clocks. Then old disks return, which may be ahead of the archive. Each member has a client that writes and takes locks.
+//
+//   - If the old cluster can reach its successor, or the archive shows that it has taken its addresses, no revision or
+//     fencing token falls, and no lock is granted twice (latecomers.use). A majority of the successor keeps serving.
+//   - If a partition or an archive that hangs has hidden the successor at the start, the old cluster serves, and raises
+//     the alarm afterwards. The archive delays the start by at most archiveDelay.
+//   - Staging stops no restart of production. It has other addresses, or has begun while production served.
+//   - If the old cluster has taken no write, a plain restore gives the newest state of the successor (checkNewest).
+//
+// A seventh drill, [Sickness], holds one fault under a light load, and checks progress. The seeds
 // take sickCases in turn, and every third one has priorities.
 //
 //   - A slow leader hands over once within 4 s, and does not return while it is slow. If one of its

@@ -45,6 +45,7 @@ type network struct {
 	cuts     map[int]func(from, to uint64) bool
 	refusing map[int]bool      // the cuts that refuse connections; the others are silent
 	ended    map[string]uint64 // the machines whose process has ended, by peer URL
+	names    map[string]string // the peer URLs to which URLs with DNS names lead
 	held     map[uint64]*hold  // paused members
 	lost     int               // number of lost messages
 	carried  int
@@ -76,7 +77,7 @@ func (n *network) linkLocked(from, to uint64) *link {
 
 func newNetwork(seed uint64) *network {
 	return &network{
-		seed: seed, wake: make(chan struct{}, 1), links: map[[2]uint64]*link{},
+		seed: seed, wake: make(chan struct{}, 1), links: map[[2]uint64]*link{}, names: map[string]string{},
 		cuts: map[int]func(from, to uint64) bool{}, held: map[uint64]*hold{}, refusing: map[int]bool{}, ended: map[string]uint64{},
 	}
 }
@@ -124,10 +125,11 @@ func (n *network) paused(id uint64) <-chan struct{} {
 	return nil
 }
 
-// at returns the endpoint of the running member with a peer URL, or nil if there is none.
+// at returns the endpoint of the running member with a peer URL or a name for it, or nil if there is none.
 func (n *network) at(url string) *endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	url = cmp.Or(n.names[url], url)
 	for _, e := range n.endpoints {
 		if e.url == url {
 			return e

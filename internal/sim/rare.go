@@ -41,6 +41,9 @@ const (
 	verdictBad
 	comebackWaits
 	replicaSurvives
+	successorNoted
+	successorBehindNames
+	startWithoutArchive
 	quotaReached
 	replicaInstalls
 	leaderPreferred
@@ -101,6 +104,10 @@ var combinationNames = [combinations]string{
 	verdictBad:       "bad verdict on the archive",
 	comebackWaits:    "founders doubt their archive",
 	replicaSurvives:  "replica is ahead of the archive",
+
+	successorNoted:       "old disk stands aside for a successor that is down",
+	successorBehindNames: "old disk stands aside for a successor behind its names",
+	startWithoutArchive:  "start while the archive hangs",
 }
 
 // Rare counts how often each rare combination was reached.

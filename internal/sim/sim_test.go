@@ -103,7 +103,7 @@ func runDrills(t *testing.T, seed uint64, dir string) *Result {
 	if *spoil != "" { // a short time limit must end runSeed, also on a busy machine
 		return r
 	}
-	for i, drill := range []func(uint64, string) *Result{Sickness, Drill, Failover, CatchUp, Archiving, Careless} {
+	for i, drill := range []func(uint64, string) *Result{Sickness, Drill, Failover, CatchUp, Archiving, Careless, Latecomers} {
 		before := r.Stats
 		synctest.Test(t, func(*testing.T) { r = drill(seed, filepath.Join(dir, fmt.Sprint("drill", i))) })
 		if r.Stats.Add(before); len(r.Violations) > 0 {
