@@ -1,0 +1,39 @@
+package mutation
+
+// latecomerMutations returns bugs that show when old disks return after a restore. The drills must find each of them.
+func latecomerMutations() []Mutation {
+	const rivals, noted = "internal/forming/standing/rivals.go", "internal/forming/standing/successors.go"
+	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
+	return []Mutation{
+		{"drill-late-ignore-the-note", rivals,
+			"c.them.Noted && c.starting() && !c.outlived()",
+			"c.them.Noted && c.empty && !c.outlived()"},
+		{"drill-late-write-no-note", watch,
+			"origin == 0 || parent == 0 ||",
+			"origin != 0 || parent == 0 ||"},
+		{"drill-late-yield-to-any-successor", noted,
+			"{ return s.Here })",
+			"{ return true })"},
+		{"drill-late-ignore-outliving", rivals,
+			"	return s.Outlived\n",
+			"	return s.Outlived && c.empty\n"},
+		{"drill-late-ignore-join", "server/internal/admission/ask.go",
+			"Joined: true",
+			"Joined: false"},
+		{"drill-late-wait-without-a-limit", noted,
+			"rest := archiveWait - ",
+			"rest := 1000*archiveWait - "},
+		{"drill-late-wait-twice-as-long", noted,
+			"sleep(ctx, rest, k.looked)",
+			"sleep(ctx, 2*rest, k.looked)"},
+		{"drill-late-start-before-the-listing", noted,
+			`k.o.Archive == "" ||`,
+			`k.o.Archive != "" ||`},
+		{"drill-late-raise-no-alarm", rivals,
+			"decision{split: c.sharedWith(c.them)}",
+			"decision{notice: c.sharedWith(c.them)}"},
+		{"drill-late-know-only-the-next-generation", notes,
+			"cmp.Or(before.other, parent)",
+			"cmp.Or(parent, before.other)"},
+	}
+}
