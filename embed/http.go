@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/server/rpc"
 )
 
@@ -28,9 +29,21 @@ const maxHeaderBytes = 32 << 10
 // the peer, as in a gRPC call.
 func newHTTPServer(h http.Handler, errorLog *log.Logger) *http.Server {
 	return &http.Server{
-		Handler: limitBody(h), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, ErrorLog: errorLog,
+		Handler: countRequests(limitBody(h)), ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, ErrorLog: errorLog,
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return peer.NewContext(ctx, rpc.HTTPPeer(c)) },
 	}
+}
+
+// countRequests keeps the connection of a request from counting as idle.
+func countRequests(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if conn := connshare.FromContext(r.Context()); conn.Enter(false) == nil { // otherwise it is closed
+			defer conn.Leave(false)
+			h.ServeHTTP(w, r)
+		} else {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
 }
 
 // limitBody limits the time for reading the body of a request. http.Server.ReadTimeout would also

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -28,20 +29,30 @@ type listeners struct {
 	peer    []listener
 	clients []listener
 	metrics []listener
+	shares  *connshare.Table // has the connections of clients; nil without a limit
 }
 
 // limits are the connection limits of a node. Many clients must leave file descriptors for the
 // other members, for health checks on the metrics URLs, and for the node's own files. Nil means no
 // limit.
-type limits struct{ clients, peers, metrics *transport.Limit }
+type limits struct {
+	clients, peers, metrics *transport.Limit
+	shares                  *connshare.Table // divides clients
+}
+
+// openFilesLimit is replaced by tests.
+var openFilesLimit = transport.OpenFilesLimit
 
 // newLimits returns the limits for a process that may have the given number of open files. It
 // reserves up to 150 of them. Half of these are for connections from other members, and an eighth
 // is for connections to the metrics URLs. The rest is for files and connections to other members.
-func newLimits(files uint64) limits {
+func newLimits(files uint64, lg *zap.Logger) limits {
 	kept := int(min(150, files/4*3))
-	clients := int(min(files, 1<<20)) - kept
-	return limits{transport.NewLimit(max(clients, 1)), transport.NewLimit(max(kept/2, 1)), transport.NewLimit(max(kept/8, 1))}
+	clients := max(int(min(files, 1<<20))-kept, 1)
+	return limits{
+		transport.NewLimit(clients), transport.NewLimit(max(kept/2, 1)), transport.NewLimit(max(kept/8, 1)),
+		connshare.New(clients, int(min(files, 1<<30)), lg),
+	}
 }
 
 // bind opens all listeners of the configuration. After an error, none is open.
@@ -57,10 +68,13 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 		grpc = "grpc"
 	}
 	var limit limits
-	if files, known := transport.OpenFilesLimit(); known {
-		limit = newLimits(files)
+	var tracker transport.Tracker
+	if files, known := openFilesLimit(); known {
+		limit = newLimits(files, lg)
+		ls.shares, tracker = limit.shares, limit.shares
 	}
 	forClients := []transport.Option{transport.WithTLS(tls.clients), transport.WithReject(logRejections("client", lg))}
+	forAPI := append(slices.Clone(forClients), transport.WithTracker(tracker))
 	forPeers := []transport.Option{transport.WithTLS(tls.peers), transport.WithReject(logRejections("peer", lg)), transport.WithClientSAN(!c.PeerTLS.SkipClientSAN)}
 	for _, l := range []struct {
 		to      *[]listener
@@ -71,8 +85,8 @@ func bind(ctx context.Context, c *Config, tls security, lg *zap.Logger) (_ *list
 		options []transport.Option
 	}{
 		{&ls.peer, c.ListenPeerURLs, "", limit.peers, "configuring peer listeners", forPeers},
-		{&ls.clients, c.ListenClientURLs, grpc, limit.clients, "configuring client listeners", forClients},
-		{&ls.clients, c.ListenClientHTTPURLs, "http", limit.clients, "configuring HTTP client listeners", forClients},
+		{&ls.clients, c.ListenClientURLs, grpc, limit.clients, "configuring client listeners", forAPI},
+		{&ls.clients, c.ListenClientHTTPURLs, "http", limit.clients, "configuring HTTP client listeners", forAPI},
 		{&ls.metrics, c.ListenMetricsURLs, "metrics", limit.metrics, "configuring metrics listeners", forClients},
 	} {
 		if len(l.urls) > 0 {

@@ -29,6 +29,7 @@ var layers = []layer{
 	{"api", 1, "messages, services and errors that all other packages share"},
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
+	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
 	{"internal/operator/doctor", 2, "conclusions from descriptions of a cluster"},
 	{"internal/operator/locklist", 2, "lists of locks for the commands and the console"},
 	{"wal", 2, "the WAL, which stores uninterpreted bytes"},

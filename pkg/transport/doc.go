@@ -11,6 +11,7 @@
 //	Credentials()                lets a grpc.Server serve the connections that Accept returns
 //	Direct(conn)                 returns a connection that takes less processor time; Listen uses it
 //	NewLimit(n), WithLimit       one limit on the connections of several listeners
+//	WithTracker                  lets idle connections give way at that limit
 //	HungUp(conn)                 reports whether the other end has closed a connection, without reading
 //	OpenFilesLimit()             returns how many files and connections the process may have open
 //

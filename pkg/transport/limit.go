@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 )
 
 // Limit bounds the open connections of all listeners that share it; see [WithLimit].
@@ -20,28 +22,61 @@ type Limit struct {
 // NewLimit returns a limit of n connections, which must be positive.
 func NewLimit(n int) *Limit { return &Limit{slots: make(chan struct{}, n), from: map[string]int{}} }
 
+// Tracker knows which connections of a [Limit] are idle; see [WithTracker]. Any goroutine may call its methods.
+type Tracker interface {
+	// Track returns the connection that is used in the place of a new socket. MakeRoom calls release
+	// after it has closed that connection, which frees the slot at once.
+	Track(socket net.Conn, release func()) net.Conn
+	// MakeRoom closes some idle connections, and reports whether there were any.
+	MakeRoom() bool
+}
+
+// roomPoll is the interval at which a connection without a slot asks the Tracker again.
+const roomPoll = 50 * time.Millisecond
+
 // errDisplaced is the reason why a connection was closed while it was prepared.
 var errDisplaced = errors.New("transport: the client was too slow, and the limit of open connections is reached")
 
-// acquire waits for a slot. If there is none, it takes that of a connection in preparation. So
-// clients that send nothing do not keep others out. It reports false if closed is closed first.
-func (l *Limit) acquire(closed <-chan struct{}) bool {
-	select {
-	case l.slots <- struct{}{}:
-		return true
-	default:
-	}
-	for c := l.slowest(); c != nil; c = l.slowest() {
-		if c.displace() {
+// acquire waits for a slot. If there is none, it takes that of a connection that the tracker, which may
+// be nil, finds idle, or of one in preparation. So clients that send nothing do not keep others out. It
+// reports false if closed is closed first.
+func (l *Limit) acquire(tracker Tracker, closed <-chan struct{}) bool {
+	for {
+		select {
+		case l.slots <- struct{}{}:
 			return true
+		default:
+		}
+		var again <-chan time.Time
+		flooded := l.flooded()
+		if tracker != nil {
+			if !flooded && tracker.MakeRoom() {
+				continue
+			}
+			again = time.After(roomPoll)
+		}
+		if tracker == nil || flooded { // otherwise, a slow handshake becomes idle soon
+			for c := l.slowest(); c != nil; c = l.slowest() {
+				if c.displace() {
+					return true
+				}
+			}
+		}
+		select {
+		case l.slots <- struct{}{}:
+			return true
+		case <-again:
+		case <-closed:
+			return false
 		}
 	}
-	select {
-	case l.slots <- struct{}{}:
-		return true
-	case <-closed:
-		return false
-	}
+}
+
+// flooded reports whether the connections in preparation have more than a quarter of the slots.
+func (l *Limit) flooded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.unready.Len() > cap(l.slots)/4
 }
 
 // slowest removes a connection from the list of those in preparation, and returns it. It returns nil
@@ -100,22 +135,30 @@ func (l *Limit) removeLocked(e *list.Element) {
 // connections wait in the backlog.
 type limitedListener struct {
 	net.Listener
-	limit  *Limit
-	once   sync.Once
-	closed chan struct{}
+	limit   *Limit
+	tracker Tracker // may be nil
+	once    sync.Once
+	closed  chan struct{}
 }
 
 // Accept implements net.Listener.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
+	for errors.Is(err, syscall.EMFILE) && l.tracker != nil && l.tracker.MakeRoom() {
+		conn, err = l.Listener.Accept()
+	}
 	if err != nil {
 		return nil, err
 	}
-	if !l.limit.acquire(l.closed) {
+	if !l.limit.acquire(l.tracker, l.closed) {
 		_ = conn.Close() // nothing was written
 		return nil, &net.OpError{Op: "accept", Net: l.Addr().Network(), Addr: l.Addr(), Err: net.ErrClosed}
 	}
-	return &limitedConn{Conn: conn, limit: l.limit}, nil
+	c := &limitedConn{Conn: conn, limit: l.limit}
+	if l.tracker != nil {
+		c.Conn = l.tracker.Track(conn, c.release)
+	}
+	return c, nil
 }
 
 // Close implements net.Listener.
@@ -149,9 +192,12 @@ func limited(conn net.Conn) *limitedConn {
 // Close implements net.Conn.
 func (c *limitedConn) Close() error {
 	err := c.Conn.Close()
-	c.once.Do(func() { <-c.limit.slots })
+	c.release()
 	return err
 }
+
+// release frees the slot, unless it was given up before.
+func (c *limitedConn) release() { c.once.Do(func() { <-c.limit.slots }) }
 
 // displace closes the connection and leaves its slot to the caller. It reports false if the
 // connection was closed before.

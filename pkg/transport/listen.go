@@ -82,7 +82,7 @@ func Listen(ctx context.Context, rawURL string, opts ...Option) (net.Listener, e
 	}
 	ln = socketListener{ln, o.silence, o.plain}
 	if o.limit != nil {
-		ln = &limitedListener{Listener: ln, limit: o.limit, closed: make(chan struct{})}
+		ln = &limitedListener{Listener: ln, limit: o.limit, tracker: o.tracker, closed: make(chan struct{})}
 	}
 	if secure || o.tls != nil && o.clear {
 		ln = handshakes(ln, o)

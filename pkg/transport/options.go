@@ -20,6 +20,7 @@ type options struct {
 	reusePort bool
 	reuseAddr bool
 	limit     *Limit
+	tracker   Tracker
 	plain     bool
 	timeout   time.Duration
 	reject    func(Rejection)
@@ -75,6 +76,10 @@ func WithReuseAddress(on bool) Option { return func(o *options) { o.reuseAddr = 
 // first bytes are missing. If there is none, it waits until a connection is closed. Nil means no
 // limit. For [Listen].
 func WithLimit(l *Limit) Option { return func(o *options) { o.limit = l } }
+
+// WithTracker lets idle connections give way when the limit of [WithLimit] is reached, or when the
+// process has no file descriptor left. Nil means that they stay. For [Listen].
+func WithTracker(t Tracker) Option { return func(o *options) { o.tracker = t } }
 
 // WithPlainSockets makes Accept return ordinary connections instead of those of [Direct]. For
 // [Listen].

@@ -67,6 +67,9 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 		if m.Report != nil {
 			m.Report.Setup, m.Report.SlowClients = nil, nil
 		}
+		if crowding := m.Report.GetCrowding(); crowding != nil {
+			crowding.Client = ""
+		}
 		for _, refusal := range m.Report.GetRefusals() {
 			refusal.Client = ""
 		}

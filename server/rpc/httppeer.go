@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -16,6 +17,9 @@ type httpAddr struct {
 
 // close closes the connection.
 func (a httpAddr) close() error { return a.conn.Close() }
+
+// Shared is for [connshare.FromContext].
+func (a httpAddr) Shared() *connshare.Conn { return connshare.Of(a.conn) }
 
 // HungUp reports whether the client has closed the connection.
 func (a httpAddr) HungUp() bool { return transport.HungUp(a.conn) }

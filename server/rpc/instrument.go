@@ -17,6 +17,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/trace"
 	"github.com/coordd/coordd/server/audit"
 	"github.com/coordd/coordd/server/internal/activity"
@@ -141,6 +142,12 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		if c.who == nil && c.users.Enabled {
 			c.ctx, c.who = h.identify(ctx, m)
 		}
+		if c.who == nil {
+			conn, lasting := h.connection(c.ctx, m), m.waits && !m.diagnostic
+			if c.who = conn.Enter(lasting); c.who == nil {
+				defer conn.Leave(lasting)
+			}
+		}
 		reply, err := next(srv, c.ctx, c.read, interceptor)
 		err = c.recheck(err)
 		if !c.users.Enabled && errors.Is(err, errs.ErrUserEmpty) && h.rights.Users().Enabled {
@@ -153,6 +160,21 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		c.end(reply, err)
 		return reply, err
 	}
+}
+
+// connection returns the connection of a call, or nil. It assigns the connection to its first user.
+func (h *handlers) connection(ctx context.Context, m *method) *connshare.Conn {
+	conn := connshare.FromContext(ctx)
+	if conn.Anonymous() {
+		user := auth.FromContext(ctx).User
+		if user == "" && m.stream && h.rights.Users().Enabled { // some streams identify their caller later or never
+			if c, err := h.caller(ctx); err == nil {
+				user = c.User
+			}
+		}
+		conn.SetUser(user)
+	}
+	return conn
 }
 
 // decode decodes the request, counts it, and returns the error of the gate.
@@ -272,6 +294,12 @@ func (h *handlers) stream(m *method, srv any, stream grpc.ServerStream, next grp
 	}
 	users := h.rights.Users()
 	ctx, who := h.identify(ctx, m)
+	if conn := h.connection(ctx, m); !m.carrier { // the calls in a batch count by themselves
+		if err := conn.Enter(true); err != nil {
+			return err
+		}
+		defer conn.Leave(true)
+	}
 	from, err := h.limits.enter(ctx, m, nil)
 	if err != nil {
 		return m.status(err)

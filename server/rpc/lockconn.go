@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/internal/base/connshare"
 	"github.com/coordd/coordd/pkg/budget"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/server/lock"
@@ -69,6 +70,7 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 		return conn, info, err
 	}
 	tracked := &trackedConn{pingConn: newPingConn(conn), in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
+	tracked.shared = connshare.Of(raw)
 	tracked.long = budget.Sender{Steps: t.steps, Client: tracked.host}
 	tracked.alive, tracked.end = context.WithCancel(context.Background())
 	if !t.open.add(tracked) {
@@ -101,13 +103,14 @@ func (o *openConns) remove(c *trackedConn) {
 // trackedConn is a connection that cancels a context when it is closed.
 type trackedConn struct {
 	*pingConn
-	in    *openConns
-	since time.Time
-	host  string          // see transport.Origin
-	alive context.Context // ends when the connection is closed
-	end   context.CancelFunc
-	long  budget.Sender
-	fate  atomic.Int32 // 0 at first, then withLocks or dismissed
+	in     *openConns
+	since  time.Time
+	host   string          // see transport.Origin
+	alive  context.Context // ends when the connection is closed
+	end    context.CancelFunc
+	long   budget.Sender
+	shared *connshare.Conn // may be nil
+	fate   atomic.Int32    // 0 at first, then withLocks or dismissed
 }
 
 // The fates of a connection. They exclude each other, see dismiss.
@@ -128,6 +131,9 @@ func (c *trackedConn) Write(p []byte) (n int, err error) {
 	if len(p) < longWrite {
 		return c.pingConn.Write(p)
 	}
+	if c.shared.Enter(false) == nil { // a large response outlasts its call
+		defer c.shared.Leave(false)
+	}
 	c.long.Do(func() { n, err = c.pingConn.Write(p) })
 	return n, err
 }
@@ -145,6 +151,9 @@ type trackedAddr struct {
 	conn *trackedConn
 }
 
+// Shared is for [connshare.FromContext].
+func (a trackedAddr) Shared() *connshare.Conn { return a.conn.shared }
+
 // close closes the connection.
 func (a trackedAddr) close() error { return a.conn.Close() }
 
@@ -156,6 +165,11 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 		return lock.Connection{Alive: context.Background()}, nil
 	}
 	if a, ok := p.Addr.(trackedAddr); ok {
+		if a.conn.fate.Load() == 0 {
+			if err := a.conn.shared.Enter(true); err != nil { // never left, because closing the connection releases its locks
+				return lock.Connection{}, err
+			}
+		}
 		if a.conn.fate.CompareAndSwap(0, withLocks); a.conn.fate.Load() == dismissed {
 			return lock.Connection{}, errs.Refusal("it has asked this client to connect again")
 		}

@@ -128,6 +128,9 @@ func TestFindings(t *testing.T) {
 		change func(d described)
 	}{
 		{"", func(described) {}},
+		{"urgent connections-near-limit: m2 was near its limit of 512 open files 3 s ago. Of 362 connections, user bank had the most: 360.", func(d described) {
+			d.Members[1].Report.Crowding = &coorddpb.Crowding{Client: "user bank", Connections: 360, Total: 362, FileLimit: 512, AgeMs: 3000}
+		}},
 		{"advice clocks-differ: The clock of m2 is 5 s behind that of m1.", func(d described) { d.Members[1].ClockOffsetMs = -5000 }},
 		{"", func(d described) { d.Members[1].ClockOffsetMs = 900 }},
 		{"advice compaction-waits: A compaction on m2 has waited for", func(d described) {

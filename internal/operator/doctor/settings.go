@@ -269,6 +269,7 @@ func (e *exam) plainLinks() {
 
 // clients reports clients that do not keep up, or have reached a limit.
 func (e *exam) clients() {
+	e.crowding()
 	for _, m := range e.members {
 		top := e.at(m.Member.GetClientURLs(), "top")
 		// A new watcher is behind while it reads the history.

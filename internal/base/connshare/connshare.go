@@ -1,0 +1,299 @@
+// Package connshare divides the connections that a member may have open among its clients. So a
+// client that leaks connections does not keep the others out. Far from the limit, it only counts.
+//
+// The client of a connection is the first user that has called on it, or else its address. A
+// connection is idle if it has had no call for [grace], also if it has never finished a handshake.
+// It is held while it has a lasting call, such as a watch, a keep-alive or a lock.
+//
+// # Rules
+//
+//   - If a new connection finds no room, or the process has few file descriptors left, idle
+//     connections are closed. Those of the clients with the most connections go first.
+//   - A connection with a call is never closed. If none is idle, the new connection waits.
+//   - A client may hold one more connection only while it holds fewer than [greed] times as many as
+//     nobody holds. So lasting calls leave room for other clients, and always for short calls.
+//
+// The package has no goroutines. Table.mu is not held while a connection is closed or the log is
+// written. A short call takes no lock.
+package connshare
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/pkg/transport"
+)
+
+const (
+	grace      = 250 * time.Millisecond // for the first call on a connection, and for sending a response
+	greed      = 16                     // one client can hold 16/17 of the connections
+	shortCalls = 4                      // number of connections that are never held
+	spareFiles = 32                     // number of free descriptors below which idle connections are closed
+	reportAge  = 10 * time.Minute       // for which a lack of room is reported
+	closing    = math.MinInt32 / 2      // Conn.calls of a connection that MakeRoom has chosen
+)
+
+// Table has the connections of all clients. It implements [transport.Tracker]. Any goroutine may use it.
+type Table struct {
+	room, files int
+	lg          *zap.Logger
+	began       time.Time
+	warnings    rate.Sometimes
+
+	mu       sync.Mutex // guards the fields below
+	all      map[*Conn]struct{}
+	held     int
+	heldBy   map[string]int
+	nextScan time.Time          // until which MakeRoom expects no idle connection
+	crowding *coorddpb.Crowding // nil before the first lack of room
+	crowded  time.Time          // of crowding
+}
+
+// New returns a table for room connections, in a process that may open the given number of files.
+func New(room, files int, lg *zap.Logger) *Table {
+	return &Table{
+		room: room, files: files, lg: lg, began: time.Now(), warnings: rate.Sometimes{Interval: time.Minute},
+		all: map[*Conn]struct{}{}, heldBy: map[string]int{},
+	}
+}
+
+// Conn is a connection in a table. Any goroutine may use it. Enter and Leave accept a nil Conn.
+type Conn struct {
+	net.Conn
+	t       *Table
+	release func() // frees the slot
+	host    string
+	user    atomic.Pointer[string]
+	calls   atomic.Int32
+	used    atomic.Int64 // time of the end of the last call, since Table.began
+
+	lasting int    // guarded by t.mu; number of lasting calls
+	holder  string // guarded by t.mu; the key in heldBy, or "" if the connection is not held
+}
+
+// Track implements [transport.Tracker].
+func (t *Table) Track(socket net.Conn, release func()) net.Conn {
+	c := &Conn{Conn: socket, t: t, release: release, host: transport.Origin(socket.RemoteAddr())}
+	c.used.Store(int64(time.Since(t.began)))
+	// A new descriptor has the lowest free number. So it also shows the files of an embedding program.
+	if raw, ok := find[syscall.Conn](socket); ok {
+		var number int
+		if raw, err := raw.SyscallConn(); err == nil && raw.Control(func(fd uintptr) { number = int(fd) }) == nil && number >= t.files-spareFiles {
+			t.MakeRoom()
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.all[c] = struct{}{}
+	return c
+}
+
+// MakeRoom implements [transport.Tracker]. It closes up to 1/64 of the connections, since it looks at all of them.
+func (t *Table) MakeRoom() bool {
+	t.mu.Lock()
+	if time.Now().Before(t.nextScan) {
+		t.mu.Unlock()
+		return false
+	}
+	type candidate struct {
+		*Conn
+		rank int
+		used int64
+	}
+	var idle []candidate
+	counts, before := t.countLocked(), int64(time.Since(t.began)-grace)
+	for c := range t.all {
+		if c.calls.Load() == 0 && c.used.Load() <= before {
+			idle = append(idle, candidate{c, counts[c.client()], c.used.Load()})
+		}
+	}
+	if len(idle) == 0 {
+		t.nextScan = time.Now().Add(grace / 5)
+	}
+	batch := len(t.all)/64 + 1
+	t.mu.Unlock()
+	t.warn()
+	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Or(b.rank-a.rank, cmp.Compare(a.used, b.used)) })
+	freed := false
+	for _, c := range idle[:min(batch, len(idle))] {
+		if c.rank == idle[0].rank && c.calls.CompareAndSwap(0, closing) {
+			_ = c.Close() // fails if the client has closed it
+			c.release()
+			freed = true
+		}
+	}
+	return freed
+}
+
+// countLocked returns the number of connections of each client, and notes the largest one for reports.
+func (t *Table) countLocked() map[string]int {
+	counts, most := map[string]int{}, &coorddpb.Crowding{Total: int64(len(t.all)), FileLimit: int64(t.files)}
+	for c := range t.all {
+		name := c.client()
+		if counts[name]++; int64(counts[name]) > most.Connections {
+			most.Client, most.Connections = name, int64(counts[name])
+		}
+	}
+	t.crowding, t.crowded = most, time.Now()
+	return counts
+}
+
+// warn logs the last lack of room, at most once a minute.
+func (t *Table) warn() {
+	t.warnings.Do(func() {
+		c := t.Report()
+		t.lg.Warn("near the limit of open files; closing idle connections, first those of the client with the most",
+			zap.String("client", c.GetClient()), zap.Int64("its-connections", c.GetConnections()), zap.Int64("connections", c.GetTotal()),
+			zap.Int("file-limit", t.files), zap.String("next-step", "make this client reuse or close its connections, or raise LimitNOFILE"))
+	})
+}
+
+// Report returns the last lack of room, or nil if there was none recently, or if t is nil.
+func (t *Table) Report() *coorddpb.Crowding {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c, age := t.crowding, time.Since(t.crowded)
+	if c == nil || age > reportAge {
+		return nil
+	}
+	return &coorddpb.Crowding{Client: c.Client, Connections: c.Connections, Total: c.Total, FileLimit: c.FileLimit, AgeMs: age.Milliseconds()}
+}
+
+// Of returns the Conn from which conn was made, or nil.
+func Of(conn net.Conn) *Conn {
+	c, _ := find[*Conn](conn)
+	return c
+}
+
+// find returns the first connection of type T among conn and those below it.
+func find[T any](conn net.Conn) (T, bool) {
+	for {
+		found, ok := conn.(T)
+		outer, wraps := conn.(interface{ NetConn() net.Conn })
+		if ok || !wraps {
+			return found, ok
+		}
+		conn = outer.NetConn()
+	}
+}
+
+// FromContext returns the Conn of the caller, or nil. The address of its gRPC peer must have a method Shared.
+func FromContext(ctx context.Context) *Conn {
+	if p, ok := peer.FromContext(ctx); ok {
+		if a, ok := p.Addr.(interface{ Shared() *Conn }); ok {
+			return a.Shared()
+		}
+	}
+	return nil
+}
+
+// NetConn returns the connection below, as tls.Conn.NetConn does.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
+// Close implements net.Conn.
+func (c *Conn) Close() error {
+	c.t.mu.Lock()
+	delete(c.t.all, c)
+	c.unholdLocked()
+	c.t.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// Anonymous reports whether c is a connection without a user.
+func (c *Conn) Anonymous() bool { return c != nil && c.user.Load() == nil }
+
+// SetUser assigns the connection to a user, unless name is empty.
+func (c *Conn) SetUser(name string) {
+	if name != "" {
+		c.user.Store(new("user " + name))
+	}
+}
+
+func (c *Conn) client() string {
+	if user := c.user.Load(); user != nil {
+		return *user
+	}
+	return cmp.Or(c.host, "@") // a Unix socket may have no address
+}
+
+// Enter counts a call. After a nil error, the connection stays open until the caller calls Leave.
+func (c *Conn) Enter(lasting bool) error {
+	if c == nil {
+		return nil
+	}
+	if c.calls.Add(1) < 0 {
+		return status.Error(codes.Unavailable, "coordd: this member has closed the idle connection to make room: call again")
+	}
+	if lasting && !c.hold() {
+		c.calls.Add(-1)
+		c.t.warn()
+		return status.Errorf(codes.Unavailable, "coordd: this member is near its limit of open files, and client %s may not use more connections "+
+			"for watches, keep-alives or locks: close some, use another member, or raise LimitNOFILE", c.client())
+	}
+	return nil
+}
+
+// hold counts a lasting call, and reports whether the client may have it.
+func (c *Conn) hold() bool {
+	t := c.t
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, open := t.all[c]; open && c.holder == "" {
+		name := c.client()
+		if t.heldBy[name] >= greed*(t.room-min(shortCalls, t.room/2)-t.held) {
+			if time.Since(t.crowded) >= time.Second {
+				t.countLocked()
+			}
+			return false
+		}
+		c.holder = name
+		t.heldBy[name]++
+		t.held++
+	}
+	c.lasting++
+	return true
+}
+
+// Leave counts the end of a call.
+func (c *Conn) Leave(lasting bool) {
+	if c == nil {
+		return
+	}
+	if lasting {
+		c.t.mu.Lock()
+		if c.lasting--; c.lasting == 0 {
+			c.unholdLocked()
+		}
+		c.t.mu.Unlock()
+	}
+	c.used.Store(int64(time.Since(c.t.began)))
+	c.calls.Add(-1)
+}
+
+func (c *Conn) unholdLocked() {
+	if c.holder == "" {
+		return
+	}
+	c.t.held--
+	if c.t.heldBy[c.holder]--; c.t.heldBy[c.holder] == 0 {
+		delete(c.t.heldBy, c.holder)
+	}
+	c.holder = ""
+}
