@@ -106,6 +106,21 @@ func (c *cluster) starve(m *member, each time.Duration) (cure func()) {
 	return cancel
 }
 
+// holdTimers waits for the end of a deep pause of the member. Otherwise, its timers are on time until it sends, unlike
+// those of a starved process. The loop that measures them asks for the state of links first, so ActiveSince calls this.
+// Random plans have no deep pauses: they change addresses, which the member compares with a mutex held.
+func (e *endpoint) holdTimers() {
+	e.network.mu.Lock()
+	deep := e.network.deep
+	e.network.mu.Unlock()
+	if over := e.network.paused(e.host); deep && over != nil {
+		select {
+		case <-over:
+		case <-e.gone:
+		}
+	}
+}
+
 // spoil sets the weather of the links between m and others, until cure is called.
 func (n *network) spoil(w weather, m *member, others ...*member) (cure func()) {
 	apply := func(w *weather) {

@@ -310,6 +310,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 // ActiveSince returns the time since which a member has been reachable, or the zero time if it is
 // not.
 func (e *endpoint) ActiveSince(id uint64) time.Time {
+	e.holdTimers()
 	o := e.dial(id)
 	if o == nil || e.muted() || !e.linked(o) || !o.accepts(e) {
 		return time.Time{}

@@ -47,6 +47,7 @@ type network struct {
 	ended    map[string]uint64 // the machines whose process has ended, by peer URL
 	names    map[string]string // the peer URLs to which URLs with DNS names lead
 	held     map[uint64]*hold  // paused members
+	deep     bool              // pauses also make timers late, see endpoint.holdTimers
 	lost     int               // number of lost messages
 	carried  int
 }

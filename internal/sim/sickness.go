@@ -60,8 +60,7 @@ var sickCases = []sickCase{
 	{"slow link", (*ward).slowLink},
 	{"one-way link", func(w *ward) { w.brokenLink(HalfLink, halfMoveWithin) }},
 	{"follower with a lossy network", func(w *ward) { w.sickFollower(lossyNetwork, coorddpb.Symptom_SLOW_NETWORK) }},
-	// Timers continue during a simulated pause, so short pauses can look like a slow network.
-	{"starved leader", func(w *ward) { w.slowLeader(shortPauses, coorddpb.Symptom_STARVED, coorddpb.Symptom_SLOW_NETWORK) }},
+	{"starved leader", (*ward).starvedLeader},
 }
 
 // Sickness runs the drill of a sick member for a seed. It must be called in a testing/synctest bubble.
@@ -120,6 +119,13 @@ func (w *ward) slowLeader(f Fault, kinds ...coorddpb.Symptom_Kind) {
 	w.wantNoRefusal()
 	w.wantChanges(1)
 	w.discharge(cure)
+}
+
+// starvedLeader needs deep pauses. Without late timers, only round trips show short pauses, and pulses may fall between
+// them for many seconds.
+func (w *ward) starvedLeader() {
+	w.network.set(func() { w.network.deep = true })
+	w.slowLeader(shortPauses, coorddpb.Symptom_STARVED)
 }
 
 // afterMove returns how long a fault is held after the leadership has moved. With priorities, that
