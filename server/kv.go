@@ -100,9 +100,11 @@ func (k *Keys) DeleteRange(ctx context.Context, r *rpcpb.DeleteRangeRequest) (*r
 	if err := k.data.Reserve(ctx, &rpcpb.TxnRequest{Success: []*rpcpb.RequestOp{op}}); err != nil {
 		return nil, err
 	}
-	if err := k.space.Admit(ctx, 0, r); err != nil {
+	ticket, err := k.space.Admit(ctx, 0, r)
+	if err != nil {
 		return nil, err
 	}
+	defer ticket.End()
 	return response[*rpcpb.DeleteRangeResponse](k.write(ctx, req, cost.Cost{}, false))
 }
 
@@ -149,9 +151,11 @@ func (k *Keys) writeInTurn(ctx context.Context, req *requestpb.InternalRaftReque
 			return nil, err
 		}
 	}
-	if err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r); err != nil {
+	ticket, err := k.space.AdmitCopies(ctx, c.Bytes, c.Copied, r)
+	if err != nil {
 		return nil, k.unlessApplied(ctx, req, err)
 	}
+	defer ticket.End()
 	resp, err := k.write(ctx, req, c, later)
 	if isTxn && errors.Is(err, errs.ErrFutureRev) {
 		k.ahead.RefusedTxn(txn)

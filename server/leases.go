@@ -10,12 +10,14 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/apply/check"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/clock"
 	"github.com/coordd/coordd/raftnode"
 	"github.com/coordd/coordd/server/internal/health"
+	"github.com/coordd/coordd/server/internal/space"
 	"github.com/coordd/coordd/server/lessor"
 )
 
@@ -30,7 +32,7 @@ func newLessor(n *Node) (*lessor.Lessor, error) {
 		ElectionTimeout: n.cfg.electionTimeout(), RequestTimeout: n.cfg.requestTimeout(),
 		NoCheckpoints: n.cfg.NoLeaseCheckpoints, Ending: n.ending, Registerer: n.cfg.Registerer, Logger: n.lg,
 		CanExpireMany: func() bool { return n.data.Members().Level() >= member.OwnerLevel },
-		AdmitExpiry:   func(ctx context.Context, r *requestpb.LeaseExpiryRequest) error { return n.space.Admit(ctx, 0, r) },
+		AdmitExpiry:   func(context.Context, *requestpb.LeaseExpiryRequest) error { return nil }, // see leaseMember.Admit
 	})
 }
 
@@ -43,16 +45,23 @@ func (m leaseMember) LeaderChanged() <-chan struct{} { return m.n.leadership.Cha
 
 func (m leaseMember) Leases() *lease.Table { return m.n.data.Leases() }
 
-func (m leaseMember) Admit(ctx context.Context, cost int64, r *rpcpb.LeaseGrantRequest) error {
-	return m.n.space.Admit(ctx, cost+int64(len(auth.FromContext(ctx).User)), r) // the lease stores its owner
-}
+// Admit leaves the decision to Propose, which can keep the ticket until the request has ended.
+func (m leaseMember) Admit(context.Context, int64, *rpcpb.LeaseGrantRequest) error { return nil }
 
-func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (any, error) {
-	if revoke := r.GetLeaseRevoke(); revoke != nil {
-		if err := m.n.space.Admit(ctx, 0, revoke); err != nil {
-			return nil, err
-		}
+func (m leaseMember) Propose(ctx context.Context, r *requestpb.InternalRaftRequest) (_ any, err error) {
+	var ticket space.Ticket
+	switch {
+	case r.LeaseGrant != nil: // the lease stores its name and its owner
+		ticket, err = m.n.space.Admit(ctx, check.LeaseGrantCost+int64(len(r.LeaseGrant.Name)+len(auth.FromContext(ctx).User)), r.LeaseGrant)
+	case r.LeaseRevoke != nil:
+		ticket, err = m.n.space.Admit(ctx, 0, r.LeaseRevoke)
+	case r.LeaseExpiry != nil:
+		ticket, err = m.n.space.Admit(ctx, 0, r.LeaseExpiry)
 	}
+	if err != nil {
+		return nil, err
+	}
+	defer ticket.End()
 	return m.n.propose(ctx, r)
 }
 

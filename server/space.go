@@ -43,16 +43,10 @@ func (n *Node) releaseAtStart() {
 // spaceMember implements [space.Member].
 type spaceMember struct{ n *Node }
 
-// AwaitProposed proposes entries that change nothing. The first one may overtake a request that has just been
-// admitted. That request is proposed while the first entry is replicated, so the second one follows it, unless its
-// goroutine is delayed for that long. The reserve absorbs such a request.
+// AwaitProposed proposes an entry that changes nothing.
 func (m spaceMember) AwaitProposed(ctx context.Context) error {
-	for range 2 {
-		if _, err := m.n.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_GET}); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := m.n.Alarm(auth.AsMember(ctx), &rpcpb.AlarmRequest{Action: rpcpb.AlarmRequest_GET})
+	return err
 }
 
 func (m spaceMember) Flush(ctx context.Context) error { return m.n.applier.Flush(ctx) }

@@ -21,7 +21,7 @@ const (
 // the alarms NOSPACE are cleared if that has freed enough. It returns at once if space is not short.
 // The error is that of ctx or of the data file.
 func (q *Quota) AwaitCompaction(ctx context.Context) error {
-	full := func() bool { return q.Reserve.short.Load() || q.reached(clearAt*float64(q.Bytes)) }
+	full := func() bool { return q.Reserve.short() || q.reached(clearAt*float64(q.Bytes)) }
 	alarmed := func() bool {
 		return slices.ContainsFunc(q.Data.Alarms().List(), func(a apply.Alarm) bool {
 			return a.Type == rpcpb.AlarmType_NOSPACE

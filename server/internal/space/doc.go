@@ -14,6 +14,8 @@
 //   - The credit is the part of the room, or of the space above the floor, that this member may give to requests
 //     before it measures again. Requests use the disk only some time after their admission, so a burst could
 //     otherwise pass any threshold, and use up a ballast file as well.
+//   - A ticket is the credit that one request has taken. It returns only after the request has ended and its effect
+//     was measured, however long its goroutine is delayed.
 //
 // The reserve is half of the live data, at most 128 MiB. It is at least 16 MiB for one voter and 32 MiB for three, or a
 // third of a small disk. With three or more voters, a member whose data file takes less than 1/16 of its disk raises

@@ -55,43 +55,43 @@ type Quota struct {
 	warned  atomic.Pointer[time.Time] // time of the last warning about a refusal, or nil
 }
 
-// Admit returns ErrNoSpace if there is no space for a request that adds cost bytes, and raises the
+// Admit returns the ticket of a request that adds cost bytes. It returns ErrNoSpace if there is no space, and raises the
 // alarm. While the alarm is active, requests are refused when they are applied. Admit returns
 // another error if the disk has no space for the tombstones of the request.
 //
 // A request that is too large gets ErrRequestTooLarge even if there is no space. So its error does
 // not depend on the state of the member, and it cannot raise the alarm. etcd checks the space
 // first.
-func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) error {
+func (q *Quota) Admit(ctx context.Context, cost int64, r interface{ SizeVT() int }) (Ticket, error) {
 	return q.AdmitCopies(ctx, cost, 0, r)
 }
 
 // AdmitCopies is Admit for a request whose cost includes copied bytes: values that it keeps, and so
 // stores again. If they are more than a request could contain and do not fit, only this request is
 // refused. An alarm would stop writes for which there is enough space.
-func (q *Quota) AdmitCopies(ctx context.Context, cost, copied int64, r interface{ SizeVT() int }) error {
+func (q *Quota) AdmitCopies(ctx context.Context, cost, copied int64, r interface{ SizeVT() int }) (Ticket, error) {
 	c := charge{cost: cost, user: auth.FromContext(ctx).User}
 	c.id, _ = outcome.FromContext(ctx)
 	if copied > int64(q.MaxRequestBytes) {
 		c.copied = copied
 		if _, used := q.Data.File().Size(); q.Bytes-used > int64(q.MaxRequestBytes) && cost >= q.Bytes-used {
-			return tooManyCopies(copied, "--quota-backend-bytes", q.Bytes-used)
+			return Ticket{}, tooManyCopies(copied, "--quota-backend-bytes", q.Bytes-used)
 		}
 	}
 	if cost == 0 || !q.reached(float64(q.Bytes-cost)) {
-		err := q.Reserve.admit(ctx, c, r)
+		t, err := q.Reserve.admit(ctx, c, r)
 		if _, refused := err.(refusal); refused {
 			q.warn(err)
 		}
 		if !errors.Is(err, errs.ErrNoSpace) {
-			return err
+			return t, err
 		}
 	}
 	if uint(r.SizeVT()) > q.MaxRequestBytes {
-		return errs.ErrRequestTooLarge
+		return Ticket{}, errs.ErrRequestTooLarge
 	}
 	q.raise(ctx)
-	return errs.ErrNoSpace
+	return Ticket{}, errs.ErrNoSpace
 }
 
 // LargestValues returns the number of values of the largest size that this member could admit at
@@ -165,7 +165,7 @@ func (q *Quota) Run(ctx context.Context) error {
 	var raised time.Time // end of the last attempt to raise the alarm
 	for backoff.Sleep(ctx, q.pause()) == nil {
 		u, _ := q.Reserve.reclaim(ctx) // other parts report a failed disk
-		if (q.Reserve.short.Load() || q.filledByReplica()) && time.Since(raised) >= q.interval() {
+		if (q.Reserve.short() || q.filledByReplica()) && time.Since(raised) >= q.interval() {
 			q.raise(ctx)
 			raised = time.Now()
 		}
@@ -175,7 +175,7 @@ func (q *Quota) Run(ctx context.Context) error {
 				futile = time.Now()
 			}
 		}
-		if q.Reserve.short.Load() {
+		if q.Reserve.short() {
 			continue
 		}
 		for _, a := range q.Data.Alarms().List() {

@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/internal/disk/pace"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 	"github.com/coordd/coordd/server/internal/replica"
 )
@@ -22,9 +23,12 @@ import (
 // unknown is the size of a disk that does not report one. Such a disk has no limit.
 const unknown = math.MaxInt64 / 2
 
+// ticketCheck is the interval of checks whether tickets have ended.
+const ticketCheck = time.Millisecond
+
 // Member is the member whose files a Reserve measures. Any goroutine may call its methods.
 type Member interface {
-	// AwaitProposed waits until this member has applied the requests that it had admitted before the call.
+	// AwaitProposed waits until this member has applied the requests that it had proposed before the call.
 	AwaitProposed(ctx context.Context) error
 	// Flush waits until everything that was applied before the call is in the data file.
 	Flush(ctx context.Context) error
@@ -51,9 +55,23 @@ type Reserve struct {
 
 	turn    chan struct{} // contains a value while a request renews the credit
 	spent   atomic.Int64  // bytes of admitted requests that may not be in the data file yet
+	ended   atomic.Int64  // the part of spent whose tickets have ended
 	lowered atomic.Int64  // see usage.lowered
 	last    atomic.Pointer[usage]
-	short   atomic.Bool // the member refuses writes that need space
+}
+
+// Ticket is the credit that an admitted request has taken. The zero value is none.
+type Ticket struct {
+	reserve *Reserve
+	bytes   int64
+}
+
+// End must be called once, when the request has its result or its caller has given up. Other requests may wait for that,
+// so the caller must not ask for another ticket before.
+func (t Ticket) End() {
+	if t.reserve != nil {
+		t.reserve.ended.Add(t.bytes)
+	}
 }
 
 // NewReserve returns the reserve of a member that has not started yet. It trims the data file on a crowded disk,
@@ -67,8 +85,24 @@ func NewReserve(data *replica.State, m Member, timeout time.Duration) *Reserve {
 	return r
 }
 
-// measure reads the usage.
+// measure reads the usage and publishes it. A goroutine that was delayed must not replace a newer measurement, since
+// that would give the same room to requests twice.
 func (r *Reserve) measure() usage {
+	for {
+		was := r.last.Load()
+		u := r.read()
+		u.short = u.keepsReserve() && (u.room() < 0 || was != nil && was.short && u.lack() > 0)
+		if r.last.CompareAndSwap(was, &u) {
+			return u
+		}
+	}
+}
+
+// short reports whether the member refuses writes that need space.
+func (r *Reserve) short() bool { return r.last.Load().short }
+
+// read returns the current sizes.
+func (r *Reserve) read() usage {
 	file := r.data.File()
 	u := usage{voters: max(int64(len(r.data.Members().ConfState().GetVoters())), 1), holes: file.Holes()}
 	u.total, u.inUse = file.Size()
@@ -83,35 +117,33 @@ func (r *Reserve) measure() usage {
 		r.lowered.CompareAndSwap(was, max(was, u.lowestFloor()))
 	}
 	u.lowered = r.lowered.Load()
-	r.last.Store(&u)
-	r.short.Store(u.keepsReserve() && (u.room() < 0 || r.short.Load() && u.lack() > 0))
 	return u
 }
 
 // admit admits a request. It returns errs.ErrNoSpace if only the reserve is left for its values or
 // leases, and a [refusal] if its tombstones would pass the floor.
-func (r *Reserve) admit(ctx context.Context, c charge, req request) error {
-	err := r.decide(ctx, c, req)
+func (r *Reserve) admit(ctx context.Context, c charge, req request) (Ticket, error) {
+	t, err := r.decide(ctx, c, req)
 	if _, refused := err.(refusal); refused && r.awaitCompaction(ctx) == nil {
 		return r.decide(ctx, c, req)
 	}
-	return err
+	return t, err
 }
 
 // decide is admit without the wait for a compaction.
-func (r *Reserve) decide(ctx context.Context, c charge, req request) error {
+func (r *Reserve) decide(ctx context.Context, c charge, req request) (Ticket, error) {
 	d := r.demand(c, req)
-	if decided, err := r.spend(d); decided {
-		return err
+	if t, decided, err := r.spend(d); decided {
+		return t, err
 	}
 	select {
 	case r.turn <- struct{}{}:
 	case <-ctx.Done():
-		return ctx.Err()
+		return Ticket{}, ctx.Err()
 	}
 	defer func() { <-r.turn }()
-	if decided, err := r.spend(d); decided {
-		return err
+	if t, decided, err := r.spend(d); decided {
+		return t, err
 	}
 	limited, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
@@ -122,18 +154,18 @@ func (r *Reserve) decide(ctx context.Context, c charge, req request) error {
 	}
 	switch {
 	case err != nil && ctx.Err() == nil && limited.Err() != nil:
-		return errs.ErrTimeout
+		return Ticket{}, errs.ErrTimeout
 	case err != nil:
-		return err
-	case d.adds && r.short.Load():
-		return errs.ErrNoSpace
+		return Ticket{}, err
+	case d.adds && r.short():
+		return Ticket{}, errs.ErrNoSpace
 	case c.copied > u.maxCopies():
-		return tooManyCopies(c.copied, "the disk", u.maxCopies())
+		return Ticket{}, tooManyCopies(c.copied, "the disk", u.maxCopies())
 	case d.tombstones > u.maxTombstones():
-		return newRefusal(req, d, u)
+		return Ticket{}, newRefusal(req, d, u)
 	}
 	r.spent.Add(d.total())
-	return nil
+	return Ticket{r, d.total()}, nil
 }
 
 // freeHeldFor deletes held segments if the tombstones of a request fit only without them. It reports whether it has
@@ -148,18 +180,16 @@ func (r *Reserve) freeHeldFor(d demand, u usage) bool {
 }
 
 // spend decides about a request if that needs no new measurement, and takes its demand from the credit.
-func (r *Reserve) spend(d demand) (decided bool, err error) {
-	if d.adds && r.short.Load() {
-		return true, errs.ErrNoSpace
-	}
-	credit := r.last.Load().credit(d)
+func (r *Reserve) spend(d demand) (t Ticket, decided bool, err error) {
 	for {
-		spent := r.spent.Load()
-		if spent+d.total() > credit {
-			return false, nil
-		}
-		if r.spent.CompareAndSwap(spent, spent+d.total()) {
-			return true, nil
+		spent := r.spent.Load() // first, because settle lowers it after its measurement
+		switch u := r.last.Load(); {
+		case d.adds && u.short:
+			return Ticket{}, true, errs.ErrNoSpace
+		case spent+d.total() > u.credit(d):
+			return Ticket{}, false, nil
+		case r.spent.CompareAndSwap(spent, spent+d.total()):
+			return Ticket{r, d.total()}, true, nil
 		}
 	}
 }
@@ -167,18 +197,36 @@ func (r *Reserve) spend(d demand) (decided bool, err error) {
 // settle renews the credit: it waits until the admitted requests are in the data file, and measures. The caller must
 // have the turn.
 func (r *Reserve) settle(ctx context.Context) (usage, error) {
-	spent := r.spent.Load()
-	if spent > 0 {
-		if err := r.member.AwaitProposed(ctx); err != nil {
-			return usage{}, err
-		}
+	applied, err := r.awaitApplied(ctx)
+	if err != nil {
+		return usage{}, err
 	}
 	if err := r.member.Flush(ctx); err != nil {
 		return usage{}, err
 	}
 	u, err := r.reclaim(ctx)
-	r.spent.Add(-spent)
+	r.ended.Add(-applied)
+	r.spent.Add(-applied)
 	return u, err
+}
+
+// awaitApplied returns the part of spent whose requests are applied, or never will be. Any time may pass between the
+// admission of a request and its proposal, so only its ticket tells. Half of the credit may stay spent: a request that
+// the network has lost must not hold up the others.
+func (r *Reserve) awaitApplied(ctx context.Context) (bytes int64, err error) {
+	spent := r.spent.Load()
+	if spent == 0 {
+		return 0, nil
+	}
+	err = r.member.AwaitProposed(ctx) // ends most tickets, also of requests that are not urgent
+	for err == nil && spent-r.ended.Load() > r.last.Load().credit(demand{})/2 {
+		err = backoff.Sleep(ctx, ticketCheck)
+	}
+	if err != nil {
+		return 0, err
+	}
+	bytes = r.ended.Load()
+	return bytes, r.member.AwaitProposed(ctx) // for requests whose callers have given up
 }
 
 // reclaim measures the usage. On a nearly full disk, it first frees the space that the WAL and the data file do
@@ -293,7 +341,7 @@ func (r *Reserve) Disk() (free, capacity int64) {
 // Shortage returns what the member needs while it refuses writes to keep its reserve, and otherwise "". It does not
 // wait for the disk.
 func (r *Reserve) Shortage() string {
-	if !r.short.Load() {
+	if !r.short() {
 		return ""
 	}
 	u := r.last.Load()

@@ -32,6 +32,7 @@ type usage struct {
 	holes          int64 // free pages that take no space on the disk
 	lowered        int64 // the floor if it is lower than usual, or 0
 	voters         int64 // at least 1
+	short          bool  // the member refuses writes that need space
 }
 
 // reserve returns the reserve. Each voter may admit a large request or two beyond its credit.
