@@ -238,7 +238,7 @@ func tryFounder(t *testing.T, founder *Config, cert *tls.Certificate, isMember b
 }
 
 func TestOpenStreamsEndWithTheirCredentials(t *testing.T) {
-	for _, how := range []string{"revoked", "revoked without authentication", "secret removed"} {
+	for _, how := range []string{"revoked", "revoked without authentication", "secret removed", "expired"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
 			old, next := secret.New(), secret.New()
@@ -255,8 +255,12 @@ func TestOpenStreamsEndWithTheirCredentials(t *testing.T) {
 					}
 				}
 			}
-			ends := visit(t, n.ClientURLs()[0], issued(t, old, newUser(t, n, "ends"))).watches(ctx)
 			stays := visit(t, n.ClientURLs()[0], issued(t, next, newUser(t, n, "stays"))).watches(ctx)
+			claim := newUser(t, n, "ends")
+			if how == "expired" {
+				claim.Expiry = time.Now().Add(6 * time.Second)
+			}
+			ends := visit(t, n.ClientURLs()[0], issued(t, old, claim)).watches(ctx)
 			want(ends, true)
 			want(stays, true)
 			if how == "secret removed" {
@@ -266,7 +270,7 @@ func TestOpenStreamsEndWithTheirCredentials(t *testing.T) {
 				}
 				writeSecrets(t, n.cfg, next)
 				awaitTrue(t, "the end of a member's connection", func() bool { return !peer.isMember(ctx) })
-			} else {
+			} else if how != "expired" {
 				do(n.Client().Users().RevokeCredentials(ctx, "ends"))
 			}
 			if how == "revoked" { // then not even an event right afterwards arrives

@@ -47,6 +47,9 @@ func (s security) registerExpiry(to prometheus.Registerer) error {
 			return err
 		}
 	}
+	if s.secret.gate != nil {
+		return to.Register(expiryCollector{s.secret})
+	}
 	return nil
 }
 

@@ -210,6 +210,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.front.waitFor(n.member.Waiting)
+	n.restoreRecord()
 	tls.secret.guard(n.member, tls.clients)
 	c.updateMarker(n.lg)
 	n.certificates.last.Store(n.readTLS())
@@ -320,6 +321,7 @@ func (n *Node) run() {
 	defer following.Wait()
 	following.Go(func() { n.cfg.followAddress(n.member.Ending(), n.cfg.ownAddress, n.member.Advertise) })
 	following.Go(func() { n.tls.secret.closeRevoked(n.member.Ending(), n.tls.clients) })
+	following.Go(n.keepRecord)
 	n.awaitReady()
 	err := n.wait()
 	if err != nil {

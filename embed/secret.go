@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -20,14 +21,16 @@ import (
 )
 
 // maxReportedUses bounds the credentials in a report.
-const maxReportedUses = 256
+const maxReportedUses = 1000
 
 // sharedSecret is the part of a node's TLS that follows from the secret. Without one, all fields are nil.
 type sharedSecret struct {
 	source                    *secret.Source
 	gate                      *secret.Gate
 	clients, peers, dialPeers transport.Issuer
-	changed                   chan struct{} // contains a value when users have changed
+	changed                   chan struct{}                       // contains a value when users have changed
+	news                      chan struct{}                       // contains a value when the record has a new certificate
+	replaced                  *atomic.Pointer[map[secret.ID]bool] // see findReplaced
 }
 
 // openSecret reads the secret of a configuration.
@@ -40,9 +43,11 @@ func openSecret(c *Config, lg *zap.Logger) (sharedSecret, error) {
 		return sharedSecret{}, fmt.Errorf("embed: %w", err)
 	}
 	gate, hosts := new(secret.Gate), c.certifiedHosts()
+	news := make(chan struct{}, 1)
+	gate.OnNews = func() { wakeup.Send(news) }
 	lg.Info("using the secret of the cluster", zap.Strings("ids", source.Set().IDs()), zap.Strings("certified-hosts", hosts))
 	return sharedSecret{
-		source: source, gate: gate, changed: make(chan struct{}, 1),
+		source: source, gate: gate, changed: make(chan struct{}, 1), news: news, replaced: new(atomic.Pointer[map[secret.ID]bool]),
 		clients:   &secret.Server{Source: source, Port: secret.ClientPort, Hosts: hosts, Gate: gate},
 		peers:     &secret.Server{Source: source, Port: secret.PeerPort, Hosts: hosts},
 		dialPeers: &secret.Dialer{Source: source, Port: secret.PeerPort},
@@ -108,12 +113,12 @@ func (s sharedSecret) describe(to *coorddpb.Setup) {
 	if to.Secrets = set.IDs(); err != nil {
 		to.TlsError = err.Error()
 	}
-	uses := s.gate.Uses(set)
-	for _, u := range uses[:min(len(uses), maxReportedUses)] {
-		to.Credentials = append(to.Credentials, &coorddpb.UsedCredentials{
-			User: u.User, Secret: u.Secret, ExpiryUnixMs: u.Expiry.UnixMilli(), IdleMs: u.Idle.Milliseconds(),
-			LifetimeMs: u.Expiry.Sub(u.Issued).Milliseconds(),
-		})
+	used, refused := s.gate.Uses(set)
+	for _, u := range used[:min(len(used), maxReportedUses)] {
+		to.Credentials = append(to.Credentials, u.Report())
+	}
+	for _, u := range refused[:min(len(refused), maxReportedUses)] {
+		to.RefusedCredentials = append(to.RefusedCredentials, u.Report())
 	}
 }
 

@@ -124,7 +124,7 @@ func securitySettings(t *table, c *Config) {
 	t.nested("peer-skip-client-san-verification", peer+"skip-client-san-verification", boolean(&pt.SkipClientSAN), "whether to accept the certificate of a connecting member without comparing its names with the address")
 	t.add("http-cert-auth", boolean(&c.HTTPCertAuth), "whether the name in a client certificate is the user under /v3/, too; needs client-cert-auth; an HTTP proxy would lend its user to all callers")
 	t.add("self-signed-cert-validity", unsigned(&c.SelfSignedYears), "validity of generated certificates, in years; a member replaces an expired one when it starts")
-	t.add("cipher-suites", list(&c.CipherSuites), "allowed cipher suites up to TLS 1.2, by their names in Go; empty stands for Go's choice")
+	t.add("cipher-suites", list(&c.CipherSuites), "allowed cipher suites up to TLS 1.2, by their names in Go; empty stands for Go's choice, with a secret without CBC")
 	t.add("tls-min-version", text(&c.TLSMinVersion).suggest("TLS1.2", "TLS1.3"), "minimum TLS version: TLS1.2 or TLS1.3")
 	t.add("tls-max-version", text(&c.TLSMaxVersion).suggest("TLS1.2", "TLS1.3"), "maximum TLS version: TLS1.2 or TLS1.3; empty stands for the newest")
 	t.add("cors", list(&c.CORS), "origins from which browsers may send requests; * allows all")

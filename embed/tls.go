@@ -168,7 +168,7 @@ func logRejections(kind string, lg *zap.Logger) func(transport.Rejection) {
 			level = zapcore.DebugLevel
 		}
 		fields := []zap.Field{zap.Stringer("remote-addr", r.RemoteAddr), zap.String("server-name", r.ServerName)}
-		if len(r.Certificates) > 0 {
+		if len(r.Certificates) > 0 && len(r.Certificates[0].Raw) < 8<<10 { // a stranger chooses its size
 			cert := r.Certificates[0]
 			fields = append(fields, zap.Stringer("subject", cert.Subject), zap.String("serial-number", cert.SerialNumber.Text(16)),
 				zap.Stringers("ip-addresses", cert.IPAddresses), zap.Strings("dns-names", cert.DNSNames))

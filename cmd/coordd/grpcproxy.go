@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"github.com/coordd/coordd/client/discovery"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/base/spelling"
+	"github.com/coordd/coordd/internal/secret"
 	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/transport"
 	"github.com/coordd/coordd/pkg/usertext"
@@ -301,6 +303,9 @@ func (o *grpcProxyFlags) serverTLS() (*transport.ServerTLS, error) {
 	}
 	if t.CipherSuites, err = transport.ParseCipherSuites(o.ciphers); err != nil {
 		return nil, fmt.Errorf("--listen-cipher-suites: %w", err)
+	}
+	if o.credentials != "" && len(t.CipherSuites) == 0 && t.MinVersion < tls.VersionTLS13 {
+		t.CipherSuites = secret.CipherSuites()
 	}
 	server, err := t.Server()
 	if err != nil {

@@ -94,6 +94,7 @@ type edge struct {
 
 // alsoAllowed are the permitted imports within a layer.
 var alsoAllowed = []edge{
+	{from: []string{"internal/secret"}, to: []string{"api/coorddpb"}, exact: true, why: "members and doctor draw the same conclusions from reports of used credentials"},
 	{from: []string{"internal/forming/ask"}, to: []string{"peer"}, exact: true, why: "the real network makes its calls with package peer"},
 	{from: []string{"datadir"}, to: []string{"apply"}, exact: true, why: "a new member begins with a machine"},
 	{from: []string{"snapshot"}, to: []string{"apply", "datadir"}, exact: true, why: "a snapshot is read as a machine, and restored to a data directory"},

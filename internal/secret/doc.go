@@ -12,6 +12,7 @@
 //   - [Claim]: what a client's certificate states about its holder.
 //   - Generation: a random number in a user and in its credentials. A [Gate] compares them, so credentials
 //     are revoked without a list, and a new user of the same name does not revive them.
+//   - [Record]: the credentials that a member has seen, each as a [Use], and the last refusal of each user.
 //   - [Server], [Dialer]: the two ends of connections, for transport.TLSOptions.
 //
 // # Format
@@ -38,16 +39,25 @@
 // connect at each point of "add a secret everywhere, renew the credentials, remove the old secret".
 // They do not compare host names, since each of them could issue any.
 //
+// # Which credentials are in use
+//
+// Nobody reports that a folder was replaced, so that is a conclusion. A certificate is replaced if it is not connected,
+// and has opened no connection since its user first had a newer one. Otherwise a copy may be left in a periodic job.
+// It then counts until its user has used only others for 25 hours, or for twice its longest pause. That time is at
+// most an eighth of its lifetime, so that each renewal of short-lived credentials settles before they are due.
+//
 // # Invariants
 //
 //   - No error, log entry or formatted value contains a secret.
 //   - A source never changes to a set that has nothing in common with its present one.
 //   - A member compares generations in the handshake, and for all open connections after each change of users.
+//   - Credentials end at their expiry, also on open connections.
+//   - Only certificates that a secret has signed enter the uses of a record, and only they add names that no user has.
 //   - A new cluster enables authentication before it gets its version, and so before any member serves.
 //
 // # Goroutines and locks
 //
 // The package starts no goroutine. Source.reading is held while the file is read, and only
-// [Source.Reload] waits for it. authority.mu is held while a certificate is issued. Gate.mu may be
-// held during Users.Generation.
+// [Source.Reload] waits for it. authority.mu is held while a certificate is issued. Record.mu is never
+// held while a file is read or written.
 package secret

@@ -3,21 +3,15 @@ package secret
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
-const (
-	// catchUpLimit is the longest wait of a handshake for a member that may be behind.
-	catchUpLimit = 2 * time.Second
-	// maxUses bounds the certificates that a gate remembers.
-	maxUses = 10_000
-	// replacedAfter is the time for which a user must have used only other certificates.
-	replacedAfter = time.Minute
-)
+// catchUpLimit is the longest wait of a handshake for a member that may be behind.
+const catchUpLimit = 2 * time.Second
 
 // Users is what a gate needs of a member.
 type Users struct {
@@ -31,26 +25,22 @@ func (u *Users) accept(c Claim) bool {
 	return c.Generation != "" && u.Generation(c.User) == c.Generation
 }
 
-// Gate refuses revoked credentials, and remembers those in use. Its zero value admits all, so that they
-// learn why a starting member serves nobody. Any goroutine may call its methods.
+// Gate refuses revoked and expired credentials, and keeps the record. Until Start, it admits revoked ones, so that
+// clients learn why a starting member serves nobody. Any goroutine may call its methods.
 type Gate struct {
-	mu    sync.Mutex
-	users *Users
-	seen  map[Claim]time.Time
+	Record
+	users atomic.Pointer[Users]
 }
 
 // Start begins the checks. The caller must check open connections again before it serves them.
-func (g *Gate) Start(u Users) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.users, g.seen = &u, map[Claim]time.Time{}
-}
+func (g *Gate) Start(u Users) { g.users.Store(&u) }
 
 // admit returns an error if a client may not connect, or may not stay. It waits only in a handshake.
 func (g *Gate) admit(c Claim, handshake bool) error {
-	g.mu.Lock()
-	users := g.users
-	g.mu.Unlock()
+	if time.Now().After(c.Expiry) {
+		return c.expired()
+	}
+	users := g.users.Load()
 	if users == nil || c.Kind == KindHolder {
 		return nil
 	}
@@ -61,50 +51,55 @@ func (g *Gate) admit(c Claim, handshake bool) error {
 			return fmt.Errorf("the credentials of %q are revoked, or newer than the data of this member, which cannot catch up: %w", c.User, err)
 		}
 	}
-	if !users.accept(c) {
+	switch {
+	case !users.accept(c):
+		if handshake && !c.Trial {
+			g.refuse(c, "revoked")
+		}
 		return fmt.Errorf("the credentials of %q are revoked, or were issued for other data: issue new ones with \"coordd credentials\"", c.User)
-	}
-	if !handshake && !c.Trial { // in a handshake, the client has not proved yet that it has the key
-		g.note(c)
+	case c.Trial:
+	case handshake:
+		g.open(c)
+	default:
+		g.use(c)
 	}
 	return nil
 }
 
-// note records a use. A full gate forgets the half that was idle for the longest time.
-func (g *Gate) note(c Claim) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.seen[c] = time.Now(); len(g.seen) <= maxUses {
+func (c Claim) expired() error {
+	return fmt.Errorf("the credentials of %.100q expired at %s: renew them with \"coordd credentials\"", c.User, c.Expiry.UTC().Format(time.RFC3339))
+}
+
+// unverified records a certificate that a handshake could not verify, unless a stranger could have made it up.
+// Without its secret, only the generation shows that it is from this cluster.
+func (g *Gate) unverified(cert *x509.Certificate, set *Set) {
+	c, issued := Stated(cert)
+	users := g.users.Load()
+	if !issued || users == nil || c.Trial || c.Kind == KindHolder {
 		return
 	}
-	byUse := slices.SortedFunc(maps.Keys(g.seen), func(a, b Claim) int { return g.seen[a].Compare(g.seen[b]) })
-	for _, old := range byUse[:maxUses/2] {
-		delete(g.seen, old)
+	switch s := set.find(c.Secret); {
+	case s == nil && users.accept(c):
+		g.refuse(c, "unknown secret")
+	case s == nil, !time.Now().After(c.Expiry), cert.CheckSignatureFrom(s.authorities[forClients].cert) != nil:
+	case users.accept(c):
+		g.open(c)
+		g.use(c)
+		g.refuse(c, "expired")
+	default:
+		g.refuse(c, "revoked")
 	}
 }
 
-// Use is a certificate with which a client has connected.
-type Use struct {
-	Claim
-	Idle time.Duration // since a connection with it was last checked
-}
-
-// Uses returns the used certificates of a set in the order of their expiry, without those that are
-// revoked or replaced.
-func (g *Gate) Uses(of *Set) (all []Use) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	last := map[string]time.Time{}
-	for c, at := range g.seen {
-		if at.After(last[c.User]) {
-			last[c.User] = at
-		}
-	}
-	for c, at := range g.seen {
-		if g.users.accept(c) && of.find(c.Secret) != nil && last[c.User].Sub(at) < replacedAfter {
-			all = append(all, Use{c, time.Since(at)})
-		}
-	}
-	slices.SortFunc(all, func(a, b Use) int { return cmp.Or(a.Expiry.Compare(b.Expiry), cmp.Compare(a.User, b.User)) })
-	return all
+// Uses returns the used certificates of a set that are not revoked, in the order of their expiry and with replaced
+// ones last. It also returns the refusals, newest first.
+func (g *Gate) Uses(of *Set) (used, refused []Use) {
+	users, all, now := g.users.Load(), g.content(), time.Now().UnixMilli()
+	used = judge(slices.DeleteFunc(all.Used, func(u Use) bool {
+		return users == nil || !users.accept(Claim{User: u.User, Generation: u.Generation}) || of.find(u.Secret) == nil
+	}), now)
+	slices.SortStableFunc(used, func(a, b Use) int { return cmp.Or(replacedLast(a, b), cmp.Compare(a.Expiry, b.Expiry)) })
+	refused = judge(all.Refused, now)
+	slices.SortStableFunc(refused, func(a, b Use) int { return cmp.Compare(b.Last, a.Last) })
+	return used, refused
 }

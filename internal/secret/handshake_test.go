@@ -132,26 +132,30 @@ func TestGate(t *testing.T) {
 			return ctx.Err()
 		}})
 		claim := func(user, generation string) Claim {
-			return Claim{Kind: KindUser, User: user, Generation: generation, Secret: set.String(), Expiry: time.Now()}
+			return Claim{Kind: KindUser, User: user, Generation: generation, Secret: set.String(), Issued: time.Now(), Expiry: never}
 		}
 		if g.admit(claim("a", ""), false) == nil || g.admit(claim("a", "1"), true) != nil || g.admit(claim("a", "0"), true) == nil {
 			t.Error("a member that is behind must catch up, and then admit exactly the present generation")
 		}
 		_ = g.admit(claim("a", "1"), false)
 		quorum = false
-		time.Sleep(replacedAfter)
+		time.Sleep(time.Minute)
 		renewed := claim("a", "1")
 		if g.admit(renewed, true) != nil || g.admit(renewed, false) != nil || g.admit(claim("a", "2"), true) == nil {
 			t.Error("without a quorum, the known generation must count")
 		}
-		if uses := g.Uses(set); len(uses) != 1 || uses[0] != (Use{renewed, catchUpLimit}) {
-			t.Errorf("uses: %v", uses)
+		used, refused := g.Uses(set)
+		if len(used) != 2 || used[0].ID != renewed.id() || used[0].Idle != catchUpLimit || used[0].Replaced || !used[1].Replaced {
+			t.Errorf("uses: %v", used)
+		}
+		if len(refused) != 1 || refused[0].Refusal != "revoked" || refused[0].Idle < time.Minute {
+			t.Errorf("refusals: %v", refused)
 		}
 		for i := range maxUses {
 			_ = g.admit(claim(fmt.Sprint(i), "1"), false)
 		}
-		if _, kept := g.seen[renewed]; kept || len(g.seen) > maxUses {
-			t.Errorf("the gate has %d certificates; with the oldest: %t", len(g.seen), kept)
+		if _, kept := g.used[renewed.id()]; kept || len(g.used) > maxUses {
+			t.Errorf("the gate has %d certificates; with the oldest: %t", len(g.used), kept)
 		}
 	})
 }
@@ -174,7 +178,7 @@ func TestGenerationArrivesWithoutQuorum(t *testing.T) {
 		known = "1"
 		return context.DeadlineExceeded
 	}})
-	if err := g.admit(Claim{Kind: KindUser, User: "a", Generation: "1"}, true); err != nil {
+	if err := g.admit(Claim{Kind: KindUser, User: "a", Generation: "1", Expiry: never}, true); err != nil {
 		t.Error(err)
 	}
 }
@@ -192,7 +196,7 @@ func TestOnlyFinishedHandshakesAreUses(t *testing.T) {
 		served, _ := connect(t, server, changed{dialer, func(c *tls.Config) {
 			c.GetClientCertificate, c.Certificates = nil, []tls.Certificate{*cert}
 		}})
-		if uses := server.Gate.Uses(set); len(uses) != want {
+		if uses, _ := server.Gate.Uses(set); len(uses) != want {
 			t.Errorf("uses after the result %v: %v", served, uses)
 		}
 	}

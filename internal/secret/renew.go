@@ -17,7 +17,8 @@ func ServerSecret(cert *x509.Certificate) string {
 }
 
 // KeepKey returns a pair with the key of old, and with a certificate that states the same as that of
-// issued, which the set has issued. If old is no usable pair, it returns issued.
+// issued, which the set has issued. If old is no usable pair, or is of another secret, it returns issued. So a
+// change of the secret ends a key that has leaked.
 func (s *Set) KeepKey(issued, old Pair) (Pair, error) {
 	before, err := tls.X509KeyPair(old.Cert, old.Key)
 	if err != nil {
@@ -34,6 +35,9 @@ func (s *Set) KeepKey(issued, old Pair) (Pair, error) {
 	}
 	if a == nil || next.Leaf.CheckSignatureFrom(a.cert) != nil {
 		return Pair{}, errors.New("another secret has issued the certificate")
+	}
+	if _, was := origin(before.Leaf.Issuer); was != id {
+		return issued, nil
 	}
 	der, err := x509.CreateCertificate(rand.Reader, next.Leaf, a.cert, before.Leaf.PublicKey, a.key)
 	return Pair{toPEM("CERTIFICATE", der), old.Key}, err

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 )
 
 // memberDomain follows the id of a secret in the server name that a [Dialer] asks for.
@@ -41,6 +42,9 @@ type Server struct {
 func (s *Server) Configure(cfg *tls.Config) {
 	set := s.Source.Set()
 	fromFile, verifyOthers := cfg.GetCertificate, cfg.VerifyConnection
+	if len(cfg.CipherSuites) == 0 {
+		cfg.CipherSuites = CipherSuites()
+	}
 	cfg.ClientCAs = set.addTo(cfg.ClientCAs, s.Port.clients)
 	if fromFile == nil || s.Port == PeerPort {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
@@ -62,6 +66,16 @@ func (s *Server) Configure(cfg *tls.Config) {
 		}
 		return s.admit(state.VerifiedChains, true)
 	}
+}
+
+// CipherSuites returns the default for TLS 1.2 in a cluster with a secret: Go's suites without CBC.
+func CipherSuites() (ids []uint16) {
+	for _, suite := range tls.CipherSuites() {
+		if !strings.Contains(suite.Name, "_CBC_") && slices.Contains(suite.SupportedVersions, tls.VersionTLS12) {
+			ids = append(ids, suite.ID)
+		}
+	}
+	return ids
 }
 
 func (s *Server) hostsAt(local net.Addr) []string {
@@ -92,6 +106,11 @@ func (s *Server) Explain(serverName string, err error) error {
 	set := s.Source.set.Load()
 	asked, isDialer := strings.CutSuffix(serverName, memberDomain)
 	p, id := refusedOrigin(err)
+	var claim Claim
+	if p == forClients && s.Port == ClientPort {
+		claim, _ = Stated(refusedCertificate(err))
+		s.Gate.unverified(refusedCertificate(err), set)
+	}
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	lacks := plain || isAlert(err) || strings.Contains(err.Error(), "didn't provide a certificate")
 	switch {
@@ -99,6 +118,10 @@ func (s *Server) Explain(serverName string, err error) error {
 		return set.differs(asked, err)
 	case p != "" && p != s.Port.clients:
 		return fmt.Errorf("the certificate is not one of %s, for whom this port is: %w", s.Port.clients, err)
+	case claim.User != "" && set.find(id) == nil:
+		return fmt.Errorf("the certificate is of the secret %s, but this member has %v: issue it again for %.100q with \"coordd credentials\": %w", id, set, claim.User, err)
+	case claim.User != "" && time.Now().After(claim.Expiry):
+		return fmt.Errorf("%w: %w", claim.expired(), err)
 	case p != "" && set.find(id) == nil:
 		return fmt.Errorf("the certificate is of the secret %s, but this member has %v: issue it again with \"coordd credentials\": %w", id, set, err)
 	case isDialer || !lacks:
@@ -124,10 +147,17 @@ func (s *Set) differs(other string, err error) error {
 
 // refusedOrigin returns the origin of the certificate that a handshake could not verify, if there is one.
 func refusedOrigin(err error) (p purpose, id string) {
-	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(e.UnverifiedCertificates) > 0 {
-		return origin(e.UnverifiedCertificates[0].Issuer)
+	if cert := refusedCertificate(err); cert != nil {
+		return origin(cert.Issuer)
 	}
 	return "", ""
+}
+
+func refusedCertificate(err error) *x509.Certificate {
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(e.UnverifiedCertificates) > 0 {
+		return e.UnverifiedCertificates[0]
+	}
+	return nil
 }
 
 // isAlert reports whether the other end has refused a handshake.

@@ -63,6 +63,9 @@ func Open(path string, onChange func(*Set, error)) (*Source, error) {
 // Set returns the present set. It reads the file, unless another goroutine is doing that.
 func (s *Source) Set() *Set { return s.recent(0) }
 
+// Known returns the set that was read last. It never waits for the disk.
+func (s *Source) Known() *Set { return s.set.Load() }
+
 // recent is like Set, but accepts a read of the given age.
 func (s *Source) recent(age time.Duration) *Set {
 	if s.path != "" && s.reading.TryLock() {

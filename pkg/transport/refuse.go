@@ -32,6 +32,9 @@ func (o options) refuse(conn net.Conn, r Rejection, err error) error {
 	case errors.As(err, &network) && (network.Op == "remote error" || network.Err.Error() == "tls: bad record MAC"):
 		err = fmt.Errorf("transport: the client refuses this server, perhaps because it does not trust its certificate: %w", err)
 	}
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(r.Certificates) == 0 {
+		r.Certificates = e.UnverifiedCertificates // the state of the connection has only verified ones
+	}
 	if o.tls != nil {
 		err = explained(o.tls.issuer, r.ServerName, err)
 	}

@@ -48,7 +48,7 @@ func (e *forEtcd) Set(version string) (err error) {
 
 // write calls create for a snapshot or data file, and converts that to the file at path. Without the flag, it
 // lets create write to path.
-func (e *forEtcd) write(ctx context.Context, stdout io.Writer, path string, create func(path string) error) (err error) {
+func (e *forEtcd) write(ctx context.Context, cmd *cobra.Command, path string, create func(path string) error) (err error) {
 	if e.version == "" {
 		return create(path)
 	}
@@ -65,11 +65,20 @@ func (e *forEtcd) write(ctx context.Context, stdout io.Writer, path string, crea
 	if err := create(scratch); err != nil {
 		return err
 	}
-	convert := func(w io.Writer) error { return cmp.Or(e.release.Convert(ctx, w, scratch), context.Cause(ctx)) }
+	convert := func(w io.Writer) error { return cmp.Or(e.convert(ctx, cmd, w, scratch), context.Cause(ctx)) }
 	if path == "-" {
-		return fileError(convert(stdout))
+		return fileError(convert(cmd.OutOrStdout()))
 	}
 	return fileError(snapshot.Write(path, convert))
+}
+
+// convert writes the snapshot for the data file at scratch, which it changes.
+func (e *forEtcd) convert(ctx context.Context, cmd *cobra.Command, w io.Writer, scratch string) error {
+	err := e.release.Convert(ctx, w, scratch)
+	if err == nil {
+		warnOfLockout(cmd, scratch)
+	}
+	return err
 }
 
 // isStream reports whether path names the standard output, a pipe or a device.
@@ -120,7 +129,7 @@ func newSnapshotConvert(s *settings) *cobra.Command {
 		if err := refuseOverwrite(args[1], inputs...); err != nil {
 			return err
 		}
-		err = etcd.write(cmd.Context(), cmd.OutOrStdout(), args[1], func(path string) error {
+		err = etcd.write(cmd.Context(), cmd, args[1], func(path string) error {
 			return copySource(cmd, sources, path)
 		})
 		if err != nil {

@@ -30,27 +30,36 @@ type issuing struct {
 	account       account
 	order         credfiles.Order
 	out, validFor string
-	revoke        bool
+	revoke, list  bool
 }
 
 func newCredentials(s *settings) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "credentials <name>",
-		Short: "Issue, renew or revoke the certificate of a program",
+		Short: "Issue, renew, list or revoke the certificates of programs",
 		Long: `Writes ca.pem, cert.pem and key.pem for a user of a cluster with a secret. It creates the user, and a role of the same
 name for --prefix, if they are missing. It never takes rights away.
 
-Repeat the command to renew the files. They keep their key, and earlier copies stay valid until they expire.
+Repeat the command to renew the files. They keep their key unless the secret has changed, and earlier copies stay valid
+until they expire. That also ends their open connections.
+--list, without a name, prints the credentials that members have seen or refused.
 --revoke ends all certificates of the user, and closes their connections. The next ones get a new key.
 Clients trust the server.pem of a revoked proxy until it expires, or until the secret is changed.
 
 If members present their own certificates to clients, set --cacert. Its authorities are added to ca.pem.`,
 		Example: "  coordd credentials shop --prefix /shop/ --out shop/ --secret-file cluster.secret\n" +
 			"  coordd credentials kubernetes --role root --out kubernetes/ --secret-file cluster.secret\n" +
+			"  coordd credentials --list --secret-file cluster.secret\n" +
 			"  coordd credentials shop --revoke --secret-file cluster.secret",
-		Args: arguments(1, 1, "the name of a user"),
 	}
 	i, f := &issuing{s: s, cmd: c}, c.Flags()
+	c.Args = func(cmd *cobra.Command, args []string) error {
+		if i.list && len(args) == 0 {
+			return nil
+		}
+		return arguments(1, 1, "the name of a user")(cmd, args)
+	}
+	f.BoolVar(&i.list, "list", false, "print the credentials that members have seen or refused")
 	f.StringVar(&i.out, "out", "", "folder for the files")
 	f.StringArrayVar(&i.account.prefixes, "prefix", nil, "prefix of the keys, locks and elections that the user may use; may be repeated")
 	f.BoolVar(&i.account.readOnly, "read-only", false, "permit only reads and watches")
@@ -60,13 +69,17 @@ If members present their own certificates to clients, set --cacert. Its authorit
 	f.BoolVar(&i.revoke, "revoke", false, "revoke all certificates of the user")
 	connect := s.online(c)[0].PersistentPreRunE
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		s.issues = !i.revoke
+		s.issues = !i.revoke && !i.list
 		return connect(cmd, args)
 	}
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		i.account.name, i.order.User = args[0], args[0]
+		i.account.name = strings.Join(args, "")
+		i.order.User = i.account.name
 		if err := cmp.Or(s.simpleOrJSON(), i.checkFlags()); err != nil {
 			return err
+		}
+		if i.list {
+			return s.run(cmd, i.listSeen)
 		}
 		if i.revoke {
 			return s.run(cmd, i.revokeAll)
@@ -82,6 +95,12 @@ If members present their own certificates to clients, set --cacert. Its authorit
 func (i *issuing) checkFlags() error {
 	typed := func(names ...string) bool { return slices.ContainsFunc(names, i.cmd.Flags().Changed) }
 	switch name := i.account.name; {
+	case i.list && (name != "" || typed("out", "prefix", "read-only", "role", "valid-for", "proxy", "revoke")):
+		return fail(exitArguments, "--list takes no name, and no flag for issuing or revoking")
+	case i.list:
+		return nil
+	case name == "list" && !i.revoke && i.out == "":
+		return fail(exitArguments, "to print the credentials that members have seen, write --list; for a user of this name, name a folder with --out")
 	case name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return fail(exitArguments, "%q cannot be the name in a certificate: use a word, such as shop", name)
 	case i.revoke && typed("out", "prefix", "read-only", "role", "valid-for", "proxy"):

@@ -47,7 +47,7 @@ func newSnapshotSave(s *settings) *cobra.Command {
 					return err
 				}
 				var version string
-				err := etcd.write(ctx, cmd.OutOrStdout(), args[0], func(path string) (err error) {
+				err := etcd.write(ctx, cmd, args[0], func(path string) (err error) {
 					version, err = save(ctx, c, c.Endpoints()[0], path, force, cmd)
 					return err
 				})

@@ -29,7 +29,7 @@ func newAuthEnable(s *settings) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.run(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
 				if add {
-					if err := s.addRoot(ctx, c.Users()); err != nil {
+					if err := s.addRoot(ctx, c); err != nil {
 						return err
 					}
 				}
@@ -51,7 +51,8 @@ func newAuthEnable(s *settings) *cobra.Command {
 }
 
 // addRoot makes the password of the command that of the user root, unless authentication is enabled.
-func (s *settings) addRoot(ctx context.Context, u client.Users) error {
+func (s *settings) addRoot(ctx context.Context, c *client.Client) error {
+	u := c.Users()
 	if s.user != root || s.password == "" {
 		return fail(exitArguments, "--add-root needs --user root and its password")
 	}
@@ -63,6 +64,10 @@ func (s *settings) addRoot(ctx context.Context, u client.Users) error {
 		return err
 	}
 	if _, err = u.Add(ctx, root, s.password); errors.Is(err, errs.ErrUserAlreadyExist) {
+		if loginOf(ctx, c, root) == byCertificate {
+			return &advised{errors.New("root was created without a password, and cannot get one"),
+				"nothing was changed: run `user delete root`, which also revokes its credentials, and repeat the command"}
+		}
 		_, err = u.SetPassword(ctx, root, s.password)
 	}
 	return err
@@ -284,9 +289,10 @@ func newUserList(s *settings) *cobra.Command {
 func newUserPassword(s *settings) *cobra.Command {
 	var interactive bool
 	c := &cobra.Command{
-		Use:     "passwd <name>",
-		Short:   "Change the password of a user",
-		Long:    "Changes the password of a user. It is read from the terminal or from the standard input. The user has to log in again.",
+		Use:   "passwd <name>",
+		Short: "Change the password of a user",
+		Long: "Changes the password of a user. It is read from the terminal or from the standard input. The user has to log in again.\n" +
+			"A user who was created without a password, such as one of `coordd credentials`, cannot get one.",
 		Example: "  coordd user passwd alice",
 		Args:    arguments(1, 1, "a name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -295,7 +301,7 @@ func newUserPassword(s *settings) *cobra.Command {
 				return err
 			}
 			return s.call(cmd, func(ctx context.Context, c *client.Client) (view, error) {
-				r, err := c.Users().SetPassword(ctx, args[0], password)
+				r, err := s.setPassword(ctx, cmd, c, args[0], password)
 				return done(r, "Password updated"), err
 			})
 		},

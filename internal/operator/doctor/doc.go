@@ -111,6 +111,8 @@
 //     authority expires.
 //   - credentials-expire (advice, urgent): Credentials that a client has used expire within 30 days, and within a
 //     quarter of their lifetime.
+//   - credentials-refused (advice): A member has refused credentials of a user within the last 25 hours, and the
+//     user has not connected with new ones since.
 //   - secrets-differ (urgent): The members have different secret files.
 //   - old-secret, secret-without-authentication (advice): A change of the secret, or the move to one, is not
 //     finished.

@@ -3,17 +3,16 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/internal/secret"
 )
 
-// stillConnected is the idle time up to which credentials count although their user has newer ones.
-const stillConnected = 10 * time.Second
+// refusalCounts is the time for which a refusal is a finding. It covers a daily job.
+const refusalCounts = 25 * time.Hour
 
 func (m *member) secrets() []string { return m.Report.GetSetup().GetSecrets() }
 
@@ -54,9 +53,10 @@ func (c *cluster) secretFaults() []Fault {
 // oldSecrets reports the secrets that a change has not removed yet.
 func (e *exam) oldSecrets(ids []string) {
 	var users []string
-	for _, c := range e.credentialsInUse() {
-		if slices.Contains(ids, c.Secret) {
-			users = append(users, strconv.Quote(c.User))
+	used, _ := e.seenCredentials()
+	for _, u := range used {
+		if slices.Contains(ids, u.Secret) && !u.Replaced && (u.Left > 0 || u.Due()) {
+			users = append(users, fmt.Sprintf("%q%s", u.User, lastUse(u)))
 		}
 	}
 	seen := "No use of its credentials was reported, but a program that is not connected may still have them."
@@ -68,71 +68,71 @@ func (e *exam) oldSecrets(ids []string) {
 		Step{Text: "Renew all credentials, and then remove the old secret (docs/secret.md#change-the-secret)."})
 }
 
-// usedCredentials is a certificate of a client, with its remaining time by the clock of a member.
-type usedCredentials struct {
-	*coorddpb.UsedCredentials
-	at   *member
-	left time.Duration // at most expiresSoon
-}
-
-// credentialsInUse returns the certificates that are connected, and the last one of each user. They are
-// sorted by user and expiry.
-func (c *cluster) credentialsInUse() (all []usedCredentials) {
-	byUser := map[string][]usedCredentials{}
+// seenCredentials returns the certificates that members have seen and refused, by user and expiry.
+func (c *cluster) seenCredentials() (used, refused []secret.Use) {
+	var all []*coorddpb.MemberDescription
 	for _, m := range c.members {
-		for _, u := range m.Report.GetSetup().GetCredentials() {
-			left := millis(min(u.ExpiryUnixMs-m.Report.UnixMs, expiresSoon.Milliseconds()))
-			byUser[u.User] = append(byUser[u.User], usedCredentials{u, m, left})
-		}
+		all = append(all, m.MemberDescription)
 	}
-	for _, user := range slices.Sorted(maps.Keys(byUser)) {
-		uses := byUser[user]
-		last := slices.MinFunc(uses, func(a, b usedCredentials) int { return cmp.Compare(a.IdleMs, b.IdleMs) })
-		uses = slices.DeleteFunc(uses, func(u usedCredentials) bool { return u != last && millis(u.IdleMs) > stillConnected })
-		slices.SortFunc(uses, func(a, b usedCredentials) int { return cmp.Compare(a.left, b.left) })
-		all = append(all, uses...)
-	}
-	return all
+	return secret.Reported(all)
 }
 
-// expiringCredentials returns, for each user, the used credentials that expire first, if that is soon in relation to
-// their lifetime. It omits those that have expired long ago and are not connected.
-func (c *cluster) expiringCredentials() []usedCredentials {
-	first := slices.CompactFunc(c.credentialsInUse(), func(a, b usedCredentials) bool { return a.User == b.User })
-	return slices.DeleteFunc(first, func(u usedCredentials) bool {
-		gone := u.left < -expiresUrgently && millis(u.IdleMs) > stillConnected
-		return gone || u.left >= min(expiresSoon, millis(u.LifetimeMs)/4)
-	})
-}
-
-// expiry returns a sentence about the end of the credentials.
-func (u usedCredentials) expiry() string {
-	when := "expire in " + Span(u.left)
-	if u.left <= 0 {
-		when = "expired " + Span(u.left) + " ago"
+// lastUse returns a remark about credentials that were not used in the last minute.
+func lastUse(u secret.Use) string {
+	if u.Idle < time.Minute {
+		return ""
 	}
-	return fmt.Sprintf("A client has connected with credentials of %q that %s.", u.User, when)
+	return " (last " + Span(u.Idle) + " ago)"
 }
 
-// credentialFaults returns a fault for each user whose credentials have expired.
+// expiringCredentials returns, for each user, the first credentials that are due.
+func (c *cluster) expiringCredentials() []secret.Use {
+	used, _ := c.seenCredentials()
+	used = slices.DeleteFunc(used, func(u secret.Use) bool { return !u.Due() })
+	return slices.CompactFunc(used, func(a, b secret.Use) bool { return a.User == b.User })
+}
+
+// credentialsExpiry returns a sentence about the end of credentials.
+func credentialsExpiry(u secret.Use) string {
+	when := "expire in " + Span(u.Left)
+	if u.Left <= 0 {
+		when = "expired " + Span(u.Left) + " ago"
+	}
+	return fmt.Sprintf("A client has connected%s with credentials of %q that %s.", lastUse(u), u.User, when)
+}
+
+// credentialFaults returns a fault for each user whose credentials have expired, unless they may have been replaced.
 func (c *cluster) credentialFaults() (all []Fault) {
 	for _, u := range c.expiringCredentials() {
-		if u.left <= 0 {
-			all = append(all, newFault("credentials-expire", []*member{u.at}, u.expiry()))
+		if u.Left <= 0 && !u.Renewed {
+			all = append(all, newFault("credentials-expire", c.those(func(m *member) bool { return m.id == u.Member }), credentialsExpiry(u)))
 		}
 	}
 	return all
 }
 
-// credentials reports used credentials that expire soon.
+const renewCredentials = "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md#renew-credentials). "
+
+// credentials reports used credentials that expire soon, and refused ones.
 func (e *exam) credentials() {
-	for _, u := range e.expiringCredentials() {
-		severity := Advice
-		if u.left < min(expiresUrgently, millis(u.LifetimeMs)/10) {
+	expiring := e.expiringCredentials()
+	for _, u := range expiring {
+		severity, ends := Advice, "This finding ends when they have connected with it, or when you revoke the credentials."
+		if u.Renewed {
+			ends = "The user has newer ones, but this copy has connected since. The finding ends when it stays away, usually after a day."
+		} else if u.Left < min(expiresUrgently, millis((u.Expiry-u.Issued)/10)) {
 			severity = Urgent
 		}
-		e.add("credentials-expire", severity, u.expiry(), "Open connections stay open after that time, but new ones fail.",
-			Step{Text: "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md). " +
-				"This finding ends when they have connected with it, or when you revoke the credentials."})
+		e.add("credentials-expire", severity, credentialsExpiry(u), "At that time, their connections end, and new ones fail.", Step{Text: renewCredentials + ends})
+	}
+	used, refused := e.seenCredentials()
+	for _, r := range refused {
+		renewed := slices.ContainsFunc(used, func(u secret.Use) bool { return u.User == r.User && u.First > r.Last })
+		reported := r.Refusal == "expired" && slices.ContainsFunc(expiring, func(u secret.Use) bool { return u.User == r.User })
+		if r.Idle < refusalCounts && !renewed && !reported {
+			e.add("credentials-refused", Advice, fmt.Sprintf("A member has refused credentials of %q %s ago (%s).", r.User, Span(r.Idle), r.Refusal),
+				"A program with these files cannot connect. The member's log has its address.",
+				Step{Text: "If the program should have no access, stop it. Otherwise: " + renewCredentials + "The finding ends then, or a day after the last refusal."})
+		}
 	}
 }

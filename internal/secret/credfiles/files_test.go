@@ -113,3 +113,22 @@ func TestCheckProtectsOtherFiles(t *testing.T) {
 		t.Errorf("order %d is accepted", i)
 	}
 }
+
+// In a change of the secret, the client's certificate moves at the first renewal, and the server's at the second.
+func TestNewSecretBringsNewKeys(t *testing.T) {
+	dir, o, next := t.TempDir(), proxyOrder(), secret.New()
+	before := write(dir, o, len(names))
+	for _, step := range []struct {
+		secrets []byte
+		changes string
+	}{{append(o.Set.Line(o.Set.String()), next...), secret.KeyFile}, {next, secret.ServerKeyFile}} {
+		o.Set = must.Value(secret.Parse(step.secrets))
+		after := write(dir, o, len(names))
+		for _, key := range []string{secret.KeyFile, secret.ServerKeyFile} {
+			if kept := bytes.Equal(before.files[key], after.files[key]); kept == (key == step.changes) {
+				t.Errorf("with %v, %s is kept: %t", o.Set, key, kept)
+			}
+		}
+		before = after
+	}
+}

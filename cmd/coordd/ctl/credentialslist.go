@@ -1,0 +1,73 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/secret"
+)
+
+// seenCredentials is a line of credentials --list.
+type seenCredentials struct {
+	User    string    `json:"user"`
+	Secret  string    `json:"secret"`
+	Expires time.Time `json:"expires"`
+	LastUse time.Time `json:"last_use"`
+	State   string    `json:"state"`
+}
+
+// listSeen prints the credentials that members have seen or refused.
+func (i *issuing) listSeen(ctx context.Context, c *client.Client, p *printer) error {
+	d, err := c.Describe(ctx, "")
+	if err != nil {
+		return i.s.diagnosticError(err)
+	} else if d.Restricted {
+		return &advised{errs.ErrPermissionDenied, "the list of credentials needs the role root"}
+	}
+	for _, m := range d.Members {
+		if m.Report.GetSetup() == nil {
+			name := cmp.Or(m.Member.GetName(), fmt.Sprintf("%x", m.Member.GetID()))
+			warn(i.cmd, "member "+keytext.Printable(name)+" did not answer, so the list lacks what only it has seen.")
+		}
+	}
+	used, refused := secret.Reported(d.Members)
+	used = slices.DeleteFunc(used, func(u secret.Use) bool {
+		return u.Left <= 0 && (u.Replaced || slices.ContainsFunc(refused, func(r secret.Use) bool { return r.ID == u.ID }))
+	})
+	all, at := []seenCredentials{}, func(ms int64) time.Time { return time.Unix(min(ms/1000, 253402300799), 0).UTC() } // JSON ends in 9999
+	for _, u := range slices.Concat(used, refused) {
+		all = append(all, seenCredentials{u.User, u.Secret, at(u.Expiry), at(u.Last), stateOf(u)})
+	}
+	slices.SortStableFunc(all, func(a, b seenCredentials) int { return cmp.Compare(a.User, b.User) })
+	return p.show(view{json: map[string]any{"credentials": all}, simple: func(w *lines) {
+		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		row := func(cells ...string) { _, _ = fmt.Fprintln(table, strings.Join(cells, "\t")) } // writes to memory
+		row("USER", "SECRET", "EXPIRES", "LAST USE", "STATE")
+		for _, s := range all {
+			row(keytext.Printable(s.User), s.Secret, s.Expires.Format(time.RFC3339), s.LastUse.Format(time.RFC3339), s.State)
+		}
+		_ = table.Flush() // likewise
+	}})
+}
+
+func stateOf(u secret.Use) string {
+	switch {
+	case u.Refusal != "":
+		return "refused: " + u.Refusal
+	case u.Replaced:
+		return "replaced"
+	case u.Left <= 0:
+		return "expired"
+	case u.Due():
+		return "expires soon"
+	}
+	return "valid"
+}

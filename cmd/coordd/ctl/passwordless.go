@@ -1,0 +1,75 @@
+package ctl
+
+// This file is about users who were created without a password. As in etcd, members accept a new password for them,
+// but no login with it.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/api/services"
+	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/mvcc/backend"
+)
+
+const byCertificate = "certificate"
+
+// loginOf returns GenerationResponse.Login for a user, or "" if the server does not report it.
+func loginOf(ctx context.Context, c *client.Client, user string) string {
+	r, _ := services.NewCredentialsClient(c.Conn()).Get(ctx, &coorddpb.GenerationRequest{User: user}) // the next call reports errors
+	return r.GetLogin()
+}
+
+// setPassword changes a password, and returns an error if that has no effect. Under the name etcdctl, it only warns.
+func (s *settings) setPassword(ctx context.Context, cmd *cobra.Command, c *client.Client, user, password string) (*rpcpb.AuthUserChangePasswordResponse, error) {
+	useless := &advised{fmt.Errorf("user %q was created without a password, and cannot log in with one", user),
+		"create a second user with `user add NAME`, and give it the roles from `user get` with `user grant-role`"}
+	login, native := loginOf(ctx, c, user), cmd.Root().Name() != "etcdctl"
+	if login == byCertificate && native {
+		return nil, useless
+	}
+	r, err := c.Users().SetPassword(ctx, user, password)
+	if err == nil && login == "" && user != s.user { // only a login shows it, and only while authentication is on
+		_, err := services.NewAuthClient(c.Conn()).Authenticate(ctx, &rpcpb.AuthenticateRequest{Name: user, Password: password})
+		if errors.Is(err, errs.ErrNoPasswordUser) || err != nil && strings.Contains(err.Error(), "no password user") {
+			login = byCertificate
+		}
+	}
+	if err != nil || login != byCertificate {
+		return r, err
+	} else if native {
+		return nil, useless
+	}
+	warn(cmd, useless.error.Error()+": "+useless.step+".")
+	return r, nil
+}
+
+// warnOfLockout warns if no administrator could log in to an etcd with the data file at path.
+func warnOfLockout(cmd *cobra.Command, path string) {
+	b, err := backend.Open(path, backend.Options{ReadOnly: true})
+	if err != nil {
+		return // the conversion has read the file
+	}
+	defer b.Close() //nolint:errcheck // only read
+	store, err := auth.Open(b)
+	if err != nil {
+		return
+	}
+	if st := store.Current(); st.Enabled && !slices.ContainsFunc(st.Users(), func(name string) bool {
+		u := st.User(name)
+		return !u.NoPassword && slices.Contains(u.Roles, root)
+	}) {
+		warn(cmd, "authentication is on, and no user with the role root has a password. etcd cannot use a secret, so only certificates of your own "+
+			"authority could log in. Unless you have those, run `coordd user add admin` and `coordd user grant-role admin root`, "+
+			"and save again (docs/migration.md#return-to-etcd).")
+	}
+}

@@ -1,0 +1,100 @@
+package embed
+
+// This file keeps the record of credentials in a file, and exports their next expiry.
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/secret"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+func (c *Config) recordPath() string {
+	return filepath.Join(datadir.Dir{Root: c.Dir}.Member(), "credentials")
+}
+
+// restoreRecord reads the record of earlier runs. The gate must not have started.
+func (n *Node) restoreRecord() {
+	if n.tls.secret.gate == nil {
+		return
+	}
+	saved, _, err := statefile.Read[secret.Saved](vfs.OS(), n.cfg.recordPath())
+	if err != nil {
+		n.lg.Warn("cannot read which credentials were used; warnings of their expiry return when their programs connect",
+			zap.String("file", n.cfg.recordPath()), zap.Error(err))
+	}
+	n.tls.secret.gate.Restore(saved)
+}
+
+// keepRecord saves the record once a minute, soon after news, and when the member ends.
+func (n *Node) keepRecord() {
+	s, failed := n.tls.secret, ""
+	if s.gate == nil {
+		return
+	}
+	save := func() {
+		err := s.gate.Save(func(v secret.Saved) error { return statefile.Write(vfs.OS(), n.cfg.recordPath(), v) })
+		if err != nil && err.Error() != failed {
+			n.lg.Warn("cannot save which credentials were used; a restart would forget them", zap.Error(err))
+		}
+		failed = fmt.Sprint(err)
+	}
+	defer save()
+	tick := time.NewTicker(time.Minute)
+	defer tick.Stop()
+	var pause <-chan time.Time
+	for news := s.news; ; {
+		select {
+		case <-n.member.Ending():
+			return
+		case <-pause:
+			news = s.news
+		case <-news:
+			save()
+			news, pause = nil, time.After(time.Second)
+		case <-tick.C:
+			save()
+			n.findReplaced()
+		}
+	}
+}
+
+// findReplaced asks the other members about credentials that are due here. Their program may have moved to
+// another member since its renewal.
+func (n *Node) findReplaced() {
+	s, replaced := n.tls.secret, map[secret.ID]bool{}
+	if used, _ := s.gate.Uses(s.source.Known()); slices.ContainsFunc(used, secret.Use.Due) {
+		used, _ = secret.Reported(n.member.Describe(context.Background()).Members)
+		for _, u := range used {
+			replaced[u.ID] = u.Replaced
+		}
+	}
+	s.replaced.Store(&replaced)
+}
+
+var credentialsExpiry = prometheus.NewDesc("coordd_credentials_expiry_timestamp_seconds",
+	"Unix time at which the first used credentials expire that are in their last 30 days and in the last quarter of their lifetime. Absent without any.", nil, nil)
+
+// expiryCollector is the prometheus.Collector for credentialsExpiry.
+type expiryCollector struct{ sharedSecret }
+
+// Describe implements prometheus.Collector.
+func (expiryCollector) Describe(to chan<- *prometheus.Desc) { to <- credentialsExpiry }
+
+// Collect implements prometheus.Collector.
+func (c expiryCollector) Collect(to chan<- prometheus.Metric) {
+	used, _ := c.gate.Uses(c.source.Known())
+	replaced := c.replaced.Load()
+	if i := slices.IndexFunc(used, func(u secret.Use) bool { return u.Due() && (replaced == nil || !(*replaced)[u.ID]) }); i >= 0 {
+		to <- prometheus.MustNewConstMetric(credentialsExpiry, prometheus.GaugeValue, float64(used[i].Expiry/1000))
+	}
+}
