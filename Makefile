@@ -167,3 +167,4 @@ bench-sick:
 
 gen:
 	cd tools && $(GO) run ./pbgen
+	$(GO) test ./internal/operator/doctor -run TestPageOfChecks -args -write

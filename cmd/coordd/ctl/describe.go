@@ -38,10 +38,10 @@ func describe(ctx context.Context, c *client.Client, target time.Duration) (*coo
 	return c.Describe(ctx, "")
 }
 
-// describeAll asks all endpoints at once. It returns when all have answered, when enough accepts a
-// description, or when there is a description and the time patience has passed. The error is that of
-// the first endpoint if there is no description. For target, see describe.
-func (s *settings) describeAll(ctx context.Context, target, patience time.Duration, enough func(*coorddpb.DescribeResponse) bool) ([]doctor.Answer, error) {
+// describeAll asks all endpoints at once, and returns when all have answered. After a description, it waits for the
+// others at most as long as wait returns for it. The error is that of the first endpoint if there is no description.
+// For target, see describe.
+func (s *settings) describeAll(ctx context.Context, target time.Duration, wait func(*coorddpb.DescribeResponse) time.Duration) ([]doctor.Answer, error) {
 	asking, stop := context.WithTimeout(ctx, s.commandTimeout)
 	defer stop()
 	answers := make([]doctor.Answer, len(s.endpoints))
@@ -61,16 +61,12 @@ func (s *settings) describeAll(ctx context.Context, target, patience time.Durati
 	if len(answers) == 0 {
 		return nil, fail(exitArguments, "set --endpoints to the addresses of members")
 	}
-	deadline, described := time.Now().Add(patience), false
+	described := false
 	for range answers {
-		d := answers[<-done].Description
-		switch {
-		case d != nil && enough(d):
-			stop()
-		case d != nil && !described:
-			defer time.AfterFunc(time.Until(deadline), stop).Stop()
+		if d := answers[<-done].Description; d != nil {
+			defer time.AfterFunc(wait(d), stop).Stop()
+			described = true
 		}
-		described = described || d != nil
 	}
 	if !described {
 		return nil, interrupted(ctx, answers[0].Err)
@@ -78,16 +74,24 @@ func (s *settings) describeAll(ctx context.Context, target, patience time.Durati
 	return answers, nil
 }
 
-// leaderPatience is the time for which summarize waits for an endpoint that sees a leader.
-const leaderPatience = 1500 * time.Millisecond
+const (
+	// leaderPatience is the time for which summarize waits for an endpoint that sees a leader.
+	leaderPatience = 1500 * time.Millisecond
+	// otherPatience is the time for which it then waits for the other endpoints, which may be of another cluster.
+	otherPatience = 300 * time.Millisecond
+)
 
 // summarize returns the state of the cluster, and the endpoint that has described it. It prefers an
 // endpoint that sees a leader, because the others may be cut off. With a target, see describe, it
 // also waits for the reports that the first endpoint lacks.
 func (s *settings) summarize(ctx context.Context, target time.Duration) (sum doctor.Summary, endpoint string, err error) {
-	answers, err := s.describeAll(ctx, target, leaderPatience, func(d *coorddpb.DescribeResponse) bool {
+	deadline := time.Now().Add(leaderPatience)
+	answers, err := s.describeAll(ctx, target, func(d *coorddpb.DescribeResponse) time.Duration {
 		lacks := slices.ContainsFunc(d.Members, func(m *coorddpb.MemberDescription) bool { return m.Report == nil })
-		return doctor.Summarize(d).Condition != doctor.Unavailable && (target == 0 || !lacks)
+		if doctor.Summarize(d).Condition == doctor.Unavailable || target > 0 && lacks {
+			return time.Until(deadline)
+		}
+		return otherPatience
 	})
 	sum, endpoint = doctor.SummarizeAll(answers)
 	return sum, endpoint, err

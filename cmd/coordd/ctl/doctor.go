@@ -55,7 +55,8 @@ func newDoctor(s *settings) *cobra.Command {
 }
 
 func (s *settings) examineCluster(cmd *cobra.Command) error {
-	answers, err := s.describeAll(cmd.Context(), 0, doctorPatience, func(*coorddpb.DescribeResponse) bool { return false })
+	deadline := time.Now().Add(doctorPatience)
+	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 	if err != nil {
 		return err
 	}

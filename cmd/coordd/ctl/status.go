@@ -109,6 +109,7 @@ func writeStatus(w *lines, s doctor.Summary) {
 		w.line("Settings:     wrong on %s (see coordd doctor)", strings.Join(s.WrongSettings, ", "))
 	}
 	if s.Condition != doctor.Healthy {
+		w.wrapped("Findings:     ", strings.Join(s.DegradedBy, ", "))
 		w.line("\nThis is the view of %s. For causes and next steps, run coordd doctor with the same flags.", s.SeenBy)
 	}
 }

@@ -47,7 +47,7 @@ func (e *exam) archive() {
 			e.add("archive-gap", Advice, fmt.Sprintf("%s has found a gap in the archive, %s ago.", m.name, Span(m.since(a.GapUnixMs))),
 				"The times in the gap cannot be restored. The leader writes a new snapshot for those after it.", list)
 		}
-		if a.TidyError != "" && !a.Fork {
+		if a.TidyError != "" {
 			e.add("archive-grows", Advice, fmt.Sprintf("%s cannot merge or delete objects of the archive: %s.", m.name, a.TidyError),
 				"The archive keeps growing.", Step{Text: "Correct that error. If an object is damaged, check what can be restored with `coordd backup verify`."})
 		}

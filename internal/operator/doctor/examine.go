@@ -69,7 +69,7 @@ var checks = []func(*exam){
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).retentions, (*exam).clocks,
 	(*exam).certificates, (*exam).handshakes, (*exam).listeners, (*exam).sharedAuthority, (*exam).plainLinks,
-	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).pastMoves,
+	(*exam).secrets, (*exam).credentials, (*exam).clients, (*exam).clientsAhead, (*exam).starts, (*exam).pastMoves,
 }
 
 // Examine returns the findings for the answers of some endpoints, the most severe first. Commands in
@@ -79,7 +79,7 @@ func Examine(answers []Answer, flags []string) []Finding {
 	switch sides := groupByCluster(answers); len(sides) {
 	case 0:
 	case 1:
-		e.cluster, e.answers = newCluster(merge(sides[0])), sides[0]
+		e.cluster, e.answers = newCluster(merge(sides[0]).Description), sides[0]
 		for _, a := range sides[0] {
 			e.endpoints = append(e.endpoints, a.Endpoint)
 		}
@@ -90,10 +90,8 @@ func Examine(answers []Answer, flags []string) []Finding {
 		e.differentClusters(sides)
 	}
 	e.silentEndpoints(answers)
-	order := []Severity{Broken, Urgent, Advice}
-	slices.SortStableFunc(e.findings, func(a, b Finding) int {
-		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
-	})
+	e.findings = visible(e.findings)
+	slices.SortStableFunc(e.findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return e.findings
 }
 
@@ -132,30 +130,41 @@ func cloned(a, b *coorddpb.DescribeResponse) bool {
 		newCluster(a).self.Report.GetLeader() != 0 && newCluster(b).self.Report.GetLeader() != 0
 }
 
-// merge returns the description by the most advanced member that does not stand aside, with the reports
-// that only the others have got.
-func merge(answers []Answer) *coorddpb.DescribeResponse {
-	applied := func(a Answer) uint64 {
-		if self := newCluster(a.Description).self; self.Report.GetAside() == "" {
-			return self.now().GetAppliedIndex()
+// merge returns the best answer of one cluster, with the reports that only the others have got. It prefers a member
+// that does not stand aside, then one that sees a leader, and then the most advanced.
+func merge(answers []Answer) Answer {
+	quality := func(a Answer) []uint64 {
+		switch c := newCluster(a.Description); {
+		case c.self.Report.GetAside() != "":
+			return nil
+		case c.serves():
+			return []uint64{1, c.self.now().GetAppliedIndex()}
+		default:
+			return []uint64{0, c.self.now().GetAppliedIndex()}
 		}
-		return 0
 	}
-	return complete(slices.MaxFunc(answers, func(a, b Answer) int { return cmp.Compare(applied(a), applied(b)) }).Description, answers)
-}
-
-// complete returns a copy of d with the reports that only other answers of its cluster have.
-func complete(d *coorddpb.DescribeResponse, answers []Answer) *coorddpb.DescribeResponse {
-	d = proto.CloneOf(d)
+	best := slices.MaxFunc(answers, func(a, b Answer) int { return slices.Compare(quality(a), quality(b)) })
+	best.Description = proto.CloneOf(best.Description)
 	for _, a := range answers {
 		other := newCluster(a.Description)
-		for _, m := range d.Members {
+		for _, m := range best.Description.Members {
 			if seen := other.byID(m.GetMember().GetID()); m.Report == nil && seen != nil {
 				m.Report = seen.Report
 			}
 		}
 	}
-	return d
+	return best
+}
+
+// starts reports members that do not work yet, if no finding explains why the cluster is not healthy.
+func (e *exam) starts() {
+	if slices.ContainsFunc(e.findings, Finding.degrades) {
+		return
+	}
+	for _, m := range e.those(func(m *member) bool { return e.trouble(m) != "" }) {
+		e.add("member-starting", Advice, fmt.Sprintf("%s does not work yet: %s.", m.name, e.trouble(m)),
+			"That is normal for some seconds after a start or an election.", Step{"Wait ten seconds, and check again:", e.command("doctor")})
+	}
 }
 
 func (e *exam) differentClusters(sides [][]Answer) {
@@ -192,7 +201,7 @@ func (e *exam) silentEndpoints(answers []Answer) {
 			} else if aboutTLS(fmt.Sprint(a.Err)) {
 				advice = "Correct --cert-file and --trusted-ca-file of its member, or the certificates of this command (docs/tls.md)."
 			}
-			e.add("endpoint-fails", Broken, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
+			e.add("endpoint-fails", Urgent, fmt.Sprintf("The endpoint %s does not describe its cluster: %v.", a.Endpoint, a.Err),
 				"Clients may be unable to use it.",
 				Step{advice + " To try it alone:", e.at([]string{a.Endpoint}, "endpoint", "status")})
 		}

@@ -120,6 +120,8 @@ func (e *exam) credentials() {
 		severity, ends := Advice, "This finding ends when they have connected with it, or when you revoke the credentials."
 		if u.Renewed {
 			ends = "The user has newer ones, but this copy has connected since. The finding ends when it stays away, usually after a day."
+		} else if u.Left <= 0 {
+			severity = Broken
 		} else if u.Left < min(expiresUrgently, millis((u.Expiry-u.Issued)/10)) {
 			severity = Urgent
 		}

@@ -27,7 +27,7 @@ func TestSecretFindings(t *testing.T) {
 		"long gone":   {secrets: "a,a,a", uses: []use{{"a", -20 * day, year, 30 * day}}},
 		"daily job":   {"a,a,a", false, []use{{"a", 20 * day, year, day}}, "credentials-expire", "in 20 days", Advice},
 		"one of two":  {"a,a,a", false, []use{{"a", 3 * day, year, time.Second}, {"a", year, year, 0}}, "credentials-expire", "in 3 days", Urgent},
-		"expired":     {"a,a,a", false, []use{{"a", -20 * day, year, 0}}, "credentials-expire", "20 days ago", Urgent},
+		"expired":     {"a,a,a", false, []use{{"a", -20 * day, year, 0}}, "credentials-expire", "20 days ago", Broken},
 		"open":        {"a,a,a", true, nil, "secret-without-authentication", "is off", Advice},
 		"not copied":  {"a b,a,a b", false, nil, "secrets-differ", "m2 has a,", Urgent},
 		"missing":     {"a,a,", false, nil, "secrets-differ", "m3 has none", Urgent},

@@ -183,7 +183,7 @@ func (e *exam) integrity() {
 		}
 	}
 	for _, a := range e.GetAlarms() {
-		switch {
+		switch m := e.byID(a.MemberId); {
 		case a.Type != "CORRUPT":
 		case !a.Compared:
 			e.add("alarm-corrupt", Broken, "A client has raised the alarm CORRUPT.", "The cluster refuses writes until a client clears it.",
@@ -194,6 +194,9 @@ func (e *exam) integrity() {
 				Step{"Otherwise see which members differ, and choose the right ones as docs/recovery.md#corrupt-data says:", e.command("endpoint", "hashkv", "--cluster")},
 				Step{"Remove each wrong member while it runs, and keep its data directory:", e.command("member", "remove", "WRONG_MEMBER")},
 				Step{"Then allow writes again, and add new members (docs/members.md):", e.command("alarm", "disarm")})
+		case m == nil || m.Report != nil && !m.Report.Repairing && m.Report.Damage == "":
+			e.add("member-repairs", Urgent, fmt.Sprintf("The member %x has the alarm CORRUPT, and does not report a repair.", a.MemberId),
+				"That is normal for some seconds before and after a repair.", Step{"If it lasts, see docs/recovery.md#corrupt-data. To check again:", e.command("doctor")})
 		}
 	}
 }

@@ -14,8 +14,8 @@ type Condition string
 
 // The conditions.
 const (
-	Healthy     Condition = "healthy"     // all members work
-	Degraded    Condition = "degraded"    // it has a leader with a quorum, but a member, a connection or an alarm needs attention
+	Healthy     Condition = "healthy"     // no finding degrades it
+	Degraded    Condition = "degraded"    // it has a leader with a quorum, and a finding that degrades it
 	Unavailable Condition = "unavailable" // the answering member sees no leader with a quorum
 )
 
@@ -35,6 +35,8 @@ type Summary struct {
 	BackupFails []string  `json:"backup_fails,omitempty"`  // members whose last attempt to save one has failed
 	Archive     *Archive  `json:"archive,omitempty"`       // nil if no member has one
 	Members     []Member  `json:"members"`
+	// DegradedBy has the checks of the findings that degrade the cluster, the most severe first.
+	DegradedBy []string `json:"degraded_by,omitempty"`
 	// WrongSettings are the members with a setting for backups that misses its purpose.
 	WrongSettings []string `json:"wrong_settings,omitempty"`
 	// FullPrefixes have reached a limit of their quota. That is their tenants' concern, so the cluster stays healthy.
@@ -65,27 +67,56 @@ type Member struct {
 
 // Summarize returns the summary of a description.
 func Summarize(d *coorddpb.DescribeResponse) Summary {
+	s, _ := SummarizeAll([]Answer{{Description: d}})
+	return s
+}
+
+// SummarizeAll returns the summary for the answers of some endpoints, and the endpoint whose view it has. Of several
+// clusters, it describes the first one with a leader. The condition follows from the findings of [Examine].
+func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
+	for _, side := range groupByCluster(answers) {
+		if s.Leader == "" {
+			best := merge(side)
+			s, endpoint = figures(best.Description), best.Endpoint
+		}
+	}
+	for _, f := range Examine(answers, nil) {
+		if f.degrades() && !slices.Contains(s.DegradedBy, f.Check) {
+			s.DegradedBy = append(s.DegradedBy, f.Check)
+		}
+	}
+	switch {
+	case s.Leader == "":
+		s.Condition = Unavailable
+	case len(s.DegradedBy) > 0:
+		s.Condition = Degraded
+	default:
+		s.Condition = Healthy
+	}
+	return s, endpoint
+}
+
+// figures returns a summary without its condition.
+func figures(d *coorddpb.DescribeResponse) Summary {
 	c := newCluster(d)
 	working := c.those(func(m *member) bool { return m.votes() && c.trouble(m) == "" })
 	s := Summary{
-		ClusterID: hex(d.GetHeader().GetClusterId()), Condition: Healthy, SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
+		ClusterID: hex(d.GetHeader().GetClusterId()), SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
 		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)
 	}
-	impaired := len(s.Alarms) > 0 || len(s.Faults) > 0
 	for _, m := range c.members {
 		row := c.summarize(m)
 		row.MayRestart = c.mayRestart(m, working) && c.wouldReturn(m)
 		if m.Report.GetBackups().GetError() != "" {
-			s.BackupFails, impaired = append(s.BackupFails, row.Name), true
+			s.BackupFails = append(s.BackupFails, row.Name)
 		}
 		if len(m.Report.GetBackups().GetMistakes()) > 0 {
-			s.WrongSettings, impaired = append(s.WrongSettings, row.Name), true
+			s.WrongSettings = append(s.WrongSettings, row.Name)
 		}
 		s.Members, s.Revision = append(s.Members, row), max(s.Revision, m.now().GetRevision())
-		impaired = impaired || row.Trouble != "" || m.Report.GetFullDisk() != "" || slices.ContainsFunc(c.members, m.misses)
 	}
 	for _, q := range d.GetQuotas() {
 		if q.Fullness() >= 1 {
@@ -95,37 +126,14 @@ func Summarize(d *coorddpb.DescribeResponse) Summary {
 	if age, ok := c.backupAge(); ok {
 		s.BackupAge = new(int64(age.Seconds()))
 	}
-	if s.Archive = c.summarizeArchive(); s.Archive != nil && s.Archive.Trouble != "" {
-		impaired = true
-	}
-	if !c.serves() {
-		s.Condition = Unavailable
+	if s.Archive = c.summarizeArchive(); !c.serves() {
 		return s
-	}
-	if impaired {
-		s.Condition = Degraded
 	}
 	s.Leader = keytext.Printable(c.leader.name)
 	for s.Tolerates < maxTolerated && c.survives(working, 0, s.Tolerates+1) {
 		s.Tolerates++
 	}
 	return s
-}
-
-// SummarizeAll returns the summary of the first endpoint that sees a leader, or else of the last
-// one with a description. Like [Examine], it adds the reports that only other endpoints have got.
-func SummarizeAll(answers []Answer) (s Summary, endpoint string) {
-	var best Answer
-	for _, a := range answers {
-		if a.Description != nil && !newCluster(best.Description).serves() {
-			best = a
-		}
-	}
-	if best.Description == nil {
-		return s, ""
-	}
-	foreign := func(a Answer) bool { return a.Description == nil || differ(a.Description, best.Description) }
-	return Summarize(complete(best.Description, slices.DeleteFunc(slices.Clone(answers), foreign))), best.Endpoint
 }
 
 func (c *cluster) summarize(m *member) Member {

@@ -1,0 +1,246 @@
+package doctor
+
+import "slices"
+
+// Check declares one kind of finding.
+type Check struct {
+	Name       string
+	Severities []Severity // that its findings can have, the worst first
+	Degrades   Severity   // the mildest severity that degrades the cluster; "" means Broken
+	Section    string     // of the manual, relative to docs
+	Alerts     string     // of rules.yml that fire for the same fault, without "Coordd" and separated by spaces
+	Hides      string     // name of a check whose findings follow from this one, and are left out beside it
+	Meaning    string     // in Markdown
+}
+
+// allChecks declares all checks. A new row needs an example in the tests, and a run of make gen for docs/checks.md.
+var allChecks = []Check{
+	// Clusters and endpoints.
+	{Name: "different-clusters", Severities: of(Broken), Section: "recovery.md#split-brain",
+		Meaning: "The endpoints belong to different clusters."},
+	{Name: "endpoint-fails", Severities: of(Urgent), Section: "commands.md#connection",
+		Meaning: "An endpoint has an error, and no finding about its member explains that."},
+	{Name: "stands-aside", Severities: of(Broken), Section: "recovery.md#a-member-stands-aside", Alerts: "StandsAside",
+		Meaning: "A member knows of another cluster in the place of its own, and serves nobody."},
+	{Name: "split", Severities: of(Broken), Section: "recovery.md#the-alarm-split", Alerts: "Split",
+		Meaning: "Two clusters serve in the place of one."},
+	{Name: "place-contested", Severities: of(Urgent), Section: "recovery.md#split-brain", Alerts: "StandsAside Split",
+		Meaning: "Another cluster claims the place of this one, and they do not both serve."},
+	{Name: "member-copied", Severities: of(Broken, Urgent, Advice), Section: "recovery.md#a-cloned-machine", Alerts: "StandsAside",
+		Meaning: "Two processes have the data of one member. It is broken if an endpoint is the clone, and advice for a day after the clone has stopped."},
+
+	// Members and links.
+	{Name: "quorum-lost", Severities: of(Broken), Section: "recovery.md#lost-quorum", Alerts: "QuorumLost NoLeader MemberWithoutLeader",
+		Meaning: "Too few voters answer."},
+	{Name: "no-leader", Severities: of(Broken), Section: "monitoring.md#coorddnoleader", Alerts: "QuorumLost NoLeader MemberWithoutLeader DiskHangs",
+		Meaning: "Enough voters run, but none leads."},
+	{Name: "member-down", Severities: of(Broken, Urgent), Degrades: Urgent, Section: "members.md#replace-a-member", Alerts: "MemberDown MemberWithoutLeader PeerUnreachable",
+		Meaning: "Nobody reaches a member. It is broken for a voter."},
+	{Name: "member-never-started", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#add-a-member", Alerts: "MemberDown PeerUnreachable",
+		Meaning: "A member was added, and has never answered."},
+	{Name: "member-starting", Severities: of(Advice), Degrades: Advice, Section: "monitoring.md#states-of-a-member",
+		Meaning: "A member does not serve yet, as after a start or an election, and no other finding degrades the cluster."},
+	{Name: "member-unreachable", Severities: of(Broken, Urgent), Degrades: Urgent, Section: "monitoring.md#coorddpeerunreachable", Alerts: "PeerUnreachable LinkSick MemberWithoutLeader",
+		Meaning: "A member runs, but connections to it or from it fail. It is broken if TLS fails for all."},
+	{Name: "member-cut-off", Severities: of(Urgent), Degrades: Urgent, Section: "clients.md#a-member-that-is-cut-off", Alerts: "MemberWithoutLeader",
+		Meaning: "A voter is connected, but gets no answers from the leader, and sends its clients away."},
+	{Name: "member-starved", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#a-sick-member", Alerts: "MemberSick",
+		Meaning: "A voter has lacked processor time for 5 s."},
+	{Name: "network-slow", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#a-sick-member", Alerts: "MemberSick LinkSick SlowNetwork",
+		Meaning: "All links of a voter have been slow for 5 s."},
+	{Name: "link-slow", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#a-sick-member", Alerts: "LinkSick SlowNetwork",
+		Meaning: "A link between two voters has been slow for 5 s."},
+	{Name: "leader-moved", Severities: of(Advice), Section: "members.md#a-sick-member", Alerts: "LeaderMoved",
+		Meaning: "The cluster has replaced a sick or silent leader in the last hour, and no other finding describes that."},
+	{Name: "timeouts-too-short", Severities: of(Urgent, Advice), Section: "sites.md#two-sites-and-an-arbiter",
+		Meaning: "The election timeout of a voter is less than ten round trips to another one. It is urgent below four, also for a replica."},
+	{Name: "leader-not-preferred", Severities: of(Advice), Section: "sites.md#how-priorities-work",
+		Meaning: "A voter with a higher priority has worked for 12 minutes and is not sick, or the leader's release has no priorities."},
+	{Name: "even-voters", Severities: of(Advice), Section: "members.md#add-a-member",
+		Meaning: "One more voter would tolerate one more failure."},
+
+	// Members that are behind.
+	{Name: "apply-stuck", Severities: of(Broken), Section: "monitoring.md#coorddapplylag", Alerts: "ApplyLag DiskHangs",
+		Meaning: "A member has applied none of its committed entries for 10 s."},
+	{Name: "member-catching-up", Severities: of(Advice), Degrades: Advice, Section: "members.md#catching-up",
+		Meaning: "A member waits for a snapshot, receives it or opens it, and nothing is in the way."},
+	{Name: "transfer-stuck", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up",
+		Meaning: "No byte of a snapshot has arrived for 10 s, or the leader's check before it takes far too long."},
+	{Name: "transfer-fails", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up",
+		Meaning: "Two snapshots for a member have failed in a row."},
+	{Name: "transfer-slow", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up",
+		Meaning: "A snapshot arrives more slowly than clients write."},
+	{Name: "snapshot-no-room", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up",
+		Meaning: "A member has refused a snapshot because its disk is too full."},
+	{Name: "snapshot-rate-low", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#limit-the-rate-of-snapshots",
+		Meaning: "`--max-snapshot-rate` keeps a snapshot slower than the writes, or is below 1 MB/s and makes it take more than a minute."},
+	{Name: "snapshots-repeat", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up",
+		Meaning: "A member needs another snapshot before it has caught up after the last one."},
+	{Name: "member-behind", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#catching-up", Alerts: "ApplyLag ReplicaLags",
+		Meaning: "A member lacks entries that are older than 10 s."},
+	{Name: "member-not-ready", Severities: of(Urgent), Degrades: Urgent, Section: "monitoring.md#states-of-a-member", Alerts: "MemberWithoutLeader",
+		Meaning: "A member has run for 10 s, and does not serve."},
+	{Name: "replica-lags", Severities: of(Urgent), Degrades: Urgent, Section: "sites.md#when-a-replica-has-trouble", Alerts: "ReplicaLags",
+		Meaning: "A replica does not keep up with the leader."},
+
+	// Disks and data.
+	{Name: "disk-hangs", Severities: of(Broken), Section: "monitoring.md#coordddiskhangs", Alerts: "DiskHangs",
+		Meaning: "A write does not finish."},
+	{Name: "disk-slow", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#a-sick-member", Alerts: "MemberSick SlowDisk",
+		Meaning: "A voter's WAL has been much slower than the others for 5 s. Or at least five fsyncs of a WAL in the last minute took 100 ms on average, and the latest ones are not fast again."},
+	{Name: "disk-full", Severities: of(Broken), Section: "recovery.md#out-of-space", Alerts: "SpaceFull",
+		Meaning: "The disk of a member is full."},
+	{Name: "alarm-nospace", Severities: of(Broken), Section: "recovery.md#out-of-space", Alerts: "SpaceFull",
+		Meaning: "The cluster refuses writes that need space."},
+	{Name: "disk-low", Severities: of(Urgent), Section: "recovery.md#out-of-space",
+		Meaning: "Less than 256 MiB and a tenth of the disk are free."},
+	{Name: "quota-near", Severities: of(Urgent), Section: "recovery.md#out-of-space", Alerts: "SpaceLow",
+		Meaning: "The data take 80 % of the quota."},
+	{Name: "disk-below-quota", Severities: of(Advice), Section: "sizing.md",
+		Meaning: "The disk would be full before the quota is reached."},
+	{Name: "prefix-quota", Severities: of(Urgent), Section: "tenants.md#when-a-prefix-is-full", Alerts: "PrefixQuotaLow",
+		Meaning: "A prefix has used 80 % of its keys or bytes."},
+	{Name: "quotas-exceed-store", Severities: of(Advice), Section: "tenants.md#what-counts",
+		Meaning: "The quotas of prefixes permit more than half of `--quota-backend-bytes`."},
+	{Name: "history-grows", Severities: of(Urgent, Advice), Section: "concepts.md#compaction", Alerts: "SpaceLow SpaceFull",
+		Meaning: "Nobody compacts, and at the rate of the last hour the quota is reached within 90 days. It is urgent within a day, after ten minutes of growth or above half of the quota."},
+	{Name: "compaction-waits", Severities: of(Advice), Section: "sizing.md#when-a-compaction-waits",
+		Meaning: "A compaction has waited for a minute for one reason, which the member names."},
+	{Name: "data-damaged", Severities: of(Broken), Section: "recovery.md#no-member-has-a-sound-copy", Alerts: "DataDiffer",
+		Meaning: "A data file fails its checksums, and no running member can repair it."},
+	{Name: "data-differ", Severities: of(Broken, Urgent), Degrades: Urgent, Section: "recovery.md#the-members-differ", Alerts: "DataDiffer",
+		Meaning: "The members have different data, and no majority agrees. It is urgent for a stopped member that differs from the majority."},
+	{Name: "alarm-corrupt", Severities: of(Broken), Section: "recovery.md#corrupt-data", Alerts: "DataDiffer",
+		Meaning: "A client has raised the alarm CORRUPT."},
+	{Name: "member-repairs", Severities: of(Urgent), Degrades: Urgent, Section: "recovery.md#corrupt-data", Alerts: "DataDiffer",
+		Meaning: "A member replaces its wrong data."},
+	{Name: "member-returned", Severities: of(Advice), Section: "recovery.md#a-member-does-not-start",
+		Meaning: "A member has returned with a new id after damage, and still has its old files."},
+
+	// Backups.
+	{Name: "backup-fails", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#scheduled-backups", Alerts: "BackupFails BackupMissing",
+		Meaning: "The last attempt has failed, or the newest backup is more than two intervals and ten minutes old."},
+	{Name: "backup-setting", Severities: of(Urgent), Degrades: Urgent, Section: "configuration.md#mistakes", Alerts: "BackupSettingWrong",
+		Meaning: "A setting for backups misses its purpose."},
+	{Name: "backup-on-data-disk", Severities: of(Advice), Section: "backup.md#scheduled-backups",
+		Meaning: "All backups are in the file systems of the data."},
+	{Name: "no-backup", Severities: of(Advice), Section: "backup.md#the-archive",
+		Meaning: "No member has an archive or saves backups, and no client has saved a snapshot within two days."},
+	{Name: "archive-not-restorable", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#check-the-archive", Alerts: "ArchiveNotRestorable",
+		Meaning: "The check of a voter has failed, is old or is missing, and no other finding has the reason."},
+	{Name: "archive-fails", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#check-the-archive", Alerts: "ArchiveFails ArchiveNotRestorable",
+		Meaning: "A member cannot use the archive."},
+	{Name: "archive-behind", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#check-the-archive", Alerts: "ArchiveBehind ArchiveNotRestorable",
+		Meaning: "The archive lacks the writes of more than a minute and two intervals."},
+	{Name: "archive-differs", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#the-archive", Alerts: "ArchiveNotRestorable",
+		Meaning: "A voter has no `--backup-url`, another one, or other recipients."},
+	{Name: "archive-shared", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#check-the-archive", Alerts: "ArchiveNotRestorable",
+		Meaning: "The archive also has the newest state of another cluster."},
+	{Name: "archive-fork", Severities: of(Urgent), Degrades: Urgent, Section: "backup.md#check-the-archive", Alerts: "ArchiveFails ArchiveNotRestorable", Hides: "archive-grows",
+		Meaning: "Another side of the cluster has written to the archive."},
+	{Name: "archive-gap", Severities: of(Advice), Section: "backup.md#check-the-archive", Alerts: "ArchiveFails",
+		Meaning: "A member has found a gap in the archive within the last day."},
+	{Name: "archive-grows", Severities: of(Advice), Section: "backup.md#the-archive",
+		Meaning: "The leader cannot merge or delete objects."},
+	{Name: "archive-on-data-disk", Severities: of(Advice), Section: "backup.md#the-archive",
+		Meaning: "The archive is in the file system of a member's data."},
+	{Name: "archive-may-begin-empty", Severities: of(Advice), Section: "backup.md#restore-by-itself",
+		Meaning: "The archive has data, and a voter has `--backup-restore` without `--backup-restore-required`."},
+	{Name: "archive-few-founders", Severities: of(Advice), Section: "backup.md#restore-by-itself",
+		Meaning: "A member has `--backup-restore`, but would found the cluster with fewer voters than it has."},
+
+	// Settings.
+	{Name: "peer-address", Severities: of(Urgent), Section: "members.md#change-an-address", Alerts: "PeerUnreachable LinkSick",
+		Meaning: "A stored peer URL differs from the advertised one, and fails or is only local."},
+	{Name: "client-address", Severities: of(Advice), Section: "members.md#change-an-address",
+		Meaning: "A member of a cluster in a network advertises only local client URLs."},
+	{Name: "founding-flags", Severities: of(Advice), Section: "members.md#start-a-cluster",
+		Meaning: "With their flags and empty disks, a minority would found a second cluster."},
+	{Name: "force-new-cluster", Severities: of(Advice), Section: "recovery.md#lost-quorum",
+		Meaning: "A member still has `--force-new-cluster`."},
+	{Name: "mixed-releases", Severities: of(Advice), Section: "upgrade.md#upgrade-member-by-member", Hides: "format-level-held",
+		Meaning: "Members differ in their release or their highest format level."},
+	{Name: "format-level-held", Severities: of(Advice), Section: "upgrade.md#the-format-level",
+		Meaning: "`--max-format-level` keeps the cluster below the level of a member's release."},
+	{Name: "backup-retention-differs", Severities: of(Advice), Section: "backup.md#the-archive",
+		Meaning: "The voters differ in `--backup-retention`."},
+	{Name: "auto-compaction-retention-differs", Severities: of(Advice), Section: "concepts.md#compaction",
+		Meaning: "The voters differ in `--auto-compaction-retention`."},
+	{Name: "clocks-differ", Severities: of(Advice), Section: "backup.md#the-revision-clock",
+		Meaning: "Two clocks differ by more than a second."},
+
+	// Security.
+	{Name: "certificate-expires", Severities: of(Broken, Urgent, Advice), Section: "tls.md#replace-certificates", Alerts: "CertificateExpires",
+		Meaning: "A certificate of a member or of an authority expires within 30 days. It is urgent within 7 days, and broken afterwards."},
+	{Name: "credentials-expire", Severities: of(Broken, Urgent, Advice), Section: "secret.md#renew-credentials", Alerts: "CredentialsExpire",
+		Meaning: "Credentials that a client has used expire within 30 days, and within a quarter of their lifetime. It is urgent within 7 days and a tenth, and broken afterwards."},
+	{Name: "credentials-refused", Severities: of(Advice), Section: "secret.md#find-out-what-is-wrong",
+		Meaning: "A member has refused credentials of a user within the last 25 hours, and the user has not connected with new ones since."},
+	{Name: "secrets-differ", Severities: of(Urgent), Degrades: Urgent, Section: "secret.md#change-the-secret", Hides: "old-secret",
+		Meaning: "The members have different secret files."},
+	{Name: "old-secret", Severities: of(Advice), Section: "secret.md#change-the-secret",
+		Meaning: "A change of the secret is not finished."},
+	{Name: "secret-without-authentication", Severities: of(Advice), Section: "secret.md#move-a-cluster-to-a-secret",
+		Meaning: "The cluster has a secret, but authentication is off."},
+	{Name: "tls-fails", Severities: of(Urgent), Degrades: Urgent, Section: "tls.md#find-out-what-is-wrong",
+		Meaning: "New connections between members fail with the present certificates, so a restarted member would not return."},
+	{Name: "tls-files-invalid", Severities: of(Urgent), Degrades: Urgent, Section: "tls.md#find-out-what-is-wrong",
+		Meaning: "A member cannot use its present TLS files, and would not start again."},
+	{Name: "clients-pass-as-members", Severities: of(Urgent, Advice), Section: "tls.md#start-members",
+		Meaning: "The peer port accepts the certificates of clients. It is urgent with authentication."},
+	{Name: "peer-port-open", Severities: of(Advice), Section: "secret.md#move-a-cluster-to-a-secret",
+		Meaning: "Other machines can reach a peer listener that demands no certificate."},
+	{Name: "peers-without-tls", Severities: of(Advice), Section: "tls.md#5-refuse-plain-connections",
+		Meaning: "A member has a stored https peer URL, and another one has fallen back to a plain connection to it."},
+	{Name: "passwords-without-tls", Severities: of(Advice), Section: "tls.md#turn-on-tls-without-downtime",
+		Meaning: "Authentication is on, and other machines can reach a client listener without TLS."},
+
+	// Clients.
+	{Name: "slow-watchers", Severities: of(Advice), Section: "monitoring.md#find-slow-calls",
+		Meaning: "Watchers have been behind for 10 s."},
+	{Name: "client-limited", Severities: of(Advice), Section: "clients.md#limits", Alerts: "ClientsLimited",
+		Meaning: "A client has reached a limit for its calls, its rate, its leases or the work of a transaction in the last minute."},
+	{Name: "connections-near-limit", Severities: of(Urgent), Section: "clients.md#connections", Alerts: "FilesLow",
+		Meaning: "Connections have brought a member near its limit of open files."},
+	{Name: "clients-ahead", Severities: of(Urgent, Advice), Section: "backup.md#undo-a-restore",
+		Meaning: "A client uses a revision more than 10,000 ahead of the cluster. It is urgent while such watchers are open, and then advice for ten minutes."},
+
+	// Only for a stopped member.
+	{Name: "wal-damaged", Severities: of(Broken), Section: "recovery.md#a-member-does-not-start",
+		Meaning: "The WAL of a stopped member is not whole."},
+	{Name: "wal-missing", Severities: of(Broken), Section: "recovery.md#a-member-does-not-start",
+		Meaning: "The WAL of a stopped member is missing, or belongs to another member."},
+	{Name: "member-removed", Severities: of(Broken), Section: "members.md#add-a-member",
+		Meaning: "A stopped member was removed from its cluster."},
+	{Name: "never-served", Severities: of(Urgent), Section: "members.md#replace-a-member",
+		Meaning: "A stopped member was created empty, and has never received an entry."},
+	{Name: "held-back", Severities: of(Urgent), Section: "recovery.md#split-brain",
+		Meaning: "A stopped member does not vote, because it has met another cluster, or has lost entries."},
+	{Name: "etcd-directory", Severities: of(Advice), Section: "migration.md#take-over-a-cluster",
+		Meaning: "The directory has the data of etcd, or a takeover that is incomplete."},
+}
+
+func of(severities ...Severity) []Severity { return severities }
+
+// declared returns the row of a check, or an empty one.
+func declared(name string) Check {
+	if i := slices.IndexFunc(allChecks, func(c Check) bool { return c.Name == name }); i >= 0 {
+		return allChecks[i]
+	}
+	return Check{}
+}
+
+// rank orders the severities, the worst first.
+func (s Severity) rank() int { return max(slices.Index(of(Broken, Urgent, Advice), s), 0) }
+
+// degrades reports whether a cluster with this finding is not healthy.
+func (f Finding) degrades() bool { return f.Severity.rank() <= declared(f.Check).Degrades.rank() }
+
+// visible returns the findings that no other one hides.
+func visible(all []Finding) []Finding {
+	hidden := map[string]bool{}
+	for _, f := range all {
+		hidden[declared(f.Check).Hides] = true
+	}
+	return slices.DeleteFunc(all, func(f Finding) bool { return hidden[f.Check] })
+}
