@@ -215,6 +215,18 @@ func TestCopyForksTheArchive(t *testing.T) {
 	if out := run(t, nil, revert...); !strings.Contains(out, "+ original") {
 		t.Errorf("the original side has:\n%s", out)
 	}
+	run(t, nil, "backup", "choose", dir, "--position", original)
+	if out := run(t, nil, "backup", "verify", dir, "--latest"); !strings.Contains(out, original) {
+		t.Errorf("after the choice of %s:\n%s", original, out)
+	}
+	for _, p := range list(t, dir).Periods {
+		if p.Position != original {
+			run(t, nil, "backup", "choose", dir, "--position", p.Position)
+		}
+	}
+	m.Stop() // a start checks the archive at once
+	c.Start(t)
+	awaitOutput(t, "Archive:      works", "status", "--endpoints", m.ClientURL)
 	run(t, nil, "backup", "delete", dir, "--position", original)
 	run(t, nil, revert...)
 	run(t, nil, "backup", "delete", dir, "--position", original, "--yes")

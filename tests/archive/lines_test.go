@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/tests/cluster"
+)
+
+// Only the commands that restore have the identity of the archive.
+func TestOldMachineReturns(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	identity, recipient := newIdentity(t)
+	flags := []string{"--backup-url", dir, "--backup-recipients", recipient}
+	old := cluster.New(t, 1, flags...)
+	at := "--endpoints=" + old.Members[0].ClientURL
+	restore := func(value string, more ...string) {
+		t.Helper()
+		m := cluster.NewMember(t, "m", flags...)
+		run(t, nil, append([]string{"backup", "restore", dir, "--identity-file", identity, "--data-dir", m.Dir, "--name", m.Name,
+			"--initial-advertise-peer-urls", m.PeerURL}, more...)...)
+		m.Restart(t)
+		if got := run(t, nil, "get", "k", "--print-value-only", "--endpoints", m.ClientURL); got != value+"\n" {
+			t.Fatalf("restored %q, want %q", got, value)
+		}
+		run(t, nil, "put", "k", value+"+", "--endpoints", m.ClientURL)
+		awaitOutput(t, ", encrypted (checked", "status", "--endpoints", m.ClientURL)
+		if m.Stop(); strings.Contains(m.Log(), "would not return the state") {
+			t.Errorf("a bad verdict after a restore:\n%s", m.Log())
+		}
+	}
+	// taken returns the position that a restore takes, or "".
+	taken := func() string {
+		var out struct {
+			Periods []struct {
+				Position string
+				Newest   bool
+			}
+		}
+		run(t, &out, "backup", "list", dir)
+		for _, p := range out.Periods {
+			if p.Newest {
+				return p.Position
+			}
+		}
+		return ""
+	}
+	run(t, nil, "put", "k", "early", at)
+	awaitArchived(t, old)
+	early := taken()
+	run(t, nil, "put", "k", "old", at)
+	run(t, nil, "put", "leased", "v", "--ttl", "2s", at)
+	old.Members[0].Stop()
+	restore("early", "--position", early)
+	restore("old", "--position", list(t, dir).Periods[0].Position)
+	newest := taken()
+
+	old.Start(t)
+	awaitOutput(t, `"Count" : 0`, "get", "leased", "-w", "fields", at)
+	awaitArchived(t, old)
+	awaitOutput(t, "archive-shared", "doctor", at)
+	advice := strings.Join(strings.Fields(cluster.Run(t, patience, "doctor", at).Stdout), " ")
+	for _, want := range []string{"coordd backup choose", newest, "(this cluster, from", "restored from " + early[:16]} {
+		if !strings.Contains(advice, want) || strings.Contains(advice, "backup delete") {
+			t.Errorf("doctor lacks %q, or would delete:\n%s", want, advice)
+		}
+	}
+	old.Members[0].Stop()
+	old.Start(t)
+	awaitArchived(t, old)
+	if got := taken(); got != newest || got == "" {
+		t.Fatalf("without a write of a client, a restore takes %q, want %q", got, newest)
+	}
+
+	run(t, nil, "put", "k", "late", at)
+	old.Members[0].Stop()
+	refused(t, "coordd backup choose", "backup", "verify", dir, "--latest")
+	run(t, nil, "backup", "choose", dir, "--position", newest)
+	awaitOutput(t, "a restore takes this one", "backup", "list", dir)
+	if got := taken(); got != newest {
+		t.Errorf("a restore takes %q, want %q", got, newest)
+	}
+	run(t, nil, "backup", "choose", dir, "--position", early)
+	restore("late")
+	if p := list(t, dir).Periods; len(p) != 4 || taken() != p[3].Position {
+		t.Errorf("periods: %+v", p)
+	}
+}
