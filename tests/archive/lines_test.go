@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
 
@@ -86,4 +88,27 @@ func TestOldMachineReturns(t *testing.T) {
 	if p := list(t, dir).Periods; len(p) != 4 || taken() != p[3].Position {
 		t.Errorf("periods: %+v", p)
 	}
+}
+
+// The archive begins after the last entry of the copy, so its listing shows only a gap.
+func TestCopyFromBeforeTheArchive(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := cluster.New(t, 1)
+	m, native := c.Members[0], c.Native(t)
+	m.Stop()
+	must.OK(t, os.CopyFS(m.Dir+".copy", os.DirFS(m.Dir)))
+	c.Start(t)
+	for range 30 {
+		put(t, native, "k", "original")
+	}
+	m.Stop()
+	m.Use(cluster.Program(t), "--backup-url", dir)
+	c.Start(t)
+	awaitArchived(t, c)
+	wipe(t, m)
+	must.OK(t, os.Rename(m.Dir+".copy", m.Dir))
+	c.Start(t)
+	awaitOutput(t, "side of a fork", "backup", "list", dir)
+	refused(t, "has a fork", "backup", "verify", dir, "--latest")
 }
