@@ -3,6 +3,8 @@ package ctl
 import (
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 )
 
 func TestUsersWithoutPassword(t *testing.T) {
@@ -15,6 +17,18 @@ func TestUsersWithoutPassword(t *testing.T) {
 			return strings.Contains(l.want("snapshot save --for-etcd 3.6 --user bob:pw "+l.path(file), 0), "no user with the role root has a password")
 		}
 		l.want("user add bob:pw", 0)
+		for _, c := range []struct {
+			program, user string
+			fails, warns  bool
+		}{{"coordd", "bob", false, false}, {"coordd", root, true, false}, {"etcdctl", root, false, true}} {
+			var warning strings.Builder
+			cmd := &cobra.Command{Use: c.program}
+			cmd.SetErr(&warning)
+			_, err := new(settings).setPassword(l.t.Context(), cmd, l.nodes["m1"].Client(), c.user, "pw")
+			if (err != nil) != c.fails || (warning.Len() > 0) != c.warns {
+				l.t.Errorf("%+v: got %v and %q", c, err, &warning)
+			}
+		}
 		l.want("role add coordd:backup", 0)
 		l.want("user grant-role bob coordd:backup", 0)
 		l.want("auth enable", 0)

@@ -111,8 +111,6 @@ func (c *cluster) credentialFaults() (all []Fault) {
 	return all
 }
 
-const renewCredentials = "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md#renew-credentials). "
-
 // credentials reports used credentials that expire soon, and refused ones.
 func (e *exam) credentials() {
 	expiring := e.expiringCredentials()
@@ -125,7 +123,8 @@ func (e *exam) credentials() {
 		} else if u.Left < min(expiresUrgently, millis((u.Expiry-u.Issued)/10)) {
 			severity = Urgent
 		}
-		e.add("credentials-expire", severity, credentialsExpiry(u), "At that time, their connections end, and new ones fail.", Step{Text: renewCredentials + ends})
+		e.add("credentials-expire", severity, credentialsExpiry(u), "At that time, their connections end, and new ones fail.",
+			Step{Text: "Repeat the command \"coordd credentials\" for this user, and give the folder to its programs (docs/secret.md#renew-credentials). " + ends})
 	}
 	used, refused := e.seenCredentials()
 	for _, r := range refused {
@@ -134,7 +133,8 @@ func (e *exam) credentials() {
 		if r.Idle < refusalCounts && !renewed && !reported {
 			e.add("credentials-refused", Advice, fmt.Sprintf("A member has refused credentials of %q %s ago (%s).", r.User, Span(r.Idle), r.Refusal),
 				"A program with these files cannot connect. The member's log has its address.",
-				Step{Text: "If the program should have no access, stop it. Otherwise: " + renewCredentials + "The finding ends then, or a day after the last refusal."})
+				Step{Text: "Stop the program if it should have no access. This finding ends a day after the last refusal."},
+				Step{Text: "Otherwise, issue new credentials with \"coordd credentials\", and give the folder to the program (docs/secret.md#renew-credentials)."})
 		}
 	}
 }

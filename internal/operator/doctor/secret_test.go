@@ -59,3 +59,25 @@ func TestSecretFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedCredentials(t *testing.T) {
+	const year = 365 * day
+	for name, c := range map[string]struct {
+		ago, firstUse time.Duration // of the refusal, and of the user's valid credentials
+		found         bool
+	}{
+		"old copy": {time.Hour, day, true}, "renewed since": {time.Hour, time.Minute, false}, "long ago": {2 * day, 3 * day, false},
+	} {
+		d := healthy(3)
+		d.AuthEnabled = true
+		r, user := d.Members[0].Report, "shop\x1b[2J"
+		r.Setup.Credentials = []*coorddpb.UsedCredentials{{
+			User: user, ExpiryUnixMs: r.UnixMs + year.Milliseconds(), LifetimeMs: year.Milliseconds(), UsedForMs: c.firstUse.Milliseconds(),
+		}}
+		d.Members[1].Report.Setup.RefusedCredentials = []*coorddpb.UsedCredentials{{User: user, Refusal: "revoked", IdleMs: c.ago.Milliseconds()}}
+		got := Examine([]Answer{{Description: d}}, nil)
+		if (len(got) > 0) != c.found || c.found && (got[0].Check != "credentials-refused" || !strings.Contains(got[0].Seen, `"shop\x1b[2J"`)) {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
