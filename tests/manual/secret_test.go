@@ -75,14 +75,17 @@ func giveCredentials(t *testing.T, ms machines) {
 	ms.found("")
 	// On a busy machine, the cluster may need attention.
 	m.await(readPassage(t, secretPage, "Start members").scripts(3)[2]+" || test $? = 2", "3 of 3 work")
-	scripts := readPassage(t, secretPage, "Give credentials to a program").scripts(2)
+	scripts := readPassage(t, secretPage, "Give credentials to a program").scripts(1)
 	if got := m.do(scripts[0]); !strings.HasSuffix(got, "OK\nyes") {
 		t.Errorf("curl has not printed the value:\n%s", got)
 	}
 	m.do(readOld) // a renewal leaves old copies valid
-	m.do(scripts[1])
+	list := readPassage(t, secretPage, "Renew credentials").code("coordd credentials --list")
+	m.await(list, `(?m)^shop .* valid$`)
+	m.do(readPassage(t, secretPage, "Revoke credentials").scripts(1)[0])
 	m.awaitError(readShop, "revoked")
 	m.awaitError(readOld, "revoked")
+	m.await(list, `(?m)^shop .* refused: revoked$`)
 }
 
 func changeSecret(t *testing.T, ms machines) {
@@ -131,7 +134,7 @@ func replaceSecret(t *testing.T, ms machines) {
 func restoreWithSecret(t *testing.T, ms machines) {
 	m, archive := ms[0], t.TempDir()
 	member := ms.found(" --backup-url " + archive)
-	revoke := readPassage(t, secretPage, "Give credentials to a program").scripts(2)[1]
+	revoke := readPassage(t, secretPage, "Revoke credentials").scripts(1)[0]
 	adapt := strings.NewReplacer("http:", readPassage(t, secretPage, "Restore").code("http")+":",
 		`s3://backups/prod --at "2026-12-26 14:05"`, archive)
 	command := func(heading, prefix string) string {
