@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/internal/secret"
@@ -49,7 +51,7 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 		urls = append(urls, m.PeerURLs...)
 	}
 	answers := ask.All(ctx, answerTime, urls, func(ctx context.Context, peerURL string) (presence, error) {
-		return presenceAt(ctx, port, peerURL, newest), nil
+		return presenceAt(ctx, port, peerURL, newest)
 	})
 	found := map[presence]places{unclear: {}, available: {}, ahead: {}}
 	for _, m := range members {
@@ -62,15 +64,18 @@ func probe(ctx context.Context, port *ask.Port, members []*member.Member, newest
 		if best.Value != gone {
 			found[best.Value][m.ID] = fmt.Sprintf("%s at %s", Label(m), best.To)
 		}
+		if best.Err != nil {
+			found[best.Value][m.ID] += " (" + status.Convert(best.Err).Message() + ")"
+		}
 	}
 	return found
 }
 
-// presenceAt asks at one peer URL.
-func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *source) presence {
+// presenceAt asks at one peer URL. The error is the reason for unclear.
+func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *source) (presence, error) {
 	u, err := url.Parse(peerURL)
 	if err != nil {
-		return gone
+		return gone, nil
 	}
 	network := "tcp"
 	if u.Scheme == "unix" || u.Scheme == "unixs" {
@@ -78,19 +83,25 @@ func presenceAt(ctx context.Context, port *ask.Port, peerURL string, newest *sou
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, u.Host)
 	if err != nil {
-		return gone
+		return gone, nil
 	}
 	_ = conn.Close() // nothing was sent
 	info, err := port.Info(ctx, ask.Address{URL: peerURL}, &peerpb.InfoRequest{})
-	switch {
-	case err != nil:
-		return unclear
-	case member.ID(info.ClusterId) != newest.cluster || info.Blank || info.Aside:
-		return gone
-	case info.AppliedIndex > newest.index:
-		return ahead
-	case slices.ContainsFunc(info.Spans, func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }):
-		return ahead
+	if err != nil {
+		// A member without data answers only this question.
+		a, err := port.Found(ctx, ask.Address{URL: peerURL}, &peerpb.FoundRequest{})
+		if err == nil && member.ID(a.ClusterId) != newest.cluster || status.Convert(err).Message() == ask.ReadsArchive {
+			return gone, nil
+		}
+		return unclear, err
 	}
-	return available
+	switch {
+	case member.ID(info.ClusterId) != newest.cluster || info.Blank || info.Aside:
+		return gone, nil
+	case info.AppliedIndex > newest.index:
+		return ahead, nil
+	case slices.ContainsFunc(info.Spans, func(s *peerpb.Span) bool { return s.Last > newest.index || s.Term > newest.term }):
+		return ahead, nil
+	}
+	return available, nil
 }
