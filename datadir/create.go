@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/disk/statefile"
+	"github.com/coordd/coordd/internal/forming/heritage"
 	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
@@ -34,6 +37,9 @@ type New struct {
 	Clock apply.Clock
 	// Lowering describes what Clock does to the format level.
 	Lowering Lowering
+	// Seed, if it is set, names the data of Fill and the three fields above. [Dir.Restore] then ignores the ids, and
+	// creates no WAL. At its start, the member founds a cluster with those in its --join that have the same Seed.
+	Seed string
 }
 
 // Founder returns the description of a founding member of a cluster. All founders must be created
@@ -135,11 +141,21 @@ func (d Dir) createData(n New, o apply.Options) error {
 	if err := n.setClock(data); err != nil {
 		return errors.Join(err, data.Close())
 	}
+	if n.Seed != "" { // the start of the member selects the clock again
+		seed := heritage.Seed{Name: n.Seed, Successor: n.Successor, Clock: string(n.Clock), KeepLevel: n.Lowering.KeepLevel}
+		if err := errors.Join(data.Close(), statefile.Write(d.fs(), filepath.Join(d.Member(), heritage.SeedFile), seed)); err != nil {
+			return err
+		}
+		return d.Install(temp)
+	}
 	var urls []string
 	for _, m := range n.Members {
 		urls = append(urls, m.PeerURLs...)
 	}
 	err = standing.Begin(d.fs(), d.Member(), data.Members.Origin(), data.Members.Members(), urls)
+	if err == nil && n.Successor {
+		err = heritage.NoteReplicas(d.fs(), d.Member(), data.Members.Members(), urls)
+	}
 	if err := errors.Join(err, data.Found(n.Start.Index, n.Start.Term, n.Members, n.Successor), data.Close()); err != nil {
 		return err
 	}

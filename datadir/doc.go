@@ -6,6 +6,8 @@
 //	member/standing what the member knows of other clusters (internal/forming/standing)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/forming/takeover)
 //	member/returning the stage of an incomplete return after damage (server/internal/boot)
+//	member/seed     marks restored data that have no cluster yet (internal/forming/heritage)
+//	member/former-replicas the replicas of the cluster that this one has replaced (likewise)
 //	member/snap/    the data file db, its saved index db.index, and received snapshots
 //	member/wal/     the WAL, unless it has a directory of its own
 //	member.new/     a member that is being created with the data of another cluster

@@ -137,7 +137,7 @@ func (d Dir) restore(n New, o Options) error {
 	if err := d.Make(); err != nil {
 		return err
 	}
-	if err := d.createData(n, o.Data); err != nil {
+	if err := d.createData(n, o.Data); err != nil || n.Seed != "" {
 		return err
 	}
 	log, err := d.createWAL(n, o.WAL)

@@ -26,6 +26,8 @@ type Report struct {
 	AbsentLearners []*member.Member
 	// Elsewhere is set if a Recovery has given the new member an address that no old member had.
 	Elsewhere bool
+	// FromReplica is set if the member of a Recovery takes the place of a replica.
+	FromReplica bool
 	// Warnings name what else of the data of etcd is missing.
 	Warnings []string
 }

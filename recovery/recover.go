@@ -153,6 +153,7 @@ func (c *Recovery) Run(ctx context.Context) (r Report, self member.Member, err e
 			}
 			self.PeerURLs, self.ID = urls, member.BootstrapID(urls, rand.Text()) // a new id
 			r.Elsewhere = !anyMemberAt(data.members, urls)
+			r.FromReplica = anyMemberAt(slices.DeleteFunc(slices.Clone(data.members), func(m *member.Member) bool { return !m.IsReplica }), urls)
 			n = datadir.Founder(self.ID, []member.Member{self})
 			n.Fill, n.Successor, n.Clock, n.Lowering = data.move, true, c.Clock, c.Lowering
 			return n, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
@@ -28,8 +29,9 @@ type reporting struct {
 	samples    report.Samples
 	handshakes *report.Handshakes
 	catchUps   catchup.Tracker
-	lastBackup atomic.Pointer[backupAttempt] // nil before the first
-	oldFiles   atomic.Value                  // []string, see followOldFiles
+	lastBackup atomic.Pointer[backupAttempt]             // nil before the first
+	oldFiles   atomic.Value                              // []string, see followOldFiles
+	leftBehind atomic.Pointer[[]*coorddpb.FormerReplica] // see followFormerReplicas
 
 	mu        sync.Mutex // guards additions
 	additions []func(*coorddpb.MemberReport)
@@ -93,6 +95,11 @@ func (n *Node) report() *coorddpb.MemberReport {
 	}
 	oldFiles, _ := n.reporting.oldFiles.Load().([]string)
 	r.DamagedFiles = slices.Clone(oldFiles)
+	if left := n.reporting.leftBehind.Load(); left != nil {
+		for _, m := range *left {
+			r.LeftBehind = append(r.LeftBehind, proto.CloneOf(m))
+		}
+	}
 	if leader := n.Leader(); n.place.Connected(leader) { // Raft forgets it only after an election timeout
 		r.Leader = leader
 	}

@@ -30,7 +30,10 @@ func (n *Node) blank(ctx context.Context, url string) (uint64, error) {
 }
 
 // Found answers a member without data that looks for a cluster.
-func (s peerService) Found(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+func (s peerService) Found(_ context.Context, q *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+	if urls, err := member.ParsePeerURLs(q.GetInviterUrls()); err == nil && s.n.Revision() <= 1 { // it may have been founded just before
+		s.n.place.Keeper.Called(urls, false, false)
+	}
 	if s.n.place.Aside() != "" { // the caller may join the other cluster, but must not found a third
 		return nil, status.Error(codes.Unavailable, "it has data, and stands aside for another cluster")
 	}

@@ -30,13 +30,14 @@ type peerNetwork struct {
 	newTransport func(peer.Config) (Transport, error)
 	relays       []*transport.Relay // the peer listeners
 	listens      bool               // other members can call this one
+	forms        bool               // Found reaches the network in which the members are
 }
 
 // withNetwork returns the configuration with its network. The peer listeners become relays, which
 // several servers can use one after another. They accept at once, so the time in which the member
 // loads its data counts as listening for callers.
 func (c Config) withNetwork() Config {
-	n := peerNetwork{listens: len(c.PeerListeners) > 0}
+	n := peerNetwork{listens: len(c.PeerListeners) > 0, forms: c.NewTransport == nil || c.FormingNetwork != nil}
 	n.newTransport = func(p peer.Config) (Transport, error) {
 		p.NoCallbacks = c.KeepPeerURLs // a clone looks like a member behind a firewall
 		return realTransport(p)

@@ -270,7 +270,7 @@ func (n *Node) start() {
 		n.checker.Run, n.checker.RunRows, n.repairer().Run, n.scrubber.Run, n.defrag.Run, n.compactHistory, n.counter.Run, n.backUp, n.endEpochs,
 		n.Members.changes.Run, n.versions.Run, n.disks.Run, n.monitor.Run, n.versions.RunLevels, n.reporting.samples.Run,
 		n.failover.Run, n.detectClientsAhead, n.followCatchUps, n.proposer.RunLulls, n.runArchiver, n.fitness.Run, n.probeLag, n.compareClocks,
-		n.reporting.handshakes.Run, n.followOldFiles,
+		n.reporting.handshakes.Run, n.followOldFiles, n.invite, n.followFormerReplicas,
 	) {
 		n.group.Go(func() error { return loop(ctx) })
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/heritage"
 	"github.com/coordd/coordd/mvcc/backend"
 )
 
@@ -24,6 +25,9 @@ type Restoring struct {
 	PeerURLs []string // URLs of the member for the other members
 	Cluster  string   // all members of the new cluster, in the form of --initial-cluster
 	Token    string   // distinguishes clusters with equal URLs
+	// Join is for a member that finds the other founders at its start, by --join and --expect. The four fields above
+	// are then ignored, and the result has no ids. See [datadir.New].Seed.
+	Join bool
 
 	// KeepRevisions continues at the revision of the snapshot, instead of above all revisions that
 	// the old cluster can have used. Clients of the old cluster must not use the new one then.
@@ -70,6 +74,16 @@ func RestoreContext(ctx context.Context, r Restoring) (_ datadir.New, err error)
 // one cluster that still run do not take part in the other. Founders also get different ids unless they
 // agree about the data, the revisions and the format level.
 func (r Restoring) Founder(data string) (datadir.New, error) {
+	if r.Join {
+		seed := heritage.SeedPrefix + data
+		if r.KeepRevisions {
+			seed += " with --keep-revisions"
+		}
+		if r.Clock != "" {
+			seed += fmt.Sprintf(" with --revision-clock %s --keep-format-level=%t", r.Clock, r.Lowering.KeepLevel)
+		}
+		return datadir.New{Seed: seed, Successor: !r.KeepRevisions, Clock: r.Clock, Lowering: r.Lowering}, nil
+	}
 	token := fmt.Sprintf("%s/%s/%t%s", r.Token, data, r.KeepRevisions, r.Clock)
 	if r.Clock != "" && r.Lowering.KeepLevel {
 		token += "/level"

@@ -32,6 +32,19 @@
 // A record may have a seed: the position in an archive with which all founders begin. Each founder reads the archive
 // itself, and accepts only the seed that it sees. So a machine that lacks the archive makes all wait.
 //
+// The seed may also name data that an operator has restored on each machine. Such a member never joins a running
+// cluster, because it would lose these data.
+//
+// # Callers
+//
+// A member with data may be missing from the addresses, as a replica is. It calls the addresses of its cluster, and
+// a member without data then asks it in each round. No empty cluster is founded until that caller answers that it has
+// no data. Its silence ends nothing, since a recovery needs it stopped. Only a restart forgets it.
+//
+// After a recovery, the caller sends invitations. A member joins an inviter if none of its own addresses has a cluster.
+//
+// # Giving up
+//
 // The proposer can give up its record before it has voted. All other members are bound until they learn
 // the outcome.
 //

@@ -1,6 +1,7 @@
 package founding
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -62,6 +63,7 @@ type options struct {
 	PeerURLs []string // of this member, sorted
 	Expect   int      // number of members that found a cluster; 0 means that this member only joins
 	Seeded   bool     // a record needs a seed
+	Restored string   // see Config
 	// NewID returns a random id.
 	NewID func() member.ID
 	// Save stores the state durably. After an error, the founder must not be used any more.
@@ -88,6 +90,9 @@ type founder struct {
 	sights []sight // answers of the last complete round to the question who is there
 	seeing []sight // the same of the current round
 
+	callers   map[string]caller // by peer URL
+	listening bool              // callers may not have had the time to call
+
 	bond
 }
 
@@ -100,7 +105,10 @@ type sight struct {
 
 // newFounder returns a founder with the stored state, or with a new identity if the state is zero.
 func newFounder(stored state, o options) (*founder, error) {
-	f := &founder{options: o, state: stored, seed: unread}
+	f := &founder{options: o, state: stored, seed: unread, callers: map[string]caller{}}
+	if o.Restored != "" {
+		f.seed = seed{name: o.Restored}
+	}
 	if stored.ID != 0 {
 		return f, nil
 	}
@@ -215,7 +223,7 @@ func (f *founder) refusal(r *record) string {
 	case f.differs(seed{name: r.Seed}):
 		return "it does not see the same in the archive"
 	}
-	return f.obstacle(r.Members)
+	return cmp.Or(f.obstacle(r.Members), f.survivor())
 }
 
 // begin begins a round and returns its questions. addresses are the URLs of all members that are
@@ -264,7 +272,7 @@ func (f *founder) hear(c call, a answer, err error) error {
 // end ends a round and acts on its answers.
 func (f *founder) end() error {
 	defer func() {
-		if !f.wantsSeed { // it would get old
+		if !f.wantsSeed && f.Restored == "" { // it would get old
 			f.seed = unread
 		}
 	}()

@@ -21,7 +21,8 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed and OnWait.
+// Config is the configuration of a Formation. All fields are required, except Expect, Replica, Seed, Restored,
+// LastCaller and OnWait.
 type Config struct {
 	PeerURLs []string // of this member, in canonical form and sorted
 	Join     []string // addresses of all members, see CheckJoin
@@ -41,6 +42,10 @@ type Config struct {
 	// again while all are there. No cluster is founded until it returns the same for all. It must be set for all
 	// founders, or for none.
 	Seed func(ctx context.Context) (string, error)
+	// Restored replaces Seed, and names data that an operator has restored. The member then joins no running cluster.
+	Restored string
+	// LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, and when.
+	LastCaller func() (urls []string, at time.Time)
 
 	Pause       time.Duration       // between two rounds
 	Timeout     time.Duration       // of a question
@@ -80,7 +85,7 @@ func New(c Config) (*Formation, error) {
 		return nil, err
 	}
 	f.founder, err = newFounder(stored, options{
-		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil, Replica: c.Replica, NewID: randomID,
+		PeerURLs: c.PeerURLs, Expect: c.Expect, Seeded: c.Seed != nil || c.Restored != "", Restored: c.Restored, Replica: c.Replica, NewID: randomID,
 		Save: func(s state) error { return store(c.FS, c.Dir, s) },
 	})
 	return f, err
@@ -120,7 +125,7 @@ func (f *Formation) Run(ctx context.Context) (*Result, error) {
 		if !over(ctx) { // otherwise the problem may be the end of ctx itself
 			f.log()
 		}
-		if f.founder.wantsSeed && (f.founder.seed == unread || time.Now().After(f.seedDue)) {
+		if f.founder.wantsSeed && f.Seed != nil && (f.founder.seed == unread || time.Now().After(f.seedDue)) {
 			if err := f.do(ctx, &wg, f.askSeed); err != nil {
 				return nil, err
 			}
@@ -207,7 +212,7 @@ func (f *Formation) round(ctx context.Context, wg *sync.WaitGroup) error {
 	for _, p := range f.places {
 		names = append(names, p.name)
 	}
-	var questions []work
+	questions := f.askCallers()
 	for _, c := range f.founder.begin(names) {
 		to := place{Address: Address{URL: c.URL}}
 		if i := slices.Index(names, c.URL); i >= 0 {
@@ -305,6 +310,7 @@ func (f *Formation) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerpb.
 	answered := make(chan answer, 1)
 	select {
 	case f.events <- func() error {
+		f.called(r.InviterUrls, true)
 		a, err := f.founder.answer(q)
 		if err == nil {
 			answered <- a

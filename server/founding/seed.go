@@ -1,6 +1,20 @@
 package founding
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/coordd/coordd/internal/forming/heritage"
+)
+
+// startOver is the advice that undoes a restore.
+const startOver = "stop this member, and move the directory member and the files of any --wal-dir away"
+
+// notRestored returns the reason why restored members wait for one that is not.
+func notRestored(who string) string {
+	return who + " was not restored, but other founders were: stop it, move its directory member and the files of any --wal-dir away, " +
+		"and run the same restore there, with the --data-dir that it uses"
+}
 
 // seed is the result of Config.Seed.
 type seed struct {
@@ -10,6 +24,9 @@ type seed struct {
 
 // unread is the seed of a member whose first call of Config.Seed has not returned.
 var unread = seed{doubt: "reads the archive"}
+
+// restored reports whether a seed names data that an operator has restored. s may be nil.
+func (s *seed) restored() bool { return s != nil && strings.HasPrefix(s.name, heritage.SeedPrefix) }
 
 // String describes what a member sees.
 func (s seed) String() string {
@@ -33,8 +50,15 @@ func (f *founder) disagreement() string {
 		switch other := s.answer.Seed; {
 		case other == nil || !f.differs(*other):
 			continue
-		case other.doubt != "":
+		case other.doubt != "" && !f.seed.restored():
 			text = s.url + " " + other.doubt
+		case other.restored() && f.seed.restored():
+			text = fmt.Sprintf("this member has %s, but %s has %s. Choose one. Where another one was restored, stop the member, move its directory "+
+				"member and the files of any --wal-dir away, and restore again from the chosen snapshot or --position", f.seed.name, s.url, other.name)
+		case other.restored():
+			text = notRestored("this member")
+		case f.seed.restored():
+			text = notRestored(s.url)
 		default:
 			text = fmt.Sprintf("this member sees %v, but %s sees %v: mount the volume of the archive on all machines, "+
 				"and give all members the same --backup-url", f.seed, s.url, other)

@@ -27,6 +27,10 @@ func (f *founder) obstacle(members []candidate) string {
 			return fmt.Sprintf("%s is another member without data", s.url)
 		case a.Expect != f.Expect:
 			return fmt.Sprintf("%s expects %d members and this member %d: set --expect to the same number on all members", s.url, a.Expect, f.Expect)
+		case f.seed.restored() && !a.Seeded:
+			return notRestored(s.url)
+		case a.Seeded != f.Seeded && a.Seed.restored():
+			return notRestored("this member")
 		case a.Seeded != f.Seeded:
 			return fmt.Sprintf("%s and this member differ in --backup-restore: set it on all members or on none", s.url)
 		}
@@ -58,9 +62,16 @@ func (f *founder) join() *running {
 func (f *founder) running() (*running, string) {
 	var found *running
 	var at string
-	for _, s := range f.sights {
+	sights := f.sights
+	if !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Cluster != 0 }) {
+		sights = f.inviters()
+	}
+	for _, s := range sights {
 		switch a := s.answer; {
 		case a.Cluster == 0:
+		case f.seed.restored():
+			return nil, fmt.Sprintf("this member has restored data, but %s belongs to cluster %v. To replace that cluster, stop all its members, "+
+				"and restore them, too. To join it, %s", s.url, a.Cluster, startOver)
 		case found != nil && found.ID != a.Cluster:
 			return nil, fmt.Sprintf("%s belongs to cluster %v and %s to cluster %v: stop the members of one cluster, or correct --join", at, found.ID, s.url, a.Cluster)
 		case found == nil || found.Leader == nil:
@@ -70,7 +81,7 @@ func (f *founder) running() (*running, string) {
 	if found != nil && found.Leader == nil {
 		return nil, fmt.Sprintf("%s belongs to cluster %v, which has no leader that could admit this member: start the other members of the cluster", at, found.ID)
 	}
-	if found != nil && f.Replica && !slices.ContainsFunc(f.sights, func(s sight) bool { return s.answer.Level >= member.LeaseLevel }) {
+	if found != nil && f.Replica && !slices.ContainsFunc(sights, func(s sight) bool { return s.answer.Level >= member.LeaseLevel }) {
 		return nil, fmt.Sprintf("cluster %v does not admit this member: %v", found.ID, errs.ErrReplicasUnsupported)
 	}
 	return found, ""
@@ -120,6 +131,9 @@ func (f *founder) propose() error {
 		return nil
 	case busy != "":
 		f.problem = busy + " waits for the outcome of an earlier record, or may only join a running cluster"
+		return nil
+	case f.survivor() != "":
+		f.problem = f.survivor()
 		return nil
 	case members[0].ID != f.state.ID:
 		f.problem = "it waits for a record of the member at " + urlsOf(members[:1])

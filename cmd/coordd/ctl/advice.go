@@ -13,6 +13,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/pkg/transport"
 )
 
@@ -100,6 +101,9 @@ func adviseFlag(f *pflag.FlagSet, command string, err error) error {
 	}
 	if short != "" {
 		return &advised{err, fmt.Sprintf("if -%s is an argument, write -- before it: %s ... -- -%s", short, command, short)}
+	}
+	if f.Lookup("env-file") != nil && embed.Flags().Lookup(unknown.GetSpecifiedName()) != nil {
+		return &advised{err, fmt.Sprintf("write the flags of the member last, after two dashes: %s ... -- --%s ...", command, unknown.GetSpecifiedName())}
 	}
 	return &advised{err, fmt.Sprintf("`%s --help` lists the flags", command)}
 }

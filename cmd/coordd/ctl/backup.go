@@ -12,6 +12,8 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/backup/replay"
 	"github.com/coordd/coordd/member"
@@ -131,11 +133,13 @@ func newBackupRestore(s *settings) *cobra.Command {
 		Short: "Create the data directory of a member, or a snapshot, from the archive",
 		Long: "Creates the data directory of a member from the archive, as `snapshot restore` does from a file. It takes the newest\n" +
 			"state, unless --at, --rev or --position names another one. For a cluster of several members, run the command for each of\n" +
-			"them with the same --initial-cluster and the --position that the first one prints.",
+			"them with the same --initial-cluster and the --position that the first one prints.\n\n" + memberSettingsHelp +
+			" The settings also replace the URL and --identity-file.",
 		Example: "  coordd backup restore s3://backups/prod --data-dir /var/lib/coordd\n" +
+			"  coordd backup restore --at \"2026-12-26 14:05\" --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd backup restore /backup --at 14:05 --data-dir /var/lib/coordd\n" +
 			"  coordd backup restore /backup --to-snapshot etcd.db --for-etcd 3.6",
-		Args: arguments(1, 1, archiveArgument),
+		Args: to.settings.arguments(archiveArgument, true),
 	}
 	f := c.Flags()
 	from.register(f)
@@ -149,11 +153,18 @@ func newBackupRestore(s *settings) *cobra.Command {
 	f.Bool("skip-hash-check", false, "accepted for scripts, without effect")
 	f.Lookup("skip-hash-check").Hidden = true
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		r, err := to.restoring(cmd)
+		own, url, err := restoreSource(cmd, args, &to.settings, &from)
+		if err != nil {
+			return err
+		}
+		if *file != "" { // no member is created
+			own = nil
+		}
+		r, err := to.restoring(cmd, own)
 		if err := cmp.Or(err, s.textOrJSON(), checkDestination(cmd, *file, from.identity)); err != nil {
 			return err
 		}
-		a, plan, err := from.choose(cmd, args[0], at, *revision)
+		a, plan, err := from.choose(cmd, url, at, *revision)
 		if err != nil {
 			return err
 		}
@@ -166,9 +177,25 @@ func newBackupRestore(s *settings) *cobra.Command {
 			return archiveError(cmd, err)
 		}
 		to.clock.note(cmd, r.Dir)
-		return s.printer(cmd).show(replayedView(r.Dir.Root, made.Self, made.Cluster, len(made.Members), newReplayed(state)))
+		return s.printer(cmd).show(replayedView(&to, r.Dir.Root, made, newReplayed(state), own != nil))
 	}
 	return c
+}
+
+// restoreSource returns the settings of the member or nil, and the URL of the archive. It completes from.
+func restoreSource(cmd *cobra.Command, args []string, settings *memberSettings, from *archiveFlags) (own *embed.Config, url string, err error) {
+	if own, err = settings.load(cmd, args); err != nil {
+		return nil, "", err
+	}
+	if own != nil {
+		url, from.identity = own.Archive.URL, cmp.Or(from.identity, own.Archive.IdentityFile)
+	}
+	if args, _ = splitMemberFlags(cmd, args); len(args) > 0 {
+		return own, args[0], nil
+	} else if url == "" {
+		return nil, "", fail(exitArguments, "the settings of the member have no --backup-url: name the archive after `backup restore`")
+	}
+	return own, url, nil
 }
 
 // checkDestination returns an error unless the flags of backup restore describe either a member or a snapshot.
@@ -186,12 +213,16 @@ func checkDestination(cmd *cobra.Command, file, identity string) error {
 	return cmp.Or(refuseTerminal(cmd, file), refuseOverwrite(file, identity))
 }
 
-func replayedView(dir string, self, cluster member.ID, members int, r replayed) view {
+// replayedView describes a restored member. same is set if the command is meant to be equal on all machines.
+func replayedView(to *restoreFlags, dir string, made datadir.New, r replayed, same bool) view {
+	members := max(len(made.Members), to.founders)
 	return view{
 		simple: func(w *lines) {
 			w.line("Replayed the archive up to %v", r)
-			restoredView(dir, self, cluster).simple(w)
-			if members > 1 && r.Cut {
+			to.view(dir, made).simple(w)
+			if members > 1 && same && !r.Cut {
+				w.line("The position is %s. If another member prints another one, restore it with this --position, and without --at or --rev", r.Position)
+			} else if members > 1 && r.Cut {
 				w.line("Restore the other members with --position %s --rev %d", r.Position, r.Revision)
 			} else if members > 1 {
 				w.line("Restore the other members with --position %s, and without --at or --rev", r.Position)
@@ -202,7 +233,7 @@ func replayedView(dir string, self, cluster member.ID, members int, r replayed) 
 			MemberID  member.ID `json:"member_id"`
 			DataDir   string    `json:"data_dir"`
 			replayed
-		}{cluster, self, dir, r},
+		}{made.Cluster, made.Self, dir, r},
 	}
 }
 

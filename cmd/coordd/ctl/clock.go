@@ -14,8 +14,10 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/heritage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
+	"github.com/coordd/coordd/pkg/vfs"
 )
 
 // clockFlag is the value of --revision-clock, with the flag that modifies it.
@@ -128,8 +130,9 @@ func clockOf(d datadir.Dir) apply.Clock {
 	v := b.View()
 	defer v.Release()
 	_, last, _ := v.Bounds()
+	seed, _ := heritage.ReadSeed(vfs.OS(), d.Member()) // the command has just written it
 	switch {
-	case err != nil, !members.Successor(), last.Main >= apply.ShortClock.At(time.Now()):
+	case err != nil, !seed.Successor && (seed.Name != "" || !members.Successor()), last.Main >= apply.ShortClock.At(time.Now()):
 		return ""
 	case members.Level() == member.FirstLevel:
 		return apply.LongClock

@@ -25,6 +25,8 @@ var additions = []string{
 	"etcdctl make-mirror --dest-credentials", "etcdctl make-mirror --dest-secret-file",
 	"etcdctl defrag --data-dir", "etcdctl snapshot verify", "etcdctl snapshot restore --keep-revisions",
 	"etcdutl snapshot restore --keep-revisions",
+	"etcdctl snapshot restore --config-file", "etcdctl snapshot restore --env-file", "etcdctl snapshot restore --from-env",
+	"etcdutl snapshot restore --config-file", "etcdutl snapshot restore --env-file", "etcdutl snapshot restore --from-env",
 	"etcdctl snapshot save --force", "etcdctl snapshot restore --force", "etcdutl snapshot restore --force",
 	"etcdctl snapshot save --for-etcd", "etcdctl snapshot restore --revision-clock", "etcdutl snapshot restore --revision-clock",
 	"etcdctl snapshot restore --keep-format-level", "etcdutl snapshot restore --keep-format-level",

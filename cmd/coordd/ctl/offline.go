@@ -222,21 +222,26 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 		Short: "Create the data directory of a member from a snapshot",
 		Long: "Creates the data directory of a member from a snapshot of coordd, or of etcd 3.5 or later. The member belongs to a new\n" +
 			"cluster with the keys, leases and users of the snapshot. For a cluster of several members, run the command for each of\n" +
-			"them with the same snapshot and the same --initial-cluster. Then start all members.\n\n" +
+			"them with the same snapshot and the same --initial-cluster. Then start all members.\n\n" + memberSettingsHelp + "\n\n" +
 			"The new cluster starts at a revision above all that the old one can have used. So watchers and caches learn that they\n" +
 			"must read again, and fencing tokens never repeat.",
 		Example: "  coordd snapshot restore backup.db --data-dir /var/lib/coordd\n" +
+			"  coordd snapshot restore backup.db --config-file /etc/coordd/coordd.yaml\n" +
 			"  coordd snapshot restore backup.db --name m1 --initial-advertise-peer-urls http://m1:2380 \\\n" +
 			"    --initial-cluster m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380",
-		Args: arguments(1, 1, "a file name"),
 	}
 	f := c.Flags()
 	var to restoreFlags
+	c.Args = to.settings.arguments("a file name", false)
 	to.register(f)
 	noSum := f.Bool("skip-hash-check", false, "accept a file without a checksum, such as the data file of a stopped member")
 	force := f.Bool("force", false, "restore a damaged snapshot, if it is the only copy; keys and values may be wrong")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		r, err := to.restoring(cmd)
+		own, err := to.settings.load(cmd, args)
+		if err != nil {
+			return err
+		}
+		r, err := to.restoring(cmd, own)
 		if err != nil {
 			return err
 		}
@@ -246,7 +251,7 @@ func newSnapshotRestore(s *settings) *cobra.Command {
 			return err
 		}
 		to.clock.note(cmd, r.Dir)
-		return s.printer(cmd).show(restoredView(r.Dir.Root, made.Self, made.Cluster))
+		return s.printer(cmd).show(to.view(r.Dir.Root, made))
 	}
 	return c
 }

@@ -143,6 +143,10 @@ func newRecover(s *settings) *cobra.Command {
 				w.line("The old files are in %s. Delete them when everything works", r.To.Old())
 			}
 			adviseStart(w, r.To, &self, report.Elsewhere)
+			if report.FromReplica {
+				w.line("This replica is now a voter, and keeps its --replica and --join. Start it first. " +
+					"Members without data at the addresses in its --join then join it (docs/sites.md#all-voters-are-lost)")
+			}
 		}))
 	}
 	return c

@@ -66,6 +66,10 @@ func writeStatus(w *lines, s doctor.Summary) {
 	writeRoundTrips(w, s.Members)
 	writeCatchUps(w, s.Members)
 	writeFaults(w, s.Faults)
+	for _, r := range s.LeftBehind {
+		w.line("")
+		w.wrapped("", r.Seen()+" "+r.Next())
+	}
 	var restartable []string
 	for _, m := range s.Members {
 		if m.MayRestart {

@@ -31,6 +31,7 @@ func ReadAsTyped(c *cobra.Command) {
 			if err := check(cmd, args); err != nil {
 				return err
 			}
+			args, _ = splitMemberFlags(cmd, args)
 			readPaths(cmd, args) // cobra passes the same slice to RunE
 			return nil
 		}

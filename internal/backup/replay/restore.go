@@ -17,7 +17,7 @@ import (
 // Restore creates a founding member of a new cluster, as [snapshot.Restore] does. It ignores the fields of r that
 // describe a file. The ids follow from the position, so founders with different data form no cluster.
 func Restore(ctx context.Context, a *archive.Archive, plan archive.Plan, r snapshot.Restoring, o Options) (n datadir.New, s State, err error) {
-	if _, err := datadir.ParseFounder(r.Name, r.Cluster, r.Token, r.PeerURLs); err != nil { // before a long replay
+	if _, err := r.Founder(""); err != nil { // before a long replay
 		return n, s, err
 	}
 	err = r.Dir.RestoreWith(func(dir string) (datadir.New, error) {

@@ -82,6 +82,8 @@ var allChecks = []Check{
 		Meaning: "A member has run for 10 s, and does not serve."},
 	{Name: "replica-lags", Severities: of(Urgent), Degrades: Urgent, Section: "sites.md#when-a-replica-has-trouble", Alerts: "ReplicaLags",
 		Meaning: "A replica does not keep up with the leader."},
+	{Name: "replica-left-behind", Severities: of(Advice), Section: "sites.md#after-a-restore-or-recovery",
+		Meaning: "A replica of the cluster from which this one was restored or recovered runs with its old data, or is silent on the first day."},
 
 	// Disks and data.
 	{Name: "disk-hangs", Severities: of(Broken), Section: "monitoring.md#coordddiskhangs", Alerts: "DiskHangs",
@@ -216,6 +218,8 @@ var allChecks = []Check{
 		Meaning: "A stopped member was created empty, and has never received an entry."},
 	{Name: "held-back", Severities: of(Urgent), Section: "recovery.md#split-brain",
 		Meaning: "A stopped member does not vote, because it has met another cluster, or has lost entries."},
+	{Name: "restored", Severities: of(Advice), Section: "backup.md#the-settings-of-the-member",
+		Meaning: "A stopped member has restored data, and has not founded its cluster yet."},
 	{Name: "etcd-directory", Severities: of(Advice), Section: "migration.md#take-over-a-cluster",
 		Meaning: "The directory has the data of etcd, or a takeover that is incomplete."},
 }

@@ -64,7 +64,7 @@ type exam struct {
 // checks are all checks of one cluster. Findings of the same severity have this order.
 var checks = []func(*exam){
 	(*exam).sides, (*exam).copies, (*exam).leadership, (*exam).silentMembers, (*exam).links, (*exam).slowMembers,
-	(*exam).progress, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
+	(*exam).progress, (*exam).leftBehind, (*exam).voterCount, (*exam).timeouts, (*exam).priorities,
 	(*exam).disks, (*exam).returns, (*exam).space, (*exam).quotas, (*exam).history, (*exam).compactions,
 	(*exam).integrity, (*exam).backupSettings, (*exam).backups, (*exam).archive,
 	(*exam).addresses, (*exam).foundingFlags, (*exam).releases, (*exam).retentions, (*exam).clocks,

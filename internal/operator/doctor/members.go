@@ -84,6 +84,10 @@ func recovery(left []*member) Step {
 	if len(wals) > 0 && slices.ContainsFunc(left, func(m *member) bool { return m.Report.GetSetup().GetWalDir() != "" }) {
 		words = append(words, "--from-wal-dir", strings.Join(wals, ","))
 	}
+	if at.Member.GetIsReplica() {
+		return Step{text + ". Start it first, and then the others, all with their usual settings. Writes that no replica has received are lost " +
+			"(docs/sites.md#all-voters-are-lost).", keytext.Command(words...)}
+	}
 	return Step{text + ". Writes that only the lost members had are lost (docs/recovery.md).", keytext.Command(words...)}
 }
 
@@ -127,7 +131,7 @@ func (e *exam) silentMembers() {
 				means = replicaMissing
 			}
 			e.add("member-never-started", Urgent, "The new member "+seen, means,
-				Step{Text: "Start it with an empty data directory and the settings that `member add` has printed."},
+				Step{Text: "Start it with a new data directory and the settings that `member add` has printed."},
 				Step{"If its address is wrong, or you do not need it:", remove})
 			continue
 		}
@@ -183,7 +187,7 @@ func (e *exam) voterCount() {
 		return
 	}
 	next := Step{Text: "Add a member (docs/members.md). If a voter was meant to be a replica, remove it, " +
-		"and let it join again without data and with --replica (docs/sites.md)."}
+		"move its data directory to a safe place, and let it join again with --replica (docs/sites.md)."}
 	if ready := e.those(func(m *member) bool { return !m.votes() && !m.Member.GetIsReplica() && e.trouble(m) == "" }); len(ready) > 0 {
 		next = Step{"Give the learner " + ready[0].name + " a vote:", e.command("member", "promote", ready[0].argument())}
 	}

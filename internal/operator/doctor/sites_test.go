@@ -23,6 +23,9 @@ func TestSiteFindings(t *testing.T) {
 		{far(3, 200), ""},
 		{far(3, 300), "timeouts-too-short urgent.*Restart m4 with"},
 		{func(d described) { d.Members[3].Report.Lagging = true }, "replica-lags urgent.*m4"},
+		{func(d described) {
+			d.Members[1].Report.LeftBehind = []*coorddpb.FormerReplica{{Name: "r1", PeerUrls: []string{"http://r1:2380"}}}
+		}, "replica-left-behind advice.*r1 at http://r1:2380 was left behind"},
 		{func(d described) { d.Members[3].Report.LeaderPriority = 1 }, ""},
 		{func(d described) { d.Members[1].Report.LeaderPriority = 1 }, "leader-not-preferred advice.*move-leader m2"},
 		{func(d described) { d.Members[1].Report.LeaderPriority, d.Members[1].Report.UptimeMs = 1, 60_000 }, ""},

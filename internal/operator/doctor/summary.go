@@ -43,6 +43,8 @@ type Summary struct {
 	FullPrefixes []string `json:"full_prefixes,omitempty"`
 	Faults       []Fault  `json:"faults,omitempty"`       // sick members and links
 	Moves        []Move   `json:"leader_moves,omitempty"` // of the last hour, the latest first
+	// LeftBehind are no members, so the cluster stays healthy.
+	LeftBehind []FormerReplica `json:"left_behind,omitempty"`
 }
 
 // Member is the state of one member. Its figures are 0 if it has not answered.
@@ -103,6 +105,7 @@ func figures(d *coorddpb.DescribeResponse) Summary {
 	s := Summary{
 		ClusterID: hex(d.GetHeader().GetClusterId()), SeenBy: keytext.Printable(c.self.name), FormatLevel: d.GetFormatLevel(),
 		Voters: len(c.voters()), Working: len(working), Alarms: c.alarms(), Members: []Member{}, Faults: c.faults(),
+		LeftBehind: c.formerReplicas(),
 	}
 	for _, m := range c.moves() {
 		s.Moves = append(s.Moves, m.Move)

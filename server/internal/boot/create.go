@@ -11,6 +11,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/forming/ask"
+	"github.com/coordd/coordd/internal/forming/heritage"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/founding"
 	"github.com/coordd/coordd/server/membership"
@@ -23,6 +24,10 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	if err := endRestore(cfg.Dir, false); err != nil {
 		return err
 	}
+	restored, err := takeSeed(cfg)
+	if err != nil {
+		return err
+	}
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
 	if err := cfg.Dir.CheckUnused(); err != nil {
 		return err
@@ -32,7 +37,7 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	var n datadir.New
 	switch how {
 	case form:
-		n, err = former(ctx, cfg, seeds)
+		n, err = former(ctx, cfg, seeds, restored)
 	case found:
 		n, err = datadir.ParseFounder(cfg.Name, cfg.InitialCluster, cfg.ClusterToken, cfg.PeerURLs)
 		if err == nil && cfg.Restore != nil {
@@ -96,14 +101,14 @@ func (c Config) info(ctx context.Context, url string) (*peerpb.InfoResponse, err
 
 // former describes a new member that finds or founds its cluster by Config.Join. Meanwhile it answers other
 // members on the peer listeners.
-func former(ctx context.Context, cfg Config, seeds *seeder) (datadir.New, error) {
+func former(ctx context.Context, cfg Config, seeds *seeder, restored heritage.Seed) (datadir.New, error) {
 	urls, err := member.ParsePeerURLs(cfg.PeerURLs)
 	if err != nil {
 		return datadir.New{}, err
 	}
 	network := cfg.Network
 	var seed func(context.Context) (string, error)
-	if cfg.Restore != nil {
+	if cfg.Restore != nil && restored.Name == "" {
 		seed = seeds.seed
 	}
 	f, err := founding.New(founding.Config{
@@ -111,7 +116,7 @@ func former(ctx context.Context, cfg Config, seeds *seeder) (datadir.New, error)
 		Ask: func(ctx context.Context, to founding.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 			return network.Found(ctx, ask.Address(to), r)
 		},
-		AskToJoin: network.Join, LookupHost: cfg.LookupHost,
+		Restored: restored.Name, LastCaller: network.LastCaller, AskToJoin: network.Join, LookupHost: cfg.LookupHost,
 		Pause: cfg.Tick, Timeout: 2 * cfg.ElectionTimeout, JoinTimeout: 2 * cfg.RequestTimeout, OnWait: cfg.OnWait, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -125,7 +130,11 @@ func former(ctx context.Context, cfg Config, seeds *seeder) (datadir.New, error)
 	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
 	if cluster.Founder {
 		n = datadir.Founder(cluster.Self, cluster.Members)
-		err = seeds.restore(ctx, &n, cluster.Seed)
+		if restored.Name == "" {
+			err = seeds.restore(ctx, &n, cluster.Seed)
+		} else if plant(cfg.Dir, restored, &n); cluster.Seed != restored.Name {
+			err = fmt.Errorf("the WAL directory %s is left from another founding: move its files away", cfg.Dir.WALDir())
+		}
 	}
 	n.Cluster = cluster.Cluster
 	return n, err

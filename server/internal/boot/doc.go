@@ -21,6 +21,7 @@
 //   - A founder begins with the archive only without doubt: the place shows a whole archive with one
 //     newest state, this member has replayed it, none of its members has survived, and all founders
 //     see the same. Until then nothing binds it, so it goes on by itself when the cause is cured.
+//   - Data that a command has restored for --join found a cluster only with equal data, and never join one.
 //
 // Whether the opened member may take part in its cluster is decided later, see internal/forming/standing.
 //

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/internal/forming/ask"
@@ -213,3 +214,5 @@ func (a *alone) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerp
 func (a *alone) Found(ctx context.Context, _ ask.Address, r *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
 	return a.found(ctx, r)
 }
+
+func (*alone) LastCaller() ([]string, time.Time) { return nil, time.Time{} }

@@ -69,7 +69,7 @@ func (s *Storage) open(ctx context.Context, cfg Config, p Plan) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := endRestore(cfg.Dir, true); err != nil {
+	if err := errors.Join(endRestore(cfg.Dir, true), dropSeed(cfg.Dir)); err != nil {
 		return err
 	}
 	if err := s.force(ctx, cfg, p.Force); err != nil {

@@ -57,8 +57,8 @@ func (c *seeder) awaitGone(ctx context.Context) error {
 		}
 		if survivor != "" {
 			return fmt.Errorf("%s. If its cluster serves and this member belongs to it, restart this one with only that address in --join. "+
-				"If its voters are lost, it may have newer writes than the archive: stop all members, and run `coordd recover --data-dir DIR` "+
-				"on its directory, or stop only that member to give up those writes. "+
+				"If its voters are lost, it may have newer writes than the archive: stop all members, run `coordd recover --data-dir DIR` "+
+				"on its directory, and start it before the others. Or stop only that member to give up those writes. "+
 				"Only a separate, new and empty cluster, such as staging, needs another --backup-url", survivor)
 		}
 		if gone || backoff.Sleep(ctx, callerWait/4) != nil {

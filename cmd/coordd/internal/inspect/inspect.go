@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/forming/heritage"
 	"github.com/coordd/coordd/internal/forming/standing"
 	"github.com/coordd/coordd/internal/forming/takeover"
 	"github.com/coordd/coordd/internal/operator/doctor"
@@ -58,6 +59,11 @@ func Examine(ctx context.Context, d datadir.Dir) (Directory, error) {
 	if takeover.Pending(d) {
 		in.add("etcd-directory", doctor.Advice, d.Root+" has the data of etcd, or a takeover that is incomplete.", "Its files were not checked.",
 			doctor.Step{Text: "To take it over, start coordd with the flags of etcd on all members (docs/migration.md)."})
+		return in.Directory, nil
+	}
+	if seed, _ := heritage.ReadSeed(vfs.OS(), d.Member()); seed.Name != "" { // a damaged file shows as a missing WAL
+		in.add("restored", doctor.Advice, d.Root+" has "+seed.Name+", and no cluster yet.", "Its files were not checked.",
+			doctor.Step{Text: "Restore the same state for all founders, and start them (docs/backup.md#restore-a-cluster)."})
 		return in.Directory, nil
 	}
 	_, noData := os.Stat(d.Data())

@@ -1,0 +1,54 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/internal/base/keytext"
+)
+
+// FormerReplica is a replica of the cluster from which this one was recovered or restored.
+type FormerReplica struct {
+	Name     string `json:"name"`
+	PeerURLs string `json:"peer_urls"` // separated by commas
+	Runs     bool   `json:"runs"`      // with data of the earlier cluster
+}
+
+// Seen describes the replica.
+func (r FormerReplica) Seen() string {
+	state := "does not answer"
+	if r.Runs {
+		state = "still has the data of the earlier cluster"
+	}
+	return fmt.Sprintf("The replica %s at %s was left behind by a restore or recovery, and %s.", r.Name, r.PeerURLs, state)
+}
+
+// Next returns what to do about the replica.
+func (r FormerReplica) Next() string {
+	return "To use it again, stop " + r.Name + ", move its data directory and its WAL to a safe place, and start it as a new replica " +
+		"(docs/sites.md#after-a-restore-or-recovery). Its files may have the only copy of the last writes."
+}
+
+// formerReplicas returns the replicas that any member reports as left behind.
+func (c *cluster) formerReplicas() (all []FormerReplica) {
+	for _, m := range c.members {
+		for _, r := range m.Report.GetLeftBehind() {
+			urls := keytext.Printable(strings.Join(r.PeerUrls, ","))
+			if i := slices.IndexFunc(all, func(o FormerReplica) bool { return o.PeerURLs == urls }); i >= 0 {
+				all[i].Runs = all[i].Runs || r.Runs
+			} else {
+				all = append(all, FormerReplica{cmp.Or(keytext.Printable(r.Name), "without a name"), urls, r.Runs})
+			}
+		}
+	}
+	return all
+}
+
+// leftBehind reports the former replicas.
+func (e *exam) leftBehind() {
+	for _, r := range e.formerReplicas() {
+		e.add("replica-left-behind", Advice, r.Seen(), "It is no member of this cluster, so its clients must use other endpoints.", Step{Text: r.Next()})
+	}
+}

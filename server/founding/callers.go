@@ -1,0 +1,88 @@
+package founding
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// maxCallers limits the callers that a member remembers. Further ones are ignored.
+	maxCallers = 64
+	// listenPauses is the number of pauses for which a member listens for callers before it founds an empty cluster.
+	listenPauses = 5
+)
+
+// caller is a member outside of Config.Join that has called this one.
+type caller struct {
+	invites bool
+	had     answer // its last answer, which has a cluster; zero before the first one
+	silent  bool   // it has not answered the last question
+}
+
+// called records a call of the member with these peer URLs.
+func (f *Formation) called(urls []string, invites bool) {
+	for _, url := range urls {
+		if c, known := f.founder.callers[url]; known || len(f.founder.callers) < maxCallers {
+			c.invites = c.invites || invites
+			f.founder.callers[url] = c
+		}
+	}
+}
+
+// askCallers returns the questions of a round to the callers.
+func (f *Formation) askCallers() (questions []work) {
+	if f.LastCaller != nil {
+		if urls, at := f.LastCaller(); time.Since(at) < f.Timeout {
+			f.called(urls, false)
+		}
+		f.founder.listening = time.Since(f.began) < listenPauses*f.Pause
+	}
+	for _, url := range slices.Sorted(maps.Keys(f.founder.callers)) {
+		questions = append(questions, func(ctx context.Context) func() error {
+			a, err := f.ask(ctx, place{Address: Address{URL: url}}, question{})
+			return func() error { f.founder.hearCaller(url, a, err); return nil }
+		})
+	}
+	return questions
+}
+
+// hearCaller records the answer of a caller. A caller that has shown data is remembered while it is silent, because
+// an operator must stop it for a recovery.
+func (f *founder) hearCaller(url string, a answer, err error) {
+	c := f.callers[url]
+	if c.silent = err != nil; !c.silent {
+		c.had = a
+	}
+	f.callers[url] = c
+	if c.had.Cluster == 0 || slices.ContainsFunc(f.sights, func(s sight) bool { return s.url == url || s.answer.Member.ID == c.had.Member.ID }) {
+		delete(f.callers, url)
+	}
+}
+
+// inviters returns the answers of the callers that invite this member.
+func (f *founder) inviters() (all []sight) {
+	for _, url := range slices.Sorted(maps.Keys(f.callers)) {
+		if c := f.callers[url]; c.invites && !c.silent {
+			all = append(all, sight{url: url, answer: c.had})
+		}
+	}
+	return all
+}
+
+// survivor returns the reason why callers keep this member from founding an empty cluster, or "".
+func (f *founder) survivor() string {
+	switch {
+	case f.seed.name != "":
+		return ""
+	case len(f.callers) > 0:
+		return fmt.Sprintf("the member at %s has called this one, and has data. If its voters are lost, stop it, run `coordd recover` on its "+
+			"directory, and start it: this member then joins it. If its cluster serves, name it in --join. "+
+			"To begin empty, stop it, and restart all waiting members", slices.Min(slices.Collect(maps.Keys(f.callers))))
+	case f.listening:
+		return "it listens for members with data"
+	}
+	return ""
+}

@@ -1,0 +1,82 @@
+package founding
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+const replicaURL = "http://replica:2380"
+
+// A lone founder hears a replica, which is then stopped for an hour.
+func TestCallerIsRemembered(t *testing.T) {
+	card := func(cluster uint64) *peerpb.FoundResponse {
+		return &peerpb.FoundResponse{Member: &peerpb.FoundingMember{Id: 5, PeerUrls: []string{replicaURL}}, ClusterId: cluster, LeaderUrls: []string{replicaURL}}
+	}
+	for name, c := range map[string]struct {
+		returns *peerpb.FoundResponse
+		founds  bool
+	}{"recovered": {card(8), false}, "wiped": {card(0), true}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var answer atomic.Pointer[peerpb.FoundResponse]
+				answer.Store(card(7))
+				called := time.Now().Add(3 * time.Second) // after the first round
+				f, err := New(Config{
+					PeerURLs: []string{"http://a:2380"}, Join: []string{"a:2380"}, Expect: 1, FS: vfs.NewMem(), Dir: "/",
+					Ask: func(context.Context, Address, *peerpb.FoundRequest) (*peerpb.FoundResponse, error) {
+						if a := answer.Load(); a != nil {
+							return a, nil
+						}
+						return nil, errors.New("connection refused")
+					},
+					AskToJoin: func(context.Context, string, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
+						return &peerpb.JoinResponse{ClusterId: answer.Load().ClusterId}, nil
+					},
+					LastCaller: func() ([]string, time.Time) {
+						if time.Now().Before(called) {
+							return nil, time.Time{}
+						}
+						return []string{replicaURL}, called
+					},
+					Pause: time.Second, Timeout: 2 * time.Second, Logger: zap.NewNop(),
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				results := make(chan *Result, 1)
+				go func() {
+					r, _ := f.Run(t.Context())
+					results <- r
+				}()
+				time.Sleep(time.Minute)
+				answer.Store(nil)
+				time.Sleep(time.Hour)
+				if len(results) > 0 {
+					t.Fatalf("the member has not waited: %+v", <-results)
+				}
+				answer.Store(c.returns)
+				if !c.founds {
+					if _, err := f.Found(t.Context(), &peerpb.FoundRequest{InviterUrls: []string{replicaURL}}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(time.Minute)
+				if len(results) == 0 {
+					t.Fatal("the member still waits")
+				}
+				if r := <-results; r.Founder != c.founds || !c.founds && r.Cluster != 8 {
+					t.Errorf("got %+v", r)
+				}
+			})
+		})
+	}
+}

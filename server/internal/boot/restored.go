@@ -1,0 +1,70 @@
+package boot
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/forming/heritage"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// seedData returns the name that restored data have from the first start until the member has a WAL.
+func seedData(d datadir.Dir) string { return d.Data() + ".seed" }
+
+// takeSeed returns the seed that a restore has left in a directory without a WAL, or the zero value. The restore has
+// written the data file, so that releases without seeds do not start empty. takeSeed renames that file to seedData.
+func takeSeed(cfg Config) (heritage.Seed, error) {
+	d := cfg.Dir
+	seed, err := heritage.ReadSeed(d.FS, d.Member())
+	switch {
+	case err != nil:
+		return seed, fmt.Errorf("cannot use the restored data in %s: %w; move that directory away, and restore again", d.Member(), err)
+	case seed.Name == "":
+		return seed, nil
+	case len(cfg.Join) == 0 || cfg.Expect == 0:
+		return seed, fmt.Errorf("the data in %s were restored for a founder with --join and --expect: start it with these settings, "+
+			"or move that directory away, and restore again with the settings of this member", d.Member())
+	}
+	if _, err = os.Stat(seedData(d)); errors.Is(err, fs.ErrNotExist) {
+		err = os.Rename(d.Data(), seedData(d))
+	} else if err == nil {
+		err = os.RemoveAll(d.Data()) // the copy of an interrupted start
+	}
+	return seed, errors.Join(err, vfs.OS().SyncDir(d.Snap()))
+}
+
+// plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again.
+func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) {
+	n.Successor, n.Clock, n.Lowering.KeepLevel = seed.Successor, apply.Clock(seed.Clock), seed.KeepLevel
+	n.Fill = func(path string) error {
+		from, err := os.Open(seedData(d))
+		if err != nil {
+			return err
+		}
+		defer from.Close()
+		to, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(to, from)
+		return errors.Join(err, to.Close())
+	}
+}
+
+// dropSeed removes the seed of a member that has a WAL, if there is one.
+func dropSeed(d datadir.Dir) error {
+	path := filepath.Join(d.Member(), heritage.SeedFile)
+	if _, err := d.FS.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return os.RemoveAll(seedData(d))
+	}
+	if err := errors.Join(d.FS.Remove(path), d.FS.SyncDir(d.Member())); err != nil {
+		return err
+	}
+	return os.RemoveAll(seedData(d))
+}

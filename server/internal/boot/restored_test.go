@@ -1,0 +1,38 @@
+package boot
+
+import (
+	"os"
+	"testing"
+
+	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// A start ends after it has created its data file from restored data, and before it has a WAL.
+func TestInterruptedStartKeepsRestoredData(t *testing.T) {
+	d := datadir.Dir{Root: t.TempDir(), FS: vfs.OS()}
+	must.OK(t, d.Restore(datadir.New{Seed: "state", Successor: true, Fill: func(path string) error {
+		m := must.Get(apply.Open(path, apply.Options{}))(t)
+		must.OK(t, m.Commit(true))
+		return m.Close()
+	}}, datadir.Options{}))
+	restored := must.Get(os.ReadFile(d.Data()))(t)
+	if _, err := takeSeed(Config{Dir: d}); err == nil {
+		t.Error("a member without --join accepts the data")
+	}
+	for range 2 {
+		var n datadir.New
+		plant(d, must.Get(takeSeed(Config{Dir: d, Join: []string{"a:1"}, Expect: 1}))(t), &n)
+		must.OK(t, n.Fill(d.Data()))
+		if got := must.Get(os.ReadFile(d.Data()))(t); !n.Successor || string(got) != string(restored) {
+			t.Fatalf("the member begins with other data: %+v", n)
+		}
+		must.OK(t, os.WriteFile(d.Data(), []byte("changed by the founding"), 0o600))
+	}
+	must.OK(t, dropSeed(d))
+	if seed := must.Get(takeSeed(Config{Dir: d}))(t); seed.Name != "" || len(must.Get(os.ReadDir(d.Snap()))(t)) != 1 {
+		t.Errorf("the seed %+v or its data remain", seed)
+	}
+}
