@@ -58,6 +58,7 @@ func TestSecret(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]func(*testing.T, machines){
 		"credentials": giveCredentials, "change": changeSecret, "leak": replaceSecret, "restore": restoreWithSecret,
+		"restore to a time": restoreToATime, "voters lost": loseAllVoters,
 		"move plain": movePlain, "move certificates": moveCertificates,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -132,19 +133,17 @@ func replaceSecret(t *testing.T, ms machines) {
 }
 
 func restoreWithSecret(t *testing.T, ms machines) {
-	m, archive := ms[0], t.TempDir()
-	member := ms.found(" --backup-url " + archive)
+	m := ms[0]
+	member := ms.found("")
 	revoke := readPassage(t, secretPage, "Revoke credentials").scripts(1)[0]
-	adapt := strings.NewReplacer("http:", readPassage(t, secretPage, "Restore").code("http")+":",
-		`s3://backups/prod --at "2026-12-26 14:05"`, archive)
-	command := func(heading, prefix string) string {
-		return adapt.Replace(readPassage(t, "docs/backup.md", heading).code(prefix))
-	}
-	m.do(command("Save a snapshot now", "coordd snapshot save") + withSecret)
+	page := readPassage(t, "docs/backup.md", "Restore a cluster")
+	secure := strings.NewReplacer("http:", "https:").Replace
+	m.do(secure(readPassage(t, "docs/backup.md", "Save a snapshot now").code("coordd snapshot save")) + withSecret)
+	flags := readPassage(t, secretPage, "Start members").code("coordd --secret-file")
 	m.copyTo("backup.db", ms[1:]...)
-	m.await("coordd backup restore "+archive+" --rev 2 --to-snapshot archived.db", "") // the put is uploaded
 	for _, restore := range []string{
-		command("The archive", "coordd backup restore s3:"), command("Restore a cluster", "coordd snapshot restore"),
+		strings.Replace(page.code("coordd snapshot restore"), "--config-file /etc/coordd/coordd.yaml", strings.Replace(flags, "coordd", "--", 1), 1),
+		secure(page.code("coordd snapshot restore backup.db --data-dir")),
 	} {
 		ms.kill()
 		for _, each := range ms {
