@@ -4,6 +4,7 @@ package mutation
 func latecomerMutations() []Mutation {
 	const rivals, noted = "internal/forming/standing/rivals.go", "internal/forming/standing/successors.go"
 	const watch, notes = "server/internal/archiver/successors.go", "internal/backup/archive/successors.go"
+	const descent = "internal/backup/archive/descent.go"
 	return []Mutation{
 		{"drill-late-ignore-the-note", rivals,
 			"c.them.Noted && c.starting() && !c.outlived()",
@@ -35,5 +36,14 @@ func latecomerMutations() []Mutation {
 		{"drill-late-know-only-the-next-generation", notes,
 			"cmp.Or(before.other, parent)",
 			"cmp.Or(parent, before.other)"},
+		{"drill-late-overlook-that-a-later-generation-serves", "internal/forming/standing/round.go",
+			"f.concerns(f.completed(a), id)",
+			"f.concerns(a, id)"},
+		{"drill-late-take-any-entry-for-a-write", descent,
+			" && c.lastWrite(ctx, p).index > x.at.Index",
+			""},
+		{"drill-late-order-by-clocks", descent,
+			"if x.kind != yields || ",
+			"if x.kind != yields || winner != nil && !p.endsBefore(winner.Periods[0]) || "},
 	}
 }
