@@ -19,12 +19,13 @@ import (
 
 var errBucket = errors.New("sim: the bucket fails")
 
-// bucketWeather is what a bucket does to requests. The numbers are probabilities.
+// bucketWeather is what a bucket does to requests. The fractions are probabilities.
 type bucketWeather struct {
-	fail  float64 // the request has no effect
-	stall float64 // it takes seconds, and a write takes effect even if its caller is gone
-	mute  float64 // it has its effect, but the answer is lost
-	hangs bool    // no request ends before the weather changes, unless its caller gives up
+	fail  float64       // the request has no effect
+	stall float64       // it takes seconds, and a write takes effect even if its caller is gone
+	mute  float64       // it has its effect, but the answer is lost
+	delay time.Duration // of each request
+	hangs bool          // no request ends before the weather changes, unless its caller gives up
 }
 
 // bucket is a store of objects in memory.
@@ -76,7 +77,7 @@ func (l bucketLink) request(ctx context.Context, effect func()) error {
 	var fails, mute bool
 	l.set(func() {
 		l.requests++
-		took = time.Duration(l.rng.Int64N(int64(30 * time.Millisecond)))
+		took = l.weather.delay + time.Duration(l.rng.Int64N(int64(30*time.Millisecond)))
 		if l.rng.Float64() < l.weather.stall {
 			took = time.Duration(l.rng.Int64N(int64(4 * time.Second)))
 		}

@@ -188,6 +188,9 @@ func (u *latecomers) returnOld() {
 	if u.rng.IntN(3) == 0 {
 		count = 1 + u.rng.IntN(count)
 	}
+	if u.rng.IntN(2) == 0 { // an election is quicker than the archive
+		u.setWeather(bucketWeather{delay: 2500 * time.Millisecond})
+	}
 	left := u.bringBack(old, count)
 	if time.Sleep(4 * time.Second); u.rng.IntN(3) == 0 { // they must not forget it
 		running := slices.DeleteFunc(slices.Clone(old.members), func(m *member) bool { return m.running() == nil })
@@ -195,7 +198,7 @@ func (u *latecomers) returnOld() {
 		u.boot(running...)
 		time.Sleep(3 * time.Second)
 	}
-	if 2*len(left) > len(old.members) {
+	if u.setWeather(bucketWeather{}); 2*len(left) > len(old.members) {
 		u.awaitReading(left...)
 	}
 	if n := old.members[0].running(); n != nil && n.Health().Aside != "" && len(left) == 0 {
