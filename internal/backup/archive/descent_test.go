@@ -76,6 +76,7 @@ func TestOnlyWritesOfClientsMakeARival(t *testing.T) {
 		old.add(false)
 		wantNewest(t, restored.add(true))
 		old.prefer()
+		wantNewest(t, old)
 		wantNewest(t, old.add(true))
 		wantNewest(t, restored.add(true), old)
 	}
