@@ -246,7 +246,7 @@ func (s *settings) snapshotFromArchive(cmd *cobra.Command, from *archiveFlags, a
 	return from.build(cmd, a, plan, parent, func(path string, state replay.State) error {
 		write := func(w io.Writer) error {
 			if etcd.version != "" {
-				return etcd.release.Convert(cmd.Context(), w, path)
+				return etcd.convert(cmd.Context(), cmd, w, path)
 			}
 			return replay.WriteSnapshot(w, path)
 		}
