@@ -77,6 +77,9 @@ func TestArchiveKeepsLongestRetention(t *testing.T) {
 		if c.deletesWithin(longest - typo) {
 			t.Fatal("the leader deletes what m3 would keep")
 		}
+		if n := c.log.FilterMessageSnippet("wrote a snapshot").Len(); n > 3 {
+			t.Errorf("the leader has written %d snapshots, as if they were soon deleted", n)
+		}
 		if f := c.finds(c.nodes[1], "backup-retention-differs", true); !strings.Contains(f.Seen, "4s on m1 and m2; 20s on m3") {
 			t.Error(f.Seen)
 		}

@@ -43,7 +43,7 @@ func (s *session) baseDue() bool {
 	}
 	age := baseAge
 	if s.Policy.Retention > 0 {
-		age = min(age, s.Policy.Retention/2)
+		age = min(age, max(s.Policy.Retention, time.Duration(s.longest.Load()))/2)
 	}
 	// A time that lies far before that of the base has a corrected clock, which is no reason to wait.
 	old := p.dated != 0 && max(p.dated-p.based.UnixMs, p.based.UnixMs-p.dated-baseAge.Milliseconds()) > age.Milliseconds()

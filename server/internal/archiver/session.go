@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -36,6 +37,7 @@ type session struct {
 	untidy         chan struct{} // a check has listed the logs
 	judged         *archive.Base // the value of based at the last check; only Archiver.judge uses it
 	cures          cures         // likewise
+	longest        atomic.Int64  // the longest retention of the voters at the last question, or 0
 
 	// The fields below are guarded by Archiver.mu.
 

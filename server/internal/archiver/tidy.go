@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -77,9 +78,11 @@ func (s *session) expire(ctx context.Context, now time.Time) error {
 	}
 	known, unknown := s.Member.Retentions(ctx)
 	if slices.Contains(known, 0) {
+		s.longest.Store(math.MaxInt64)
 		return nil
 	}
 	retention := slices.Max(append(known, s.Policy.Retention))
+	s.longest.Store(int64(retention))
 	bases, err := s.Archive.Bases(ctx, s.origin)
 	if err != nil {
 		return err
