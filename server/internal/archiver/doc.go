@@ -6,7 +6,8 @@
 // A session lasts for one term of this member's leadership. It first looks where the archive ends. If that position is
 // in this member's log, it continues there. Otherwise it begins a new period at its newest entry: the archive is new,
 // has a gap, or was written by another side. From then on it needs no listing to write the next log.
-// A new member borrows the entries that it lacks from the others.
+// A new member borrows the entries that it lacks from the others. Before the first log of a cluster, the session lists
+// the whole archive, and records which lines the cluster replaces. Each log names the last write of a client.
 //
 // A period without a base gets one. So does a period whose logs since the last base are several times as large as the
 // data, or a day old. The base is written beside the logs, and only when they have its position.
@@ -15,8 +16,8 @@
 //
 // Once a minute, also when idle, each voter checks that a restore from its own URL would reach the position that the
 // leader has written ([archive.Survey]). The verdict is bad if that check has failed, is old or absent, or if uploads
-// fail or lag since. After its check, the leader replaces lost objects by a new base, notes that it has outlived a
-// seeming successor, and merges small logs.
+// fail or lag since. After its check, the leader replaces lost objects by a new base, and merges small logs. It notes
+// that it has outlived a seeming successor, that it runs beside one (company.go), or that a gap is a fork.
 //
 // The verdict is the only source of the statement that the archive works. It needs no replicated state.
 //
@@ -40,7 +41,8 @@
 // A check reads the ends of the base, the newest log, and one other log in turn. It lists earlier clusters and the
 // logs before the newest base in turns, about 4,000 objects a minute at most, and never reads those. On average, a
 // voter makes 4 to 10 requests a minute, and one more for each 1,000 logs since the newest base. A start lists the
-// whole archive, and a fork or several live clusters cost more. A check is old after two minutes.
+// whole archive, and a fork or several live clusters cost more. A check is old after two minutes. If a predecessor has
+// grown since the restore, each listing of it also reads its last log. The looks for successors come on top of that.
 //
 // The leader puts one log in each interval with writes. Once a minute it merges logs below 256 KiB: it gets and
 // deletes each, and puts and gets the result. It uploads a base in parts, and reads it once before it deletes older
@@ -54,6 +56,8 @@
 //     compressed copy in its data directory. Without room for the copy, the base fails.
 //   - Nothing is deleted while the archive has a fork, or until most voters agree about the time. The only member
 //     trusts the clock that it starts with.
+//   - The leader asks all voters before it deletes, and uses the longest retention. A voter without an archive does not
+//     count. Nothing is deleted while a voter is silent or of release 0.5, and the tidying fails with its name.
 //   - A member without recipients refuses to write to an encrypted archive.
 //
 // # Goroutines and locks
