@@ -48,9 +48,10 @@
 //	ORIGIN/log/INDEX-PRINT-INDEX-PRINT-EARLIEST-LATEST
 //	note-ORIGIN-OTHER-INDEX-KIND
 //	note-ORIGIN-WINNER-INDEX-KIND-TURN-PRINT
+//	note-ORIGIN-FIRST-GENERATION-at-ADDRESS
 //
-// [Base], [Log], note and claim describe the fields. A log's name begins with its last position, so a listing can skip the older
-// ones. Other names are ignored.
+// [Base], [Log], note, claim and servesAt describe the fields. A log's name begins with its last position, so a listing can
+// skip the older ones. Other names are ignored.
 //
 // # Contents
 //
