@@ -9,12 +9,15 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/datadir"
+	"github.com/coordd/coordd/peer"
+	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
@@ -56,7 +59,7 @@ func awaitSpace(ctx context.Context, cfg *Config, cause error, free func(dir str
 	first, _, _ := strings.Cut(cause.Error(), "\n") // the others repeat it
 	lg.Error("the disk of this member is full; waiting for space", zap.String("data-dir", c.Dir),
 		zap.String("next-step", c.shortage(cause)), zap.String("error", first))
-	if stop, err := c.refuseClients(ctx, c.shortage(cause), lg); err != nil {
+	if stop, err := c.refuseCalls(ctx, c.shortage(cause), lg); err != nil {
 		lg.Warn("cannot answer clients while the disk is full", zap.Error(err))
 	} else {
 		defer stop()
@@ -119,9 +122,9 @@ func (c *Config) shortage(cause error) string {
 	return text
 }
 
-// refuseClients answers clients with the reason until stop is called.
-func (c *Config) refuseClients(ctx context.Context, reason string, lg *zap.Logger) (stop func(), err error) {
-	c.ListenPeerURLs, c.PeerListeners = nil, nil // the others take this member for one that is down
+// refuseCalls answers clients and other members with the reason until stop is called.
+func (c *Config) refuseCalls(ctx context.Context, reason string, lg *zap.Logger) (stop func(), err error) {
+	c.PeerListeners = nil
 	if err := c.defaultMetrics(); err != nil {
 		return nil, err
 	}
@@ -129,7 +132,10 @@ func (c *Config) refuseClients(ctx context.Context, reason string, lg *zap.Logge
 	if err != nil {
 		return nil, err
 	}
-	ls, err := bind(ctx, c, tls, lg)
+	clients, peers := *c, *c
+	clients.ListenPeerURLs = nil
+	peers.ListenClientURLs, peers.ListenClientHTTPURLs, peers.ListenMetricsURLs = nil, nil, nil
+	ls, err := bind(ctx, &clients, tls, lg)
 	if err != nil {
 		return nil, err
 	}
@@ -139,8 +145,34 @@ func (c *Config) refuseClients(ctx context.Context, reason string, lg *zap.Logge
 		return nil, err
 	}
 	f.waitFor(func() string { return reason })
+	ctx, cancel := context.WithCancel(ctx)
+	var answering sync.WaitGroup
+	answering.Go(func() { peers.refusePeers(ctx, tls, reason, lg) })
 	return func() {
+		cancel()
+		answering.Wait()
 		f.stop()
 		ls.close()
 	}, nil
+}
+
+// refusePeers answers other members with the reason until ctx ends. The port stays closed for an election
+// timeout, because a closed port lets them replace a leader at once.
+func (c *Config) refusePeers(ctx context.Context, tls security, reason string, lg *zap.Logger) {
+	if backoff.Sleep(ctx, c.ElectionTimeout) != nil {
+		return
+	}
+	ls, err := bind(ctx, c, tls, lg)
+	if err != nil {
+		lg.Warn("cannot answer other members while the disk is full", zap.Error(err))
+		return
+	}
+	defer ls.close()
+	lobby := peer.NewLobby(nil)
+	lobby.Reason = func() string { return reason }
+	for _, l := range ls.peer {
+		lobby.Serve(l.Listener)
+	}
+	<-ctx.Done()
+	_ = lobby.Close() // Start reports a port that does not work
 }

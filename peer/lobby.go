@@ -1,10 +1,12 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/pkg/transport"
@@ -20,6 +23,10 @@ import (
 
 // Lobby serves the peer port of a member that has no cluster yet. It answers only the call Found.
 type Lobby struct {
+	// Reason returns what the member waits for, or "". Refused calls get it as a detail, for doctor. It
+	// may be set before Serve.
+	Reason func() string
+
 	calls   *grpc.Server
 	streams *http.Server
 	serving errgroup.Group
@@ -42,19 +49,27 @@ func (h lobbyHandler) Found(ctx context.Context, r *peerpb.FoundRequest) (*peerp
 	return h.found(ctx, r)
 }
 
+// maxReason is the maximum length of a reason in a refusal, which travels in a header.
+const maxReason = 2000
+
 const noCluster = "peer: this member does not belong to a cluster yet: it has no data, or its log reports damaged files"
 
-// NewLobby returns a Lobby that answers with found.
+// NewLobby returns a Lobby that answers with found. If that is nil, the Lobby is for a member that has
+// stopped, and refuses all calls.
 func NewLobby(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) *Lobby {
+	if found == nil {
+		return newLobby(lobbyHandler{}, "", "peer: this member has stopped, and waits until it can continue: its log has the reason")
+	}
 	return newLobby(lobbyHandler{found: found}, services.Peer_Found_FullMethodName, noCluster)
 }
 
 // newLobby returns a Lobby that refuses Raft's streams, and all unary calls but one method, with a reason.
 func newLobby(service services.PeerServer, method, reason string) *Lobby {
-	l := &Lobby{
+	var l *Lobby
+	l = &Lobby{
 		calls: grpc.NewServer(serverOptions(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			if info.FullMethod != method {
-				return nil, status.Error(codes.Unavailable, reason)
+				return nil, l.refusal(reason)
 			}
 			return next(ctx, req)
 		})...),
@@ -68,6 +83,19 @@ func newLobby(service services.PeerServer, method, reason string) *Lobby {
 	})
 	services.RegisterPeerServer(l.calls, service)
 	return l
+}
+
+// refusal returns the error for a call. Its text lacks the Reason, which may quote the refusals of
+// other members, and would then grow with each call.
+func (l *Lobby) refusal(text string) error {
+	s := status.New(codes.Unavailable, text)
+	if l.Reason != nil {
+		why := cmp.Or(l.Reason(), "it has no data, or has found its files damaged")
+		if detailed, err := s.WithDetails(&coorddpb.Waiting{Reason: strings.ToValidUTF8(why[:min(len(why), maxReason)], "?")}); err == nil {
+			s = detailed
+		}
+	}
+	return s.Err()
 }
 
 // LastCaller returns the peer URLs of the last member that has taken this one for a part of its cluster, or nil, and

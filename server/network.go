@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/api/peerpb"
@@ -48,7 +49,15 @@ func (c Config) withNetwork() Config {
 		r.Start()
 		n.relays, listeners = append(n.relays, r), append(listeners, r)
 	}
-	n.Network = &ask.Port{Dialing: c.dialing(), Listeners: n.relays}
+	var reason atomic.Value
+	reason.Store("")
+	onWait := c.OnWait
+	c.OnWait = func(why string) {
+		if reason.Store(why); onWait != nil {
+			onWait(why)
+		}
+	}
+	n.Network = &ask.Port{Dialing: c.dialing(), Listeners: n.relays, Reason: func() string { return reason.Load().(string) }}
 	n.cards = n.Network
 	if c.FetchInfo != nil {
 		n.Network = ask.ReplaceInfo(n.Network, c.FetchInfo)

@@ -259,6 +259,7 @@ func (n *Node) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	n.group, ctx = errgroup.WithContext(ctx)
+	runs := n.beginRun()
 	n.members.UpdatePeers()
 	n.monitor.Announce()
 	n.transport.Start()
@@ -282,6 +283,7 @@ func (n *Node) start() {
 		if n.leaving.Load() && n.Removed() {
 			err = nil
 		}
+		runs.End(err == nil)
 		n.err = errors.Join(err, closed, n.closeParts())
 		if err != nil {
 			n.lg.Error("member stopped", zap.Error(err))

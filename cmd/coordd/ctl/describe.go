@@ -71,6 +71,7 @@ func (s *settings) describeAll(ctx context.Context, target time.Duration, wait f
 	if !described {
 		return nil, interrupted(ctx, answers[0].Err)
 	}
+	doctor.AddRefusals(answers)
 	return answers, nil
 }
 

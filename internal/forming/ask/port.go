@@ -14,6 +14,7 @@ import (
 type Port struct {
 	Dialing   peer.Dialing
 	Listeners []*transport.Relay // on which Answer serves
+	Reason    func() string      // see peer.Lobby.Reason; may be nil
 
 	questions atomic.Pointer[peer.Questions] // keeps connections for Found while Answer serves
 	lobby     atomic.Pointer[peer.Lobby]
@@ -46,6 +47,7 @@ func (p *Port) Join(ctx context.Context, url string, r *peerpb.JoinRequest) (*pe
 // Answer implements [Network].
 func (p *Port) Answer(found func(context.Context, *peerpb.FoundRequest) (*peerpb.FoundResponse, error)) (stop func() error) {
 	lobby := peer.NewLobby(found)
+	lobby.Reason = p.Reason
 	for _, ln := range p.Listeners {
 		lobby.Serve(ln.Turn())
 	}

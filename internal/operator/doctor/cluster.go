@@ -81,6 +81,9 @@ func (c *cluster) quorum() int { return len(c.voters())/2 + 1 }
 // silence then says nothing about m. Otherwise a connection proves nothing, since the process may
 // be frozen. If a symptom explains the silence, it returns the voters that hear m.
 func (c *cluster) reachedBy(m *member) []*member {
+	if m.waits() {
+		return nil
+	}
 	if slices.ContainsFunc(c.symptoms, func(s symptom) bool { return c.silences(s, m) }) {
 		return c.heardBy(m)
 	}
@@ -131,6 +134,8 @@ func (c *cluster) lag(m *member) uint64 {
 func (c *cluster) trouble(m *member) string {
 	r, u := m.Report, c.catchUp(m)
 	switch {
+	case m.waits():
+		return "waits: " + m.waitsFor()
 	case r == nil && m.Member.GetName() == "":
 		return "has never started"
 	case r == nil && c.slowness(m) != "":
@@ -147,6 +152,8 @@ func (c *cluster) trouble(m *member) string {
 		return "repairs its data"
 	case r.Damage != "":
 		return "has damaged data"
+	case m.flaps():
+		return "crashes repeatedly"
 	case c.cutOff(m):
 		return "is cut off"
 	case r.Leader == 0 || r.CutOff != "" && u == nil:

@@ -37,7 +37,7 @@ func (e *exam) leadership() {
 	}
 	endpoints := slices.Clone(e.endpoints)
 	for _, m := range silent {
-		seen += fmt.Sprintf(" %s does not answer %s", m.name, e.silence(m))
+		seen += " " + e.absence(m)
 		endpoints = append(endpoints, m.Member.GetClientURLs()...)
 	}
 	const means = "Nobody can write here, and most reads fail. If the missing members reach each other, they may still serve."
@@ -46,8 +46,12 @@ func (e *exam) leadership() {
 			Step{"Start the members that are down. To ask the others for their view:", e.at(endpoints, "doctor")})
 		return
 	}
-	next := []Step{
-		{"Start " + names(silent) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")},
+	var next []Step
+	if waiting := e.those((*member).waits); len(waiting) > 0 {
+		next = append(next, waitStep(waiting))
+	}
+	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 {
+		next = append(next, Step{"Start " + names(down) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")})
 	}
 	useless := func(m *member) bool {
 		return m.Report.Repairing || m.Report.Damage != "" || !m.votes() && m.now().GetAppliedIndex() == 0
@@ -92,12 +96,22 @@ func recovery(left []*member) Step {
 }
 
 // refuses reports whether a silent member runs, but TLS fails between it and the answering one.
-func (e *exam) refuses(m *member) bool { return aboutTLS(e.self.link(m).GetError() + m.Silence) }
+func (e *exam) refuses(m *member) bool {
+	return !m.waits() && aboutTLS(e.self.link(m).GetError()+m.Silence)
+}
 
 // tlsWords matches the errors of Go's TLS and of members about certificates, but not host names.
 var tlsWords = regexp.MustCompile(`\bx509: |\btls: | TLS\b| certificate\b`)
 
 func aboutTLS(why string) bool { return tlsWords.MatchString(why) }
+
+// absence returns a sentence about a member without a report.
+func (e *exam) absence(m *member) string {
+	if m.waits() {
+		return m.whyWaits()
+	}
+	return fmt.Sprintf("%s does not answer %s", m.name, e.silence(m))
+}
 
 // silence returns where and why m has not answered.
 func (e *exam) silence(m *member) string {
@@ -114,18 +128,19 @@ const replicaMissing = "It is a replica, so only its own clients depend on it. B
 
 // silentMembers reports the members that nobody reaches. Without a quorum, leadership names the voters.
 func (e *exam) silentMembers() {
+	e.crashes()
 	if !e.serves() {
 		return
 	}
 	for _, m := range e.those(func(m *member) bool { return m.Report == nil && len(e.reachedBy(m)) == 0 }) {
-		seen := fmt.Sprintf("%s does not answer %s", m.name, e.silence(m))
+		seen := e.absence(m)
 		if e.refuses(m) {
 			e.add("member-unreachable", Broken, fmt.Sprintf("%s runs, but nobody can connect to it %s", m.name, e.silence(m)),
 				"It takes no part in the cluster.", Step{Text: linkAdvice(e.silence(m), e.self, m)}, e.again())
 			continue
 		}
 		remove := e.command("member", "remove", m.argument())
-		if m.Member.GetName() == "" {
+		if m.Member.GetName() == "" && !m.waits() {
 			means := "It has no vote yet, so the cluster is not at risk. But no other member can be added meanwhile."
 			if m.Member.GetIsReplica() {
 				means = replicaMissing
@@ -141,6 +156,10 @@ func (e *exam) silentMembers() {
 		}
 		if m.votes() {
 			severity, means = Broken, "The cluster keeps serving, but it tolerates one failure less."
+		}
+		if m.waits() {
+			e.add("member-waits", severity, seen+e.held(m), paragraph(e.moved(m), means), waitStep([]*member{m}), e.again())
+			continue
 		}
 		e.add("member-down", severity, seen+e.held(m), paragraph(e.moved(m), means),
 			Step{Text: "Start " + m.name + ". If it stops again, the last lines of its log say why. If it runs, check the network to its address."},

@@ -7,6 +7,8 @@
 // A sample is the counters of a member at one time. A report has several, so one call shows whether
 // something grows or stands still. The goroutines are [Samples.Run] and [Handshakes.Run]. The latter
 // and [Gather] start one for each member, and wait for them. No mutex is held during a call.
+//
+// [Runs] counts the crashes of a member in a local file.
 package report
 
 import (
@@ -79,10 +81,16 @@ func describe(m *coorddpb.MemberDescription, a answer, err error) {
 	switch card := a.card; {
 	case err != nil:
 		m.Silence = valid(status.Convert(err).Message())
+		for _, detail := range status.Convert(err).Details() {
+			if w, ok := detail.(*coorddpb.Waiting); ok {
+				m.Waiting = w
+			}
+		}
 	case card.MemberId != m.Member.ID:
 		m.Silence = fmt.Sprintf("member %x of cluster %x answers at its address", card.MemberId, card.ClusterId)
 	case len(card.Takeover) > 0:
 		m.Silence = "it still takes over the data directory of etcd"
+		m.Waiting = &coorddpb.Waiting{Reason: m.Silence}
 	case card.Report == nil:
 		m.Report = &coorddpb.MemberReport{
 			MaxFormatLevel: max(card.Level, 1), Leader: card.Leader,

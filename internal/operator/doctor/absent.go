@@ -1,0 +1,64 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+)
+
+// manyCrashes is the number of crashes in a row from which nobody should rely on a member.
+const manyCrashes = 3
+
+func (m *member) flaps() bool { return m.Report.GetCrashes() >= manyCrashes }
+
+// crashes reports members that crash again and again, although they run now.
+func (e *exam) crashes() {
+	for _, m := range e.those((*member).flaps) {
+		means := "Its clients are interrupted each time."
+		if m.votes() {
+			means += " A quorum cannot rely on it, so do not stop another voter."
+		}
+		e.add("member-crashes", Urgent,
+			fmt.Sprintf("%s has crashed or was killed %d times in a row, and has run for %s since.", m.name, m.Report.Crashes, Span(millis(m.Report.UptimeMs))),
+			means+" This finding ends when the member has run for five minutes, or after an orderly restart.",
+			Step{"Read the last lines of its log before each start. If they name no cause, see on its machine whether it lacked memory:", "dmesg -T | tail -n 50"})
+	}
+}
+
+// waits reports whether m has no report, but has said why it takes no part.
+func (m *member) waits() bool { return m.Report == nil && m.Waiting != nil }
+
+// waitsFor returns the reason of a member that waits, without its details.
+func (m *member) waitsFor() string {
+	reason, _, _ := strings.Cut(m.Waiting.GetReason(), ": ")
+	return reason
+}
+
+// whyWaits returns a sentence about a member that waits.
+func (m *member) whyWaits() string {
+	return fmt.Sprintf("%s runs, but takes no part in the cluster: %s", m.name, sentence(m.Waiting.GetReason()))
+}
+
+// waitStep returns the advice for members that wait.
+func waitStep(list []*member) Step {
+	return Step{Text: "Remove the cause for which " + names(list) + " must wait. The log has more. A member then continues by itself, so a restart does not help."}
+}
+
+// AddRefusals completes the descriptions of some answers with the reasons for which other endpoints
+// have refused to answer. They count for the members that advertise these endpoints.
+func AddRefusals(answers []Answer) {
+	for _, refused := range answers {
+		_, reason, ok := strings.Cut(fmt.Sprint(refused.Err), errs.NotReady)
+		for _, a := range answers {
+			for _, m := range a.Description.GetMembers() {
+				if ok && m.Report == nil && m.Waiting == nil &&
+					slices.ContainsFunc(m.Member.GetClientURLs(), func(u string) bool { return hostPort(u) == hostPort(refused.Endpoint) }) {
+					m.Waiting = &coorddpb.Waiting{Reason: reason}
+				}
+			}
+		}
+	}
+}

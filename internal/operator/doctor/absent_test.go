@@ -1,0 +1,48 @@
+package doctor
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
+)
+
+func TestCrashingVoter(t *testing.T) {
+	d := healthy(3)
+	d.Members[2].Report.Crashes = 2
+	if found := Examine([]Answer{{Description: d}}, nil); len(found) > 0 || Summarize(d).Condition != Healthy {
+		t.Errorf("after two crashes: %+v", found)
+	}
+	d.Members[2].Report.Crashes = 3
+	found, s := Examine([]Answer{{Description: d}}, nil), Summarize(d)
+	if len(found) != 1 || found[0].Check != "member-crashes" || s.Condition != Degraded || s.Tolerates != 0 ||
+		s.Members[0].MayRestart || s.Members[1].MayRestart || !s.Members[2].MayRestart {
+		t.Errorf("after three crashes: %+v, %+v", found, s)
+	}
+}
+
+func TestWaitingMembers(t *testing.T) {
+	d := healthy(3)
+	d.Members[2].Report, d.Members[2].Member.ClientURLs = nil, []string{"http://m3:2379"}
+	answers := []Answer{{Description: d}, {Endpoint: "m3:2379", Err: errors.New(errs.NotReady + "the disk is full: make room")}}
+	AddRefusals(answers)
+	found := Examine(answers, nil)
+	if len(found) != 1 || found[0].Check != "member-waits" || !strings.Contains(found[0].Seen, "the disk is full: make room") {
+		t.Errorf("with a refusal at the endpoint: %+v", found)
+	}
+	if got := Summarize(d).Members[2].Trouble; got != "waits: the disk is full" {
+		t.Errorf("got the state %q", got)
+	}
+
+	d.Members[1].Report = nil
+	if text := fmt.Sprint(Examine(answers, nil)); !strings.Contains(text, "Start m2 with the same data directory") {
+		t.Errorf("with a member that is down: %s", text)
+	}
+	d.Members[1].Waiting = &coorddpb.Waiting{Reason: "it has no data"}
+	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "same data directory") || !strings.Contains(text, "it has no data") {
+		t.Errorf("with a member without data: %s", text)
+	}
+}
