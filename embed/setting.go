@@ -19,6 +19,7 @@ type setting struct {
 	value    *value
 	help     string // a phrase that describes the value
 	idle     string // the reason why no value has an effect; "" = the setting has an effect
+	differs  string // see shared; "" = the voters may differ
 	obsolete bool   // whether etcd accepts and ignores the flag; it has no field
 	// emptyCounts reports whether an empty text in the file is a value. Otherwise it stands for the default.
 	emptyCounts bool

@@ -6,8 +6,10 @@ func memberSettings(t *table, c *Config) {
 	t.add("name", text(&c.Name), "name of this member, unique in the cluster")
 	t.add("data-dir", text(&c.Dir), "data directory of this member; empty stands for the name with the suffix .etcd, in the working directory")
 	t.add("wal-dir", text(&c.WALDir), "directory of the WAL, for example on another disk; empty stands for member/wal in the data directory")
-	t.add("heartbeat-interval", millis(&c.Heartbeat), "interval between heartbeats of the leader")
-	t.add("election-timeout", millis(&c.ElectionTimeout), "time without a heartbeat after which an election starts: at least 5 heartbeat intervals, at most 50000")
+	t.add("heartbeat-interval", millis(&c.Heartbeat), "interval between heartbeats of the leader").
+		shared("A member that expects heartbeats sooner than the leader sends them may start needless elections.")
+	t.add("election-timeout", millis(&c.ElectionTimeout), "time without a heartbeat after which an election starts: at least 5 heartbeat intervals, at most 50000").
+		shared("A member with a shorter time may start needless elections.")
 	t.add("initial-election-tick-advance", boolean(&c.InitialTickAdvance), "whether to start the first election after a start early")
 	t.add("pre-vote", boolean(&c.PreVote), "whether a candidate asks if it could win before it starts an election, so that a returning member does not depose the leader")
 }
@@ -34,13 +36,16 @@ func storageSettings(t *table, c *Config) {
 	t.add("snapshot-catchup-entries", unsigned(&c.CatchUpEntries), "number of entries to keep in memory for slow followers; below the default, none are held on disk for members that are down")
 	t.add("max-snapshot-rate", unsigned(&c.MaxSnapshotRate), "maximum rate at which this member sends snapshots to the other members, in bytes per second; 0 stands for no limit except that snapshots yield to the WAL")
 	t.add("max-wals", unsigned(&c.MaxWALs), "number of WAL files to keep").noEffect("a WAL file is deleted when no member needs it")
-	t.add("quota-backend-bytes", signed(&c.QuotaBytes), "maximum size of the live data, above which writes are refused; 0 stands for 2 GiB, a negative number for no limit")
+	t.add("quota-backend-bytes", signed(&c.QuotaBytes), "maximum size of the live data, above which writes are refused; 0 stands for 2 GiB, a negative number for no limit").
+		shared("The smallest quota stops the writes of the whole cluster.")
 	t.add("backend-bbolt-freelist-type", text(&c.FreelistType).suggest("map", "array"), "data structure for the free pages of the data file: map or array").noEffect("the data file always uses a map, which stays fast when the file is large")
 	t.add("backend-batch-interval", duration(&c.BatchInterval), "maximum time until changes, which are durable in the WAL, are written to the data file; 0 stands for 100ms")
 	t.add("backend-batch-limit", signed(&c.BatchOps), "number of changes after which the data file is written; 0 stands for 10000")
-	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction")
+	t.add("max-txn-ops", unsigned(&c.MaxTxnOps), "maximum number of operations in a transaction").
+		shared("A request succeeds at some members, and fails at others.")
 	t.add("max-txn-keys", unsigned(&c.MaxTxnKeys), "maximum work of a transaction that writes, as a number of compared keys; its deletions and its two largest operations do not count; 0 = default")
-	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes, at most 128 MiB")
+	t.add("max-request-bytes", unsigned(&c.MaxRequestBytes), "maximum size of a request, in bytes, at most 128 MiB").
+		shared("A request succeeds at some members, and fails at others.")
 	t.add("max-memory-bytes", signed(&c.MemoryBytes), "memory that the member may use, in bytes; queues and responses are sized for it; 0 stands for the limit of the cgroup, if there is one")
 	t.add("max-response-bytes", unsigned(&c.MaxResponseBytes), "maximum memory for a response, in bytes; larger reads need a limit or RangeStream; 0 stands for 128 MiB, but 2 GiB for one single range at a time")
 	t.add("max-all-response-bytes", unsigned(&c.MaxAllResponseBytes), "maximum memory for all responses that are being made or sent, in bytes; large reads wait for it, and one client gets at most half of it")
@@ -56,14 +61,17 @@ func clusterSettings(t *table, c *Config) {
 	t.add("initial-cluster-state", choice(&c.ClusterState, "new", "existing"), "new to create a cluster, or existing to join one")
 	t.add("initial-cluster-token", text(&c.ClusterToken), "text that distinguishes clusters with equal URLs").emptyCounts = true
 	t.add("join", list(&c.Join), "peer addresses of all members, instead of initial-cluster: host:port, or dns://host:port for all addresses of a DNS name; a member without data joins the cluster that it finds there")
-	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never")
+	t.add("expect", signed(&c.Expect), "number of members that found a cluster if there is none at the addresses in join; 0 stands for never").
+		shared("After the loss of all disks, the members would neither found nor restore a cluster.")
 	t.add("replica", boolean(&c.Replica), "whether a member without data joins as a replica, which serves clients and has no vote; needs join")
 	t.add("leader-priority", signed(&c.LeaderPriority), "rank of this member; the leader hands over to a healthy voter with a higher one; it may be negative")
-	t.add("keep-slow-leader", boolean(&c.KeepSlowLeader), "whether a slow leader stays, and a silent one is replaced only after the election timeout; set it on all members")
+	t.add("keep-slow-leader", boolean(&c.KeepSlowLeader), "whether a slow leader stays, and a silent one is replaced only after the election timeout; set it on all members").
+		shared("Whether a slow leader is replaced depends on which member leads.")
 	t.add("takeover-without", list(&c.TakeoverWithout), "names, ids or peer URLs of voters of etcd that are lost for good; the takeover of etcd's data directory continues without them if a majority remains")
 	t.add("strict-reconfig-check", boolean(&c.StrictReconfigCheck), "whether to refuse membership changes that would lose the quorum")
 	t.add("max-learners", signed(&c.MaxLearners), "maximum number of learners in the cluster, without replicas and new voters that are still catching up")
-	t.add("keep-peer-urls", boolean(&c.KeepPeerURLs), "whether a member that starts at a new address waits for coordd member update instead of moving there, so that a cloned machine never takes its place; set it on all members")
+	t.add("keep-peer-urls", boolean(&c.KeepPeerURLs), "whether a member that starts at a new address waits for coordd member update instead of moving there, so that a cloned machine never takes its place; set it on all members").
+		shared("A cloned machine can take the place of a member that lacks the flag.")
 	t.add("keep-damaged-member", boolean(&c.KeepDamagedMember), "whether a member that finds its files damaged at the start exits, instead of keeping them and returning with a new id")
 	t.add("max-format-level", unsigned(&c.MaxFormatLevel), "highest format level to which the cluster may rise; set it to the current level during an upgrade, so that the previous release can still run; 0 stands for the newest")
 }
@@ -132,7 +140,8 @@ func securitySettings(t *table, c *Config) {
 }
 
 func authSettings(t *table, c *Config) {
-	t.add("auth-token", text(&c.AuthToken), "kind of tokens: simple, or for example jwt,sign-method=ES256,pub-key=FILE,priv-key=FILE,ttl=5m; empty if clients have only certificates").emptyCounts = true
+	t.add("auth-token", text(&c.AuthToken), "kind of tokens: simple, or for example jwt,sign-method=ES256,pub-key=FILE,priv-key=FILE,ttl=5m; empty if clients have only certificates").
+		shared("A client that has logged in at one member is refused at another.").emptyCounts = true
 	t.add("auth-token-ttl", unsigned(&c.AuthTokenTTL), "idle time after which a simple token expires, in seconds")
 	t.add("bcrypt-cost", unsigned(&c.BcryptCost), "cost of hashing a password, from 4 to 31")
 }
@@ -169,17 +178,20 @@ func monitorSettings(t *table, c *Config) {
 
 func maintenanceSettings(t *table, c *Config) {
 	t.add("backup-url", text(&c.Archive.URL), "directory or s3://BUCKET/PREFIX for a continuous archive of the cluster; equal for all members")
-	t.add("backup-retention", duration(&c.Archive.Retention), "how far back the archive can be restored, such as 7d; 0 keeps everything")
+	t.add("backup-retention", duration(&c.Archive.Retention), "how far back the archive can be restored, such as 7d; 0 keeps everything").
+		shared("The leader keeps the archive for the longest time, and 0 keeps everything. A leader of release 0.5 uses its own.")
 	t.add("backup-upload-interval", duration(&c.Archive.Interval), "time between two uploads to the archive")
 	t.add("backup-recipients", list(&c.Archive.Recipients), "public keys of age for which the archive is encrypted")
-	t.add("backup-restore", boolean(&c.Archive.Restore), "found a new cluster with the newest state in the archive, if no member has data")
+	t.add("backup-restore", boolean(&c.Archive.Restore), "found a new cluster with the newest state in the archive, if no member has data").
+		shared("After the loss of all disks, the members would not agree to restore the archive.")
 	t.add("backup-restore-required", boolean(&c.Archive.RestoreRequired), "like backup-restore, but never begin empty; set it after the first start")
 	t.add("backup-identity-file", text(&c.Archive.IdentityFile), "file with the identities of age with which backup-restore decrypts the archive")
 	t.add("backup-dir", text(&c.Backup.Dir), "directory in which this member saves snapshots of its data; empty disables this")
 	t.add("backup-interval", duration(&c.Backup.Interval), "time between two snapshots in backup-dir, at least 1s")
 	t.add("backup-keep", unsigned(&c.Backup.Keep), "number of snapshots of this member to keep in backup-dir, at least 1")
 	t.add("auto-compaction-mode", text(&c.AutoCompactionMode).suggest("periodic", "revision"), "unit of auto-compaction-retention: periodic for time, revision for revisions")
-	t.add("auto-compaction-retention", text(&c.AutoCompactionRetention), "history to keep: hours or a duration if periodic, otherwise a number of revisions; 0 keeps all until a client compacts it")
+	t.add("auto-compaction-retention", text(&c.AutoCompactionRetention), "history to keep: hours or a duration if periodic, otherwise a number of revisions; 0 keeps all until a client compacts it").
+		shared("Each leader compacts by its own setting, and 0 keeps everything. So a new leader can delete history that watchers and reverts need, or let it fill the quota.")
 	t.add("compaction-batch-limit", signed(&c.CompactionBatch), "maximum number of rows that one step of a compaction deletes; 0 stands for 1000")
 	t.add("compaction-sleep-interval", duration(&c.CompactionSleep), "pause between the steps of a compaction").noEffect("compactions give way to writes")
 	t.add("corrupt-check-time", duration(&c.CorruptCheckTime), "interval between comparisons of all keys of all members, which read the whole data files; 0 disables them")

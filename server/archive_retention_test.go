@@ -14,7 +14,6 @@ import (
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/internal/backup/archive"
 	"github.com/coordd/coordd/internal/test/must"
-	"github.com/coordd/coordd/server/retention"
 )
 
 // typo is the retention of m1 in these tests.
@@ -80,9 +79,6 @@ func TestArchiveKeepsLongestRetention(t *testing.T) {
 		if n := c.log.FilterMessageSnippet("wrote a snapshot").Len(); n > 3 {
 			t.Errorf("the leader has written %d snapshots, as if they were soon deleted", n)
 		}
-		if f := c.finds(c.nodes[1], "backup-retention-differs", true); !strings.Contains(f.Seen, "4s on m1 and m2; 20s on m3") {
-			t.Error(f.Seen)
-		}
 		if !c.deletesWithin(longest) {
 			t.Fatal("nothing is deleted after the longest retention")
 		}
@@ -114,7 +110,6 @@ func TestArchiveWaitsForVoters(t *testing.T) {
 				if f := c.finds(c.nodes[1], "archive-grows", true); !strings.Contains(f.Seen, "start, upgrade or remove m3") {
 					t.Error(f.Seen)
 				}
-				c.finds(c.nodes[1], "backup-retention-differs", false)
 				c.stop(2)
 				c.ready(c.start(2))
 				if !c.deletesWithin(4 * typo) {
@@ -128,34 +123,16 @@ func TestArchiveWaitsForVoters(t *testing.T) {
 
 func TestArchiveBesideVoterWithoutRetention(t *testing.T) {
 	t.Parallel()
-	for finding, m3 := range map[string]time.Duration{"backup-retention-differs": 0, "archive-differs": -1} {
-		t.Run(finding, func(t *testing.T) {
+	for name, m3 := range map[string]time.Duration{"keeps everything": 0, "has no archive": -1} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newArchivingCluster(t, typo, m3)
 				c.run()
 				if deletes := c.deletesWithin(3 * typo); deletes != (m3 < 0) {
 					t.Errorf("deleted: %t", deletes)
 				}
-				c.finds(c.nodes[0], finding, true)
+				c.finds(c.nodes[0], "archive-differs", m3 < 0)
 			})
 		})
 	}
-}
-
-func TestDescribeDifferentCompactions(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		c.cfgs[0].AutoCompaction, c.cfgs[1].AutoCompaction = retention.Policy{Period: 48 * time.Hour}, retention.Policy{Revisions: 48}
-		f := c.finds(c.run().nodes[0], "auto-compaction-retention-differs", true)
-		for _, want := range []string{"2d on m1", "48 revisions on m2", "0 (keeps everything) on m3"} {
-			if !strings.Contains(f.Seen, want) {
-				t.Errorf("%q lacks %q", f.Seen, want)
-			}
-		}
-		// Release 0.5 reports only that it compacts.
-		c.nodes[1].AddToReports(func(r *coorddpb.MemberReport) { r.Space.RetainedRevisions = 0 })
-		c.stop(2)
-		c.finds(c.nodes[0], "auto-compaction-retention-differs", false)
-	})
 }

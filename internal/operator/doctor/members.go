@@ -50,7 +50,7 @@ func (e *exam) leadership() {
 	if waiting := e.those((*member).waits); len(waiting) > 0 {
 		next = append(next, waitStep(waiting))
 	}
-	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 {
+	if down := slices.DeleteFunc(silent, (*member).waits); len(down) > 0 || next == nil {
 		next = append(next, Step{"Start " + names(down) + " with the same data directory as before. Nothing is lost then. A member that runs already is cut off, so ask it, too:", e.at(endpoints, "doctor")})
 	}
 	useless := func(m *member) bool {

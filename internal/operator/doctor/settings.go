@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,8 @@ func (e *exam) foundingFlags() {
 			}
 			e.add("founding-flags", Advice, fmt.Sprintf("The flags of %s would found a new cluster %s if its disk were lost. This cluster has %d voters.", m.name, with, len(e.voters())),
 				"That cluster would be empty. It stands aside when it meets this one, but until then it may serve clients.", e.restart([]*member{m}, how))
+		} else {
+			e.outdatedJoin(m)
 		}
 		if s.GetForceNewCluster() {
 			e.add("force-new-cluster", Advice, m.name+" still has the flag --force-new-cluster.",
@@ -107,57 +110,76 @@ func (e *exam) heldLevel() {
 		"That keeps the way back to an older release open during an upgrade. The features of the higher levels are off until then (docs/upgrade.md).", next...)
 }
 
-// retentions reports voters that differ in the settings by which a leader deletes for all members.
-func (e *exam) retentions() {
-	e.compareVoters("backup-retention", "The leader keeps the archive for the longest of these times. A leader of release 0.5 uses its own.",
-		func(m *member) string {
-			switch ms := m.archive().GetRetentionMs(); {
-			case ms < 0:
-				return keepsAll
-			case ms > 0:
-				return period(ms)
-			}
-			return ""
-		})
-	e.compareVoters("auto-compaction-retention", "Each leader compacts by its own setting. So a change of the leader can delete history "+
-		"that watchers and reverts need, or let it fill the quota.",
-		func(m *member) string {
-			switch s := m.Report.GetSpace(); {
-			case s.GetRetainedRevisions() > 0:
-				return fmt.Sprintf("%d revisions", s.RetainedRevisions)
-			case s.GetRetainedMs() > 0:
-				return period(s.RetainedMs)
-			case s != nil && !s.AutoCompaction:
-				return keepsAll
-			}
-			return ""
-		})
-}
-
-// keepsAll describes the retention 0.
-const keepsAll = "0 (keeps everything)"
-
-// period returns a duration without rounding it.
-func period(ms int64) string {
-	if d := millis(ms); d%day == 0 {
-		return fmt.Sprintf("%dd", d/day)
-	}
-	return millis(ms).String()
-}
-
-// compareVoters reports voters with different values of a flag. value returns "" if a voter has reported none.
-func (e *exam) compareVoters(flag, means string, value func(*member) string) {
-	var seen []string
+// sharedSettings reports each flag that should be equal on all voters, and is not. A voter that reports no value, such as
+// one of release 0.5, does not count.
+func (e *exam) sharedSettings() {
+	var flags []*coorddpb.Setting
+	values, with := map[string][]string{}, map[[2]string][]*member{}
 	for _, m := range e.voters() {
-		same := e.those(func(other *member) bool { return other.votes() && value(other) == value(m) })
-		if value(m) != "" && same[0] == m {
-			seen = append(seen, value(m)+" on "+names(same))
+		for _, s := range m.Report.GetSetup().GetShared() {
+			key := [2]string{s.Flag, s.Value}
+			if len(values[s.Flag]) == 0 {
+				flags = append(flags, s)
+			}
+			if with[key] = append(with[key], m); len(with[key]) == 1 {
+				values[s.Flag] = append(values[s.Flag], s.Value)
+			}
 		}
 	}
-	if len(seen) > 1 {
-		e.add(flag+"-differs", Advice, fmt.Sprintf("The voters differ in --%s: %s.", flag, strings.Join(seen, "; ")), means,
-			Step{"Give all voters the intended value, one after another. Before each restart, see which members may be restarted:", e.command("status")})
+	for _, s := range flags {
+		var seen []string
+		for _, value := range values[s.Flag] {
+			seen = append(seen, value+" on "+names(with[[2]string{s.Flag, value}]))
+		}
+		if len(seen) > 1 {
+			e.add("settings-differ", Advice, fmt.Sprintf("The voters differ in --%s: %s.", s.Flag, strings.Join(seen, "; ")), s.Effect,
+				Step{"Give all voters the intended value, one after another. Before each restart, see which members may be restarted:", e.command("status")})
+		}
 	}
+}
+
+// outdatedJoin reports a --join with which m could not return after the loss of its disk, or could not restore the
+// archive. A name may stand for any address, so it judges only lists that are spelled like the stored addresses.
+func (e *exam) outdatedJoin(m *member) {
+	isName := func(u string) bool {
+		_, err := netip.ParseAddrPort(hostPort(u))
+		return err != nil
+	}
+	var stored, strange []string
+	for _, other := range e.members {
+		for _, u := range other.Member.GetPeerURLs() {
+			stored = append(stored, hostPort(u))
+		}
+	}
+	join, listsSelf, listsOther := m.Report.GetSetup().GetJoin(), false, false
+	for _, u := range join {
+		at := e.those(func(other *member) bool {
+			return slices.ContainsFunc(other.Member.GetPeerURLs(), func(s string) bool { return hostPort(s) == hostPort(u) })
+		})
+		switch {
+		case strings.HasPrefix(u, "dns:"), len(at) == 0 && isName(u) && !slices.ContainsFunc(stored, isName):
+			return
+		case len(at) == 0:
+			strange = append(strange, u)
+		default:
+			listsSelf, listsOther = listsSelf || at[0] == m, listsOther || at[0] != m
+		}
+	}
+	numeric := !slices.ContainsFunc(slices.Concat(join, stored), isName)
+	var means string
+	switch {
+	case len(join) == 0 || !numeric && !listsSelf && !listsOther:
+		return
+	case !listsOther && len(e.members) > 1:
+		means = "If its disk were lost, it would find no other member there, and could not return."
+	case len(strange) > 0 && m.archive().GetRestores() && m.Report.Setup.Founders > 0:
+		means = "After the loss of all disks, --backup-restore would wait for an answer from " + strings.Join(strange, ", ") + "."
+	default:
+		return
+	}
+	e.add("join-outdated", Advice, fmt.Sprintf("%s has --join %s, but the members are at %s.", m.name, strings.Join(join, ","), strings.Join(stored, ", ")),
+		means+" Ignore this if these addresses lead to the members, as through a load balancer.",
+		e.restart([]*member{m}, "with the present addresses of the voters in --join"))
 }
 
 // clocks reports members whose clocks differ.
