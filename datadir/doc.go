@@ -4,6 +4,7 @@
 //	member/LOCK     locked while a process uses the directory
 //	member/pair     a random text, which the directory of the WAL has, too
 //	member/standing what the member knows of other clusters (internal/forming/standing)
+//	member/runs     the number of recent runs without an orderly stop (server/internal/report)
 //	member/takeover the stage of an incomplete takeover from etcd (internal/forming/takeover)
 //	member/returning the stage of an incomplete return after damage (server/internal/boot)
 //	member/seed     marks restored data that have no cluster yet (internal/forming/heritage)

@@ -18,6 +18,10 @@ func (s *setting) shared(effect string) *setting {
 // sharedSettings returns the values of these settings. Spellings with the same effect have the same value.
 func (c *Config) sharedSettings() (list []*coorddpb.Setting) {
 	for _, s := range settings(c) {
+		// A member that was added later has no --expect. A missing archive is a finding of its own.
+		if s.differs == "" || s.flag == "expect" && c.Expect == 0 || strings.HasPrefix(s.flag, "backup-") && c.Archive.URL == "" {
+			continue
+		}
 		value := s.value.String()
 		switch s.flag {
 		case "quota-backend-bytes":
@@ -33,11 +37,7 @@ func (c *Config) sharedSettings() (list []*coorddpb.Setting) {
 				value = fmt.Sprint(policy.Revisions, " revisions")
 			}
 		}
-		// A member that was added later has no --expect. A missing archive is a finding of its own.
-		unused := s.flag == "expect" && c.Expect == 0 || strings.HasPrefix(s.flag, "backup-") && c.Archive.URL == ""
-		if s.differs != "" && !unused {
-			list = append(list, &coorddpb.Setting{Flag: s.flag, Value: value, Effect: s.differs})
-		}
+		list = append(list, &coorddpb.Setting{Flag: s.flag, Value: value, Effect: s.differs})
 	}
 	return list
 }

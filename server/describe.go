@@ -110,7 +110,6 @@ func (n *Node) report() *coorddpb.MemberReport {
 	}
 	because, advice, waited := n.applier.CompactionWait()
 	r.Space.CompactionWait, r.Space.CompactionAdvice, r.Space.CompactionWaitMs = because, advice, waited.Milliseconds()
-	r.Space.RetainedMs, r.Space.RetainedRevisions = n.cfg.AutoCompaction.Period.Milliseconds(), n.cfg.AutoCompaction.Revisions
 	r.Space.FileBytes, _ = n.data.File().Size()
 	r.Space.FreeBytes, r.Space.DiskBytes = n.space.Reserve.Disk()
 	n.reporting.mu.Lock()

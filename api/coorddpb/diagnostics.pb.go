@@ -1918,13 +1918,8 @@ type Space struct {
 	CompactionWaitMs int64 `protobuf:"varint,7,opt,name=compaction_wait_ms,json=compactionWaitMs,proto3" json:"compaction_wait_ms,omitempty"`
 	// compaction_advice is what an operator can do about that wait.
 	CompactionAdvice string `protobuf:"bytes,8,opt,name=compaction_advice,json=compactionAdvice,proto3" json:"compaction_advice,omitempty"`
-	// retained_ms is the period of the history that it keeps if auto_compaction is true. It is 0 if the
-	// member keeps a number of revisions, and for a release that does not report it.
-	RetainedMs int64 `protobuf:"varint,9,opt,name=retained_ms,json=retainedMs,proto3" json:"retained_ms,omitempty"`
-	// retained_revisions is that number of revisions, or 0.
-	RetainedRevisions int64 `protobuf:"varint,10,opt,name=retained_revisions,json=retainedRevisions,proto3" json:"retained_revisions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Space) Reset() {
@@ -2011,20 +2006,6 @@ func (x *Space) GetCompactionAdvice() string {
 		return x.CompactionAdvice
 	}
 	return ""
-}
-
-func (x *Space) GetRetainedMs() int64 {
-	if x != nil {
-		return x.RetainedMs
-	}
-	return 0
-}
-
-func (x *Space) GetRetainedRevisions() int64 {
-	if x != nil {
-		return x.RetainedRevisions
-	}
-	return 0
 }
 
 // Backups describes the backups of a member.
@@ -2668,7 +2649,7 @@ type Setting struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// flag is the name of the flag, without dashes.
 	Flag string `protobuf:"bytes,1,opt,name=flag,proto3" json:"flag,omitempty"`
-	// value is the value that is in effect. Of a secret value, it is a hash.
+	// value is the value that is in effect. It is never secret.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	// effect is a sentence about what happens if the voters differ in the value.
 	Effect        string `protobuf:"bytes,3,opt,name=effect,proto3" json:"effect,omitempty"`
@@ -3412,7 +3393,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	" \x01(\x03R\rreceivedBytes\x12\x1a\n" +
 	"\bwatchers\x18\v \x01(\x03R\bwatchers\x12#\n" +
 	"\rslow_watchers\x18\f \x01(\x03R\fslowWatchers\x12#\n" +
-	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\x82\x03\n" +
+	"\rapplied_bytes\x18\x14 \x01(\x03R\fappliedBytes\"\xb2\x02\n" +
 	"\x05Space\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x01 \x01(\x03R\tfileBytes\x12\x1f\n" +
@@ -3425,11 +3406,7 @@ const file_coordd_native_diagnostics_proto_rawDesc = "" +
 	"\x0fauto_compaction\x18\x05 \x01(\bR\x0eautoCompaction\x12'\n" +
 	"\x0fcompaction_wait\x18\x06 \x01(\tR\x0ecompactionWait\x12,\n" +
 	"\x12compaction_wait_ms\x18\a \x01(\x03R\x10compactionWaitMs\x12+\n" +
-	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\x12\x1f\n" +
-	"\vretained_ms\x18\t \x01(\x03R\n" +
-	"retainedMs\x12-\n" +
-	"\x12retained_revisions\x18\n" +
-	" \x01(\x03R\x11retainedRevisions\"\xf6\x01\n" +
+	"\x11compaction_advice\x18\b \x01(\tR\x10compactionAdvice\"\xf6\x01\n" +
 	"\aBackups\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\x12\"\n" +

@@ -1549,16 +1549,6 @@ func (m *Space) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.RetainedRevisions != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetainedRevisions))
-		i--
-		dAtA[i] = 0x50
-	}
-	if m.RetainedMs != 0 {
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RetainedMs))
-		i--
-		dAtA[i] = 0x48
-	}
 	if len(m.CompactionAdvice) > 0 {
 		i -= len(m.CompactionAdvice)
 		copy(dAtA[i:], m.CompactionAdvice)
@@ -3321,12 +3311,6 @@ func (m *Space) SizeVT() (n int) {
 	l = len(m.CompactionAdvice)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
-	}
-	if m.RetainedMs != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetainedMs))
-	}
-	if m.RetainedRevisions != 0 {
-		n += 1 + protohelpers.SizeOfVarint(uint64(m.RetainedRevisions))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -8003,44 +7987,6 @@ func (m *Space) UnmarshalVT(dAtA []byte) error {
 			}
 			m.CompactionAdvice = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 9:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RetainedMs", wireType)
-			}
-			m.RetainedMs = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.RetainedMs |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-		case 10:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RetainedRevisions", wireType)
-			}
-			m.RetainedRevisions = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.RetainedRevisions |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -15280,44 +15226,6 @@ func (m *Space) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.CompactionAdvice = stringValue
 			iNdEx = postIndex
-		case 9:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RetainedMs", wireType)
-			}
-			m.RetainedMs = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.RetainedMs |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-		case 10:
-			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RetainedRevisions", wireType)
-			}
-			m.RetainedRevisions = 0
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return protohelpers.ErrIntOverflow
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				m.RetainedRevisions |= int64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -33,7 +33,6 @@ var exportedAnyway = map[string]string{
 	"api/errs Error.WireCode": "tests compare every error with the reference",
 	"pkg/vfs Plan.Clear":      "tests of several packages let a disk recover",
 
-	"internal/disk/statefile Encode": "tests of the packages that own a file need its bytes",
 	"internal/disk/statefile Decode": "tests of the packages that own a file fuzz it",
 
 	"server/internal/scrub Scrubber.Scrub": "tests of clusters scrub at a chosen moment",
