@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/pkg/trace"
 )
 
@@ -176,6 +177,9 @@ type Config struct {
 	// permissions of the HTTP client in their context. Start does not call the function if Console is
 	// "disabled", if EnableGateway is false, or if Handlers has the key "/console/".
 	ConsoleHandler func(conn grpc.ClientConnInterface, readOnly bool) http.Handler
+	// Checks returns the metrics with the findings of coordd doctor. Set it to Metrics of package checks. If it is
+	// nil, the node has none, and the program does not link them. describe needs neither credentials nor a quorum.
+	Checks func(describe func(context.Context) (*coorddpb.DescribeResponse, error)) prometheus.Collector
 
 	// The option groups below have the values with which the Config was created. A change of one of their
 	// fields has the same effect on a node as a change of the field above with that name.

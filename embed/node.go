@@ -286,6 +286,11 @@ func (n *Node) assemble() (err error) {
 	if err := registerGates(c.Registerer, c.FeatureGates); err != nil {
 		return err
 	}
+	if c.Checks != nil {
+		if err := c.Registerer.Register(c.Checks(n.services.Describe)); err != nil {
+			return fmt.Errorf("embed: registering the metrics of Config.Checks: %w", err)
+		}
+	}
 	n.conn = inproc.New(inproc.Options{
 		Ready: n.front.started, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 	"github.com/coordd/coordd/internal/secret"
@@ -188,7 +189,7 @@ func (p plan) config(dir string, i int, own embed.TLSOptions) *embed.Config {
 		_, peer := p.ports(j)
 		c.Join = append(c.Join, fmt.Sprintf("127.0.0.1:%d", peer))
 	}
-	c.Expect, c.ConsoleHandler = p.Size, console.Handler
+	c.Expect, c.ConsoleHandler, c.Checks = p.Size, console.Handler, checks.Metrics
 	c.ClientTLS, c.PeerTLS, c.SecretFile = own, own, p.secretFile
 	c.PeerTLS.TrustedCAFile = own.CertFile
 	client, peer := p.ports(i)

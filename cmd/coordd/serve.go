@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
 	"github.com/coordd/coordd/cmd/coordd/tracing"
 	"github.com/coordd/coordd/console"
@@ -45,7 +46,7 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 		return fail(stderr, err)
 	}
 	defer surviveClosedPipes()()
-	loaded.Config.Logger, loaded.Config.ConsoleHandler = lg, console.Handler
+	loaded.Config.Logger, loaded.Config.ConsoleHandler, loaded.Config.Checks = lg, console.Handler, checks.Metrics
 	loaded.Config.Archive.Driver = offsite.Driver()
 	lg.Info("Running: ", zap.Strings("args", append([]string{"coordd"}, args...)))
 	embed.Log(lg, loaded.Notes)

@@ -36,38 +36,45 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: voters that are up: {{ $value }}. That is no majority, so nobody can write."
+          runbook_url: "docs/monitoring.md#coorddquorumlost"
       - alert: CoorddNoLeader
         expr: max by (job) (etcd_server_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: no member knows a leader. Nobody can write."
+          runbook_url: "docs/monitoring.md#coorddnoleader"
       - alert: CoorddDataDiffer
         expr: max by (job, server_id) (etcd_debugging_server_alarms{alarm_type="CORRUPT"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: the data of member {{ $labels.server_id }} differ from those of the majority."
+          runbook_url: "docs/monitoring.md#coordddatadiffer"
       - alert: CoorddSplit
         expr: max by (job, instance) (etcd_debugging_server_alarms{alarm_type="SPLIT"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} knows of two clusters that have both served. Choose one."
+          runbook_url: "docs/monitoring.md#coorddsplit"
       - alert: CoorddDiskHangs
         expr: max by (job, instance) (coordd_disk_hangs) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} has a disk that hangs."
+          runbook_url: "docs/monitoring.md#coordddiskhangs"
       - alert: CoorddSpaceFull
         expr: max by (job, server_id) (etcd_debugging_server_alarms{alarm_type="NOSPACE"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.server_id }} has reached its quota. The cluster refuses writes that need space."
+          runbook_url: "docs/monitoring.md#coorddspacefull"
       - alert: CoorddCallsFail
         expr: job:coordd_failed_calls:ratio_5m > 0.05
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the calls fail."
+          runbook_url: "docs/monitoring.md#coorddcallsfail"
 
       - alert: CoorddMemberDown
         expr: instance:coordd_up == 0
@@ -75,23 +82,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer. One more failure may stop the cluster."
+          runbook_url: "docs/monitoring.md#coorddmemberdown"
       - alert: CoorddStandsAside
         expr: max by (job, instance) (coordd_stands_aside) == 1
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }} stands aside and serves nobody."
+          runbook_url: "docs/monitoring.md#coorddstandsaside"
       - alert: CoorddMemberWithoutLeader
         expr: (etcd_server_has_leader == 0 or coordd_cut_off == 1) and on (job) max by (job) (etcd_server_has_leader) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not reach the leader, but other members do."
+          runbook_url: "docs/monitoring.md#coorddmemberwithoutleader"
       - alert: CoorddPeerUnreachable
         expr: etcd_network_active_peers == 0 and on (job) min by (job) (instance:coordd_up) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not connected to member {{ $labels.Remote }}, although all members are up."
+          runbook_url: "docs/monitoring.md#coorddpeerunreachable"
       # Each voter reports the symptoms of all. The range joins a symptom that comes and goes.
       - alert: CoorddMemberSick
         expr: max by (job, member, kind) (max_over_time(coordd_symptom{other=""}[2m])) == 1
@@ -99,59 +110,69 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.member }} is sick ({{ $labels.kind }}). Run coordd doctor before you restart another one."
+          runbook_url: "docs/monitoring.md#coorddmembersick"
       - alert: CoorddLinkSick
         expr: max by (job, member, other, kind) (max_over_time(coordd_symptom{other!=""}[2m])) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the link from {{ $labels.member }} to {{ $labels.other }} is sick ({{ $labels.kind }}). Run coordd doctor."
+          runbook_url: "docs/monitoring.md#coorddlinksick"
       - alert: CoorddLeaderMoved
         expr: max by (job, kind) (increase(coordd_leader_moves_total[15m])) > 0
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }}: the cluster has replaced a sick leader ({{ $labels.kind }}). coordd status names it."
+          runbook_url: "docs/monitoring.md#coorddleadermoved"
       - alert: CoorddLeaderChanges
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the leader changed {{ $value | humanize }} times in 15 minutes."
+          runbook_url: "docs/monitoring.md#coorddleaderchanges"
       - alert: CoorddSlowDisk
         expr: instance:coordd_fsync_seconds:p99_5m > 0.5 or instance:coordd_commit_seconds:p99_5m > 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the disk needs {{ $value | humanizeDuration }} for a flush. Writes wait for it."
+          runbook_url: "docs/monitoring.md#coorddslowdisk"
       - alert: CoorddSlowNetwork
         expr: instance:coordd_peer_round_trip_seconds:p99_5m > 0.15
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a round trip to member {{ $labels.To }} takes {{ $value | humanizeDuration }}."
+          runbook_url: "docs/monitoring.md#coorddslownetwork"
       - alert: CoorddProposalsFail
         expr: increase(etcd_server_proposals_failed_total[15m]) > 5
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanize }} writes had no result in 15 minutes."
+          runbook_url: "docs/monitoring.md#coorddproposalsfail"
       - alert: CoorddApplyLag
         expr: instance:coordd_apply_lag:entries > 5000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has yet to apply {{ $value }} committed entries. Its clients read old data or wait."
+          runbook_url: "docs/monitoring.md#coorddapplylag"
       - alert: CoorddReplicaLags
         expr: max by (job, instance) (coordd_replica_lags) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the replica {{ $labels.instance }} does not keep up with the leader."
+          runbook_url: "docs/monitoring.md#coorddreplicalags"
       - alert: CoorddSpaceLow
         expr: instance:coordd_space_used:ratio > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the quota are used."
+          runbook_url: "docs/monitoring.md#coorddspacelow"
       - alert: CoorddPrefixQuotaLow
         expr: |
           max by (job, prefix) (coordd_quota_keys / coordd_quota_max_keys) >= 0.8
@@ -160,34 +181,40 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the prefix {{ $labels.prefix }} has used {{ $value | humanizePercentage }} of its quota."
+          runbook_url: "docs/monitoring.md#coorddprefixquotalow"
       - alert: CoorddBackupFails
         expr: increase(coordd_backup_failures_total[1h]) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not save a backup for an hour."
+          runbook_url: "docs/monitoring.md#coorddbackupfails"
       - alert: CoorddBackupMissing
         expr: time() - coordd_backup_last_success_timestamp_seconds > 2 * (coordd_backup_interval_seconds > 0) + 600
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has saved no backup for two of its intervals."
+          runbook_url: "docs/monitoring.md#coorddbackupmissing"
       - alert: CoorddBackupSettingWrong
         expr: coordd_backup_wrong_settings > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has a setting for backups that misses its purpose."
+          runbook_url: "docs/monitoring.md#coorddbackupsettingwrong"
       - alert: CoorddArchiveNotRestorable
         expr: max by (job) (coordd_archive_problem) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a restore from the archive may not return the recent state of the cluster."
+          runbook_url: "docs/monitoring.md#coorddarchivenotrestorable"
       - alert: CoorddArchiveBehind
         expr: coordd_archive_behind_seconds > 300
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the archive lacks the writes of {{ $value | humanizeDuration }}."
+          runbook_url: "docs/monitoring.md#coorddarchivebehind"
       - alert: CoorddArchiveFails
         expr: |
           increase(coordd_archive_failures_total[10m]) > 0
@@ -197,26 +224,58 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the archive fails, or has a fork or a gap."
+          runbook_url: "docs/monitoring.md#coorddarchivefails"
       - alert: CoorddCertificateExpires
         expr: coordd_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the certificate for {{ $labels.use }} expires in {{ $value | humanizeDuration }}."
+          runbook_url: "docs/monitoring.md#coorddcertificateexpires"
       # The metric has only credentials in the last quarter of their lifetime, so short-lived ones may be renewed in time.
       - alert: CoorddCredentialsExpire
         expr: min by (job) (coordd_credentials_expiry_timestamp_seconds) - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a program uses credentials that {{ if gt $value 0.0 }}expire in {{ $value | humanizeDuration }}{{ else }}have expired{{ end }}."
+          runbook_url: "docs/monitoring.md#coorddcredentialsexpire"
       - alert: CoorddFilesLow
         expr: os_fd_used / os_fd_limit > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+          runbook_url: "docs/monitoring.md#coorddfileslow"
       - alert: CoorddClientsLimited
         expr: increase(coordd_client_calls_refused_total[15m]) > 0 or increase(coordd_slow_readers_disconnected_total[15m]) > 0
         for: 5m
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} limits a client that sends or reads too much."
+          runbook_url: "docs/monitoring.md#coorddclientslimited"
+
+      # Whatever coordd doctor finds, unless an alert above is pending or firing for the same fault.
+      - record: job:coordd_uncovered_findings
+        expr: |
+          max by (job, check, severity) (coordd_findings) > 0
+          unless on (job, check) (coordd_findings_covered_by and on (job, alertname) ALERTS)
+      - alert: CoorddBroken
+        expr: job:coordd_uncovered_findings{severity="broken"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.check }} is broken. Run coordd doctor."
+          runbook_url: "docs/checks.md#{{ $labels.check }}"
+      - alert: CoorddUrgent
+        expr: job:coordd_uncovered_findings{severity="urgent"} unless on (job, check) job:coordd_uncovered_findings{severity="broken"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.check }} is urgent. Run coordd doctor."
+          runbook_url: "docs/checks.md#{{ $labels.check }}"
+      - alert: CoorddChecksStale
+        expr: min by (job) (coordd_findings_age_seconds) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: no member has recent findings, so faults can go unnoticed. Run coordd doctor."
+          runbook_url: "docs/monitoring.md#coorddchecksstale"

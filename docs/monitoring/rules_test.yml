@@ -92,7 +92,7 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd}
-            exp_annotations: {summary: "coordd: voters that are up: 1. That is no majority, so nobody can write."}
+            exp_annotations: {summary: "coordd: voters that are up: 1. That is no majority, so nobody can write.", runbook_url: "docs/monitoring.md#coorddquorumlost"}
 
   - name: CoorddNoLeader
     interval: 1m
@@ -105,7 +105,7 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd}
-            exp_annotations: {summary: "coordd: no member knows a leader. Nobody can write."}
+            exp_annotations: {summary: "coordd: no member knows a leader. Nobody can write.", runbook_url: "docs/monitoring.md#coorddnoleader"}
 
   - name: CoorddDataDiffer
     interval: 1m
@@ -117,7 +117,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd, server_id: "7b"}
-            exp_annotations: {summary: "coordd: the data of member 7b differ from those of the majority."}
+            exp_annotations: {summary: "coordd: the data of member 7b differ from those of the majority.", runbook_url: "docs/monitoring.md#coordddatadiffer"}
 
   - name: CoorddSplit
     interval: 1m
@@ -129,7 +129,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd, instance: a}
-            exp_annotations: {summary: "coordd: a knows of two clusters that have both served. Choose one."}
+            exp_annotations: {summary: "coordd: a knows of two clusters that have both served. Choose one.", runbook_url: "docs/monitoring.md#coorddsplit"}
 
   - name: CoorddDiskHangs
     interval: 1m
@@ -141,7 +141,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd, instance: a}
-            exp_annotations: {summary: "coordd: a has a disk that hangs."}
+            exp_annotations: {summary: "coordd: a has a disk that hangs.", runbook_url: "docs/monitoring.md#coordddiskhangs"}
 
   - name: CoorddStandsAside
     interval: 1m
@@ -153,7 +153,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "coordd: a stands aside and serves nobody."}
+            exp_annotations: {summary: "coordd: a stands aside and serves nobody.", runbook_url: "docs/monitoring.md#coorddstandsaside"}
 
   - name: CoorddSpaceFull
     interval: 1m
@@ -165,7 +165,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd, server_id: "7b"}
-            exp_annotations: {summary: "coordd: member 7b has reached its quota. The cluster refuses writes that need space."}
+            exp_annotations: {summary: "coordd: member 7b has reached its quota. The cluster refuses writes that need space.", runbook_url: "docs/monitoring.md#coorddspacefull"}
 
   - name: CoorddCallsFail
     interval: 1m
@@ -181,7 +181,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: critical, job: coordd}
-            exp_annotations: {summary: "coordd: 10% of the calls fail."}
+            exp_annotations: {summary: "coordd: 10% of the calls fail.", runbook_url: "docs/monitoring.md#coorddcallsfail"}
 
   - name: a job that has kept the name of etcd
     interval: 1m
@@ -194,7 +194,7 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, job: kube-etcd, instance: a}
-            exp_annotations: {summary: "a does not answer. One more failure may stop the cluster."}
+            exp_annotations: {summary: "a does not answer. One more failure may stop the cluster.", runbook_url: "docs/monitoring.md#coorddmemberdown"}
 
   - name: CoorddMemberDown
     interval: 1m
@@ -208,7 +208,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: c}
-            exp_annotations: {summary: "c does not answer. One more failure may stop the cluster."}
+            exp_annotations: {summary: "c does not answer. One more failure may stop the cluster.", runbook_url: "docs/monitoring.md#coorddmemberdown"}
 
   - name: CoorddMemberWithoutLeader
     interval: 1m
@@ -223,9 +223,9 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: b}
-            exp_annotations: {summary: "b does not reach the leader, but other members do."}
+            exp_annotations: {summary: "b does not reach the leader, but other members do.", runbook_url: "docs/monitoring.md#coorddmemberwithoutleader"}
           - exp_labels: {severity: warning, job: coordd, instance: c}
-            exp_annotations: {summary: "c does not reach the leader, but other members do."}
+            exp_annotations: {summary: "c does not reach the leader, but other members do.", runbook_url: "docs/monitoring.md#coorddmemberwithoutleader"}
 
   - name: CoorddPeerUnreachable
     interval: 1m
@@ -239,7 +239,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a, Remote: "7b"}
-            exp_annotations: {summary: "a is not connected to member 7b, although all members are up."}
+            exp_annotations: {summary: "a is not connected to member 7b, although all members are up.", runbook_url: "docs/monitoring.md#coorddpeerunreachable"}
 
   - name: CoorddLeaderChanges
     interval: 1m
@@ -251,7 +251,7 @@ tests:
         eval_time: 25m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
-            exp_annotations: {summary: "coordd: the leader changed 15 times in 15 minutes."}
+            exp_annotations: {summary: "coordd: the leader changed 15 times in 15 minutes.", runbook_url: "docs/monitoring.md#coorddleaderchanges"}
 
   - name: CoorddSlowDisk
     interval: 1m
@@ -265,7 +265,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a: the disk needs 1.019s for a flush. Writes wait for it."}
+            exp_annotations: {summary: "a: the disk needs 1.019s for a flush. Writes wait for it.", runbook_url: "docs/monitoring.md#coorddslowdisk"}
 
   - name: CoorddSlowNetwork
     interval: 1m
@@ -279,7 +279,7 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a, To: "7b"}
-            exp_annotations: {summary: "a: a round trip to member 7b takes 199ms."}
+            exp_annotations: {summary: "a: a round trip to member 7b takes 199ms.", runbook_url: "docs/monitoring.md#coorddslownetwork"}
 
   - name: CoorddProposalsFail
     interval: 1m
@@ -291,7 +291,7 @@ tests:
         eval_time: 25m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a: 15 writes had no result in 15 minutes."}
+            exp_annotations: {summary: "a: 15 writes had no result in 15 minutes.", runbook_url: "docs/monitoring.md#coorddproposalsfail"}
 
   - name: CoorddApplyLag
     interval: 1m
@@ -304,7 +304,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a has yet to apply 6000 committed entries. Its clients read old data or wait."}
+            exp_annotations: {summary: "a has yet to apply 6000 committed entries. Its clients read old data or wait.", runbook_url: "docs/monitoring.md#coorddapplylag"}
 
   - name: CoorddSpaceLow
     interval: 1m
@@ -317,7 +317,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a: 90% of the quota are used."}
+            exp_annotations: {summary: "a: 90% of the quota are used.", runbook_url: "docs/monitoring.md#coorddspacelow"}
 
   - name: CoorddReplicaLags
     interval: 1m
@@ -329,7 +329,7 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "coordd: the replica a does not keep up with the leader."}
+            exp_annotations: {summary: "coordd: the replica a does not keep up with the leader.", runbook_url: "docs/monitoring.md#coorddreplicalags"}
 
   - name: CoorddPrefixQuotaLow
     interval: 1m
@@ -345,7 +345,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, prefix: /shop/}
-            exp_annotations: {summary: "coordd: the prefix /shop/ has used 90% of its quota."}
+            exp_annotations: {summary: "coordd: the prefix /shop/ has used 90% of its quota.", runbook_url: "docs/monitoring.md#coorddprefixquotalow"}
 
   - name: CoorddBackupFails
     interval: 1m
@@ -357,7 +357,7 @@ tests:
         eval_time: 80m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a could not save a backup for an hour."}
+            exp_annotations: {summary: "a could not save a backup for an hour.", runbook_url: "docs/monitoring.md#coorddbackupfails"}
 
   - name: CoorddBackupMissing
     interval: 1m
@@ -374,7 +374,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a has saved no backup for two of its intervals."}
+            exp_annotations: {summary: "a has saved no backup for two of its intervals.", runbook_url: "docs/monitoring.md#coorddbackupmissing"}
 
   - name: CoorddBackupSettingWrong
     interval: 1m
@@ -386,7 +386,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a has a setting for backups that misses its purpose."}
+            exp_annotations: {summary: "a has a setting for backups that misses its purpose.", runbook_url: "docs/monitoring.md#coorddbackupsettingwrong"}
 
   - name: CoorddArchiveNotRestorable
     interval: 1m
@@ -399,7 +399,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
-            exp_annotations: {summary: "coordd: a restore from the archive may not return the recent state of the cluster."}
+            exp_annotations: {summary: "coordd: a restore from the archive may not return the recent state of the cluster.", runbook_url: "docs/monitoring.md#coorddarchivenotrestorable"}
 
   - name: CoorddArchiveBehind
     interval: 1m
@@ -411,7 +411,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a: the archive lacks the writes of 6m 0s."}
+            exp_annotations: {summary: "a: the archive lacks the writes of 6m 0s.", runbook_url: "docs/monitoring.md#coorddarchivebehind"}
 
   - name: CoorddArchiveFails
     interval: 1m
@@ -425,11 +425,11 @@ tests:
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a: the archive fails, or has a fork or a gap."}
+            exp_annotations: {summary: "a: the archive fails, or has a fork or a gap.", runbook_url: "docs/monitoring.md#coorddarchivefails"}
           - exp_labels: {severity: warning, job: coordd, instance: b}
-            exp_annotations: {summary: "b: the archive fails, or has a fork or a gap."}
+            exp_annotations: {summary: "b: the archive fails, or has a fork or a gap.", runbook_url: "docs/monitoring.md#coorddarchivefails"}
           - exp_labels: {severity: warning, job: coordd, instance: c}
-            exp_annotations: {summary: "c: the archive fails, or has a fork or a gap."}
+            exp_annotations: {summary: "c: the archive fails, or has a fork or a gap.", runbook_url: "docs/monitoring.md#coorddarchivefails"}
       - {alertname: CoorddArchiveFails, eval_time: 70m}
 
   - name: CoorddCertificateExpires
@@ -442,7 +442,7 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a, use: clients}
-            exp_annotations: {summary: "a: the certificate for clients expires in 1d 0h 0m 0s."}
+            exp_annotations: {summary: "a: the certificate for clients expires in 1d 0h 0m 0s.", runbook_url: "docs/monitoring.md#coorddcertificateexpires"}
 
   - name: CoorddCredentialsExpire
     interval: 1m
@@ -455,12 +455,12 @@ tests:
         eval_time: 1m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
-            exp_annotations: {summary: "coordd: a program uses credentials that expire in 29d 0h 0m 0s."}
+            exp_annotations: {summary: "coordd: a program uses credentials that expire in 29d 0h 0m 0s.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
       - alertname: CoorddCredentialsExpire
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
-            exp_annotations: {summary: "coordd: a program uses credentials that have expired."}
+            exp_annotations: {summary: "coordd: a program uses credentials that have expired.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
       - {alertname: CoorddCredentialsExpire, eval_time: 3m}
 
   - name: CoorddFilesLow
@@ -474,7 +474,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, instance: a}
-            exp_annotations: {summary: "a uses 87.5% of its file descriptors."}
+            exp_annotations: {summary: "a uses 87.5% of its file descriptors.", runbook_url: "docs/monitoring.md#coorddfileslow"}
 
   - name: CoorddClientsLimited
     interval: 1m
@@ -486,7 +486,7 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: info, job: coordd, instance: a, flag: "--max-client-calls"}
-            exp_annotations: {summary: "a limits a client that sends or reads too much."}
+            exp_annotations: {summary: "a limits a client that sends or reads too much.", runbook_url: "docs/monitoring.md#coorddclientslimited"}
 
   - name: CoorddMemberSick
     interval: 1m
@@ -500,7 +500,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, member: m3, kind: slow_disk}
-            exp_annotations: {summary: "coordd: member m3 is sick (slow_disk). Run coordd doctor before you restart another one."}
+            exp_annotations: {summary: "coordd: member m3 is sick (slow_disk). Run coordd doctor before you restart another one.", runbook_url: "docs/monitoring.md#coorddmembersick"}
       - {alertname: CoorddLinkSick, eval_time: 6m}
       - {alertname: CoorddMemberSick, eval_time: 10m}
 
@@ -515,7 +515,7 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, member: m1, other: m3, kind: link_down}
-            exp_annotations: {summary: "coordd: the link from m1 to m3 is sick (link_down). Run coordd doctor."}
+            exp_annotations: {summary: "coordd: the link from m1 to m3 is sick (link_down). Run coordd doctor.", runbook_url: "docs/monitoring.md#coorddlinksick"}
       - {alertname: CoorddMemberSick, eval_time: 6m}
       - {alertname: CoorddLinkSick, eval_time: 10m}
 
@@ -531,5 +531,50 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: info, job: coordd, kind: starved}
-            exp_annotations: {summary: "coordd: the cluster has replaced a sick leader (starved). coordd status names it."}
+            exp_annotations: {summary: "coordd: the cluster has replaced a sick leader (starved). coordd status names it.", runbook_url: "docs/monitoring.md#coorddleadermoved"}
       - {alertname: CoorddLeaderMoved, eval_time: 25m}
+
+  - name: findings
+    interval: 1m
+    input_series:
+      # Two members report one finding. It is also urgent for another member.
+      - {series: 'coordd_findings{job="coordd", instance="a", check="member-copied", severity="broken"}', values: '1x20'}
+      - {series: 'coordd_findings{job="coordd", instance="b", check="member-copied", severity="broken"}', values: '1x20'}
+      - {series: 'coordd_findings{job="coordd", instance="b", check="member-copied", severity="urgent"}', values: '1x20'}
+      - {series: 'coordd_findings{job="coordd", instance="a", check="split", severity="broken"}', values: '0x20'}
+      - {series: 'coordd_findings{job="coordd", instance="a", check="no-backup", severity="advice"}', values: '1x20'}
+      # CoorddMemberDown covers this one, which outlasts it by two minutes.
+      - {series: 'up{job="coordd", instance="c"}', values: '0x8 1x11'}
+      - {series: 'coordd_findings{job="coordd", instance="a", check="member-down", severity="broken"}', values: '1x10 0x9'}
+      - {series: 'coordd_findings_covered_by{job="coordd", instance="a", check="member-down", alertname="CoorddMemberDown"}', values: '1x10 stale'}
+      # The alert that could cover this one is silent, except in another cluster.
+      - {series: 'coordd_findings{job="coordd", instance="a", check="replica-lags", severity="urgent"}', values: '1x20'}
+      - {series: 'coordd_findings_covered_by{job="coordd", instance="a", check="replica-lags", alertname="CoorddReplicaLags"}', values: '1x20'}
+      - {series: 'coordd_replica_lags{job="other", instance="r"}', values: '1x20'}
+    alert_rule_test:
+      - {alertname: CoorddBroken, eval_time: 4m}
+      - {alertname: CoorddUrgent, eval_time: 9m}
+      - alertname: CoorddBroken
+        eval_time: 8m
+        exp_alerts: &copied
+          - exp_labels: {severity: critical, job: coordd, check: member-copied}
+            exp_annotations: {summary: "coordd: member-copied is broken. Run coordd doctor.", runbook_url: "docs/checks.md#member-copied"}
+      - {alertname: CoorddBroken, eval_time: 10m, exp_alerts: *copied}
+      - alertname: CoorddUrgent
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, check: replica-lags}
+            exp_annotations: {summary: "coordd: replica-lags is urgent. Run coordd doctor.", runbook_url: "docs/checks.md#replica-lags"}
+
+  - name: CoorddChecksStale
+    interval: 1m
+    input_series:
+      - {series: 'coordd_findings_age_seconds{job="coordd", instance="a"}', values: '0+60x40'}
+      - {series: 'coordd_findings_age_seconds{job="coordd", instance="b"}', values: '30x19 90+60x20'}
+    alert_rule_test:
+      - {alertname: CoorddChecksStale, eval_time: 30m}
+      - alertname: CoorddChecksStale
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: no member has recent findings, so faults can go unnoticed. Run coordd doctor.", runbook_url: "docs/monitoring.md#coorddchecksstale"}

@@ -77,6 +77,11 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	return d, nil
 }
 
+// Describe returns the description that a user with the role root gets. It counts as no call of a client.
+func (s *Services) Describe(ctx context.Context) (*coorddpb.DescribeResponse, error) {
+	return s.diagnostics.Describe(auth.AsMember(ctx), nil)
+}
+
 // Activity counts the calls at this member for some time.
 func (s *diagnosticsService) Activity(ctx context.Context, r *coorddpb.ActivityRequest) (*coorddpb.ActivityResponse, error) {
 	if r.GetDurationMs() < 0 || r.GetDurationMs() > maxMeasurement.Milliseconds() || r.GetPrefixDepth() < 0 {

@@ -13,8 +13,8 @@ type Check struct {
 	Meaning    string     // in Markdown
 }
 
-// allChecks declares all checks. A new row needs an example in the tests, and a run of make gen for docs/checks.md.
-var allChecks = []Check{
+// Checks declares all checks. A new row needs an example in the tests, and a run of make gen for docs/checks.md.
+var Checks = []Check{
 	// Clusters and endpoints.
 	{Name: "different-clusters", Severities: of(Broken), Section: "recovery.md#split-brain",
 		Meaning: "The endpoints belong to different clusters."},
@@ -232,8 +232,8 @@ func of(severities ...Severity) []Severity { return severities }
 
 // declared returns the row of a check, or an empty one.
 func declared(name string) Check {
-	if i := slices.IndexFunc(allChecks, func(c Check) bool { return c.Name == name }); i >= 0 {
-		return allChecks[i]
+	if i := slices.IndexFunc(Checks, func(c Check) bool { return c.Name == name }); i >= 0 {
+		return Checks[i]
 	}
 	return Check{}
 }

@@ -45,7 +45,7 @@ func wrap(text string) string {
 
 func pageOfChecks() string {
 	page := pageHead
-	for _, c := range slices.SortedFunc(slices.Values(allChecks), func(a, b Check) int { return strings.Compare(a.Name, b.Name) }) {
+	for _, c := range slices.SortedFunc(slices.Values(Checks), func(a, b Check) int { return strings.Compare(a.Name, b.Name) }) {
 		var severities, alerts []string
 		for _, s := range c.Severities {
 			severities = append(severities, string(s))
@@ -93,12 +93,12 @@ func TestChecksAreDeclared(t *testing.T) {
 		}
 		for _, m := range named.FindAllStringSubmatch(string(source), -1) {
 			if declared(m[1]).Name == "" {
-				t.Errorf("%s: add a row for %s to allChecks", file, m[1])
+				t.Errorf("%s: add a row for %s to Checks", file, m[1])
 			}
 		}
 	}
-	for i, c := range allChecks {
-		if slices.IndexFunc(allChecks, func(o Check) bool { return o.Name == c.Name }) != i || c.Hides != "" && declared(c.Hides).Name == "" ||
+	for i, c := range Checks {
+		if slices.IndexFunc(Checks, func(o Check) bool { return o.Name == c.Name }) != i || c.Hides != "" && declared(c.Hides).Name == "" ||
 			c.Degrades != "" && c.Degrades != c.Severities[len(c.Severities)-1] {
 			t.Errorf("%s is declared twice, hides an unknown check, or degrades otherwise than the page says", c.Name)
 		}

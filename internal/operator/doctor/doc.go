@@ -21,7 +21,7 @@
 //
 // # Checks
 //
-// allChecks declares each check once, and docs/checks.md is generated from it. Methods of exam produce the findings,
+// [Checks] declares each check once, and docs/checks.md is generated from it. Methods of exam produce the findings,
 // and are listed in checks. symptoms.go merges the symptoms that the voters report, for slow.go and links.go. The
 // commands produce the findings about a stopped member.
 //
