@@ -63,7 +63,7 @@ func newDefrag(s *settings) *cobra.Command {
 const (
 	defragStep     = "a member that has begun continues: watch DB SIZE in `endpoint status -w table`, or wait longer with --command-timeout"
 	compactionStep = "a compaction that has begun continues: watch IN USE in `endpoint status -w table`, or wait longer with --command-timeout; " +
-		"it begins only if a majority runs, which `endpoint health --cluster` shows"
+		"it begins only if a majority runs, which `doctor` shows"
 )
 
 // leftRunning replaces the advice for a write if the command has stopped waiting for a member that has the request.

@@ -27,7 +27,8 @@ func newDoctor(s *settings) *cobra.Command {
 		Short: "Find faults and risks, and show what to do next",
 		Long: "Examines the cluster, and changes nothing. Each finding says what was seen, what it means, and what to do next. One\n" +
 			"endpoint is enough. With several, it also sees members that are cut off, and endpoints of different clusters.\n" +
-			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n\n" +
+			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n" +
+			"docs/checks.md lists the checks.\n\n" +
 			"With --data-dir, it examines the files of a stopped member instead.",
 		Example: "  coordd doctor --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n  coordd doctor --data-dir /var/lib/coordd",
 		Args:    arguments(0, 0, "no arguments; name a directory with --data-dir"),

@@ -162,7 +162,7 @@ func advice(err error, call *client.CallError) string {
 		}
 	}
 	if call != nil && call.Last == nil && errors.Is(call.Err, context.DeadlineExceeded) && call.Endpoint != "" {
-		return "it did not answer in time: check with `endpoint status --cluster` that a majority runs, or increase --command-timeout"
+		return "it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout"
 	}
 	if errors.Is(err, context.DeadlineExceeded) || call != nil && slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled}, status.Code(call.Err)) {
 		return "check that the server runs and that --endpoints is correct, or increase --command-timeout"
@@ -172,7 +172,7 @@ func advice(err error, call *client.CallError) string {
 
 const unknownOutcomeStep = "the write may or may not have taken effect: read the key before you retry"
 
-const noLeaderStep = "the member has no leader: check with `endpoint status --cluster` that a majority runs"
+const noLeaderStep = "the member has no leader: check with `doctor` that a majority runs"
 
 const unreachableStep = "the endpoint is a proxy without a connection to the members: its log has the reason"
 
@@ -232,7 +232,7 @@ func plain(err error) string {
 
 const (
 	tooLargeStep = "a request may have 1.5 MiB, unless the flag --max-request-bytes of the members sets another limit; the flag of this command must permit it, too"
-	timeoutStep  = "the members did not agree in time: check with `endpoint health --cluster` that a majority runs and is not overloaded"
+	timeoutStep  = "the members did not agree in time: check with `doctor` that a majority runs and is not overloaded"
 )
 
 // hints has advice for the errors of servers. Those that are missing contain it, or cannot result from a command.
@@ -241,7 +241,7 @@ var hints = []struct {
 	step string
 }{
 	{errs.ErrPrefixQuota, "`quota list` shows the usage; a deletion frees keys at once, and their bytes with the next `compaction`"},
-	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction` to the current revision frees the history and deleted keys; see `alarm list` and `endpoint status`"},
+	{errs.ErrNoSpace, "the data quota is reached, or a disk is full: `compaction` to the current revision frees the history and deleted keys; `doctor` has the commands"},
 	{errs.ErrTimeTooEarly, "times begin with the first write after a restore or an upgrade, and compactions remove old ones: use a later time, or a revision"},
 	{errs.ErrTimeAmbiguous, "`history --to-rev` shows the changes up to each of them"},
 	{errs.ErrCompacted, "the revision is compacted: use a newer one; the current one is in `endpoint status -w json`"},
@@ -269,7 +269,7 @@ var hints = []struct {
 	{errs.ErrLeaderChanged, "try again"},
 	{errs.ErrStopped, "the member is stopping: set --endpoints to another one"},
 	{errs.ErrNotSupportedForLearner, "the endpoint is a learner: set --endpoints to a voting member"},
-	{errs.ErrNotCapable, "the cluster has the version of its oldest member, which lacks this: see `endpoint status --cluster`"},
+	{errs.ErrNotCapable, "the cluster has the version of its oldest member, which lacks this: see `doctor`"},
 	{errs.ErrCorrupt, "members have different data: first compare them with `endpoint hashkv --cluster`"},
 	{errs.ErrDiverged, "set --endpoints to all members, or wait until `alarm list` no longer has this one"},
 
@@ -278,10 +278,10 @@ var hints = []struct {
 	{errs.ErrMemberExist, "try again"},
 	{errs.ErrMemberNotFound, "`member list` prints the ids of the members"},
 	{errs.ErrMemberNotLearner, "the member has a vote already: see `member list`"},
-	{errs.ErrMemberLearnerNotReady, "wait until the learner runs and has the data of the leader: see `endpoint status --cluster`"},
+	{errs.ErrMemberLearnerNotReady, "wait until the learner runs and has the data of the leader: see `doctor`"},
 	{errs.ErrTooManyLearners, "promote or remove a learner first: see `member list`"},
-	{errs.ErrMemberNotEnoughStarted, "the change could cost the quorum: start the missing members first; see `member list` and `endpoint health --cluster`"},
-	{errs.ErrUnhealthy, "the change could cost the quorum: wait until all members have been connected for some seconds; see `endpoint health --cluster`"},
+	{errs.ErrMemberNotEnoughStarted, "the change could cost the quorum: start the missing members first; see `doctor`"},
+	{errs.ErrUnhealthy, "the change could cost the quorum: wait until all members have been connected for some seconds; see `doctor`"},
 	{errs.ErrBadLeaderTransferee, "name another voting member that runs; a replica or a learner cannot lead: see `status`"},
 	{errs.ErrNotLeader, "the leader has changed: try again"},
 	{errs.ErrWrongDowngradeVersionFormat, "write the version as MAJOR.MINOR, such as 3.6"},

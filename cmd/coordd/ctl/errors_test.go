@@ -20,7 +20,7 @@ func TestReport(t *testing.T) {
 	var out bytes.Buffer
 	err := fmt.Errorf("reading the source: %w", &client.CallError{Endpoint: "a:1", Err: context.DeadlineExceeded})
 	want := "Error: reading the source: context deadline exceeded\n  at endpoint a:1\n" +
-		"  it did not answer in time: check with `endpoint status --cluster` that a majority runs, or increase --command-timeout\n"
+		"  it did not answer in time: check with `doctor` that a majority runs, or increase --command-timeout\n"
 	if code := Report(&out, err); code != exitError || out.String() != want {
 		t.Errorf("exit %d, %s", code, &out)
 	}

@@ -129,7 +129,13 @@ func (e *exam) archiveDiffers(model *member) {
 	if others := e.those(func(m *member) bool {
 		return m.votes() && m.Report.GetRelease() != "" && (m.archive().GetLocation() != want.Location || m.archive().Recipients != want.Recipients)
 	}); len(others) > 0 {
-		e.add("archive-differs", Urgent, fmt.Sprintf("The archive of %s is %s. It is missing, or its place or its recipients differ, for %s.", model.name, want.Location, names(others)),
+		severity := Advice // their checks find the cluster's state, so both places may be one
+		if slices.ContainsFunc(others, func(m *member) bool {
+			return m.archive().GetVerdict() == nil || m.problem() != "" || m.archive().Recipients != want.Recipients
+		}) {
+			severity = Urgent
+		}
+		e.add("archive-differs", severity, fmt.Sprintf("The archive of %s is %s. It is missing, or its place or its recipients differ, for %s.", model.name, want.Location, names(others)),
 			"Only the leader writes the archive. While such a member leads, writes are missing there, or need another identity.",
 			Step{Text: "Give all voters the same --backup-url and --backup-recipients, and restart them one at a time."})
 	}

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 
 // archiveLate is the time, besides two intervals, after which missing writes in the archive need attention.
 const archiveLate = time.Minute
+
+const notChecked = "is not checked yet"
 
 // Archive is the state of the continuous archive.
 type Archive struct {
@@ -117,14 +120,27 @@ func (c *cluster) summarizeArchive() *Archive {
 	}); len(others) > 0 {
 		s.Trouble = cmp.Or(s.Trouble, keytext.Printable("differs on "+names(others)))
 		s.Reason = "not all voters have --backup-url, and the same --backup-recipients"
+	} else if slices.ContainsFunc(all, (*member).awaitsCheck) {
+		s.Trouble = cmp.Or(s.Trouble, notChecked)
 	} else if a.Verdict != nil && s.Trouble == "" {
 		s.Restorable = restorable(a.Verdict)
 	}
 	return s
 }
 
+// awaitsCheck reports whether m has not checked the archive yet, and that is normal: within the last minute, it has
+// started, or had no entries besides the one that founds a cluster.
+func (m *member) awaitsCheck() bool {
+	a, recent := m.archive(), m.within(archiveLate)
+	return a.GetVerdict() != nil && !a.Verdict.Checked && a.Error == "" &&
+		(millis(m.Report.UptimeMs) < archiveLate || len(recent) > 0 && recent[0].AppliedIndex <= 1)
+}
+
 // problem returns the reason for a bad verdict in one line, or "".
 func (m *member) problem() string {
+	if m.awaitsCheck() {
+		return ""
+	}
 	return strings.ReplaceAll(m.archive().GetVerdict().GetProblem(), "\n", "; ")
 }
 
@@ -145,7 +161,7 @@ func (c *cluster) doubt(m *member) string {
 	if a := m.archive(); a.Error != "" {
 		text = "fails"
 	} else if !a.Verdict.Checked {
-		text = "is not checked yet"
+		text = notChecked
 	}
 	if m != c.leader {
 		text += " on " + m.name

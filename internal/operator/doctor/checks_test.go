@@ -51,8 +51,10 @@ func pageOfChecks() string {
 			severities = append(severities, string(s))
 		}
 		text := "**" + strings.Join(severities, " or ")
-		if c.Degrades != "" {
+		if c.Degrades == c.Severities[len(c.Severities)-1] {
 			text += ", degrades the cluster"
+		} else if c.Degrades != "" {
+			text += ", degrades the cluster if " + string(c.Degrades)
 		}
 		text += fmt.Sprintf(":** %s See [%s](%[2]s).", c.Meaning, c.Section)
 		if c.Hides != "" {
@@ -99,8 +101,8 @@ func TestChecksAreDeclared(t *testing.T) {
 	}
 	for i, c := range Checks {
 		if slices.IndexFunc(Checks, func(o Check) bool { return o.Name == c.Name }) != i || c.Hides != "" && declared(c.Hides).Name == "" ||
-			c.Degrades != "" && c.Degrades != c.Severities[len(c.Severities)-1] {
-			t.Errorf("%s is declared twice, hides an unknown check, or degrades otherwise than the page says", c.Name)
+			c.Degrades != "" && !slices.Contains(c.Severities, c.Degrades) {
+			t.Errorf("%s is declared twice, hides an unknown check, or degrades at a severity that it lacks", c.Name)
 		}
 	}
 }

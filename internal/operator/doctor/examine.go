@@ -161,8 +161,8 @@ func (e *exam) starts() {
 	if slices.ContainsFunc(e.findings, Finding.degrades) {
 		return
 	}
-	for _, m := range e.those(func(m *member) bool { return e.trouble(m) != "" }) {
-		e.add("member-starting", Advice, fmt.Sprintf("%s does not work yet: %s.", m.name, e.trouble(m)),
+	for _, m := range e.those(func(m *member) bool { return e.trouble(m) != "" || slices.ContainsFunc(e.members, m.connects) }) {
+		e.add("member-starting", Advice, fmt.Sprintf("%s: %s.", m.name, cmp.Or(e.trouble(m), "its connections are not all open yet")),
 			"That is normal for some seconds after a start or an election.", Step{"Wait ten seconds, and check again:", e.command("doctor")})
 	}
 }

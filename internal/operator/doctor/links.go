@@ -21,7 +21,13 @@ func (m *member) cannotDial(to *member) bool { return m.misses(to) || m.link(to)
 
 // fails reports whether a member has no working connection of its own to another one.
 func (c *cluster) fails(from, to *member) bool {
-	return from.cannotDial(to) || linkDown(c.symptoms, from, to) && !to.cannotDial(from)
+	return from.cannotDial(to) && !from.connects(to) || linkDown(c.symptoms, from, to) && !to.cannotDial(from)
+}
+
+// connects reports whether m has no connection to another member, and may only lack it because one of them has just started.
+func (m *member) connects(to *member) bool {
+	young := func(x *member) bool { return x.Report.GetRelease() != "" && millis(x.Report.UptimeMs) < lasting }
+	return m.cannotDial(to) && (young(m) || young(to)) && !aboutTLS(m.link(to).Error)
 }
 
 // outages groups the failed connections. The member with the most is the likely cause, and takes

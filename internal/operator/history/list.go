@@ -178,7 +178,7 @@ func (l *Listing) complete(ctx context.Context, e *kvpb.Event) (err error) {
 		e.Kv.Value = nil
 	case rev < l.Compacted:
 		if e.Kv, _, err = l.keys.Get(ctx, e.Kv.Key, l.Compacted); err == nil && e.Kv == nil {
-			err = errors.New("the endpoints return different keys for one revision: check them with `endpoint health`")
+			err = errors.New("the endpoints return different keys for one revision: check them with `doctor`")
 		}
 	case rev > l.Compacted && e.Kv.Version != 1:
 		e.PrevKv, _, err = l.keys.Get(ctx, e.Kv.Key, rev-1)

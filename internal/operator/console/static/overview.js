@@ -16,7 +16,7 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  *   release: string, used_bytes: number, quota_bytes: number, disk_free_bytes: number, client_urls: string[]}} Member
  * @typedef {{cluster_id: string, condition: "healthy" | "degraded" | "unavailable", seen_by: string, leader: string, voters: number,
  *   working_voters: number, tolerated_failures: number, alarms: string[], last_backup_age_seconds: number | null, members: Member[],
- *   archive?: Archive, backup_fails?: string[], leader_moves?: Move[]}} Summary
+ *   archive?: Archive, backup_fails?: string[], degraded_by?: string[], leader_moves?: Move[]}} Summary
  * @typedef {{from: string, to: string, age_seconds: number, evidence: string}} Move
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
@@ -73,6 +73,7 @@ export function Overview() {
     return next;
   }, { every: 2000 });
   const { summary, revision = "", findings = [], quotas = [], restricted = true } = state.data ?? {};
+  const isProblem = (/** @type {Finding} */ f) => f.severity !== "advice" || !!summary?.degraded_by?.includes(f.check);
   return html`
     <${Outdated} of=${state} />
     <header>
@@ -82,7 +83,7 @@ export function Overview() {
     <${Progress} of=${state} />
     ${summary && html`
       ${state.outdated ? html`<${Unknown} />` : html`<${Condition} summary=${summary} revision=${revision} />`}
-      <${Findings} findings=${findings.filter((f) => f.severity !== "advice")} title="Problems" />
+      <${Findings} findings=${findings.filter(isProblem)} title="Problems" />
       <${Members} members=${summary.members} outdated=${state.outdated} serves=${summary.condition !== "unavailable"} />
       <${Quotas} quotas=${quotas} />
       <div class="plots">
@@ -90,7 +91,7 @@ export function Overview() {
         <${Plot} title="Mean time of an fsync" unit=" ms" series=${lines.syncs.all()} />
         ${!restricted && html`<${Activity} members=${summary.members} />`}
       </div>
-      <${Findings} findings=${findings.filter((f) => f.severity === "advice")} title="Advice" />
+      <${Findings} findings=${findings.filter((f) => !isProblem(f))} title="Advice" />
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
 }
 
@@ -112,11 +113,11 @@ function Restorable({ archive: { restorable, reason } }) {
   </dd></div>`;
 }
 
-/** @param {{archive: Archive}} props */
-function NewestArchived({ archive }) {
+/** @param {{archive: Archive, healthy: boolean}} props */
+function NewestArchived({ archive, healthy }) {
   const age = archive.newest_write_age_seconds;
   return html`<div><dt>Newest archived write</dt><dd title=${archive.location}>
-    ${age === null ? "None known" : `${duration(age)} ago`}${archive.trouble && html` <span class="badge chip bad">${archive.trouble}</span>`}
+    ${age === null ? "None known" : `${duration(age)} ago`}${archive.trouble && html` <span class="badge chip ${healthy ? "" : "bad"}">${archive.trouble}</span>`}
   </dd></div>`;
 }
 
@@ -138,7 +139,7 @@ function Condition({ summary, revision }) {
         ${(!summary.archive || backup !== null || summary.backup_fails) && html`<div><dt>Last backup</dt><dd>
           ${backup === null ? "None known" : `${duration(backup)} ago`}${summary.backup_fails && html` <span class="badge chip bad">fails</span>`}
         </dd></div>`}
-        ${summary.archive && html`<${NewestArchived} archive=${summary.archive} /><${Restorable} archive=${summary.archive} />`}
+        ${summary.archive && html`<${NewestArchived} archive=${summary.archive} healthy=${condition === "healthy"} /><${Restorable} archive=${summary.archive} />`}
         <div><dt>Alarms</dt><dd>${summary.alarms.length === 0 ? "None" : summary.alarms.map((a) => html`<span class="badge chip bad">${a}</span>`)}</dd></div>
       </dl>
     </section>`;
@@ -155,7 +156,7 @@ function Findings({ findings, title }) {
           <span class="badge kind ${kinds[f.severity][0]}">${kinds[f.severity][1]}</span>
           <div>
             <h3>${f.seen}</h3>
-            <p class="muted">${f.means}</p>
+            <p class="muted">${f.means} <span class="name" title="See docs/checks.md#${f.check}">(${f.check})</span></p>
             ${f.next?.map((step) => html`<p>${step.text}</p>${step.command && html`<${Command}>${step.command}<//>`}`)}
           </div>
         </article>`)}
