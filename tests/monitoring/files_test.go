@@ -24,6 +24,7 @@ type rule struct {
 	Record string            `yaml:"record"`
 	Expr   string            `yaml:"expr"`
 	Labels map[string]string `yaml:"labels"`
+	Notes  map[string]string `yaml:"annotations"`
 }
 
 // readRules returns all rules.
@@ -104,6 +105,9 @@ func TestEveryAlert(t *testing.T) {
 		}
 		if !regexp.MustCompile(`(?m)^### ` + r.Alert + `$`).MatchString(guide) {
 			t.Errorf("docs/monitoring.md does not say what to do for %s", r.Alert)
+		}
+		if link := r.Notes["runbook_url"]; link != "docs/monitoring.md#"+strings.ToLower(r.Alert) && link != "docs/checks.md#{{ $labels.check }}" {
+			t.Errorf("%s links to %q", r.Alert, link)
 		}
 		if s := r.Labels["severity"]; !slices.Contains([]string{"critical", "warning", "info"}, s) {
 			t.Errorf("%s has the severity %q", r.Alert, s)

@@ -142,6 +142,8 @@ func work(t *testing.T, cl *cluster.Cluster) {
 
 // only explains the metrics that this cluster does not have.
 var only = map[string]string{
+	"job:coordd_uncovered_findings":                   "clusters with findings",
+	"coordd_findings_covered_by":                      "clusters with faults",
 	"coordd_credentials_expiry_timestamp_seconds":     "members whose clients have credentials that expire soon",
 	"coordd_tls_certificate_expiry_timestamp_seconds": "members with TLS; see TestExpiry in package embed",
 }
@@ -172,7 +174,7 @@ func TestExpressions(t *testing.T) {
 		}
 	}
 	for _, r := range readRules(t) {
-		if r.Record != "" {
+		if r.Record != "" && only[r.Record] == "" {
 			if err := p.waitFor(t, r.Record); err != nil {
 				t.Error(err)
 			}

@@ -23,6 +23,7 @@ func (e *exam) archive() {
 		a := m.archive()
 		cause := strings.ReplaceAll(a.Error, "\n", "; ") // of several errors
 		switch behind := Span(time.Duration(a.BehindMs) * time.Millisecond); {
+		case m.awaitsCheck():
 		case slices.ContainsFunc(m.Report.Backups.Mistakes, func(mistake string) bool { return strings.Contains(a.Error, mistake) }):
 		case a.Error != "" && m == e.leader:
 			e.add("archive-fails", Urgent, fmt.Sprintf("%s cannot write the archive: %s.", m.name, cause), risk,

@@ -15,6 +15,9 @@ import (
 // archiveLate is the time, besides two intervals, after which missing writes in the archive need attention.
 const archiveLate = time.Minute
 
+// archiveLevel is the lowest format level at which a cluster writes its archive.
+const archiveLevel = 4
+
 const notChecked = "is not checked yet"
 
 // Archive is the state of the continuous archive.
@@ -103,6 +106,7 @@ func (c *cluster) summarizeArchive() *Archive {
 	case a == nil:
 		s.Trouble = "the leader has no --backup-url"
 		return s
+	case c.leader.awaitsCheck():
 	case a.Error != "":
 		s.Trouble = "fails"
 	case late(a):
@@ -132,7 +136,8 @@ func (c *cluster) summarizeArchive() *Archive {
 // started, or had no entries besides the one that founds a cluster.
 func (m *member) awaitsCheck() bool {
 	a, recent := m.archive(), m.within(archiveLate)
-	return a.GetVerdict() != nil && !a.Verdict.Checked && a.Error == "" &&
+	rises := strings.Contains(a.GetError(), "waits for format level") && m.Report.MaxFormatLevel >= archiveLevel // as in a new cluster
+	return a.GetVerdict() != nil && !a.Verdict.Checked && (a.Error == "" || rises) &&
 		(millis(m.Report.UptimeMs) < archiveLate || len(recent) > 0 && recent[0].AppliedIndex <= 1)
 }
 

@@ -34,6 +34,15 @@ func TestArchive(t *testing.T) {
 		{"archive-not-restorable", "cannot be restored;", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = bad, bad }},
 		{"archive-not-restorable", "cannot be restored on", func(l, f *coorddpb.Backups, _ int64) { l.Archive.Verdict, f.Archive.Verdict = good(), bad }},
 		{"archive-not-restorable", "is not checked yet", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict = &coorddpb.ArchiveVerdict{Problem: "x"} }},
+		{"", "is not checked yet", func(l, f *coorddpb.Backups, _ int64) {
+			l.Archive.Verdict, f.Archive.Verdict = good(), &coorddpb.ArchiveVerdict{Problem: "young"}
+		}},
+		{"", "is not checked yet", func(l, _ *coorddpb.Backups, _ int64) {
+			l.Archive.Error, l.Archive.BehindMs, l.Archive.Verdict = "it waits for format level 4", 100_000, &coorddpb.ArchiveVerdict{Problem: "young"}
+		}},
+		{"archive-differs", "works", func(l, f *coorddpb.Backups, _ int64) {
+			l.Archive.Verdict, f.Archive.Verdict, f.Archive.Location = good(), good(), "/b"
+		}},
 		{"archive-shared", "cannot be restored", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict, l.Archive.Shared = bad, true }},
 		{"archive-on-data-disk", "works", func(_, f *coorddpb.Backups, _ int64) { f.Archive.OnDataDisk = true }},
 		{"archive-may-begin-empty", "works", func(l, _ *coorddpb.Backups, _ int64) { l.Archive.Verdict, l.Archive.MayBeginEmpty = good(), true }},
@@ -47,6 +56,12 @@ func TestArchive(t *testing.T) {
 			m.Report.Backups = &coorddpb.Backups{Archive: &coorddpb.Archive{Location: "s3://b", IntervalMs: 1000, NewestUnixMs: now - 30_000}}
 		}
 		c.change(d.Members[0].Report.Backups, d.Members[1].Report.Backups, now)
+		young := false
+		for _, m := range d.Members {
+			if m.Report.Backups.GetArchive().GetVerdict().GetProblem() == "young" {
+				m.Report.UptimeMs, m.Report.MaxFormatLevel, young = 20_000, archiveLevel, true
+			}
+		}
 		var checks []string
 		for _, f := range Examine([]Answer{{Description: d.DescribeResponse}}, nil) {
 			if strings.HasPrefix(f.Check, "archive") || f.Check == "no-backup" {
@@ -54,7 +69,8 @@ func TestArchive(t *testing.T) {
 			}
 		}
 		s := Summarize(d.DescribeResponse)
-		if !slices.Equal(checks, strings.Fields(c.check)) || !strings.Contains(s.Archive.String()+s.Archive.Verdict(), c.line) || s.Archive.Trouble != "" && s.Condition != Degraded {
+		if !slices.Equal(checks, strings.Fields(c.check)) || !strings.Contains(s.Archive.String()+s.Archive.Verdict(), c.line) ||
+			(s.Archive.Trouble != "" && !young) && !slices.Contains(s.DegradedBy, c.check) || young && s.Archive.Restorable != nil {
 			t.Errorf("want %q and %q, got %q and %q in a cluster that is %s", c.check, c.line, checks, s.Archive, s.Condition)
 		}
 	}

@@ -28,10 +28,11 @@ func (e *exam) secrets() {
 			Step{"When all programs have credentials, add root if it is missing:", e.command("user", "add", "root", "--no-password")},
 			Step{"Turn authentication on:", e.command("auth", "enable")})
 	}
-	if faults, ids := e.secretFaults(), holders[0].secrets(); len(faults) > 0 {
+	if faults := e.secretFaults(); len(faults) > 0 {
 		e.add(faults[0].Check, Urgent, faults[0].Evidence, faults[0].Response,
 			Step{Text: "Give all members the same file in --secret-file. They read a changed file without a restart (docs/secret.md)."}, e.again())
-	} else if len(ids) > 1 {
+	}
+	if ids := holders[0].secrets(); len(ids) > 1 {
 		e.oldSecrets(ids[:len(ids)-1])
 	}
 }
