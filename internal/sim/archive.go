@@ -26,6 +26,9 @@ const retained = 8 * time.Second
 // review is the period of the verdict.
 const review = 3 * time.Second
 
+// leaderLooks is how often the leader lists the archive for successors in that period. A follower does so once.
+const leaderLooks = 12
+
 // archiving is a cluster with an archive. One client changes it, and reads all after each change. So each state is
 // known.
 type archiving struct {
@@ -271,7 +274,7 @@ func (u *archiving) finish() {
 		u.bucket.set(func() { u.bucket.requests, u.bucket.writes = 0, 0 })
 		time.Sleep(review)
 		u.bucket.set(func() { requests, writes = u.bucket.requests, u.bucket.writes })
-		if writes > 0 || requests > archive.CheckRequests*len(u.all()) {
+		if writes > 0 || requests > (archive.CheckRequests+1)*len(u.all())+leaderLooks-1 {
 			u.violate("an idle cluster has made %d requests to the bucket in one period, with %d writes", requests, writes)
 		}
 		u.changeFor(time.Second)
