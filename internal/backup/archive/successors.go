@@ -53,12 +53,15 @@ func (s Succession) noteOf(origin uint64) (note, bool) {
 // Successors returns the successors of the cluster with an origin and addresses, the latest first. It omits those that
 // were deleted, and those to which an operator has preferred this cluster.
 //
-// A cluster without a note of its own may be newer than all others, so only its descendants count.
+// A cluster without a note of its own may be newer than all others, so only its descendants count, and those to which it
+// has yielded.
 func (s Succession) Successors(origin uint64, addresses []string) (all []Successor) {
 	own, noted := s.noteOf(origin)
+	claims := claimsOf(s.notes)
 	for _, n := range s.served {
-		later := n.origin != origin && (noted && n.index > own.index || !noted && n.other == origin)
-		if !later || !slices.Contains(s.origins, n.origin) || chosenOver(s.notes, origin, n.origin) {
+		later := noted && n.index > own.index || !noted && n.other == origin ||
+			slices.ContainsFunc(claims, func(c claim) bool { return c.kind == yields && c.at.Origin == origin && c.winner == n.origin })
+		if !later || n.origin == origin || !slices.Contains(s.origins, n.origin) || chosenOver(s.notes, origin, n.origin) {
 			continue
 		}
 		i := slices.IndexFunc(all, func(o Successor) bool { return o.Origin == n.origin })
@@ -88,8 +91,13 @@ func (s Succession) Outlive(ctx context.Context, origin uint64) error {
 }
 
 // NoteAddresses records where a cluster serves that has begun with the data of parent, unless the listing has shown that.
+//
+// A cluster that release 0.5 has restored has no note yet. If it has successors, a note would put it above them.
 func (s Succession) NoteAddresses(ctx context.Context, origin, parent uint64, addresses []string) error {
 	n, noted := s.noteOf(origin)
+	if !noted && len(s.Successors(origin, nil)) > 0 {
+		return nil
+	}
 	if !noted {
 		before, _ := s.noteOf(parent)
 		n = note{origin: origin, other: cmp.Or(before.other, parent), index: 1}

@@ -45,3 +45,22 @@ func TestSuccessors(t *testing.T) {
 	must.OK(t, os.RemoveAll(filepath.Join(first.a.URL, fmt.Sprintf("%016x", 9))))
 	want("without the cluster in between", 7, "b", Successor{Origin: 6}, Successor{Origin: 8, Here: true})
 }
+
+// Two clusters were restored by a release that notes no addresses, and their disks return after a third one.
+func TestOldClusterDoesNotPassItsSuccessor(t *testing.T) {
+	s, _, _ := surveyed(t)
+	first := s.begin(1, 0, 0)
+	parent, sibling := s.begin(2, 1, 0), s.begin(3, 1, 0)
+	list := func() Succession { return must.Get(s.a.Succession(t.Context()))(t) }
+	must.OK(t, list().NoteAddresses(t.Context(), 4, parent.origin, []string{"a"}))
+	s.begin(4, parent.origin, 0)
+	for _, old := range []*line{parent, sibling} {
+		must.OK(t, list().NoteAddresses(t.Context(), old.origin, first.origin, []string{"a"}))
+		if got := list().Successors(old.origin, []string{"a"}); !slices.Equal(got, []Successor{{Origin: 4, Here: true}}) {
+			t.Errorf("cluster %d has the successors %+v", old.origin, got)
+		}
+	}
+	if got := list().Successors(4, []string{"a"}); len(got) > 0 {
+		t.Errorf("the latest cluster has the successors %+v", got)
+	}
+}
