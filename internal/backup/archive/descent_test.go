@@ -139,6 +139,19 @@ func TestOnlyANoteMakesAGapAFork(t *testing.T) {
 	wantNewest(t, early)
 }
 
+// Release 0.5 has left nothing but times to show that a gap is a fork.
+func TestForkOfAnEarlierRelease(t *testing.T) {
+	early := newSide(t)
+	late := early
+	early.shift = time.Hour
+	early.logs(1, 2, 3)
+	early.base(2)
+	late.logs(10, 11, 12)
+	late.base(11)
+	_, err := early.choose(Target{})
+	wantError(t, err, "has a fork")
+}
+
 // Release 0.5 notes only that it outlives a successor, and its logs do not show who has written.
 func TestPredecessorOfAnEarlierRelease(t *testing.T) {
 	for _, goOn := range []func(old side){

@@ -166,6 +166,7 @@ func (a *Archive) Periods(ctx context.Context, r Range, bases []Base) ([]*Period
 	}
 	slices.SortStableFunc(periods, func(a, b *Period) int { return cmp.Compare(a.End().Index, b.End().Index) })
 	markForks(periods, nil)
+	a.markForksByTime(ctx, periods)
 	return periods, err
 }
 
@@ -260,6 +261,18 @@ func markForks(periods []*Period, notes []note) {
 				return n.kind == differs && n.origin == end.Origin && early.First() <= n.other && n.other <= end.Index &&
 					late.First() <= n.index && n.index <= late.End().Index
 			}) {
+				early.Fork, late.Fork = true, true
+			}
+		}
+	}
+}
+
+// markForksByTime marks the periods of release 0.4 or 0.5 whose times contradict the order of their indexes. Those
+// releases write no notes of forks.
+func (a *Archive) markForksByTime(ctx context.Context, periods []*Period) {
+	for i, early := range periods {
+		for _, late := range periods[i+1:] {
+			if !early.endsBefore(late) && !a.lastWrite(ctx, early).exact {
 				early.Fork, late.Fork = true, true
 			}
 		}
