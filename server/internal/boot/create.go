@@ -24,12 +24,12 @@ func (s *Storage) create(ctx context.Context, cfg Config, how Action) (err error
 	if err := endRestore(cfg.Dir, false); err != nil {
 		return err
 	}
-	restored, err := takeSeed(cfg)
+	restored, err := readSeed(cfg)
 	if err != nil {
 		return err
 	}
 	// The cluster would replace this member as soon as it asks to join, although only its WAL may be elsewhere.
-	if err := cfg.Dir.CheckUnused(); err != nil {
+	if err := cfg.Dir.CheckUnused(); err != nil && restored.Name == "" {
 		return err
 	}
 	seeds := newSeeder(cfg)
@@ -130,10 +130,13 @@ func former(ctx context.Context, cfg Config, seeds *seeder, restored heritage.Se
 	n := datadir.New{Self: cluster.Self, Members: cluster.Members}
 	if cluster.Founder {
 		n = datadir.Founder(cluster.Self, cluster.Members)
-		if restored.Name == "" {
+		switch {
+		case restored.Name == "":
 			err = seeds.restore(ctx, &n, cluster.Seed)
-		} else if plant(cfg.Dir, restored, &n); cluster.Seed != restored.Name {
+		case cluster.Seed != restored.Name:
 			err = fmt.Errorf("the WAL directory %s is left from another founding: move its files away", cfg.Dir.WALDir())
+		default:
+			err = plant(cfg.Dir, restored, &n)
 		}
 	}
 	n.Cluster = cluster.Cluster

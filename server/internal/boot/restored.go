@@ -14,12 +14,11 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// seedData returns the name that restored data have from the first start until the member has a WAL.
+// seedData returns the name that restored data have from the founding until the member has a WAL.
 func seedData(d datadir.Dir) string { return d.Data() + ".seed" }
 
-// takeSeed returns the seed that a restore has left in a directory without a WAL, or the zero value. The restore has
-// written the data file, so that releases without seeds do not start empty. takeSeed renames that file to seedData.
-func takeSeed(cfg Config) (heritage.Seed, error) {
+// readSeed returns the seed that a restore has left in a directory without a WAL, or the zero value.
+func readSeed(cfg Config) (heritage.Seed, error) {
 	d := cfg.Dir
 	seed, err := heritage.ReadSeed(d.FS, d.Member())
 	switch {
@@ -31,16 +30,12 @@ func takeSeed(cfg Config) (heritage.Seed, error) {
 		return seed, fmt.Errorf("the data in %s were restored for a founder with --join and --expect: start it with these settings, "+
 			"or move that directory away, and restore again with the settings of this member", d.Member())
 	}
-	if _, err = os.Stat(seedData(d)); errors.Is(err, fs.ErrNotExist) {
-		err = os.Rename(d.Data(), seedData(d))
-	} else if err == nil {
-		err = os.RemoveAll(d.Data()) // the copy of an interrupted start
-	}
-	return seed, errors.Join(err, vfs.OS().SyncDir(d.Snap()))
+	return seed, nil
 }
 
-// plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again.
-func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) {
+// plant lets a founder begin with a copy of the restored data. An interrupted start needs the original again. Until now
+// that was the data file, so that a release without seeds does not start empty.
+func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) error {
 	n.Successor, n.Clock, n.Lowering.KeepLevel = seed.Successor, apply.Clock(seed.Clock), seed.KeepLevel
 	n.Fill = func(path string) error {
 		from, err := os.Open(seedData(d))
@@ -55,6 +50,13 @@ func plant(d datadir.Dir, seed heritage.Seed, n *datadir.New) {
 		_, err = io.Copy(to, from)
 		return errors.Join(err, to.Close())
 	}
+	_, err := os.Stat(seedData(d))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = os.Rename(d.Data(), seedData(d))
+	} else if err == nil {
+		err = os.RemoveAll(d.Data()) // the copy of an interrupted start
+	}
+	return errors.Join(err, vfs.OS().SyncDir(d.Snap()))
 }
 
 // dropSeed removes the seed of a member that has a WAL, if there is one.

@@ -19,12 +19,16 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		return m.Close()
 	}}, datadir.Options{}))
 	restored := must.Get(os.ReadFile(d.Data()))(t)
-	if _, err := takeSeed(Config{Dir: d}); err == nil {
+	if _, err := readSeed(Config{Dir: d}); err == nil {
 		t.Error("a member without --join accepts the data")
 	}
 	for range 2 {
 		var n datadir.New
-		plant(d, must.Get(takeSeed(Config{Dir: d, Join: []string{"a:1"}, Expect: 1}))(t), &n)
+		seed := must.Get(readSeed(Config{Dir: d, Join: []string{"a:1"}, Expect: 1}))(t)
+		if _, err := os.Stat(d.Data()); err != nil {
+			t.Fatalf("while the member waits for the others, an earlier release would start empty: %v", err)
+		}
+		must.OK(t, plant(d, seed, &n))
 		must.OK(t, n.Fill(d.Data()))
 		if got := must.Get(os.ReadFile(d.Data()))(t); !n.Successor || string(got) != string(restored) {
 			t.Fatalf("the member begins with other data: %+v", n)
@@ -32,7 +36,7 @@ func TestInterruptedStartKeepsRestoredData(t *testing.T) {
 		must.OK(t, os.WriteFile(d.Data(), []byte("changed by the founding"), 0o600))
 	}
 	must.OK(t, dropSeed(d))
-	if seed := must.Get(takeSeed(Config{Dir: d}))(t); seed.Name != "" || len(must.Get(os.ReadDir(d.Snap()))(t)) != 1 {
+	if seed := must.Get(readSeed(Config{Dir: d}))(t); seed.Name != "" || len(must.Get(os.ReadDir(d.Snap()))(t)) != 1 {
 		t.Errorf("the seed %+v or its data remain", seed)
 	}
 }
