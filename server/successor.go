@@ -24,25 +24,30 @@ import (
 const silentReplicaReported = 24 * time.Hour
 
 // invite calls the addresses of the predecessor and those in the settings, so that members without data join this
-// cluster instead of founding another one. It ends when most addresses in the settings belong to this cluster, since
-// the others find it there. After a restore, that is so at once.
+// cluster instead of founding another one. Only a member in the place of a replica does that, since the others do not know
+// its address. It ends when they can find this cluster at the addresses in the settings. Later, the old addresses may
+// belong to strangers.
 func (n *Node) invite(ctx context.Context) error {
 	select {
 	case <-n.members.Ready():
 	case <-ctx.Done():
 		return nil
 	}
-	former := map[string]founding.Address{}
+	former, wasReplica := map[string]founding.Address{}, false
 	for _, m := range n.place.Keeper.Card().Predecessor.GetMembers() {
 		for _, url := range m.PeerURLs { // a copy at other addresses has none
 			former[url] = founding.Address{URL: url}
+			wasReplica = wasReplica || m.IsLearner && slices.Contains(n.place.Advertised(), url)
 		}
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	for n.cfg.network.forms && len(former) > 0 && len(n.place.Advertised()) > 0 && ctx.Err() == nil {
+	for n.cfg.network.forms && wasReplica && len(n.place.Advertised()) > 0 && ctx.Err() == nil {
 		r, listed, all := &peerpb.FoundRequest{InviterUrls: n.place.Advertised()}, n.listed(ctx), maps.Clone(former)
 		if maps.Copy(all, listed); len(listed) <= 1 && len(n.cfg.Join) == 0 { // the settings name no other member
+			return nil
+		}
+		if len(n.cfg.Join) > 0 && listed[r.InviterUrls[0]].URL != "" { // an operator has put it there
 			return nil
 		}
 		var ours atomic.Int64
