@@ -3,6 +3,7 @@ package ctl
 import (
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -87,27 +88,28 @@ func (o *memberSettings) load(cmd *cobra.Command, args []string) (*embed.Config,
 	return loaded.Config, nil
 }
 
+// The syntax of an EnvironmentFile of systemd. A value has quoted parts, and then a plain one.
+var (
+	envQuoted   = regexp.MustCompile(`(?s)'[^']*'|"(?:\\.|[^"\\])*"`)
+	envVariable = regexp.MustCompile(`(?ms)^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*=[ \t]*((?:(?:` + envQuoted.String() + `)[ \t]*)*)((?:[ \t]*(?:\\.|[^\\\s]))*)`)
+	envEscape   = regexp.MustCompile(`\\\n|\\(.)`)
+	envInQuotes = regexp.MustCompile("\\\\\n|\\\\([\"\\\\`$])")
+)
+
 // parseEnvFile returns the variables in an EnvironmentFile of systemd, in the form of os.Environ. It also accepts
 // "export" before a name. The last line for a name counts.
 func parseEnvFile(text string) []string {
-	all, begun := map[string]string{}, ""
-	for line := range strings.Lines(text + "\n\n") {
-		line = strings.TrimRight(line, "\r\n")
-		if start := strings.TrimSpace(line); begun == "" && strings.IndexAny(start, "#;") == 0 {
-			continue
+	all := map[string]string{}
+	for _, v := range envVariable.FindAllStringSubmatch(strings.ReplaceAll(text, "\r\n", "\n"), -1) {
+		line := v[1] + "="
+		for _, quoted := range envQuoted.FindAllString(v[2], -1) {
+			if inner := quoted[1 : len(quoted)-1]; quoted[0] == '"' {
+				line += envInQuotes.ReplaceAllString(inner, "$1")
+			} else {
+				line += inner
+			}
 		}
-		if more, continues := strings.CutSuffix(line, `\`); continues {
-			begun += more
-			continue
-		}
-		name, value, found := strings.Cut(strings.TrimPrefix(strings.TrimSpace(begun+line), "export "), "=")
-		name, value, begun = strings.TrimSpace(name), strings.TrimSpace(value), ""
-		if n := len(value); n >= 2 && value[0] == value[n-1] && strings.IndexAny(value, `"'`) == 0 {
-			value = value[1 : n-1]
-		}
-		if found {
-			all[name] = name + "=" + value
-		}
+		all[v[1]] = line + envEscape.ReplaceAllString(v[3], "$1")
 	}
 	return slices.Sorted(maps.Values(all))
 }

@@ -12,8 +12,9 @@ import (
 )
 
 func TestParseEnvFile(t *testing.T) {
-	got := parseEnvFile("# A=1 \\\n;B=1\nC=1\r\n  export D = \"x y\" \nE='a,\\\nb'\n\nC=2\nF=\nG=\\")
-	if want := []string{"C=2", "D=x y", "E=a,b", "F=", "G="}; !slices.Equal(got, want) {
+	got := parseEnvFile("# A=1 \\\n;B=1\nC=1\r\n  export D = \"x y\" \nE=a,\\\nb \n\nC=2\nF=\n" +
+		`H=/x/e\ 1 it's` + "\nI=\"a,\nJ=b\"\n" + `K='\a' "\a\$\"" b` + "\nG=\\")
+	if want := []string{"C=2", "D=x y", "E=a,b", "F=", "G=", "H=/x/e 1 it's", "I=a,\nJ=b", `K=\a\a$"b`}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
