@@ -4,6 +4,8 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -70,6 +72,22 @@ func TestOneTransferAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A source that lags must neither keep the asking member from another source, nor stay busy.
+func TestLaggingSourceGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, open := sourceOf(t, 0, 0)
+		ctx, cancel := context.WithTimeout(t.Context(), catchUpTime+time.Second)
+		defer cancel()
+		begin := time.Now()
+		if _, err := s.Open(ctx, &peerpb.DataRequest{Applied: 100}); status.Code(err) != codes.Unavailable || time.Since(begin) != catchUpTime || *open != 0 {
+			t.Errorf("%v after %v, with %d open files", err, time.Since(begin), *open)
+		}
+		if _, err := s.Open(ctx, new(peerpb.DataRequest)); err != nil {
+			t.Errorf("the next transfer: %v", err)
+		}
+	})
 }
 
 func TestVotersDoNotWaitForLearners(t *testing.T) {
