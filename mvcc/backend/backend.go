@@ -128,7 +128,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		return nil, describe(path, err)
 	}
 	b.db.Store(newDataFile(db, f))
-	db.AllocSize, db.NoFreelistSync = growth(size), b.Checked() // see write
+	db.AllocSize = growth(size)
 	if err := b.load(); err != nil {
 		_ = db.Close() // the first error is the one to report
 		return nil, describe(path, err)

@@ -36,7 +36,7 @@ func (b *Backend) commitLoop() {
 			if !ok {
 				return
 			}
-			if len(t.removed) > 0 || b.freelistsPileUp() { // bbolt may read and move any leaf to remove a row
+			if len(t.removed) > 0 { // bbolt may read and move any leaf to remove a row
 				_ = b.CheckLeaves(context.Background()) // damage sets Err
 			}
 			b.awaitReplaced(t)
@@ -93,7 +93,6 @@ func (b *Backend) write(t *batch) error {
 		return err
 	}
 	db.AllocSize = growth(b.total.Load())
-	db.NoFreelistSync = b.Checked() // without a freelist in the file, bbolt reads all leaves after a failed commit
 	sums, mark, last := b.sums, cmp.Or(t.mark, b.mark), lastCommit{id: tx.ID()}
 	err = twice(func() error { return pages.Guard(func() error { return checkPaths(pages.OfTx(tx, nil), t) }) })
 	if err == nil {
@@ -113,11 +112,6 @@ func (b *Backend) write(t *batch) error {
 		return err
 	}
 	b.sums, b.mark = sums, mark
-	if !db.NoFreelistSync {
-		if err := twice(func() (err error) { _, last.freelist, err = pages.LastCommit(db.file); return err }); err != nil {
-			return err
-		}
-	}
 	db.last.Store(&last)
 	if l := b.defrag.log.Load(); l != nil {
 		l.add(t)

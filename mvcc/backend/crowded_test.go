@@ -2,12 +2,17 @@ package backend
 
 import (
 	"bytes"
+	"errors"
+	"os"
 	"testing"
 
+	bolterrors "go.etcd.io/bbolt/errors"
+
 	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
-// Commits of an unchecked file write lists of free pages. They must neither pile up behind an image, nor fill the disk.
+// An image needs checked leaves, and a full disk has no space for the freelist of an unchecked file.
 func TestUncheckedFileTakesNoSpace(t *testing.T) {
 	withIndex := func() string { return savedFile(t, 200, func(int64) int { return 1000 }) }
 	b := open(t, withIndex(), quick())
@@ -26,38 +31,29 @@ func TestUncheckedFileTakesNoSpace(t *testing.T) {
 	}
 }
 
-// Behind a view, such as that of the checksum after a compaction, the lists would pile up at the end of the file.
-// Behind a single view, that depends on the spans that bbolt happens to have left free. So each commit gets a view.
-func TestFreelistsBehindViewAreBounded(t *testing.T) {
-	for _, viewed := range []bool{false, true} {
-		path := newPath(t)
-		b := open(t, path, quick())
-		const rows = 10_000 // two on a page
-		row := bytes.Repeat([]byte{'v'}, 1700)
-		var gone []RowID
-		for main := int64(1); main <= rows; main++ {
-			if b.AppendRow(rev(main), false, row); main/8%2 == 1 {
-				gone = append(gone, RowID{Revision: rev(main)})
-			}
-		}
-		must.OK(t, advance(b))
-		b.DeleteRows(gone)
-		must.OK(t, advance(b))
-		saveIndex(t, b, "index")
-		must.OK(t, b.Close())
+// A freelist in each commit would pile up behind a view, such as that of the checksum after a compaction.
+func TestCommitsOfUncheckedFileWriteNoFreelist(t *testing.T) {
+	b := open(t, savedFile(t, 200, func(int64) int { return 1000 }), quick())
+	b.AppendRow(rev(1000), false, []byte("small"))
+	must.OK(t, advance(b))
+	_, freelist, err := pages.LastCommit(b.db.Load().file)
+	if must.OK(t, err); freelist != "" || b.Checked() {
+		t.Errorf("the freelist is %x; checked: %t", freelist, b.Checked())
+	}
+}
 
-		b = open(t, path, quick())
-		before, _ := b.Size()
-		for main := range int64(400) {
-			if viewed && !b.Checked() {
-				v := b.View()
-				defer v.Release()
-			}
-			b.AppendRow(rev(2*rows+main), false, []byte("small"))
-			must.OK(t, advance(b))
-		}
-		if after, _ := b.Size(); after-before > minPile+minPile/32 || b.Checked() != viewed {
-			t.Errorf("with a view: %t; small commits have added %d bytes; checked: %t", viewed, after-before, b.Checked())
-		}
+// bbolt's own rollback would read all leaves, and a damaged one would end the process.
+func TestFailedCommitReadsNoUncheckedLeaf(t *testing.T) {
+	b := memberWithRows(t, quick())
+	saveIndex(t, b, "index")
+	must.OK(t, b.Close())
+	b = open(t, b.Path(), quick())
+	invert(t, b.Path(), 1, func(data []byte) int { return bytes.Index(data, []byte("needle")) &^ (os.Getpagesize() - 1) })
+	b.AppendRow(rev(400), false, []byte("small"))
+	must.OK(t, advance(b)) // drops the freelist that Open has written
+	b.db.Load().MaxSize = 1
+	b.AppendRow(rev(401), false, make([]byte, 1<<20))
+	if err := advance(b); !errors.Is(err, bolterrors.ErrMaxSizeReached) || b.Checked() {
+		t.Errorf("the commit ends with %v; checked: %t", err, b.Checked())
 	}
 }

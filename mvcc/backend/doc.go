@@ -114,8 +114,7 @@
 // These invariants hold until CheckLeaves has ended:
 //
 //   - bbolt reads no unchecked leaf. Views have a cursor of their own. Whatever reads the whole file
-//     calls CheckLeaves first. Commits write the freelist, or bbolt would read all leaves after a failed one.
-//   - Freelists take a bounded space. If a long view keeps too many of them, the committer calls CheckLeaves.
+//     calls CheckLeaves first. A failed commit does not let bbolt search for the free pages (rollback.go).
 //   - No commit changes or frees an unchecked leaf. New rows change only the last leaf, which the survey
 //     has checked. A commit that removes rows calls CheckLeaves first.
 //

@@ -14,13 +14,6 @@ import (
 	"github.com/coordd/coordd/pkg/vfs"
 )
 
-// Freelists may pile up to the size of the file divided by pileFraction, or to minPile bytes if that is more. One
-// freelist has at most 1/512 of the file.
-const (
-	pileFraction = 64
-	minPile      = 4 << 20
-)
-
 // unchecked are the leaves of a file that was opened with a saved index. Most of them have not been
 // checked yet. No commit changes or frees such a leaf, so its check needs no transaction.
 type unchecked struct {
@@ -58,7 +51,7 @@ func (b *Backend) checkAtOpen(f *os.File, size int64) error {
 
 // useIndex reports whether f was prepared for a start with the saved index. If not, it deletes that index.
 func (b *Backend) useIndex(f *os.File, size int64) (used bool, err error) {
-	// Until the leaves are checked, each commit needs consecutive pages for the list of free ones.
+	// The freelist needs consecutive pages, which a nearly full disk may not have.
 	if err = vfs.CheckFree(b.o.FreeSpace, filepath.Dir(b.path), vfs.Reserve(size)); err == nil {
 		err = b.skipLeaves(f, size)
 	}
@@ -118,17 +111,6 @@ func (b *Backend) CheckLeaves(ctx context.Context) error {
 		return describe(b.path, err)
 	}
 	return err
-}
-
-// freelistsPileUp reports whether the commits of an unchecked file have left too many pages that a reader keeps
-// from being used again. Each of these commits writes the whole freelist. Committer only.
-func (b *Backend) freelistsPileUp() bool {
-	if b.Checked() {
-		return false
-	}
-	db := b.db.Load()
-	pending := int64(db.Stats().PendingPageN) * int64(db.pageSize)
-	return pending > min(max(b.total.Load()/pileFraction, minPile), b.freeSpace()/4)
 }
 
 // checkBucket is called before bbolt reads anywhere in a bucket.
