@@ -84,22 +84,19 @@ func (l *Loop) saveIndex(ctx context.Context, m *apply.Machine, resting bool) er
 		return err
 	}
 	begin := time.Now()
-	if err := image.Write(ctx); err != nil {
-		return err
-	}
-	err = l.Do(ctx, func(now *apply.Machine) error {
-		if now != m {
-			return errReplaced
+	err = install(ctx, m, image, func() error {
+		err := l.Do(ctx, func(now *apply.Machine) error {
+			if now != m {
+				return errReplaced
+			}
+			image.Mark()
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		image.Mark()
-		return nil
+		return l.flush(ctx, m)
 	})
-	if err == nil {
-		err = l.flush(ctx, m)
-	}
-	if err == nil {
-		err = m.Backend.InstallIndex()
-	}
 	if err == nil {
 		l.o.Logger.Info("saved the index", zap.Duration("took", time.Since(begin)))
 	}
@@ -118,16 +115,23 @@ func (l *Loop) saveAtEnd(saver *sync.WaitGroup, m *apply.Machine) {
 	}
 	err := m.Backend.CheckLeaves(ctx)
 	if err == nil {
-		err = image.Write(ctx)
-	}
-	if err == nil {
-		image.Mark()
-		err = m.Commit(true)
-	}
-	if err == nil {
-		err = m.Backend.InstallIndex()
+		err = install(ctx, m, image, func() error {
+			image.Mark()
+			return m.Commit(true)
+		})
 	}
 	if err != nil {
 		l.o.Logger.Info("did not save the index", zap.Error(err))
 	}
+}
+
+// install makes an image the saved index of m. mark must call its method Mark as the writer, and wait for the commit.
+func install(ctx context.Context, m *apply.Machine, image *mvcc.IndexImage, mark func() error) error {
+	if err := image.Write(ctx); err != nil {
+		return err
+	}
+	if err := mark(); err != nil {
+		return err
+	}
+	return m.Backend.InstallIndex()
 }
