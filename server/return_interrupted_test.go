@@ -1,0 +1,97 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/pkg/vfs"
+)
+
+// The power fails at each change of a file during a return. The next start completes it, although the flags of the
+// member would found a cluster.
+func TestPowerCutDuringReturn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		disk := vfs.NewMem()
+		c.cfgs[0].FS, c.cfgs[0].SegmentBytes = disk, 64<<10
+		c.foundAlone()()
+		c.write(0, "k")
+		d := c.cfgs[0].dir()
+		for step, cut := 0, true; cut; step++ {
+			old, before := c.retire(0)
+			c.harmData(0)
+			plan, after := new(vfs.Plan), disk
+			const changes = vfs.OpCreate | vfs.OpWrite | vfs.OpSync | vfs.OpSyncDir | vfs.OpRename | vfs.OpRemove
+			plan.Add(vfs.Fault{Op: changes, After: step, Times: 1, Hook: func(vfs.Op, string) { after = disk.Crash(nil) }})
+			plan.Add(vfs.Fault{Op: changes, After: step, Err: syscall.EROFS})
+			c.cfgs[0].FS = vfs.WithFaults(disk, plan)
+			c.listen(0)
+			n, err := c.open(0)
+			if cut = err != nil; !cut {
+				_ = n.Close() // fails, since the disk does
+			}
+			disk = after
+			c.cfgs[0].FS, c.cfgs[0].PeerListeners = disk, nil
+			c.start(0)
+			c.returned(0, old, before)
+			if info := must.Get(os.Stat(d.Data() + ".damaged"))(t); info.Size() != 9000 {
+				t.Fatalf("after step %d, the old data file has %d bytes", step, info.Size())
+			}
+			for _, path := range must.Get(filepath.Glob(filepath.Join(d.Snap(), "*.damaged")))(t) {
+				must.OK(t, os.Remove(path))
+			}
+			must.Get(disk.Stat(filepath.Join(d.WALDir(), "0000000000000001.wal.damaged")))(t)
+			for _, dir := range []string{d.WALDir(), d.Member()} {
+				for _, name := range must.Get(disk.List(dir))(t) {
+					if strings.HasSuffix(name, ".damaged") {
+						must.OK(t, disk.Remove(filepath.Join(dir, name)))
+					}
+				}
+				must.OK(t, disk.SyncDir(dir))
+			}
+		}
+	})
+}
+
+// A return continues under another leader, after the first one has made only some of its changes.
+func TestReturnUnderAnotherLeader(t *testing.T) {
+	t.Parallel()
+	for name, members := range map[string]int{"new member added": 4, "old member removed": 3} {
+		virtually(t, name, func(t *testing.T) {
+			c := written(t, 3)
+			old, before := c.retire(2)
+			c.harmWAL(2)
+			first := slices.Index(c.nodes, c.leader())
+			halfway := func() bool {
+				roles := c.roles(first)
+				return len(roles) == members && strings.Contains(fmt.Sprint(roles), "returning")
+			}
+			ctx, cancel := context.WithCancel(within(t, testWait))
+			go func() {
+				defer cancel()
+				for ctx.Err() == nil && !halfway() {
+					time.Sleep(time.Millisecond)
+				}
+			}()
+			c.listen(2)
+			_, err := Open(ctx, c.cfgs[2])
+			if time.Sleep(time.Second); err == nil || !halfway() {
+				t.Fatalf("the return was not interrupted: %v, %v", err, c.roles(first))
+			}
+			must.OK(t, c.nodes[first].MoveLeader(t.Context(), c.nodes[1-first].ID()))
+			c.cfgs[2].PeerListeners = nil
+			c.start(2)
+			c.returned(2, old, before)
+		})
+	}
+}
