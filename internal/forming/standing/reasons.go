@@ -50,8 +50,8 @@ func (f facts) succeeded(a answer) string {
 }
 
 func (f facts) sharedWith(a answer) string {
-	return f.succeeded(a) + ". Compare both with coordd backup list. To keep this cluster, stop the other one, " +
-		"and name the position of this one in coordd backup choose (docs/recovery.md#old-disks-return)"
+	return f.succeeded(a) + ". If clients have used that cluster, this one has undone their writes, and its fencing tokens are too low: " +
+		"stop it, and follow docs/recovery.md#old-disks-return. If that cluster was only a drill, stop it, and name the position of this one in coordd backup choose"
 }
 
 func (f facts) yielded(a answer, id sideID) string {

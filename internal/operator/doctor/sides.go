@@ -51,6 +51,8 @@ func (e *exam) sides() {
 			"Both accept writes, and a lock can have a holder in each. Neither stops by itself.",
 			Step{"Save a snapshot of each cluster, with only its own endpoints:", e.at(first(split[0].Member.GetClientURLs()), "snapshot", "save", "cluster-"+split[0].argument()+".db")},
 			Step{Text: "Choose one cluster, and stop all members of the other. Move their data directories and WALs to a safe place. Add them as new members, after removing those that the chosen cluster still lists (docs/recovery.md#split-brain)."},
+			Step{Text: "If you choose a cluster from which the other was restored, and clients have used both, its revisions and fencing tokens are too low. " +
+				"Raise them as docs/backup.md#undo-a-restore says."},
 			Step{Text: "If both have written to one archive, also record your choice there with coordd backup choose (docs/recovery.md#old-disks-return)."})
 	}
 }
