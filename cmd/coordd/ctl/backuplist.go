@@ -67,7 +67,7 @@ func newBackupChoose(s *settings) *cobra.Command {
 			return archiveError(cmd, err)
 		}
 		return s.printer(cmd).show(view{json: map[string]string{"position": end.String()}, simple: func(w *lines) {
-			w.line("Restores now take the line that has reached %v. Nothing was deleted.", end)
+			w.line("Restores now take the line that has reached %v. Nothing was deleted. Members notice that within about a minute.", end)
 		}})
 	}
 	return c

@@ -251,7 +251,11 @@ func (c *Catalog) refusal(problem string, choices []*Period) error {
 		if p == c.running {
 			what = "this cluster, " + what
 		}
-		lines = append(lines, fmt.Sprintf("--position %v (%s)", p.End(), what))
+		name := fmt.Sprint("--position ", p.End())
+		if c.running != nil { // a verdict is shown later, when a restore to that position would lack writes
+			name = fmt.Sprintf("origin %016x", p.End().Origin)
+		}
+		lines = append(lines, fmt.Sprintf("%s (%s)", name, what))
 	}
 	return fmt.Errorf("%s; choose the end of a period: %s", problem, strings.Join(lines, ", or "))
 }
