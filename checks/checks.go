@@ -40,20 +40,14 @@ func Metrics(describe func(context.Context) (*coorddpb.DescribeResponse, error))
 	return &collector{describe: describe, ended: time.Now()}
 }
 
-// kind has the labels of a count.
-type kind struct {
-	check    string
-	severity doctor.Severity
-}
-
 type collector struct {
 	describe func(context.Context) (*coorddpb.DescribeResponse, error)
 
 	mu      sync.Mutex
 	running bool
-	began   time.Time    // start of the last evaluation
-	ended   time.Time    // end of the last one that succeeded
-	counts  map[kind]int // its result, which never changes; nil before the first
+	began   time.Time           // start of the last evaluation
+	ended   time.Time           // end of the last one that succeeded
+	counts  []prometheus.Metric // its result, which never changes
 }
 
 // Describe implements prometheus.Collector.
@@ -73,20 +67,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	counts, old := c.counts, time.Since(c.ended)
 	c.mu.Unlock()
 	to <- prometheus.MustNewConstMetric(age, prometheus.GaugeValue, old.Seconds())
-	if counts == nil || old > maxAge {
-		return
-	}
-	for _, check := range doctor.Checks {
-		total := 0
-		for _, severity := range check.Severities {
-			n := counts[kind{check.Name, severity}]
-			to <- prometheus.MustNewConstMetric(findings, prometheus.GaugeValue, float64(n), check.Name, string(severity))
-			total += n
-		}
-		for alert := range strings.FieldsSeq(check.Alerts) {
-			if total > 0 {
-				to <- prometheus.MustNewConstMetric(covers, prometheus.GaugeValue, 1, check.Name, "Coordd"+alert)
-			}
+	if old <= maxAge {
+		for _, m := range counts {
+			to <- m
 		}
 	}
 }
@@ -96,13 +79,32 @@ func (c *collector) evaluate() {
 	ctx, cancel := context.WithTimeout(context.Background(), interval)
 	defer cancel()
 	d, err := c.describe(ctx)
-	counts := map[kind]int{}
-	for _, f := range doctor.Examine([]doctor.Answer{{Description: d}}, nil) {
-		counts[kind{f.Check, f.Severity}]++
-	}
+	counts := count(doctor.Examine([]doctor.Answer{{Description: d}}, nil))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running = false; err == nil {
 		c.counts, c.ended = counts, time.Now()
 	}
+}
+
+// count returns the metrics for some findings.
+func count(found []doctor.Finding) (all []prometheus.Metric) {
+	counts := map[[2]string]float64{}
+	for _, f := range found {
+		counts[[2]string{f.Check, string(f.Severity)}]++
+	}
+	for _, check := range doctor.Checks {
+		total := 0.0
+		for _, severity := range check.Severities {
+			labels := [2]string{check.Name, string(severity)}
+			all = append(all, prometheus.MustNewConstMetric(findings, prometheus.GaugeValue, counts[labels], labels[:]...))
+			total += counts[labels]
+		}
+		for alert := range strings.FieldsSeq(check.Alerts) {
+			if total > 0 {
+				all = append(all, prometheus.MustNewConstMetric(covers, prometheus.GaugeValue, 1, check.Name, "Coordd"+alert))
+			}
+		}
+	}
+	return all
 }

@@ -159,7 +159,7 @@ func TestCopiesReplaceAllMembers(t *testing.T) {
 		}
 		c.has(0, "new")
 		c.eventually("report the copy", func() error {
-			if got := c.nodes[0].report().Copies; len(got) != 1 || !got[0].Runs || got[0].DataDir != "" {
+			if got := c.nodes[0].report(false).Copies; len(got) != 1 || !got[0].Runs || got[0].DataDir != "" {
 				return fmt.Errorf("the copies are %v", got)
 			}
 			return nil

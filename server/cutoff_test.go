@@ -83,7 +83,7 @@ func TestCutOff(t *testing.T) {
 				time.Sleep(n.ElectionTimeout())
 				for _, m := range c.nodes {
 					gauge := gathered(t, m.cfg.Registerer.(*prometheus.Registry), "coordd_cut_off")
-					if why := m.report().CutOff; (why != "") != (m == n) || gauge != bit(m == n) {
+					if why := m.report(false).CutOff; (why != "") != (m == n) || gauge != bit(m == n) {
 						t.Errorf("%s reports %q and %v", m.cfg.Name, why, gauge)
 					}
 				}

@@ -49,14 +49,14 @@ func (n *Node) Describe(ctx context.Context) *coorddpb.DescribeResponse {
 			Promoting: m.AutoPromote,
 		}
 		if uint64(m.ID) == n.id {
-			described.Report = n.report()
+			described.Report = n.report(report.IsRoutine(ctx))
 		}
 		described.Member.IsReplica = m.IsReplica
 		d.Members = append(d.Members, described)
 	}
 	if n.members.Get(n.id) == nil { // a new member before its first snapshot
 		self := &rpcpb.Member{ID: n.id, Name: n.cfg.Name, PeerURLs: n.cfg.PeerURLs, IsLearner: true, IsReplica: n.cfg.Replica}
-		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report()})
+		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: self, Report: n.report(report.IsRoutine(ctx))})
 	}
 	for _, a := range n.data.Alarms().List() {
 		d.Alarms = append(d.Alarms, &coorddpb.StoredAlarm{MemberId: a.Member, Type: a.Type.String(), Compared: a.Until != 0})
@@ -75,8 +75,8 @@ func (n *Node) AddToReports(add func(*coorddpb.MemberReport)) {
 }
 
 // report returns what this member says about itself.
-func (n *Node) report() *coorddpb.MemberReport {
-	failures := n.reporting.handshakes.Failures() // first, because it may wait
+func (n *Node) report(routine bool) *coorddpb.MemberReport {
+	failures := n.reporting.handshakes.Failures(routine) // first, because it may wait
 	h := n.Health()
 	r := &coorddpb.MemberReport{
 		Release: Version, MaxFormatLevel: uint32(max(n.cfg.acceptedLevel(), n.FormatLevel())), SupportedFormatLevel: uint32(member.MaxLevel),

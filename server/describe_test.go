@@ -306,7 +306,7 @@ func TestDescribeOldSnapshot(t *testing.T) {
 		}
 		save()
 		c.recovers("no-backup")
-		first := n.report().Backups.SentUnixMs
+		first := n.report(false).Backups.SentUnixMs
 		n.AddToReports(func(r *coorddpb.MemberReport) {
 			if r.Backups.SentUnixMs == first {
 				r.Backups.SentUnixMs -= 72 * time.Hour.Milliseconds()
@@ -392,7 +392,7 @@ func TestDescribeNoRoomForSnapshot(t *testing.T) {
 		free.Store(1 << 30)
 		c.ready(n)
 		c.eventually("the end of the catch-up", func() error {
-			if left := slices.Concat(leader.report().CatchUps, n.report().CatchUps); len(left) > 0 {
+			if left := slices.Concat(leader.report(false).CatchUps, n.report(false).CatchUps); len(left) > 0 {
 				return fmt.Errorf("%v", left)
 			}
 			return nil

@@ -60,7 +60,7 @@ func TestMemberCatchesUpFromHeldSegments(t *testing.T) {
 		if behind := gathered(t, reg, "coordd_follower_behind_bytes"); behind < 35<<20 {
 			t.Errorf("the followers are %v bytes behind: %+v", behind, leader.raft.Followers())
 		}
-		if holds := leader.report().Holds; len(holds) != 1 || holds[0].HeldBytes < 35<<20 || holds[0].NeedsSnapshot {
+		if holds := leader.report(false).Holds; len(holds) != 1 || holds[0].HeldBytes < 35<<20 || holds[0].NeedsSnapshot {
 			t.Errorf("the leader reports %v", holds)
 		}
 		late := c.start(2)

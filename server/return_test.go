@@ -172,7 +172,7 @@ func TestSecondDamage(t *testing.T) {
 		c.harmWAL(2)
 		c.start(2)
 		c.returned(2, old, before)
-		patterns := c.nodes[2].report().DamagedFiles
+		patterns := c.nodes[2].report(false).DamagedFiles
 		old, before = c.retire(2)
 		c.harmData(2)
 		if c.stays(2, "damaged before") {
@@ -190,7 +190,7 @@ func TestSecondDamage(t *testing.T) {
 		c.returned(2, old, before)
 		removeOld()
 		time.Sleep(5 * time.Second)
-		if got := c.nodes[2].report().DamagedFiles; len(got) > 0 {
+		if got := c.nodes[2].report(false).DamagedFiles; len(got) > 0 {
 			t.Errorf("the member still reports %v", got)
 		}
 	})

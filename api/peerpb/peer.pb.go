@@ -564,8 +564,11 @@ type InfoRequest struct {
 	Report bool `protobuf:"varint,5,opt,name=report,proto3" json:"report,omitempty"`
 	// caller_id and caller_urls are the member id and the peer URLs of a caller that asks at its own
 	// stored address. So a member learns of its copies.
-	CallerId      uint64   `protobuf:"varint,6,opt,name=caller_id,json=callerId,proto3" json:"caller_id,omitempty"`
-	CallerUrls    []string `protobuf:"bytes,7,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
+	CallerId   uint64   `protobuf:"varint,6,opt,name=caller_id,json=callerId,proto3" json:"caller_id,omitempty"`
+	CallerUrls []string `protobuf:"bytes,7,rep,name=caller_urls,json=callerUrls,proto3" json:"caller_urls,omitempty"`
+	// routine says that the report may have the results of the last periodic TLS handshakes, which
+	// saves new ones.
+	Routine       bool `protobuf:"varint,8,opt,name=routine,proto3" json:"routine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -647,6 +650,13 @@ func (x *InfoRequest) GetCallerUrls() []string {
 		return x.CallerUrls
 	}
 	return nil
+}
+
+func (x *InfoRequest) GetRoutine() bool {
+	if x != nil {
+		return x.Routine
+	}
+	return false
 }
 
 // InfoResponse is the response to an InfoRequest.
@@ -2291,7 +2301,7 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x1b\n" +
 	"\tmember_id\x18\x01 \x01(\x04R\bmemberId\"?\n" +
 	"\x0fPromoteResponse\x12,\n" +
-	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\xc7\x01\n" +
+	"\amembers\x18\x01 \x03(\v2\x12.coordd.rpc.MemberR\amembers\"\xe1\x01\n" +
 	"\vInfoRequest\x12\x1c\n" +
 	"\tconfirmed\x18\x01 \x01(\bR\tconfirmed\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -2300,7 +2310,8 @@ const file_coordd_peer_peer_proto_rawDesc = "" +
 	"\x06report\x18\x05 \x01(\bR\x06report\x12\x1b\n" +
 	"\tcaller_id\x18\x06 \x01(\x04R\bcallerId\x12\x1f\n" +
 	"\vcaller_urls\x18\a \x03(\tR\n" +
-	"callerUrls\"\xd4\a\n" +
+	"callerUrls\x12\x18\n" +
+	"\aroutine\x18\b \x01(\bR\aroutine\"\xd4\a\n" +
 	"\fInfoResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\x04R\tclusterId\x12\x1b\n" +

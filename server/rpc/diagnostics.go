@@ -14,6 +14,7 @@ import (
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/auth"
 	"github.com/coordd/coordd/server/internal/activity"
+	"github.com/coordd/coordd/server/internal/report"
 	"github.com/coordd/coordd/server/lock"
 )
 
@@ -77,9 +78,10 @@ func (s *diagnosticsService) Describe(ctx context.Context, r *coorddpb.DescribeR
 	return d, nil
 }
 
-// Describe returns the description that a user with the role root gets. It counts as no call of a client.
+// Describe returns the description that a user with the role root gets, for periodic checks. It counts as no
+// call of a client, and its results of TLS handshakes can be a minute old.
 func (s *Services) Describe(ctx context.Context) (*coorddpb.DescribeResponse, error) {
-	return s.diagnostics.Describe(auth.AsMember(ctx), nil)
+	return s.diagnostics.Describe(report.Routine(auth.AsMember(ctx)), nil)
 }
 
 // Activity counts the calls at this member for some time.

@@ -21,7 +21,7 @@ const (
 
 // Handshakes proves that this member could connect to the others again. Open connections outlive
 // their certificates, so a wrong one would otherwise show only after a restart. Each report causes
-// a try, because either end may have changed its files a moment ago.
+// a try, because either end may have changed its files a moment ago. A routine one does not.
 type Handshakes struct {
 	members func() []uint64
 	try     func(ctx context.Context, id uint64) (known bool, err error)
@@ -42,9 +42,27 @@ func NewHandshakes(members func() []uint64, try func(context.Context, uint64) (b
 	}
 }
 
-// Failures returns why new connections fail, by member. For a member that does not answer soon, it
-// has the last known result. Any goroutine may call it.
-func (h *Handshakes) Failures() map[uint64]string {
+type routineKey struct{}
+
+// Routine returns a context for a description that is made periodically. Handshakes would be most of its cost.
+func Routine(ctx context.Context) context.Context { return context.WithValue(ctx, routineKey{}, true) }
+
+// IsRoutine reports whether ctx comes from [Routine].
+func IsRoutine(ctx context.Context) bool { return ctx.Value(routineKey{}) != nil }
+
+// Failures returns why new connections fail, by member. For a member that does not answer soon, and
+// for a routine report, it has the last known result. Any goroutine may call it.
+func (h *Handshakes) Failures(routine bool) map[uint64]string {
+	if !routine {
+		h.awaitTry()
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.failures)
+}
+
+// awaitTry causes a try, and waits briefly for its end.
+func (h *Handshakes) awaitTry() {
 	h.mu.Lock()
 	next := h.next
 	if len(h.wake) == 0 {
@@ -55,9 +73,6 @@ func (h *Handshakes) Failures() map[uint64]string {
 	case <-next:
 	case <-time.After(handshakeWait):
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return maps.Clone(h.failures)
 }
 
 // Run makes the tries until ctx ends. It returns nil.

@@ -28,9 +28,12 @@ func TestHandshakes(t *testing.T) {
 		if tries[1].Load() != 1 {
 			t.Errorf("%d tries without a report", tries[1].Load())
 		}
+		if got := h.Failures(true); got[1] != "refused" || len(h.wake) > 0 {
+			t.Errorf("a routine report has got %v, or has caused a try", got)
+		}
 		for range 3 {
 			begin := time.Now()
-			if got := h.Failures(); len(got) != 1 || got[1] != "refused" || time.Since(begin) != handshakeWait || tries[1].Load() != 2 {
+			if got := h.Failures(false); len(got) != 1 || got[1] != "refused" || time.Since(begin) != handshakeWait || tries[1].Load() != 2 {
 				t.Errorf("got %v after %v and %d tries", got, time.Since(begin), tries[1].Load())
 			}
 		}

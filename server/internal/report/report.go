@@ -60,7 +60,7 @@ func Gather(ctx context.Context, peers Peers, members []*coorddpb.MemberDescript
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
-		card, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true})
+		card, err := peers.Info(ctx, m.Member.ID, &peerpb.InfoRequest{Report: true, Routine: IsRoutine(ctx)})
 		if err != nil && time.Since(begin) >= wait {
 			err = fmt.Errorf("no answer within %v", wait)
 		}
