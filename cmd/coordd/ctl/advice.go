@@ -32,7 +32,7 @@ func noLeader(err error, endpoints []string) error {
 }
 
 func withoutLeader(endpoints []string) string {
-	return strings.Join(endpoints, ",") + " has no leader: check with `endpoint status --cluster` that a majority runs"
+	return strings.Join(endpoints, ",") + " has no leader: check with `doctor` that a majority runs"
 }
 
 // advise adds advice that depends on the flags, unless err has advice already.

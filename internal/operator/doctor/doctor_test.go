@@ -40,6 +40,7 @@ func healthy(n int) *coorddpb.DescribeResponse {
 		}
 		d.Members = append(d.Members, &coorddpb.MemberDescription{Member: &rpcpb.Member{ID: id, Name: fmt.Sprint("m", id)}, Report: r})
 	}
+	keep(d)
 	return d
 }
 

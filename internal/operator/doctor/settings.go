@@ -79,7 +79,6 @@ func (e *exam) releases() {
 		}
 	}
 	if len(kinds) < 2 {
-		e.heldLevel() // otherwise the finding below names the level of each member
 		return
 	}
 	for i, kind := range kinds {

@@ -33,12 +33,14 @@ spec:
           labels: {severity: critical, job: {{ quote $job }}, source: pods}
           annotations:
             summary: "{{ $job }}: no majority of the members is up, so nobody can write."
+            runbook_url: "docs/monitoring.md#coorddquorumlost"
         - alert: CoorddMemberDown
           expr: (count(up{job="{{ $job }}"}) or vector(0)) < {{ int .Values.replicas }}
           for: 3m
           labels: {severity: warning, job: {{ quote $job }}, source: pods}
           annotations:
             summary: "{{ $job }}: the pod of a member does not run. One more failure may stop the cluster."
+            runbook_url: "docs/monitoring.md#coorddmemberdown"
 {{- end }}
 {{- with .Values.monitoring.rules }}
 ---
