@@ -234,6 +234,7 @@ groups:
       # The metric has only credentials in the last quarter of their lifetime, so short-lived ones may be renewed in time.
       - alert: CoorddCredentialsExpire
         expr: min by (job) (coordd_credentials_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 2m # a member needs a minute to learn of a renewal at another one
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a program uses credentials that {{ if gt $value 0.0 }}expire in {{ $value | humanizeDuration }}{{ else }}have expired{{ end }}."

@@ -447,21 +447,21 @@ tests:
   - name: CoorddCredentialsExpire
     interval: 1m
     input_series:
-      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="a"}', values: '2592000 2592000 60 stale'}
-      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="b"}', values: '3e6 2505660 2505660 stale'}
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="a"}', values: '2592000x3 60 stale'}
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="b"}', values: '3e6 2505780x3 stale'}
     alert_rule_test:
-      - {alertname: CoorddCredentialsExpire, eval_time: 0m}
+      - {alertname: CoorddCredentialsExpire, eval_time: 2m}
       - alertname: CoorddCredentialsExpire
-        eval_time: 1m
+        eval_time: 3m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: a program uses credentials that expire in 29d 0h 0m 0s.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
       - alertname: CoorddCredentialsExpire
-        eval_time: 2m
+        eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: a program uses credentials that have expired.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
-      - {alertname: CoorddCredentialsExpire, eval_time: 3m}
+      - {alertname: CoorddCredentialsExpire, eval_time: 5m}
 
   - name: CoorddFilesLow
     interval: 1m
