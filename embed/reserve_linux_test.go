@@ -22,10 +22,14 @@ func fillDisk(t *testing.T, nodes []*Node, key func(writer, i int) string, size 
 	for w := range 60 {
 		wg.Go(func() {
 			var err error
-			for i := 0; err == nil; i++ {
+			for i, lost := 0, 0; err == nil; i++ {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // for each put, since their rate depends on the machine
 				_, err = nodes[w%len(nodes)].Client().Put(ctx, key(w, i), value)
 				cancel()
+				// On a starved machine, a follower replaces its stream to the leader, and may lose a proposal (package peer).
+				if len(nodes) > 1 && errors.Is(err, errs.ErrTimeout) && lost < 2 {
+					err, lost = nil, lost+1
+				}
 			}
 			if !errors.Is(err, errs.ErrNoSpace) {
 				t.Error(err)
