@@ -116,21 +116,25 @@ func (t *Table) MakeRoom() bool {
 	}
 	var idle []candidate
 	counts, before := t.countLocked(), int64(time.Since(t.began)-grace)
+	most := 0 // a client that connects again at once has only young connections, and others must not pay for that
 	for c := range t.all {
-		if c.calls.Load() == 0 && c.used.Load() <= before {
-			idle = append(idle, candidate{c, counts[c.client()], c.used.Load()})
+		if rank := counts[c.client()]; c.calls.Load() == 0 {
+			if most = max(most, rank); c.used.Load() <= before {
+				idle = append(idle, candidate{c, rank, c.used.Load()})
+			}
 		}
 	}
+	idle = slices.DeleteFunc(idle, func(c candidate) bool { return c.rank < most })
 	if len(idle) == 0 {
 		t.nextScan = time.Now().Add(grace / 5)
 	}
 	batch := len(t.all)/64 + 1
 	t.mu.Unlock()
 	t.warn()
-	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Or(b.rank-a.rank, cmp.Compare(a.used, b.used)) })
+	slices.SortFunc(idle, func(a, b candidate) int { return cmp.Compare(a.used, b.used) })
 	freed := false
 	for _, c := range idle[:min(batch, len(idle))] {
-		if c.rank == idle[0].rank && c.calls.CompareAndSwap(0, closing) {
+		if c.calls.CompareAndSwap(0, closing) {
 			_ = c.Close() // fails if the client has closed it
 			c.release()
 			freed = true
@@ -244,8 +248,8 @@ func (c *Conn) Enter(lasting bool) error {
 	if lasting && !c.hold() {
 		c.calls.Add(-1)
 		c.t.warn()
-		return status.Errorf(codes.Unavailable, "coordd: this member is near its limit of open files, and client %s may not use more connections "+
-			"for watches, keep-alives or locks: close some, use another member, or raise LimitNOFILE", c.client())
+		return status.Error(codes.Unavailable, "coordd: this member is near its limit of open files, and this client may not use more connections "+
+			"for watches, keep-alives or locks: close some, use another member, or raise LimitNOFILE")
 	}
 	return nil
 }

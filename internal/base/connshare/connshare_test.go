@@ -54,6 +54,24 @@ func TestOrderOfClosing(t *testing.T) {
 	})
 }
 
+// etcd's client connects again as soon as its connection is closed.
+func TestBystanderStaysBesideYoungConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table, closed := New(10, 1000, zap.NewNop()), ""
+		for _, user := range []string{"shop", "bank", "bank"} {
+			socket, _ := net.Pipe()
+			Of(table.Track(socket, func() { closed += user })).SetUser(user)
+			time.Sleep(grace / 3)
+		}
+		if time.Sleep(time.Millisecond); table.MakeRoom() {
+			t.Errorf("closed a connection of %s", closed)
+		}
+		if time.Sleep(grace); !table.MakeRoom() || closed != "bank" {
+			t.Errorf("closed %q", closed)
+		}
+	})
+}
+
 // Other parts of the process have taken the descriptors, although the table has room.
 func TestFewDescriptors(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

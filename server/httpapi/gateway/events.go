@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -48,7 +49,7 @@ func (k *keyRequest) watch() error {
 	if err == nil {
 		err = stream.Send(&rpcpb.WatchRequest{RequestUnion: &rpcpb.WatchRequest_CreateRequest{CreateRequest: create}})
 	}
-	if err != nil {
+	if err != nil && (stream == nil || !errors.Is(err, io.EOF)) { // after io.EOF, Recv returns the reason
 		end()
 		return err
 	}
