@@ -83,6 +83,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer. One more failure may stop the cluster."
           runbook_url: "docs/monitoring.md#coorddmemberdown"
+      # The finding is missing while the member is down, and ends after five minutes. The range joins the pieces.
+      - alert: CoorddMemberCrashes
+        expr: max by (job) (max_over_time(coordd_findings{check="member-crashes"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a member crashes again and again. Run coordd doctor before you restart another one."
+          runbook_url: "docs/monitoring.md#coorddmembercrashes"
       - alert: CoorddStandsAside
         expr: max by (job, instance) (coordd_stands_aside) == 1
         labels: {severity: warning}
@@ -125,7 +132,9 @@ groups:
           summary: "{{ $labels.job }}: the cluster has replaced a sick leader ({{ $labels.kind }}). coordd status names it."
           runbook_url: "docs/monitoring.md#coorddleadermoved"
       - alert: CoorddLeaderChanges
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
+        expr: |
+          max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
+            unless on (job) changes(process_start_time_seconds[20m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -234,7 +243,7 @@ groups:
       # The metric has only credentials in the last quarter of their lifetime, so short-lived ones may be renewed in time.
       - alert: CoorddCredentialsExpire
         expr: min by (job) (coordd_credentials_expiry_timestamp_seconds) - time() < 30 * 86400
-        for: 2m # a member needs a minute to learn of a renewal at another one
+        for: 5m # a member needs a minute to learn of a renewal at another one
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: a program uses credentials that {{ if gt $value 0.0 }}expire in {{ $value | humanizeDuration }}{{ else }}have expired{{ end }}."
@@ -254,11 +263,15 @@ groups:
           summary: "{{ $labels.instance }} limits a client that sends or reads too much."
           runbook_url: "docs/monitoring.md#coorddclientslimited"
 
-      # Whatever coordd doctor finds, unless an alert above is pending or firing for the same fault.
+      # Whatever coordd doctor finds, unless an alert above fires for the same fault. A pending alert may never fire, so it
+      # counts only in the first 15 minutes of a finding. Those for backups are pending for longer.
+      - record: job:coordd_findings
+        expr: max by (job, check, severity) (coordd_findings) > 0
       - record: job:coordd_uncovered_findings
         expr: |
-          max by (job, check, severity) (coordd_findings) > 0
-          unless on (job, check) (coordd_findings_covered_by and on (job, alertname) ALERTS)
+          job:coordd_findings
+          unless on (job, check) (coordd_findings_covered_by and on (job, alertname) (ALERTS{alertstate="firing"} or ALERTS{alertname=~"CoorddBackup.*"}))
+          unless on (job, check) (coordd_findings_covered_by and on (job, alertname) ALERTS unless on (job, check) job:coordd_findings offset 15m)
       - alert: CoorddBroken
         expr: job:coordd_uncovered_findings{severity="broken"}
         for: 5m

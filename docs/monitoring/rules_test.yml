@@ -73,6 +73,7 @@ tests:
       - {alertname: CoorddCertificateExpires, eval_time: 59m}
       - {alertname: CoorddCredentialsExpire, eval_time: 59m}
       - {alertname: CoorddFilesLow, eval_time: 59m}
+      - {alertname: CoorddMemberCrashes, eval_time: 59m}
       - {alertname: CoorddClientsLimited, eval_time: 59m}
 
   - name: CoorddQuorumLost
@@ -252,6 +253,28 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: the leader changed 15 times in 15 minutes.", runbook_url: "docs/monitoring.md#coorddleaderchanges"}
+
+  - name: a rolling restart changes the leader
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_leader_changes_seen_total{job="coordd", instance="a"}', values: '1x4 2 3 1 2 3x30'}
+      - {series: 'process_start_time_seconds{job="coordd", instance="a"}', values: '0x6 420x32'}
+    alert_rule_test:
+      - {alertname: CoorddLeaderChanges, eval_time: 16m}
+
+  - name: CoorddMemberCrashes
+    interval: 1m
+    input_series:
+      - {series: 'coordd_findings{job="coordd", instance="a", check="member-crashes", severity="urgent"}', values: '0 1x4 0x2 1 0x30'}
+    alert_rule_test:
+      - alertname: CoorddMemberCrashes
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations:
+              summary: "coordd: a member crashes again and again. Run coordd doctor before you restart another one."
+              runbook_url: "docs/monitoring.md#coorddmembercrashes"
+      - {alertname: CoorddMemberCrashes, eval_time: 30m}
 
   - name: CoorddSlowDisk
     interval: 1m
@@ -447,21 +470,21 @@ tests:
   - name: CoorddCredentialsExpire
     interval: 1m
     input_series:
-      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="a"}', values: '2592000x3 60 stale'}
-      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="b"}', values: '3e6 2505780x3 stale'}
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="a"}', values: '2592000x6 60 stale'}
+      - {series: 'coordd_credentials_expiry_timestamp_seconds{job="coordd", instance="b"}', values: '3e6 2505960x6 stale'}
     alert_rule_test:
-      - {alertname: CoorddCredentialsExpire, eval_time: 2m}
+      - {alertname: CoorddCredentialsExpire, eval_time: 5m}
       - alertname: CoorddCredentialsExpire
-        eval_time: 3m
+        eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: a program uses credentials that expire in 29d 0h 0m 0s.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
       - alertname: CoorddCredentialsExpire
-        eval_time: 4m
+        eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: a program uses credentials that have expired.", runbook_url: "docs/monitoring.md#coorddcredentialsexpire"}
-      - {alertname: CoorddCredentialsExpire, eval_time: 5m}
+      - {alertname: CoorddCredentialsExpire, eval_time: 8m}
 
   - name: CoorddFilesLow
     interval: 1m
@@ -565,6 +588,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd, check: replica-lags}
             exp_annotations: {summary: "coordd: replica-lags is urgent. Run coordd doctor.", runbook_url: "docs/checks.md#replica-lags"}
+
+  - name: a covering alert that never fires
+    interval: 1m
+    input_series:
+      - {series: 'coordd_findings{job="coordd", instance="a", check="connections-near-limit", severity="urgent"}', values: '1x30'}
+      - {series: 'coordd_findings_covered_by{job="coordd", instance="a", check="connections-near-limit", alertname="CoorddFilesLow"}', values: '1x30'}
+      - {series: 'os_fd_used{job="coordd", instance="a"}', values: '900x5 1 900x5 1 900x5 1 900x5 1 900x2'}
+      - {series: 'os_fd_limit{job="coordd", instance="a"}', values: '1024x30'}
+    alert_rule_test:
+      - {alertname: CoorddUrgent, eval_time: 20m}
+      - alertname: CoorddUrgent
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, check: connections-near-limit}
+            exp_annotations: {summary: "coordd: connections-near-limit is urgent. Run coordd doctor.", runbook_url: "docs/checks.md#connections-near-limit"}
 
   - name: CoorddChecksStale
     interval: 1m

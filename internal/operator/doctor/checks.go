@@ -38,7 +38,7 @@ var Checks = []Check{
 		Meaning: "Nobody reaches a member. It is broken for a voter."},
 	{Name: "member-waits", Severities: of(Broken, Urgent), Degrades: Urgent, Section: "recovery.md#a-member-does-not-start", Alerts: "MemberDown MemberWithoutLeader PeerUnreachable",
 		Meaning: "A member runs, but takes no part, and says why: it has a full disk, no data or damaged files, or it waits for the archive. It is broken for a voter."},
-	{Name: "member-crashes", Severities: of(Urgent), Degrades: Urgent, Section: "recovery.md#a-member-does-not-start",
+	{Name: "member-crashes", Severities: of(Urgent), Degrades: Urgent, Section: "monitoring.md#coorddmembercrashes", Alerts: "MemberCrashes",
 		Meaning: "A member has crashed or was killed three times in a row, each time within an hour of its start. No quorum counts on it until it has run for five minutes, or is restarted in order."},
 	{Name: "member-never-started", Severities: of(Urgent), Degrades: Urgent, Section: "members.md#add-a-member", Alerts: "MemberDown PeerUnreachable",
 		Meaning: "A member was added, and has never answered."},
