@@ -152,6 +152,8 @@ func (c *cluster) trouble(m *member) string {
 		return "repairs its data"
 	case r.Damage != "":
 		return "has damaged data"
+	case m.crowdedOut():
+		return "its disk is full"
 	case m.flaps():
 		return "crashes repeatedly"
 	case c.cutOff(m):

@@ -44,6 +44,7 @@ var ownExamples = []func(d *coorddpb.DescribeResponse, m1, m2 *coorddpb.MemberRe
 	func(_ *described, _, m2 *report) { m2.Damage = "a checksum is wrong" },
 	func(_ *described, _, m2 *report) { m2.DamagedFiles = []string{"/data/*.damaged"} },
 	func(_ *described, _, m2 *report) { m2.Space.FreeBytes = 1 << 30 },
+	func(_ *described, _, m2 *report) { m2.Space.QuotaBytes = 1 },
 	func(d *described, _, _ *report) {
 		d.Quotas = []*coorddpb.Quota{{Prefix: []byte("a/"), Keys: 9, MaxKeys: 10}}
 	},

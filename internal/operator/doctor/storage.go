@@ -72,6 +72,15 @@ func (e *exam) compact(alternative Step) []Step {
 // quota returns the quota of m, or 0 if it has none, or if that is unknown.
 func (m *member) quota() int64 { return m.Report.GetSpace().GetQuotaBytes() }
 
+// leastSpace is the free space without which the next writes may stop a member.
+const leastSpace = 4 << 20
+
+// crowdedOut reports whether other files have filled the disk of m. It raises no alarm then, so that a majority goes on.
+func (m *member) crowdedOut() bool {
+	s := m.Report.GetSpace()
+	return s.GetDiskBytes() > 0 && s.FreeBytes < leastSpace && m.Report.FullDisk == ""
+}
+
 // space reports members that have no space left, or will have none soon.
 func (e *exam) space() {
 	full := e.those(func(m *member) bool { return m.Report.GetFullDisk() != "" })
@@ -89,6 +98,8 @@ func (e *exam) space() {
 		check, severity, means := "quota-near", Urgent, "At the quota, the cluster refuses writes that need space."
 		if alarmed {
 			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
+		} else if slices.ContainsFunc(near, func(m *member) bool { return m.now().UsedBytes >= m.quota() }) {
+			severity, means = Broken, "A member refuses writes at its quota. The first one that a voter refuses stops those of the whole cluster."
 		}
 		used := near[0].now().UsedBytes
 		seen := fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(used), size(quota))
@@ -111,11 +122,14 @@ func (e *exam) space() {
 		}
 		room := Step{"Make room on that disk, or enlarge it:", keytext.Command("df", "-h", m.dataDir())}
 		switch growth := s.QuotaBytes - s.FileBytes; {
+		case m.crowdedOut():
+			e.add("disk-full", Broken, fmt.Sprintf("The disk of %s is full: %s are free.", m.name, size(s.FreeBytes)),
+				"The next writes may stop the member, so a quorum cannot rely on it.", room)
 		case s.FreeBytes < min(pace.AmpleSpace, s.DiskBytes/10):
 			e.add("disk-low", Urgent, fmt.Sprintf("The disk of %s has only %s free.", m.name, size(s.FreeBytes)), "When it is full, the member cannot store writes.", room)
 		case s.FreeBytes < growth:
 			e.add("disk-below-quota", Advice, fmt.Sprintf("The disk of %s has %s free, but the quota lets its data file grow by %s.", m.name, size(s.FreeBytes), size(growth)),
-				"The disk will be full before the quota is reached, and alerts about the quota come too late.",
+				"The disk will be full before the quota is reached, and alerts about the quota come too late. The smallest quota of a voter counts for all.",
 				room, e.restart([]*member{m}, fmt.Sprintf("with --quota-backend-bytes %d if that is impossible", s.FileBytes+s.FreeBytes/2)))
 		}
 	}
