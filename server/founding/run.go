@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -286,8 +287,12 @@ func (f *Formation) joinCluster(ctx context.Context, wg *sync.WaitGroup, c *runn
 
 // log logs what this member waits for, when that changes, and then again from time to time.
 func (f *Formation) log() {
+	state, line := "it has no data and waits for a cluster", "this member has no data and waits for a cluster"
+	if f.Restored != "" {
+		state, line = errs.RestoredWaits, "this member has restored data and waits for a cluster"
+	}
 	if f.founder.problem != "" && f.OnWait != nil {
-		f.OnWait("it has no data and waits for a cluster: " + f.founder.problem)
+		f.OnWait(state + ": " + f.founder.problem)
 	}
 	now := time.Now()
 	if f.founder.problem == "" || now.Sub(f.loggedAt) < time.Second || f.founder.problem == f.logged && now.Sub(f.loggedAt) < 30*time.Second {
@@ -298,7 +303,7 @@ func (f *Formation) log() {
 	if now.Sub(f.began) > 10*time.Second {
 		level = zap.WarnLevel
 	}
-	f.Logger.Log(level, "this member has no data and waits for a cluster", zap.String("reason", f.founder.problem), zap.Strings("join", f.Join), zap.Int("expect", f.Expect))
+	f.Logger.Log(level, line, zap.String("reason", f.founder.problem), zap.Strings("join", f.Join), zap.Int("expect", f.Expect))
 }
 
 // Found answers the question of another member without data.

@@ -45,4 +45,17 @@ func TestWaitingMembers(t *testing.T) {
 	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "same data directory") || !strings.Contains(text, "it has no data") {
 		t.Errorf("with a member without data: %s", text)
 	}
+	d.Members[1].Waiting.Reason = errs.RestoredWaits + ": m1 belongs to a cluster"
+	if text := fmt.Sprint(Examine(answers, nil)); strings.Contains(text, "coordd recover") || !strings.Contains(text, "done for m2, but not for m1") {
+		t.Errorf("with a restored member: %s", text)
+	}
+}
+
+// Other files have filled the disk of an idle voter, which raises no alarm.
+func TestQuorumDoesNotRelyOnAFullDisk(t *testing.T) {
+	d := healthy(3)
+	d.Members[2].Report.Space.FreeBytes = 0
+	if s := Summarize(d); fmt.Sprint(s.DegradedBy) != "[disk-full]" || s.Tolerates != 0 || s.Members[0].MayRestart || !s.Members[2].MayRestart {
+		t.Errorf("got %+v", s)
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/internal/base/keytext"
 )
 
@@ -44,6 +45,12 @@ func (e *exam) leadership() {
 	if i := slices.IndexFunc(silent, e.refuses); i >= 0 { // it runs, so a recovery would make a second cluster
 		e.add("quorum-lost", Broken, seen, means, Step{Text: linkAdvice(e.silence(silent[i]), e.self, silent[i])},
 			Step{"Start the members that are down. To ask the others for their view:", e.at(endpoints, "doctor")})
+		return
+	}
+	if restored := e.those(func(m *member) bool { return m.waitsFor() == errs.RestoredWaits }); len(restored) > 0 { // a recovery would undo that
+		e.add("quorum-lost", Broken, seen, means, Step{Text: fmt.Sprintf("A restore is unfinished: it was done for %s, but not for %s. "+
+			"Stop the members with the old data, and restore them in the same way (docs/backup.md#restore-a-cluster).", names(restored), names(answering))},
+			Step{Text: "To give up the restore instead, stop " + names(restored) + ", and put their old files back."})
 		return
 	}
 	var next []Step
