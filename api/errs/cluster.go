@@ -49,6 +49,3 @@ var (
 	// ErrNoInflightDowngrade means that there is no downgrade to cancel.
 	ErrNoInflightDowngrade = newError(FailedPrecondition, "etcdserver: no inflight downgrade job")
 )
-
-// RestoredWaits begins the reason of a member that is not ready because its restored data have no cluster yet.
-const RestoredWaits = "it has restored data, and waits for the other founders"
