@@ -101,7 +101,7 @@ var Checks = []Check{
 	{Name: "disk-low", Severities: of(Urgent), Section: "recovery.md#out-of-space",
 		Meaning: "Less than 256 MiB and a tenth of the disk are free."},
 	{Name: "quota-near", Severities: of(Broken, Urgent), Section: "recovery.md#out-of-space", Alerts: "SpaceLow",
-		Meaning: "The data take 80 % of the quota. It is broken if they have reached it."},
+		Meaning: "The data take 80 % of the quota. It is broken if they have reached that of a voter."},
 	{Name: "disk-below-quota", Severities: of(Advice), Section: "sizing.md",
 		Meaning: "The disk would be full before the quota is reached."},
 	{Name: "prefix-quota", Severities: of(Urgent), Section: "tenants.md#when-a-prefix-is-full", Alerts: "PrefixQuotaLow",

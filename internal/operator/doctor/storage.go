@@ -98,8 +98,8 @@ func (e *exam) space() {
 		check, severity, means := "quota-near", Urgent, "At the quota, the cluster refuses writes that need space."
 		if alarmed {
 			check, severity, means = "alarm-nospace", Broken, "The cluster refuses writes that need space. The alarm ends by itself below 90 % of the quota."
-		} else if slices.ContainsFunc(near, func(m *member) bool { return m.now().UsedBytes >= m.quota() }) {
-			severity, means = Broken, "A member refuses writes at its quota. The first one that a voter refuses stops those of the whole cluster."
+		} else if slices.ContainsFunc(near, func(m *member) bool { return m.votes() && m.now().UsedBytes >= m.quota() }) {
+			severity, means = Broken, "The next write that a voter refuses at its quota stops those of the whole cluster."
 		}
 		used := near[0].now().UsedBytes
 		seen := fmt.Sprintf("The data of %s take %s of the quota of %s.", names(near), size(used), size(quota))
