@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/console"
 	"github.com/coordd/coordd/embed"
 )
@@ -29,6 +30,7 @@ func ExampleHandler() {
 	cfg.Registerer = registry // a *prometheus.Registry
 	cfg.ListenClientURLs = []string{"http://127.0.0.1:0"}
 	cfg.ConsoleHandler = console.Handler
+	cfg.Checks = checks.Metrics
 	node, err := embed.Start(ctx, cfg)
 	if err != nil {
 		log.Fatal(err)
