@@ -151,7 +151,7 @@ func TestUnreachable(t *testing.T) {
 }
 
 // nextStep matches the advice in errors about the connection.
-var nextStep = regexp.MustCompile(`--endpoints|--command-timeout|endpoint status --cluster|endpoint health --cluster`)
+var nextStep = regexp.MustCompile("--endpoints|--command-timeout|`doctor`")
 
 // checkUnreachable runs all commands. If a member runs, it leaves out those that need no quorum.
 func checkUnreachable(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), endpoint string, running bool) {
