@@ -262,6 +262,11 @@ func (p *progress) add(l archive.Log) {
 func (s *session) writeLog(ctx context.Context) error {
 	p := s.current()
 	entries, seen, err := s.next(ctx, p.end.Index)
+	if errors.Is(err, raftnode.ErrGone) { // a member that is cut off cannot borrow entries, and must leave them to the next leader
+		if err = s.Member.CatchUp(ctx); err == nil {
+			entries, seen, err = s.next(ctx, p.end.Index)
+		}
+	}
 	if errors.Is(err, raftnode.ErrGone) {
 		if err := s.probe(ctx); err != nil { // a new period would only hold entries again
 			return err

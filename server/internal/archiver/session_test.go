@@ -1,0 +1,51 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/backup/archive"
+	"github.com/coordd/coordd/internal/test/must"
+	"github.com/coordd/coordd/raftnode"
+)
+
+// borrower has applied entry 5, but can only borrow it. Its network returns during CatchUp if heals is set.
+type borrower struct {
+	Member
+	heals, connected bool
+}
+
+func (*borrower) AppliedIndex() uint64               { return 5 }
+func (*borrower) Hold(context.Context, uint64) error { return nil }
+func (*borrower) Windows(uint64) []archive.Window    { return nil }
+
+func (b *borrower) CatchUp(context.Context) error {
+	if b.connected = b.heals; !b.connected {
+		return errors.New("no leader")
+	}
+	return nil
+}
+
+func (b *borrower) ReadApplied(_ context.Context, from, _ uint64) ([]*raftpb.Entry, error) {
+	if !b.connected {
+		return nil, raftnode.ErrGone
+	}
+	return []*raftpb.Entry{{Index: &from, Term: new(uint64(2)), Data: []byte("entry")}}, nil
+}
+
+func TestCutOffLeaderLeavesNoGap(t *testing.T) {
+	m, store := new(borrower), must.Get(archive.Access{URL: t.TempDir()}.Open(nil))(t)
+	s := &session{Archiver: New(Options{Archive: store, Member: m, Logger: zap.NewNop()}), origin: 7}
+	s.end = archive.Position{Origin: 7, Index: 4, Print: 1}
+	if err := s.writeLog(t.Context()); err == nil || !s.gap.IsZero() {
+		t.Fatalf("while it is cut off: %v, with a gap at %v", err, s.gap)
+	}
+	m.heals = true
+	if err := s.writeLog(t.Context()); err != nil || !s.gap.IsZero() || s.end.Index != 5 {
+		t.Errorf("afterwards: %v, with a gap at %v and the end %v", err, s.gap, s.end)
+	}
+}
