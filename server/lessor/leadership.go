@@ -16,6 +16,7 @@ import (
 type leadership struct {
 	member Member
 	clock  func() time.Duration
+	sound  func() error // Options.Trusted; may be nil
 	// valid is how long a confirmation is trusted. So a leader may acknowledge renewals for this long
 	// after the election of the next one.
 	valid time.Duration
@@ -91,6 +92,11 @@ func (l *leadership) confirm(ctx context.Context) error {
 	st := l.member.Status()
 	if st.Leader != st.ID {
 		return errs.ErrNotPrimaryLessor
+	}
+	if l.sound != nil {
+		if err := l.sound(); err != nil {
+			return err
+		}
 	}
 	begin := l.clock()
 	trusts := begin >= time.Duration(l.doubtful.Load()) && st.Term > l.offered.Load()

@@ -69,6 +69,9 @@ type Options struct {
 	Registerer      prometheus.Registerer
 	Logger          *zap.Logger
 
+	// Trusted, if it is set, returns an error while the table of leases may be wrong, as when damage has made this member
+	// skip a revoke. The leader then answers no renewal.
+	Trusted func() error
 	// CanExpireMany reports whether all members accept an entry that expires many leases.
 	CanExpireMany func() bool
 	// AdmitExpiry returns an error with the code FailedPrecondition if the disk has no room for such
@@ -97,7 +100,7 @@ func New(o Options) (*Lessor, error) {
 	if o.NoCheckpoints {
 		l.expirer.WithoutCheckpoints()
 	}
-	l.leading = leadership{member: o.Member, clock: o.Clock, valid: min(o.ElectionTimeout/10, maxValid), lapse: o.ElectionTimeout / 4}
+	l.leading = leadership{member: o.Member, clock: o.Clock, sound: o.Trusted, valid: min(o.ElectionTimeout/10, maxValid), lapse: o.ElectionTimeout / 4}
 	return l, l.metrics.register(o.Registerer)
 }
 
