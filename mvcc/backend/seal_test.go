@@ -1,8 +1,10 @@
 package backend
 
 import (
+	"bytes"
 	"errors"
 	"math/rand/v2"
+	"os"
 	"testing"
 
 	"github.com/coordd/coordd/internal/test/must"
@@ -41,6 +43,25 @@ func TestCommitFindsChangedMeta(t *testing.T) {
 	flip(t, path, "the voters", rand.New(rand.NewPCG(1, 1)))
 	if err := b.Commit(Position{Index: 2, Term: 1}, true); !errors.Is(err, ErrChanged) {
 		t.Errorf("the commit returns %v", err)
+	}
+}
+
+// An empty bucket adds nothing to a checksum, but the first write to it would fail.
+func TestVerificationFindsRenamedEmptyBucket(t *testing.T) {
+	path := newPath(t)
+	b := must.Get(Open(path, Options{Member: 1, NoSync: true}))(t)
+	defer b.Close() //nolint:errcheck // may repeat the damage
+	must.OK(t, b.Commit(Position{Index: 1, Term: 1}, true))
+	verify := func() error {
+		image := must.Get(b.Image())(t)
+		return errors.Join(image.VerifyWith(t.Context(), Sweep{}), image.Close())
+	}
+	must.OK(t, verify())
+	f := must.Get(os.OpenFile(path, os.O_WRONLY, 0))(t)
+	must.Get(f.Write(bytes.ReplaceAll(must.Get(os.ReadFile(path))(t), []byte("alarm"), []byte("alarl"))))(t)
+	must.OK(t, f.Close())
+	if err := verify(); !errors.Is(err, ErrChanged) {
+		t.Errorf("the verification returns %v", err)
 	}
 }
 

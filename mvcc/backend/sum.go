@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
 // ErrChanged is wrapped by the error of [Snapshot.VerifyWith] for a file with other contents than were written to it.
@@ -165,7 +167,18 @@ func (s *Snapshot) compare(ctx context.Context, hooks Sweep) (err error) {
 		}
 	}
 	_, _, err = readSeal(found.meta, found.sums.tables)
-	return cmp.Or(found.sums.all.compare(s.sum), err)
+	return cmp.Or(found.sums.all.compare(s.sum), err, pages.Guard(s.checkBuckets))
+}
+
+// checkBuckets finds a changed name of an empty bucket, which no checksum shows. Only a file that was opened for writing
+// has all buckets.
+func (s *Snapshot) checkBuckets() error {
+	for _, name := range bucketNames {
+		if _, err := pages.OfTx(s.tx, nil).Paths(name); err != nil && !s.backend.o.ReadOnly {
+			return err
+		}
+	}
+	return nil
 }
 
 // Image is like Snapshot, but does not call OnSnapshot. It is for [Snapshot.VerifyWith].
