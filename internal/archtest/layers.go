@@ -27,6 +27,7 @@ var layers = []layer{
 	{"internal/disk/fstab", 1, "whether the volume of a directory is mounted"},
 	{"internal/base/period", 1, "when a periodic job is due, and the record of its last run"},
 	{"api", 1, "messages, services and errors that all other packages share"},
+	{"internal/base/groupkeys", 1, "the keys of a group of instances, and what they mean"},
 	{"internal/base/batch", 2, "what clients and members share about batches of calls"},
 	{"internal/secret/credfiles", 2, "writes the file with the secrets, and folders with credentials"},
 	{"internal/base/connshare", 2, "divides the connections of a member among its clients"},
@@ -117,6 +118,7 @@ var alsoAllowed = []edge{
 	{from: []string{"internal/test"}, to: []string{"internal/test"}, why: "the tools of tests build on each other"},
 	{from: []string{"server/internal/boot"}, to: []string{"server/founding", "server/membership"}, exact: true, why: "a new member founds or joins its cluster"},
 	{from: []string{"server/internal/admission"}, to: []string{"server/founding", "server/membership", "server/internal/boot", "server/internal/replica"}, exact: true, why: "a member asks the addresses of --join, and describes its files, data and members"},
+	{from: []string{"internal/base/groupkeys"}, to: []string{"api/kvpb"}, why: "a group is read from its pairs"},
 	{from: []string{"console"}, to: []string{"internal/operator/console"}, why: "other programs cannot import an internal package"},
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
@@ -142,7 +144,7 @@ var never = []edge{
 // only are packages that may import no packages of the product except these.
 var only = []edge{
 	{from: []string{"pkg"}, to: []string{"pkg"}, why: "pkg does not depend on coordd, so other programs can use it"},
-	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/period", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
+	{from: []string{"client"}, to: []string{"api", "pkg", "client", "internal/base/batch", "internal/base/groupkeys", "internal/base/period", "internal/base/wakeup", "internal/secret"}, why: "the client imports only api, pkg and a few small internal packages, so that programs with a client do not link a server"},
 }
 
 // foreign are prefixes of modules that the root module must not import, with the reason.
