@@ -243,6 +243,9 @@ func WithoutBatches() Option {
 	return func(o *options) error { o.noBatches = true; return nil }
 }
 
+// Logger returns the logger of [WithLogger], or one that discards everything.
+func (c *Client) Logger() *zap.Logger { return c.opts.log }
+
 // WithLogger sets the logger for messages about endpoints and streams, such as a warning while no endpoint
 // can be reached. By default the client logs nothing.
 func WithLogger(log *zap.Logger) Option {

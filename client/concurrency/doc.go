@@ -43,8 +43,9 @@
 // [OncePer] has the rules for the rhythm of a job, which the command coordd lock --once-per shares. They have these
 // consequences:
 //
-//   - A run, or its repetition, that is over half a period late sets a new rhythm. The next run of cron can be
-//     skipped.
+//   - A run that is over half a period late sets a new rhythm. The next run of cron can be skipped.
+//   - The repetition of a failed run does not replace the next run, unless it starts in the last eighth of the
+//     period. If it starts in the eighth before that, it delays [Every] by up to an eighth.
 //   - If a run outlasts the period, the callers that waited for it skip theirs. With --try, they do not pile up.
 //   - If cron fires more often, the job runs once per period on average.
 //   - A run soon after a long outage or a restore of the cluster can be skipped.
@@ -68,7 +69,7 @@
 //
 // The owner keys of n/x are below n/ too, but do not belong to the queue of n. Etcd's clients do
 // count them, so do not use n/x where etcd's clients use n. Any other key below n/ counts as an
-// owner key.
+// owner key, and blocks the queue. A waiter names such a key to [WithReport] after two seconds.
 //
 // A waiter watches the closest older key that it has to wait for, so one release wakes one waiter.
 // It also watches its own key, so it fails as soon as its lease ends. A waiter that gives up
@@ -115,6 +116,6 @@
 //
 // Each session has one goroutine, and another one for each owner key that could not be deleted after
 // an error. They end with the session. A waiter of a Mutex or an Election
-// has one goroutine, and so does each context of WhileHeld and WhileLeader. No lock of this package
-// is held during a call to a server, and no two are held together.
+// has one goroutine, and so does each context of WhileHeld and WhileLeader. A long wait has another one if
+// problems are reported. No mutex of this package is held during a call to a server, and no two are held together.
 package concurrency

@@ -33,6 +33,8 @@ var (
 	// get it together with ErrSessionExpired. If the lease still exists, the session can be used
 	// again.
 	ErrLost = errors.New("concurrency: owner key was deleted, so the lock or leadership is lost")
+	// ErrJobTimeout means that the run of a job has lasted longer than [WithJobTimeout] allows.
+	ErrJobTimeout = errors.New("the run has exceeded its timeout")
 	// ErrMixedLimits is returned when a semaphore is in use with another limit.
 	ErrMixedLimits error = errs.ErrMixedLimits
 	// ErrNotLeader is returned when the session does not lead the election.

@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"sync"
 	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/internal/base/period"
 )
-
-// maxErrorText is the number of bytes of an error that the record of a run keeps.
-const maxErrorText = 256
 
 // job is a function that runs once per period. Package period describes the rule and the keys.
 type job struct {
@@ -58,46 +56,89 @@ func (j job) offer(held context.Context, k *ownerKey) (turn, error) {
 	if waited && last.State == period.Succeeded && !j.Loops {
 		return turn{}, nil
 	}
-	due, wait := j.Decide(last.Record, last.resting, last.now)
-	if wait == 0 {
-		return j.run(held, last, due)
+	j.TTL = k.s.ttl
+	abandoned := last.State == period.Started
+	if abandoned {
+		last.Abandon(last.now)
 	}
-	if j.Polls(last.Record, last.now) {
+	due, wait := j.Decide(last.Record, last.resting, last.now)
+	switch {
+	case wait == 0:
+		return j.run(held, last, due)
+	case abandoned:
+		k.s.report.send(fmt.Errorf("the job %q pauses for %v: %q has crashed or lost the lock during a run",
+			last.name, j.Pause(last.Record), last.Holder))
+		err = last.write(held)
+	case j.Polls(last.Record, last.now):
 		last.Polled = true
 		err = last.write(held)
 	}
 	return turn{again: time.Now().Add(wait)}, err
 }
 
-// run calls the function, and records its start and its end.
-func (j job) run(held context.Context, r *lastRun, due time.Time) (turn, error) {
+// run calls the function, and records its start and its end. After a panic, the run remains started.
+func (j job) run(held context.Context, r *lastRun, due time.Time) (t turn, err error) {
 	s, begin := r.owner.s, time.Now()
-	r.Record = period.Record{
-		State: period.Started, Holder: s.name, Token: r.owner.rev, PeriodMs: j.Period.Milliseconds(), Due: due, Start: r.now,
-	}
+	r.Begin(period.Record{
+		Holder: s.name, Token: r.owner.rev, PeriodMs: j.Period.Milliseconds(), Due: due, Start: r.now,
+		LimitMs: s.jobTimeout.Milliseconds(),
+	})
 	if err := r.write(held); err != nil {
 		return turn{}, err
 	}
-	t := turn{ran: true, failure: j.f(held)}
-	if j.Loops && t.failure != nil && held.Err() != nil {
-		return t, nil // a recorded failure would make the other processes pause
+	var once sync.Once
+	end := func(failure error) { once.Do(func() { t, err = j.end(held, r, begin, failure) }) }
+	if s.jobTimeout == 0 {
+		end(j.f(held))
+		return t, err
 	}
-	r.TookMs = time.Since(begin).Milliseconds()
+	timeout := fmt.Errorf("%w of %v", ErrJobTimeout, s.jobTimeout)
+	ctx, cancel := context.WithTimeoutCause(held, s.jobTimeout, timeout)
+	defer cancel()
+	if s.singleUse { // otherwise the lock is the caller's
+		defer after(max(s.jobTimeout, s.jobTimeout+s.ttl), func() { // the sum can overflow
+			end(timeout)
+			attempt.End(held, s)
+			s.report.send(fmt.Errorf("the job %q has not returned, and has lost its lock: %w", r.name, timeout))
+		})()
+	}
+	failure := j.f(ctx)
+	switch {
+	case context.Cause(ctx) != timeout || errors.Is(failure, ErrJobTimeout):
+	case failure == nil:
+		failure = timeout
+	default:
+		failure = fmt.Errorf("%w: %w", timeout, failure)
+	}
+	end(failure)
+	return t, err
+}
 
-	// Work that ends during a shutdown is recorded, too.
-	ctx, cancel := s.Bind(context.WithoutCancel(held))
-	defer cancel(nil)
-	defer context.AfterFunc(held, func() { time.AfterFunc(cleanupTime, func() { cancel(context.Cause(held)) }) })()
-	var rest []client.Op
-	if t.failure == nil {
-		r.State, rest = period.Succeeded, r.rest(ctx)
-	} else {
-		text := t.failure.Error()
-		r.State, r.Error = period.Failed, strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+// end records the end of a run, also during a shutdown.
+func (j job) end(held context.Context, r *lastRun, begin time.Time, failure error) (turn, error) {
+	r.TookMs = time.Since(begin).Milliseconds()
+	stopped := j.Loops && failure != nil && held.Err() != nil && !errors.Is(failure, ErrJobTimeout)
+	patience := cleanupTime
+	if stopped {
+		patience = minCleanup // without the record, the others only pause
 	}
+	ctx, cancel := r.owner.s.Bind(context.WithoutCancel(held))
+	defer cancel(nil)
+	defer context.AfterFunc(held, func() { time.AfterFunc(patience, func() { cancel(context.Cause(held)) }) })()
+	var rest []client.Op
+	switch {
+	case stopped:
+		r.State = period.Stopped
+	case failure == nil:
+		r.Succeed()
+		rest = r.rest(ctx)
+	default:
+		r.Fail(failure)
+	}
+	t := turn{ran: true, failure: failure}
 	if err := r.write(ctx, rest...); err != nil {
 		return t, fmt.Errorf("concurrency: cannot record the end of the run, so it may be repeated: %w", err)
 	}
-	t.again = begin.Add(r.Next(j.Period).Sub(r.Start))
+	t.again = begin.Add(j.Return(r.Record))
 	return t, nil
 }

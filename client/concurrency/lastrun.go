@@ -101,7 +101,7 @@ func (r *lastRun) write(ctx context.Context, optional ...client.Op) error {
 // rest returns the operation that writes the rest key, or none if no lease of that length is available.
 // The key only matters if a clock jumps, so its absence must not make a run fail.
 func (r *lastRun) rest(ctx context.Context) []client.Op {
-	ttl := int64((period.Rest(r.Period()) - r.Took()) / time.Second)
+	ttl := int64((r.Rest() - r.Took()) / time.Second)
 	if ttl <= 0 {
 		return nil
 	}

@@ -2,16 +2,27 @@ package concurrency
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/internal/ended"
+	"github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // limitPause is the time between the attempts of Every while the cluster is at a limit.
 const limitPause = 5 * time.Second
+
+// WithJobTimeout limits each run of [Every] and [OncePer]. It has no effect on other functions. After the timeout, the
+// context of the run ends, and the run fails with [ErrJobTimeout]. The default, 0, sets no limit.
+//
+// If the run has not returned one TTL later, it loses its lock, so that another process can repeat it. Go cannot end
+// it, so its writes need [Holds]. Its own process starts no further run until it returns.
+func WithJobTimeout(d time.Duration) SessionOption {
+	return func(c *sessionConfig) { c.jobTimeout = max(d, 0) }
+}
 
 // OncePer calls f under the lock with a name, unless a run has succeeded in this period. It is for
 // programs that a scheduler such as cron starts on several machines. It reports whether it has called
@@ -19,15 +30,19 @@ const limitPause = 5 * time.Second
 //
 // The first run sets the rhythm, by the clock of the cluster's leader. The next run is due one period
 // later, and may start an eighth of a period early. A run that is late by more than half a period
-// sets a new rhythm. Missed periods are not made up. The period must be at least a second. With etcd,
-// or below format level 4, the clocks of the callers count.
+// sets a new rhythm, unless it repeats a failed one. Missed periods are not made up. The period must be at
+// least a second. The leader's times are up to a second old, so with a period below 10 s, a punctual caller
+// can seem too early. With etcd, or below format level 4, the clocks of the callers count.
 //
 // A run succeeds if f returns nil and the lock is still held. Otherwise OncePer returns an error, and
 // the next caller repeats the run, so f must tolerate that. OncePer waits while another process runs
 // the job, and takes over unless that run succeeds. If no server can be reached, it tries until ctx ends.
+// A run that hangs blocks all others, so set [WithJobTimeout].
 //
-// The key name + ".last-run" describes the last run, with the text of its error. Deleting it makes the
-// job due. The user needs permission to read and write all keys that begin with the name. A key without
+// The key name + ".last-run" describes the last run, with the text of its error, the time of the
+// last success and the number of failures since. Deleting it makes the job due.
+//
+// The user needs permission to read and write all keys that begin with the name. A key without
 // a lease below name + "/", such as the record of another job, would block the lock, and is an error.
 func OncePer(ctx context.Context, c *client.Client, name string, period time.Duration, f func(ctx context.Context) error, opts ...SessionOption) (ran bool, err error) {
 	j, err := newJob(period, f)
@@ -46,10 +61,14 @@ func OncePer(ctx context.Context, c *client.Client, name string, period time.Dur
 // Every calls f once per period in one of the processes that call Every with the same name. The first
 // run starts at once. The rules are those of [OncePer], but a run starts at most a second early.
 //
-// An error of f does not end Every, so f should log it. The run is repeated after an eighth of the
-// period. If a process dies during a run, another one repeats the run after the TTL of the session.
-// If f fails after ctx has ended, another one repeats it at once. A run that lasts longer than the
-// period delays the next one. Every waits while the cluster is unreachable or full.
+// An error of f does not end Every, but goes to [WithReport]. The run is repeated after an eighth of the
+// period, preferably by another process. If f fails after ctx has ended, another process repeats the run at
+// once. A run that lasts longer than the period delays the next one, so set [WithJobTimeout]. Every waits
+// while the cluster is unreachable or full.
+//
+// Every does not recover from a panic of f. If a process dies or loses the lock during a run, the others pause
+// for the TTL of the session once the lock is free. So a bug in f does not end all processes together. The pause
+// doubles with each further such run, up to ten minutes, or an eighth of the period if that is longer.
 //
 // Every returns the cause of ctx, an error that wraps client.ErrClosed, or an error that another attempt
 // cannot change, such as a missing permission.
@@ -61,8 +80,12 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 	j.Loops = true
 	ctx, done := attempt.Track(ctx, c, ErrSessionClosed)
 	defer done()
+	report := newSessionConfig(c, opts).report
 	for {
 		t, err := j.lockAndOffer(ctx, c, name, opts)
+		if t.failure != nil && ctx.Err() == nil {
+			report.send(fmt.Errorf("the job %q has failed: %w", name, t.failure))
+		}
 		switch {
 		case attempt.AtLimit(err) && t.ran: // the end is not recorded, so the job is still due
 			t.again = time.Now().Add(period)
@@ -71,6 +94,9 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 		case err != nil && !mayPass(err) && ctx.Err() == nil:
 			return err
 		}
+		if err != nil && ctx.Err() == nil {
+			report.send(fmt.Errorf("the job %q tries again: %w", name, err))
+		}
 		if backoff.Sleep(ctx, time.Until(t.again)) != nil {
 			return context.Cause(ctx)
 		}
@@ -78,7 +104,7 @@ func Every(ctx context.Context, c *client.Client, name string, period time.Durat
 }
 
 // OncePer is like the function [OncePer], for a caller that has just acquired m, for example with
-// TryLock. It does not release the lock. It returns ErrNotHeld if the lock is not held.
+// TryLock. It never releases the lock, not even after a timeout. It returns ErrNotHeld if the lock is not held.
 func (m *Mutex) OncePer(ctx context.Context, period time.Duration, f func(ctx context.Context) error) (ran bool, err error) {
 	j, err := newJob(period, f)
 	if err != nil {
@@ -108,7 +134,10 @@ func (j job) lockAndOffer(ctx context.Context, c *client.Client, name string, op
 		m = NewMutex(s, name)
 		return &m.holder, m.Lock(ctx)
 	}
+	endWait := after(j.Period, func() { newSessionConfig(c, opts).report.send(period.LongWait(name, j.Period)) })
+	defer endWait()
 	offer := func(held context.Context) (err error) {
+		endWait()
 		t, err = j.offer(held, m.current())
 		return err
 	}

@@ -25,7 +25,10 @@ import (
 )
 
 // jobFaults are what happens to the first run of a minute.
-var jobFaults = []string{"none", "error", "kill", "short pause", "long pause", "partition", "clock ahead", "clock behind"}
+var jobFaults = []string{"none", "error", "kill", "short pause", "long pause", "partition", "clock ahead", "clock behind", "panic", "hang", "bad host"}
+
+// errPanic makes a run panic.
+var errPanic = errors.New("panic")
 
 // wrongClock is a connection to a cluster whose clock differs from the local one.
 type wrongClock struct {
@@ -64,20 +67,32 @@ func (h *jobHosts) process(ctx context.Context, host int) {
 	conn := &flaky{ClientConnInterface: wrongClock{h.cluster.Node(host).Conn(), &h.aheadMs}}
 	c := fresh(h.t, conn)
 	defer c.Close()
+	defer func() {
+		if p := recover(); p != nil && p != errPanic {
+			panic(p)
+		} else if p != nil && h.loops {
+			h.process(ctx, host) // a restart
+		}
+	}()
+	timeout := concurrency.WithJobTimeout(5 * time.Second)
 	f := func(held context.Context) error {
 		r := jobRun{host, held, func() { conn.refuse.Store(true); _ = c.Close() }, make(chan error, 1)}
 		select {
 		case h.runs <- r:
-			return <-r.result
+			err := <-r.result
+			if err == errPanic {
+				panic(err)
+			}
+			return err
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 	if !h.loops {
-		if ran, err := concurrency.OncePer(ctx, c, "j", time.Minute, f); err != nil && !ran {
+		if ran, err := concurrency.OncePer(ctx, c, "j", time.Minute, f, timeout); err != nil && !ran {
 			h.t.Errorf("OncePer has given up: %v", err)
 		}
-	} else if err := concurrency.Every(ctx, c, "j", time.Minute, f); ctx.Err() == nil && !conn.refuse.Load() {
+	} else if err := concurrency.Every(ctx, c, "j", time.Minute, f, timeout); ctx.Err() == nil && !conn.refuse.Load() {
 		h.t.Errorf("Every has given up: %v", err)
 	}
 }
@@ -88,8 +103,12 @@ func (h *jobHosts) strike(r jobRun, fault string) (counts bool) {
 	var lasts time.Duration
 	defer func() { time.AfterFunc(lasts, func() { r.result <- result }) }()
 	switch fault {
-	case "error":
+	case "error", "bad host":
 		result = errors.New("failed")
+	case "panic":
+		result = errPanic
+	case "hang":
+		lasts = 45 * time.Second
 	case "kill":
 		r.kill()
 	case "partition":
@@ -114,14 +133,25 @@ func (h *jobHosts) strike(r jobRun, fault string) (counts bool) {
 	return false
 }
 
+// pause returns the time for which loops pause after a fault that frees the lock only when its lease expires.
+func (h *jobHosts) pause(fault string) time.Duration {
+	if h.loops && (fault == "kill" || fault == "partition") {
+		return concurrency.DefaultTTL
+	}
+	return 0
+}
+
 // minute serves the runs of one minute, and checks that exactly one counts and is recorded.
 func (h *jobHosts) minute(fault string) {
 	var counted []int64
 	begin := time.Now().Add(time.Duration(h.aheadMs.Load()) * time.Millisecond)
 	heal, end := time.After(35*time.Second), time.After(time.Minute)
-	for next := fault; end != nil; {
+	for next, bad := fault, -1; end != nil; {
 		select {
 		case r := <-h.runs:
+			if next == "bad host" || r.host == bad {
+				next, bad = "bad host", r.host
+			}
 			if h.strike(r, next) {
 				counted = append(counted, concurrency.Token(r.ctx))
 			}
@@ -138,7 +168,7 @@ func (h *jobHosts) minute(fault string) {
 	must.OK(h.t, err)
 	last, err := period.Parse(resp.Kvs[0].Value)
 	must.OK(h.t, err)
-	if len(counted) != 1 || last.Token != counted[0] || last.State != period.Succeeded || last.Start.Sub(begin).Abs() > 35*time.Second {
+	if len(counted) != 1 || last.Token != counted[0] || last.State != period.Succeeded || last.Start.Sub(begin).Abs() > 35*time.Second+h.pause(fault) {
 		h.t.Fatalf("fault %q at %v: the runs %v count, and the record is %+v", fault, begin, counted, last)
 	}
 }

@@ -78,10 +78,16 @@ func (q *queue) acquire(ctx context.Context, value string, try bool) (*ownerKey,
 	bound, cancel := q.s.Bind(ctx)
 	defer cancel(nil)
 	k := &ownerKey{s: q.s, slot: sl, key: q.key}
+	kind := "lock"
+	if q.election {
+		kind = "election"
+	}
+	searched := q.s.searchObstacles(bound, kind, q.prefix)
 	held, err := q.enqueue(bound, k, value, try)
 	if err == nil && !held {
 		err = q.wait(bound, k, try)
 	}
+	searched(err)
 	if err != nil {
 		q.s.cleanUp(ctx, sl, k.remove)
 		return nil, causeOr(bound, err)

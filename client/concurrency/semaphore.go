@@ -65,7 +65,9 @@ func (m *Semaphore) lock(ctx context.Context, h *holder, try bool) error {
 	}
 	bound, cancel := m.s.Bind(ctx)
 	defer cancel(nil)
+	searched := m.s.searchObstacles(bound, "lock", string(m.request.Name)+"/")
 	k, err := m.acquire(bound, sl, try)
+	searched(err)
 	if err == nil {
 		h.set(k)
 		return nil

@@ -34,6 +34,20 @@ type sessionConfig struct {
 	lease client.LeaseID
 	name  string
 	life  context.Context
+
+	report     reporter
+	jobTimeout time.Duration
+}
+
+func newSessionConfig(c *client.Client, opts []SessionOption) sessionConfig {
+	cfg := sessionConfig{ttl: DefaultTTL, name: processName(), life: context.Background()}
+	for _, o := range opts {
+		o(&cfg)
+	}
+	if cfg.report == nil {
+		cfg.report = logReporter(c.Logger())
+	}
+	return cfg
 }
 
 // WithTTL sets the time to live of the session's lease, rounded up to seconds. The default is
@@ -85,18 +99,19 @@ type Session struct {
 	// singleUse means that the lease is revoked after the first failed call, which deletes its keys.
 	singleUse bool
 	slots     slots
+
+	report     reporter
+	obstacles  obstacles
+	jobTimeout time.Duration // 0 for none
 }
 
 // NewSession starts a session. The context only bounds the call. NewSession returns the errors of
 // [client.Client.Grant], or errs.ErrLeaseNotFound if the lease of [WithLease] does not exist.
 func NewSession(ctx context.Context, c *client.Client, opts ...SessionOption) (*Session, error) {
-	cfg := sessionConfig{ttl: DefaultTTL, name: processName(), life: context.Background()}
-	for _, o := range opts {
-		o(&cfg)
-	}
+	cfg := newSessionConfig(c, opts)
 	s := &Session{
 		c: c, id: cfg.lease, name: cfg.name, adopted: cfg.lease != 0, ended: make(chan struct{}),
-		slots: slots{byKey: map[string]*slot{}},
+		slots: slots{byKey: map[string]*slot{}}, report: cfg.report, jobTimeout: cfg.jobTimeout,
 	}
 	start := time.Now() // before the grant, so that the lease does not end earlier than the session expects
 	remaining, err := s.openLease(ctx, cfg.ttl, cfg.name)

@@ -15,24 +15,36 @@
 //	late by up to half a period           unchanged, so that a late run does not displace the next
 //	later                                 now: missed periods are not made up
 //
-// A run that has failed or has not ended leaves the job due.
+// A run without success leaves the job due. A run that follows it is a repetition until a period, less the slack, has
+// passed since the first attempt. A repetition keeps the due time, however late it is, so it displaces no other run.
+//
+// # Pauses
+//
+// Callers that loop pause for the slack after a failure. An abandoned run may have ended its process, and with it an
+// embedded member. So they pause for the TTL of their session then, and twice as long after each further one. That
+// gives the process time to return before the job ends the next. Other callers never pause.
 //
 // # Clocks
 //
 // Times are those of the cluster's leader, so the clocks of callers only decide when they call. The
 // leader's clock can be wrong, too. A record from the future therefore does not block the job. And
 // after a success, the rest key blocks the job until a quarter of a period after the start. That key
-// has a lease, which depends on no wall clock. The rule alone keeps three eighths between starts.
+// has a lease, which depends on no wall clock. The rule alone keeps three eighths between starts. After a
+// late repetition, both keep only the slack.
+//
+// The leader's times are up to [Min] old. That can delay a loop, but costs it no run. Other callers need a slack above
+// Min, or they seem to be too early.
 //
 // # Keys
 //
 // The keys are beside the queue of the lock, because all clients wait for any key within it. They
 // begin with the name of the lock, so that the permissions and the quota of its prefix apply.
+//
+// Release 0.5 treats unknown states as Started, and drops unknown fields. So its runs reset the counts of failures.
 package period
 
 import (
-	"encoding/json"
-	"errors"
+	"fmt"
 	"time"
 )
 
@@ -48,68 +60,40 @@ const Min = time.Second
 // slackOf returns the time by which a caller may be early.
 func slackOf(period time.Duration) time.Duration { return period / 8 }
 
-// Rest returns the time from the start of a successful run until its rest key expires.
-func Rest(period time.Duration) time.Duration { return period / 4 }
-
-// State is the progress of a run.
-type State string
-
-// The states of a run.
-const (
-	Started   State = "started" // still runs, or has lost the lock
-	Succeeded State = "succeeded"
-	Failed    State = "failed"
-)
-
-// Record describes the last run of a job. It is stored as JSON. The zero value stands for no run.
-type Record struct {
-	State    State     `json:"state"`
-	Error    string    `json:"error,omitempty"`
-	Holder   string    `json:"holder"` // name of the session
-	Token    int64     `json:"token,string"`
-	PeriodMs int64     `json:"period_ms"`
-	Due      time.Time `json:"due"`
-	Start    time.Time `json:"start"`
-	TookMs   int64     `json:"took_ms"`
-	// Polled means that a caller came between this run and the next.
-	Polled bool `json:"polled,omitempty"`
-}
-
-// maxRecord is the maximum size of a record in bytes. It bounds lists of jobs.
-const maxRecord = 8 << 10
-
-// Parse returns the record in the value of a key.
-func Parse(value []byte) (Record, error) {
-	var r Record
-	if len(value) > maxRecord || json.Unmarshal(value, &r) != nil || r.State == "" || r.PeriodMs <= 0 || r.Start.IsZero() {
-		return Record{}, errors.New("the value is not the record of a run")
-	}
-	return r, nil
-}
-
-// Period returns the period with which the run was started.
-func (r Record) Period() time.Duration { return time.Duration(r.PeriodMs) * time.Millisecond }
-
-// Took returns the duration of a run that has ended.
-func (r Record) Took() time.Duration { return time.Duration(r.TookMs) * time.Millisecond }
-
-// Next returns the due time of the run after r.
-func (r Record) Next(period time.Duration) time.Time {
-	due := r.Due
-	if period != r.Period() { // the slack of the old period may be many new periods
-		due = r.Start
-	}
-	if r.State != Succeeded {
-		return due
-	}
-	return due.Add(period)
-}
-
 // Caller is a process that offers to run a job.
 type Caller struct {
 	Period time.Duration
 	// Loops means that the caller can return at any time, so it needs almost no slack.
 	Loops bool
+	TTL   time.Duration // of its session
+}
+
+// longPause bounds the pause after abandoned runs, unless the slack is longer. It exceeds the five minutes for which
+// Kubernetes delays the restart of a crashing container.
+const longPause = 10 * time.Minute
+
+// Pause returns the time from the end of a run without success until the caller may repeat it.
+func (c Caller) Pause(last Record) time.Duration {
+	switch {
+	case c.Loops && last.State == Failed:
+		return slackOf(c.Period)
+	case c.Loops && last.State == Abandoned:
+		pause, limit := c.TTL, max(longPause, slackOf(c.Period))
+		for n := 1; n < last.Crashes && 0 < pause && pause < limit; n++ {
+			pause *= 2
+		}
+		return min(pause, limit)
+	}
+	return 0
+}
+
+// Return returns the time from the start of the caller's own run until its next call. After a failure it comes a
+// little after the others, because the cause may lie in its process.
+func (c Caller) Return(own Record) time.Duration {
+	if pause := c.Pause(own); pause > 0 {
+		return own.Took() + pause + min(pause/2, 2*Min)
+	}
+	return own.Next(c.Period).Sub(own.Start)
 }
 
 // Decide returns the due time of a run that starts now. If no run may start, it returns a positive
@@ -117,19 +101,23 @@ type Caller struct {
 func (c Caller) Decide(last Record, resting bool, now time.Time) (due time.Time, wait time.Duration) {
 	slack, next := slackOf(c.Period), last.Next(c.Period)
 	early, allowed := next.Sub(now), slack
+	late := c.Period / 2
 	if c.Loops {
-		allowed = min(slack, Min)
+		allowed, late = min(slack, Min), max(late, Min+slack)
 	}
 	fromFuture := last.Start.Sub(now) > slack
-	retry := last.Start.Add(last.Took() + slack).Sub(now)
+	pause := c.Pause(last)
+	retry := last.Start.Add(last.Took() + pause).Sub(now)
 	switch {
 	case last.State == Succeeded && early > allowed && !fromFuture:
 		return time.Time{}, early
 	case last.State == Succeeded && resting && last.Period() == c.Period:
 		return time.Time{}, slack
-	case last.State == Failed && c.Loops && retry > 0 && !fromFuture:
-		return time.Time{}, slack
-	case early > slack || early < -c.Period/2:
+	case pause > 0 && retry > 0 && retry <= 2*pause+Min: // with more, the clock has jumped back
+		return time.Time{}, min(max(retry, Min/4), pause, c.Period)
+	case last.State != Succeeded && early <= slack && now.Sub(last.firstStart()) < c.Period-slack:
+		return next, 0
+	case early > slack || early < -late:
 		return now, 0
 	}
 	// Callers that come during a long run cannot set Polled.
@@ -145,4 +133,10 @@ func (c Caller) Decide(last Record, resting bool, now time.Time) (due time.Time,
 func (c Caller) Polls(last Record, now time.Time) bool {
 	slack := slackOf(c.Period)
 	return !c.Loops && !last.Polled && now.Sub(last.Start) > slack && last.Next(c.Period).Sub(now) > 2*slack
+}
+
+// LongWait returns the warning of a caller that has waited for the lock of a job for a whole period.
+func LongWait(name string, period time.Duration) error {
+	return fmt.Errorf("the job %q has waited for its lock for more than its period of %v: "+
+		"a run may hang, or the cluster is unreachable; `coordd locks` shows the holder", name, period)
 }

@@ -1,6 +1,7 @@
 package period
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,20 +16,27 @@ const day = 24 * time.Hour
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// job is a job whose runs succeed.
+// job is a job whose runs succeed, unless fails is set.
 type job struct {
 	Caller
 	took time.Duration
 	last Record
 	runs int
+
+	fails bool
 }
 
 func (j *job) call(now time.Time) {
 	if now.Before(j.last.Start.Add(j.took)) {
 		return // the lock is held
 	}
-	if due, wait := j.Decide(j.last, false, now); wait == 0 {
-		j.last = Record{State: Succeeded, PeriodMs: j.Period.Milliseconds(), Due: due, Start: now, TookMs: j.took.Milliseconds()}
+	if due, wait := j.Decide(j.last, now.Sub(j.last.Start) < j.last.Rest(), now); wait == 0 {
+		j.last.Begin(Record{PeriodMs: j.Period.Milliseconds(), Due: due, Start: now, TookMs: j.took.Milliseconds()})
+		if j.fails {
+			j.last.Fail(errors.New("failed"))
+		} else {
+			j.last.Succeed()
+		}
 		j.runs++
 	} else if j.Polls(j.last, now) {
 		j.last.Polled = true
@@ -74,6 +82,51 @@ func TestCron(t *testing.T) {
 	}
 }
 
+// Repetitions by hand cost no night its run, also if an earlier run by hand has set the rhythm.
+func TestRepetitionKeepsTheNextRun(t *testing.T) {
+	for first := 25 * time.Hour; first < 2*day; first += time.Hour {
+		for at := 10 * time.Minute; at < 21*time.Hour; at += 10 * time.Minute {
+			j := job{Caller: Caller{Period: day}}
+			want := func(when time.Duration, fails bool, runs int) {
+				t.Helper()
+				j.fails, j.runs = fails, 0
+				j.call(epoch.Add(when))
+				j.call(epoch.Add(when + time.Minute))
+				if j.runs != runs {
+					t.Fatalf("first run at -%v, repeated at %v: %d runs at %v, after %+v", first, at, j.runs, when, j.last)
+				}
+			}
+			want(-first, false, 1)
+			want(0, true, 2)
+			want(at/2, true, 2)
+			want(at, false, 1)
+			for night := day; night < 4*day; night += day {
+				want(night, false, 1)
+			}
+		}
+	}
+}
+
+func TestPause(t *testing.T) {
+	for _, c := range []struct {
+		period  time.Duration
+		crashes int
+		want    time.Duration
+	}{{day, 1, 10 * time.Second}, {time.Second, 3, 40 * time.Second}, {time.Second, 1 << 30, longPause}, {day, 100, 3 * time.Hour}} {
+		caller := Caller{Period: c.period, Loops: true, TTL: 10 * time.Second}
+		last := Record{State: Abandoned, Crashes: c.crashes, PeriodMs: c.period.Milliseconds(), Due: epoch, Start: epoch}
+		for at, pauses := range map[time.Duration]bool{0: true, c.want - time.Millisecond: true, c.want: false, -day: false} {
+			if _, wait := caller.Decide(last, false, epoch.Add(at)); wait > 0 != pauses {
+				t.Errorf("%+v: at %v, it waits for %v", c, at, wait)
+			}
+		}
+		caller.Loops = false
+		if _, wait := caller.Decide(last, false, epoch); wait != 0 {
+			t.Errorf("%+v: a caller from cron waits for %v", c, wait)
+		}
+	}
+}
+
 func TestFrequentCallers(t *testing.T) {
 	for _, step := range []time.Duration{time.Minute, 5 * time.Minute, 7 * time.Minute, 30 * time.Minute} {
 		for _, took := range []time.Duration{0, 20 * time.Minute, 53 * time.Minute} {
@@ -104,7 +157,7 @@ func TestDecide(t *testing.T) {
 		{"late", daily, Succeeded, false, 34 * h, day, 0},
 		{"missed periods", daily, Succeeded, false, 100 * h, 100 * h, 0},
 		{"failed", daily, Failed, true, h, 0, 0},
-		{"failed loop", loop, Failed, false, h, 0, 3 * h},
+		{"failed loop", loop, Failed, false, h, 0, h},
 		{"crashed", loop, Started, false, h, 0, 0},
 		{"shorter period", Caller{Period: time.Minute}, Succeeded, true, time.Minute - h, time.Minute - h, 0},
 		{"longer period", Caller{Period: 2 * day}, Succeeded, false, day, 0, 23 * h},

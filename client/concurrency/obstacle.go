@@ -1,0 +1,75 @@
+package concurrency
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/pkg/backoff"
+)
+
+// An obstacle is a key that a session has to wait for, but that is no owner key, such as shop/config for the lock shop.
+// Each search sorts the queue on the server, so searches are rare.
+const (
+	firstSearch    = 2 * time.Second // the wait before the first search, and the timeout of a search for TryLock
+	searchInterval = 5 * time.Minute
+)
+
+// obstacles is what a session remembers of its searches.
+type obstacles struct {
+	reported atomic.Int64 // create revision of the last reported key
+	tried    atomic.Int64 // number of the interval of the last search for TryLock
+}
+
+// searchObstacles reports obstacles while the session acquires a lock or an election, as kind says. The caller must pass
+// the result of the acquisition to done.
+func (s *Session) searchObstacles(ctx context.Context, kind, prefix string) (done func(error)) {
+	if s.report == nil {
+		return func(error) {}
+	}
+	waiting, cancel := context.WithCancel(ctx)
+	stop := after(firstSearch, func() {
+		for waiting.Err() == nil {
+			s.reportObstacle(waiting, kind, prefix)
+			_ = backoff.Sleep(waiting, searchInterval)
+		}
+	})
+	return func(err error) {
+		cancel()
+		stop()
+		interval := time.Now().UnixNano() / int64(searchInterval)
+		if errors.Is(err, ErrLocked) && s.obstacles.tried.Swap(interval) != interval {
+			ctx, cancel := context.WithTimeout(ctx, firstSearch)
+			defer cancel()
+			s.reportObstacle(ctx, kind, prefix)
+		}
+	}
+}
+
+// reportObstacle reports the oldest obstacle among the first keys of a queue, unless it was the last one reported.
+// It leaves errors to the call that waits.
+func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
+	readPage := func(from, limit int64) (*rpcpb.RangeResponse, error) {
+		return s.c.Get(ctx, prefix, client.WithPrefix(), client.WithKeysOnly(), client.WithCreateRevBetween(from, 0),
+			client.WithSort(client.SortByCreateRevision, client.SortAscend), client.WithLimit(limit))
+	}
+	isData := func(kv *kvpb.KeyValue) bool { return kv.Lease == 0 || string(kv.Key) != keyOf(prefix, kv.Lease) }
+	seen := 0
+	page, _ := readPage(0, pageSize)
+	kv, _ := findKey(page, func(kv *kvpb.KeyValue) bool {
+		if inOtherQueue(prefix, kv) {
+			return false
+		}
+		seen++
+		return isData(kv) || kv.Lease == int64(s.id) || seen == pageSize
+	}, readPage)
+	if kv != nil && isData(kv) && s.obstacles.reported.Swap(kv.CreateRevision) != kv.CreateRevision {
+		s.report(fmt.Errorf("the key %s is data, but blocks the %s: use a name that has no keys below it", keytext.Key(kv.Key), kind))
+	}
+}
