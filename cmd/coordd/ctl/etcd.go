@@ -15,7 +15,7 @@ import (
 var additions = []string{
 	"etcdctl lock list", "etcdctl lock --limit", "etcdctl lock --delay", "etcdctl elect --ttl",
 	"etcdctl lock --try", "etcdctl lock --timeout", "etcdctl lock --exit-codes",
-	"etcdctl lock --once-per", "etcdctl lock --linger", "etcdctl txn --fail",
+	"etcdctl lock --once-per", "etcdctl lock --run-timeout", "etcdctl lock --linger", "etcdctl txn --fail",
 	"etcdctl lock --holder", "etcdctl elect --holder", "etcdctl lease grant --name", "etcdctl lease timetolive --name",
 	"etcdctl put --ttl", "etcdctl lease timetolive --of-key", "etcdctl watch --expired",
 	"etcdctl lease isolate", "etcdctl lease share", "etcdctl lease owners", "etcdctl lease list --owner", "etcdctl lease timetolive --owner",

@@ -26,6 +26,9 @@ import (
 // lockTTL is the default TTL of the sessions of lock and elect, in seconds. It is that of etcdctl.
 const lockTTL = 10
 
+// exitTimeout is the exit code after --run-timeout. It is that of timeout(1).
+const exitTimeout = 124
+
 // lockFlags has the flags of lock.
 type lockFlags struct {
 	ttl    int
@@ -35,6 +38,8 @@ type lockFlags struct {
 	period time.Duration
 	linger lingering
 	wait   waitFlags
+
+	runTimeout time.Duration
 }
 
 // check returns an error if the flags cannot work, and sets the other fields.
@@ -44,6 +49,8 @@ func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 		return fail(exitArguments, "bad --limit %d or --delay %v: want at least 1, and from 0 to 24h", f.limit, f.delay)
 	case f.linger.limit < 0:
 		return fail(exitArguments, "--linger is %v: it must not be negative", f.linger.limit)
+	case f.runTimeout < 0 || f.runTimeout > 0 && len(command) == 0:
+		return fail(exitArguments, "--run-timeout needs a command, and must not be negative")
 	case periodic && f.period < period.Min:
 		return fail(exitArguments, "--once-per is %v: it must be at least %v", f.period, period.Min)
 	case periodic && (len(command) == 0 || f.limit > 1):
@@ -66,6 +73,10 @@ was asked to end is killed. Daemons, which start a session of their own (setsid)
 --once-per is for a job that cron starts on several machines. If a run has succeeded in this period, the command does not
 run, and the exit code is 0. The first run sets the rhythm, and a run may start an eighth of the period early. After a
 failure or a crash, the next caller runs the command. The key <name>.last-run has the last run: delete it to run again.
+A caller that has waited for a whole period prints a warning.
+
+A command that hangs keeps the lock for ever, so set --run-timeout. After that time, the command is asked to end as by
+SIGTERM, the run counts as failed, and the exit code is 124.
 
 The exit code is that of the command, or 128 plus the number of the signal that ended it. Without a command it is 0 after
 an interrupt. It is 1 if the lock is lost, 5 after an interrupt while waiting for the lock, and 6 if the command cannot
@@ -92,7 +103,7 @@ func newLock(s *settings) *cobra.Command {
 		Use:     "lock [flags] <name> [command [args...]]",
 		Short:   "Acquire a lock and hold it, or run a command under it",
 		Long:    lockHelp,
-		Example: "  coordd lock jobs/nightly\n  coordd lock jobs/nightly sh -c 'echo $COORDD_LOCK_TOKEN'\n  coordd lock --ttl 30 --timeout 5m jobs/nightly make report",
+		Example: "  coordd lock jobs/nightly\n  coordd lock jobs/nightly sh -c 'echo $COORDD_LOCK_TOKEN'\n  coordd lock --ttl 30 --timeout 5m --run-timeout 1h jobs/nightly make report",
 		Args: func(cmd *cobra.Command, args []string) (err error) {
 			if name, command, err = nameAndCommand(cmd, args); err != nil {
 				return err
@@ -105,6 +116,9 @@ func newLock(s *settings) *cobra.Command {
 				outcome, err = s.lock(ctx, cmd, c, p, name, f, command)
 				return err
 			})
+			if outcome != lockLost && errors.Is(err, concurrency.ErrJobTimeout) {
+				return &ExitError{exitTimeout, err}
+			}
 			return f.wait.exit(outcome, err)
 		},
 	}
@@ -113,6 +127,7 @@ func newLock(s *settings) *cobra.Command {
 	c.Flags().DurationVar(&f.delay, "delay", 0, "additional time that others wait after this process has lost the lock")
 	c.Flags().Var(&f.holder, "holder", holderUsage)
 	c.Flags().DurationVar(&f.period, "once-per", 0, "skip the command if it has succeeded in this period, such as 1h or 1d")
+	c.Flags().DurationVar(&f.runTimeout, "run-timeout", 0, "maximum time for which the command may run; 0 for no limit")
 	c.Flags().DurationVar(&f.linger.limit, "linger", stopTime, "time to wait for processes that the command leaves behind")
 	f.wait.register(c.Flags())
 	c.Flags().SetInterspersed(false) // flags after the name can belong to the command
@@ -137,13 +152,13 @@ func nameAndCommand(cmd *cobra.Command, args []string) (string, []string, error)
 }
 
 // session creates a session within --command-timeout.
-func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder nameFlag) (*concurrency.Session, error) {
+func (s *settings) session(ctx context.Context, c *client.Client, ttl int, holder nameFlag, opts ...concurrency.SessionOption) (*concurrency.Session, error) {
 	if ttl <= 0 {
 		return nil, fail(exitArguments, "bad --ttl %d: want a positive number of seconds", ttl)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
 	defer cancel()
-	opts := []concurrency.SessionOption{concurrency.WithTTL(time.Duration(ttl) * time.Second)}
+	opts = append(opts, concurrency.WithTTL(time.Duration(ttl)*time.Second))
 	if holder != "" {
 		opts = append(opts, concurrency.WithName(string(holder)))
 	}
@@ -177,9 +192,7 @@ func (f lockFlags) locker(session *concurrency.Session, name string) locker {
 func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Client, p *printer,
 	name string, f lockFlags, command []string,
 ) (outcome int, err error) {
-	endWait := warnOfData(ctx, c, p, name)
-	session, m, err := s.awaitLock(ctx, c, name, f)
-	endWait(errors.Is(err, concurrency.ErrLocked))
+	session, m, err := s.awaitLock(ctx, c, p, name, f)
 	if session != nil {
 		defer func() { closeSession(session, p, err) }()
 	}
@@ -190,7 +203,11 @@ func (s *settings) lock(ctx context.Context, cmd *cobra.Command, c *client.Clien
 	}
 	held, done := m.WhileHeld(context.WithoutCancel(ctx)) // the command can outlive ctx, and must still be killed if the lock is lost
 	defer done()
-	err = f.ifDue(ctx, m, p, func() error { return useLock(ctx, held, cmd, c, p, m, session.Lease(), command, f.linger) })
+	err = f.ifDue(ctx, m, p, func() error {
+		return f.withinTimeout(ctx, func(ctx context.Context) error {
+			return useLock(ctx, held, cmd, c, p, m, session.Lease(), command, f.linger)
+		})
+	})
 	if f.wait.distinct && held.Err() != nil && !errors.As(err, new(*loss)) { // the command has ended by itself
 		err = &loss{context.Cause(held)}
 	}
@@ -222,6 +239,24 @@ func (f lockFlags) ifDue(ctx context.Context, m locker, p *printer, use func() e
 		p.hint("The command has already succeeded in this period. `coordd locks` shows the last run.")
 	}
 	return interrupted(ctx, lost(err))
+}
+
+// withinTimeout calls use with a context that ends after --run-timeout. From then on, the run has failed.
+func (f lockFlags) withinTimeout(ctx context.Context, use func(context.Context) error) error {
+	if f.runTimeout == 0 {
+		return use(ctx)
+	}
+	timeout := fmt.Errorf("%w of %v (--run-timeout)", concurrency.ErrJobTimeout, f.runTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, f.runTimeout, timeout)
+	defer cancel()
+	err := use(ctx)
+	switch {
+	case context.Cause(ctx) != timeout || errors.As(err, new(*loss)):
+		return err
+	case err == nil:
+		return timeout
+	}
+	return fmt.Errorf("%w: %v", timeout, err) // without the exit code of err
 }
 
 // attended reports whether hints go to a terminal, and not to a log or the mail of cron.

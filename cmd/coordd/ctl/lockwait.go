@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -13,8 +15,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/base/keytext"
-	"github.com/coordd/coordd/internal/operator/locklist"
+	"github.com/coordd/coordd/internal/base/period"
 )
 
 // The outcomes of lock that have an exit code of their own, in the order of these codes.
@@ -63,12 +64,18 @@ const outagePause = 250 * time.Millisecond
 
 // awaitLock acquires a lock. Until --timeout has passed, it tries again after an outage, with a new session if
 // necessary. The caller must close the session unless it is nil, also after an error.
-func (s *settings) awaitLock(ctx context.Context, c *client.Client, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
+func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *printer, name string, f lockFlags) (session *concurrency.Session, m locker, err error) {
+	warn, end := p.waitWarnings()
+	defer end()
+	if f.period > 0 {
+		defer time.AfterFunc(f.period, func() { warn(period.LongWait(name, f.period)) }).Stop()
+	}
 	deadline := time.Now().Add(f.wait.timeout)
 	var expired *concurrency.Session
 	for {
 		if session == nil {
-			if session, err = s.session(ctx, c, f.ttl, f.holder); err == nil && expired != nil {
+			session, err = s.session(ctx, c, f.ttl, f.holder, concurrency.WithReport(warn), concurrency.WithJobTimeout(f.runTimeout))
+			if err == nil && expired != nil {
 				_ = expired.Close() // or its key stays in the queue for another TTL
 			}
 		}
@@ -88,37 +95,20 @@ func (s *settings) awaitLock(ctx context.Context, c *client.Client, name string,
 	}
 }
 
-// dataPatience is the time after which a waiter looks for data in the queue, and the limit of that call.
-const dataPatience = 2 * time.Second
-
-// warnOfData warns if other keys below the name block a lock, such as the record of a job. It looks once: when the
-// wait is long, or has failed. The caller must call endWait before it uses p again.
-func warnOfData(ctx context.Context, c *client.Client, p *printer, name string) (endWait func(busy bool)) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	look := func() {
-		defer close(done)
-		ctx, cancel := context.WithTimeout(ctx, dataPatience)
-		defer cancel()
-		r, _ := c.ListLocks(ctx, name, 1) // only information, which etcd lacks
-		for role, e := range roles(r.GetHolders(), r.GetWaiters()) {
-			if role == string(locklist.Data) {
-				p.hint(fmt.Sprintf("Warning: the key %s is data, but blocks the lock: use a name that has no keys below it", keytext.Key(e.Key)))
-				return
-			}
-		}
+// waitWarnings returns a function that prints the warnings of a wait, from any goroutine. After end has returned, it
+// prints nothing, and the caller may use p again.
+func (p *printer) waitWarnings() (warn func(error), end func()) {
+	var mu sync.Mutex
+	out := p.errOut
+	warn = func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		_, _ = fmt.Fprintln(out, "Warning:", err) // there is no other place to report it
 	}
-	timer := time.AfterFunc(dataPatience, look)
-	return func(busy bool) {
-		defer cancel()
-		if !busy {
-			cancel()
-		}
-		if !timer.Stop() {
-			<-done
-		} else if busy {
-			look()
-		}
+	return warn, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		out = io.Discard
 	}
 }
 
