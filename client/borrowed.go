@@ -32,3 +32,6 @@ func (b borrowedConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method 
 	}
 	return s, err
 }
+
+// Parent returns the client with which the clients of this connection end; see NewFromConn.
+func (p poolConn) Parent() *Client { return p.c }

@@ -27,6 +27,7 @@ type Client struct {
 
 	largeReads largeReads
 	tracked    tracked
+	parent     *Client // whose Drain and Close also apply to this client, or nil
 
 	ctx  context.Context // ends with Close
 	stop context.CancelFunc
@@ -68,6 +69,9 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 // close conn. The client cannot find out whether a connection other than that of an embedded node
 // has sent a request. So after a failed write the outcome is unknown, unless the context had ended
 // before the call.
+//
+// If conn is that of an embedded node or of another client, also within a namespace, the new client is drained and
+// closed together with the node's client, or with that other client.
 func NewFromConn(conn grpc.ClientConnInterface, opts ...Option) (*Client, error) {
 	if conn == nil {
 		return nil, errors.New("client: NewFromConn needs a connection")
@@ -79,6 +83,11 @@ func NewFromConn(conn grpc.ClientConnInterface, opts ...Option) (*Client, error)
 	e := c.pool.newEndpoint("in-process", borrowedConn{conn, c.ctx})
 	_, e.setsPeer = conn.(interface{ SetsPeerWhenSent() })
 	c.pool.eps = []*endpoint{e}
+	if from, ok := conn.(interface{ Parent() *Client }); ok && from.Parent() != nil {
+		c.parent = from.Parent()
+		unbind := context.AfterFunc(c.parent.ctx, func() { _ = c.Close() }) // returns nil
+		context.AfterFunc(c.ctx, func() { unbind() })
+	}
 	return c, nil
 }
 

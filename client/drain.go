@@ -30,6 +30,10 @@ func (c *Client) Track(ctx context.Context) (_ context.Context, done func()) {
 		cancel(ErrClosed)
 		return ctx, func() {}
 	}
+	release := func() {}
+	if c.parent != nil {
+		ctx, release = c.parent.Track(ctx)
+	}
 	if t.open++; t.open == 1 {
 		t.idle = make(chan struct{})
 	}
@@ -37,6 +41,7 @@ func (c *Client) Track(ctx context.Context) (_ context.Context, done func()) {
 	return ctx, sync.OnceFunc(func() {
 		unbind()
 		cancel(nil)
+		release()
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		if t.open--; t.open == 0 {

@@ -36,6 +36,14 @@ type within struct {
 	space space
 }
 
+// Parent returns the client with which the clients of this connection end, or nil; see client.NewFromConn.
+func (w *within) Parent() *client.Client {
+	if from, ok := w.conn.(interface{ Parent() *client.Client }); ok {
+		return from.Parent()
+	}
+	return nil
+}
+
 // Invoke sends a unary call.
 func (w *within) Invoke(ctx context.Context, method string, req, reply any, opts ...grpc.CallOption) error {
 	return w.space.unary(method, req, reply, func(req any) error { return w.conn.Invoke(ctx, method, req, reply, opts...) })
