@@ -16,8 +16,25 @@
 //     late, so its writes need that fence, as under a lock.
 //   - An instance releases a shard only after its function has returned.
 //   - In a settled group, all shards run, the numbers of shards of two instances differ by at most
-//     one, and no key is written.
+//     one, and no key is written. A group with failing or yielded shards is not settled.
 //   - If an instance joins or leaves a settled group, only the shards that it gets or had move.
+//
+// # Instances that crash
+//
+// A process in a crash loop leaves an entry at each start. So a new instance first holds a roll call: it waits until
+// the 16 instances before it have written their entries again, or have expired. Only then does it get a share, and a
+// vote on the count. That takes a moment if they are alive, and otherwise up to a time to live. So a restarted process
+// waits for the end of its last session, and a crash loop costs one share. The wait also ends if no instance counts,
+// or after twice the time to live.
+//
+// # Shards that fail
+//
+// After three errors of a shard in a row, the entry shows that the instance is failing. At the next error, it yields
+// its failing shards, if another instance is neither failing nor yielding. So an outage that all instances have moves
+// nothing. To yield, it lowers its share for five minutes, and the instances that do not yield divide the difference.
+//
+// Instances of release 0.5 take no part in roll calls. While one of them has a share, no instance yields. So both
+// releases compute the same shares.
 //
 // # Changing the number of shards
 //
@@ -37,7 +54,7 @@
 // The keys of a group app/workers are below app/, so they block a lock named app.
 //
 // An instance writes its entry again if somebody changes or deletes it. A claim that is changed or
-// deleted is lost.
+// deleted is lost. A foreign key with a lease among the claims blocks shards, and is reported after a time to live.
 //
 // # Design
 //
@@ -45,6 +62,9 @@
 // from them. It stops and releases the shards above its share, and claims free ones up to it. An
 // outdated view can only cause a needless move, because each write of a claim has conditions. A
 // function starts when the view shows its claim. So lost replies and late requests are no special case.
+//
+// A step handles only the keys that have changed. Shards move in waves of 100, and the next wave stops when the last
+// one has been claimed. So the time for which a shard is idle does not grow with the number of shards.
 //
 // # Goroutines and locks
 //

@@ -56,7 +56,18 @@ type victim struct {
 	*process
 	*host
 	count int
+	bug   bug
 }
+
+// bug is what the functions of an instance do wrong.
+type bug int
+
+const (
+	none   bug = iota
+	fails      // odd shards return errors
+	hangs      // odd shards ignore the end of their context for a while
+	panics     // a function ends the process after a second, which the cluster sees as a kill
+)
 
 // call is one call of the function of a shard.
 type call struct {
@@ -65,6 +76,7 @@ type call struct {
 	token        int64
 	written      int64 // revision of the last write that the fence has admitted
 	begin, end   time.Time
+	failed       bool
 	late         bool // as the host was at the end
 }
 
@@ -78,7 +90,7 @@ func (s *storm) follow() {
 	}()
 }
 
-func (s *storm) start() {
+func (s *storm) start(b bug) {
 	node, count := s.Node(s.random.IntN(3)), s.count
 	faults := testconn.Faults{Lost: 0.1, Late: 0.3, Broken: 0.02, Delay: ttl}
 	h := &host{
@@ -86,19 +98,35 @@ func (s *storm) start() {
 		latency: s.upTo(100 * time.Millisecond), skew: []int64{-3, 0, 0, 1, 10}[s.random.IntN(5)],
 	}
 	h.late.Store(h.skew > 1) // the margin of a session covers an eighth
+	crashed, crash := context.WithCancel(context.Background())
 	p := s.serve(s.over(h), count, func(ctx context.Context, shard int) error {
-		s.work(ctx, node.Client(), &call{host: h, count: count, shard: shard, token: concurrency.Token(ctx), begin: time.Now()})
+		this := &call{host: h, count: count, shard: shard, token: concurrency.Token(ctx), begin: time.Now()}
+		var hang time.Duration
+		switch {
+		case b == panics:
+			defer time.AfterFunc(time.Second, crash).Stop()
+		case b == hangs && shard%2 == 1:
+			hang = 2 * ttl
+		case b == fails && shard%2 == 1:
+			this.failed = true
+		}
+		if s.work(ctx, node.Client(), this, hang); this.failed {
+			return errBroken
+		}
 		return nil
 	})
-	s.live = append(s.live, victim{p, h, count})
+	context.AfterFunc(crashed, func() { h.Cut(); p.stop() })
+	s.live = append(s.live, victim{p, h, count, b})
 }
 
 // work writes with the fence, also once after the end of its context. It returns within 200 ms of
-// that end, unless its host is paused.
-func (s *storm) work(ctx context.Context, c *client.Client, this *call) {
+// that end, unless it hangs or its host is paused. The session of a function that hangs may expire.
+func (s *storm) work(ctx context.Context, c *client.Client, this *call, hang time.Duration) {
 	s.locked(func() { s.calls = append(s.calls, this) })
 	for last := false; !last; {
-		last = backoff.Sleep(ctx, ttl) != nil
+		if last = this.failed || backoff.Sleep(ctx, ttl) != nil; last {
+			pass(hang)
+		}
 		pass(180 * time.Millisecond)
 		this.host.awake()
 		brief, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
@@ -108,15 +136,15 @@ func (s *storm) work(ctx context.Context, c *client.Client, this *call) {
 		}
 		last = last || ctx.Err() != nil
 	}
-	s.locked(func() { this.end, this.late = time.Now(), this.host.late.Load() })
+	s.locked(func() { this.end, this.late = time.Now(), this.host.late.Load() || hang > 0 })
 }
 
 func (s *storm) fault() {
 	for len(s.live) < 3 {
-		s.start()
+		s.start(none)
 	}
 	i := s.random.IntN(len(s.live))
-	switch v := s.live[i]; s.random.IntN(14) {
+	switch v := s.live[i]; s.random.IntN(18) {
 	case 0: // a kill
 		v.Cut()
 		fallthrough
@@ -136,17 +164,28 @@ func (s *storm) fault() {
 		s.count = 16 + 7 - s.count
 	case 9:
 		_, _ = s.c.Compact(s.t.Context(), s.revision()) // fails if nothing was written
+	case 10, 11, 12:
+		s.start(fails + bug(s.random.IntN(3)))
+	case 13: // a crash loop
+		for range 4 {
+			s.start(none)
+			pass(s.upTo(2 * time.Second))
+			last := s.live[len(s.live)-1]
+			last.Cut()
+			last.stop()
+			s.live = s.live[:len(s.live)-1]
+		}
 	default:
-		s.start()
+		s.start(none)
 	}
 }
 
 // checkRecovery ends the faults and the rollout, and expects a settled group.
 func (s *storm) checkRecovery() {
-	s.start()
+	s.start(none)
 	var all []*process
 	for _, v := range s.live {
-		if v.Calm(); v.count == s.count {
+		if v.Calm(); v.count == s.count && v.bug == none {
 			all = append(all, v.process)
 		} else {
 			v.stop()
@@ -176,6 +215,7 @@ func (s *storm) checkCalls() {
 		for _, b := range s.calls {
 			switch {
 			case a == b || a.token > b.token || a.count == b.count && a.shard != b.shard:
+			case a.token == b.token && a.host == b.host && a.failed: // world.serve checks that they do not overlap
 			case a.token == b.token:
 				s.t.Fatalf("two calls have one token:\n%+v\n%+v", a, b)
 			case a.written > b.token:

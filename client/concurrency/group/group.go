@@ -7,18 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/typed"
+	"github.com/coordd/coordd/internal/base/groupkeys"
 )
-
-// maxShards bounds the work of a step, which looks at all claims.
-const maxShards = 10_000
 
 // Group is a set of instances with records of type T, which are stored as JSON. It has no state and
 // needs no Close, and any number of goroutines may use it. Create it with [New].
@@ -34,7 +29,7 @@ type Group[T any] struct {
 // the error of a shard. It should log its argument, and may be called from several goroutines at
 // once. If it is nil, nothing is reported.
 func New[T any](c *client.Client, name string, report func(error)) *Group[T] {
-	return &Group[T]{c: c, keys: keys(name + ".group/"), report: func(err error) {
+	return &Group[T]{c: c, keys: keys{groupkeys.Of(name)}, report: func(err error) {
 		if report != nil {
 			report(fmt.Errorf("group %q: %w", name, err))
 		}
@@ -62,13 +57,14 @@ func (g *Group[T]) Join(ctx context.Context, record T, opts ...concurrency.Sessi
 // return. A function that takes longer than the time to live of the session is reported.
 //
 // If f returns before its context ends, the instance keeps the shard, and calls f again after a
-// second. An error is reported, and errors in a row extend that pause up to 30 s.
+// second. An error is reported, and errors in a row extend that pause up to 30 s. From the fourth on,
+// the shard moves to another instance, if there is one without failures. Serve does not recover from a panic of f.
 func (g *Group[T]) Serve(
 	ctx context.Context, record T, shards int, f func(ctx context.Context, shard int) error,
 	opts ...concurrency.SessionOption,
 ) error {
-	if shards < 1 || shards > maxShards {
-		return fmt.Errorf("group: cannot serve %d shards: use 1 to %d", shards, maxShards)
+	if shards < 1 || shards > groupkeys.MaxShards {
+		return fmt.Errorf("group: cannot serve %d shards: use 1 to %d", shards, groupkeys.MaxShards)
 	}
 	if f == nil {
 		return errors.New("group: Serve needs a function: use Join for an instance without shards")
@@ -77,11 +73,11 @@ func (g *Group[T]) Serve(
 }
 
 func (g *Group[T]) run(ctx context.Context, record T, shards int, f shardFunc, opts []concurrency.SessionOption) error {
-	value, err := json.Marshal(&entry[T]{shards, record})
+	value, err := json.Marshal(&record)
 	if err != nil {
 		return fmt.Errorf("group: cannot encode the record: %w", err)
 	}
-	in := instance{c: g.c, keys: g.keys, entry: string(value), count: shards, f: f, report: g.report}
+	in := instance{c: g.c, keys: g.keys, record: value, count: shards, f: f, report: g.report}
 	return in.run(ctx, append(slices.Clip(opts), concurrency.WithLease(0)))
 }
 
@@ -100,26 +96,30 @@ type Instance[T any] struct {
 // Instances returns the live instances, the oldest first. If some records do not decode, it returns
 // the other instances, and an error that wraps a [*typed.DecodeError] for each.
 func (g *Group[T]) Instances(ctx context.Context) ([]Instance[T], error) {
-	r, err := g.c.Get(ctx, string(g.keys), client.WithPrefix())
+	r, err := g.c.Get(ctx, string(g.keys.Prefix), client.WithPrefix())
 	if err != nil {
 		return nil, err
 	}
-	return g.decode(r.Kvs)
+	return g.decode(g.keys.Read(r.Kvs))
 }
 
 // Watch yields all live instances, at first and after each change of them or their shards. It may
-// skip states, but never goes back and never misses the latest one. While the cluster cannot be
+// skip or repeat states, but never goes back and never misses the latest one. While the cluster cannot be
 // reached, it yields nothing.
 //
 // When other records than before do not decode, Watch yields the error of [Group.Instances], and
 // then continues with the remaining instances. Any other error is the last one.
 func (g *Group[T]) Watch(ctx context.Context) iter.Seq2[[]Instance[T], error] {
 	return func(yield func([]Instance[T], error) bool) {
-		k := cache.New(g.c, string(g.keys), cache.History(1))
-		defer k.Close()
+		v := newView(g.c, g.keys)
+		defer v.cache.Close()
 		var before error
-		err := g.keys.follow(ctx, k, func(pairs []*kvpb.KeyValue) bool {
-			all, err := g.decode(pairs)
+		err := v.follow(ctx, func() bool {
+			if _, err := v.update(ctx); err != nil {
+				yield(nil, err)
+				return false
+			}
+			all, err := g.decode(v.State)
 			if err != nil && (before == nil || err.Error() != before.Error()) && !yield(nil, err) {
 				return false
 			}
@@ -132,17 +132,15 @@ func (g *Group[T]) Watch(ctx context.Context) iter.Seq2[[]Instance[T], error] {
 	}
 }
 
-func (g *Group[T]) decode(pairs []*kvpb.KeyValue) (all []Instance[T], _ error) {
+func (g *Group[T]) decode(s *groupkeys.State) (all []Instance[T], _ error) {
 	var invalid []error
-	v := g.keys.view(pairs)
-	for _, p := range v.peers {
-		var e entry[T]
-		if err := cmp.Or(p.invalid, json.Unmarshal(p.Value, &e)); err != nil {
+	for _, p := range s.Instances {
+		var record T
+		if err := cmp.Or(p.Invalid, json.Unmarshal(p.Record, &record)); err != nil {
 			invalid = append(invalid, &typed.DecodeError{Key: string(p.Key), Err: err})
 			continue
 		}
-		shards := slices.Sorted(maps.Keys(v.claims[owner{p.Lease, p.count}]))
-		all = append(all, Instance[T]{client.LeaseID(p.Lease), e.Record, shards, p.count})
+		all = append(all, Instance[T]{client.LeaseID(p.Lease), record, s.Shards(p), p.Count})
 	}
 	return all, errors.Join(invalid...)
 }

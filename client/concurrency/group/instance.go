@@ -2,14 +2,13 @@ package group
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
-	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/attempt"
 	"github.com/coordd/coordd/client/internal/ended"
@@ -24,7 +23,7 @@ var retries = backoff.Policy{Min: 20 * time.Millisecond, Max: 5 * time.Second}
 type instance struct {
 	c      *client.Client
 	keys   keys
-	entry  string
+	record json.RawMessage
 	count  int // of all shards
 	f      shardFunc
 	report func(error)
@@ -47,7 +46,7 @@ func (in *instance) run(ctx context.Context, opts []concurrency.SessionOption) e
 			return ended.Cause(ctx, err)
 		}
 		if !errors.Is(err, concurrency.ErrSessionExpired) && !mayPass(err) {
-			return fmt.Errorf("group: cannot take part with the keys below %q: %w", in.keys, err)
+			return fmt.Errorf("group: cannot take part with the keys below %q: %w", in.keys.Prefix, err)
 		}
 		in.report(fmt.Errorf("joining again: %w", err))
 		if time.Since(begin) > retries.Max {
@@ -75,18 +74,16 @@ func (in *instance) revoke(ctx context.Context, lease client.LeaseID) {
 // own shard.
 func (in *instance) runSession(ctx context.Context, s *concurrency.Session) error {
 	defer attempt.End(ctx, s)
-	k := cache.New(in.c, string(in.keys), cache.History(1))
-	defer k.Close()
+	v := newView(in.c, in.keys)
+	defer v.cache.Close()
 	working, fail := s.Bind(ctx)
 	stepping, stop := s.Bind(context.WithoutCancel(ctx))
 	changed := make(signal, 1)
-	r := &runs{instance: in, ctx: working, patience: s.TTL(), changed: changed, byShard: map[int]*run{}}
-	st := &steps{instance: in, lease: s.Lease(), cache: k, runs: r, batch: maxBatch}
+	r := newRuns(working, in, s.TTL(), changed)
+	st := &steps{instance: in, lease: int64(s.Lease()), ttl: s.TTL(), view: v, runs: r, batch: maxBatch, began: time.Now()}
 	var wg sync.WaitGroup
 	wg.Go(func() { fail(st.loop(stepping, changed)) })
-	wg.Go(func() {
-		fail(in.keys.follow(stepping, k, func([]*kvpb.KeyValue) bool { changed.raise(); return true }))
-	})
+	wg.Go(func() { fail(v.follow(stepping, func() bool { changed.raise(); return true })) })
 	<-working.Done()
 	changed.raise()
 	r.wait()

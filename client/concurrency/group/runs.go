@@ -3,19 +3,20 @@ package group
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/internal/fence"
+	"github.com/coordd/coordd/internal/base/groupkeys"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
 // The bounds of the pause before a function that has returned is called again.
 const minPause, maxPause = time.Second, 30 * time.Second
+
+// failingAfter is the number of errors in a row after which a shard is failing.
+const failingAfter = 3
 
 type shardFunc = func(ctx context.Context, shard int) error
 
@@ -24,11 +25,26 @@ type runs struct {
 	*instance
 	ctx      context.Context // no function starts after its end
 	patience time.Duration   // after which a canceled function is reported
-	changed  signal          // raised when a run is done
+	changed  signal          // raised when a run is done, fails or recovers
 
-	mu      sync.Mutex // guards byShard, and additions to running
+	// The goroutine of the steps changes these under mu, and reads them without it.
+	// A run that is neither active nor idle is stopping.
 	byShard map[int]*run
-	running sync.WaitGroup
+	active  map[int]bool
+	idle    groupkeys.Tokens // the claims to release
+
+	mu          sync.Mutex // guards the fields below, run.done, and additions to running
+	returned    []int      // shards whose runs are done since the last adjust
+	failing     map[int]bool
+	failedAgain bool // a failing shard has had another error since the last call of failures
+	running     sync.WaitGroup
+}
+
+func newRuns(ctx context.Context, in *instance, patience time.Duration, changed signal) *runs {
+	return &runs{
+		instance: in, ctx: ctx, patience: patience, changed: changed,
+		byShard: map[int]*run{}, active: map[int]bool{}, idle: groupkeys.Tokens{}, failing: map[int]bool{},
+	}
 }
 
 // run is the work under one claim. It is forgotten only when the claim is gone, because a request
@@ -37,46 +53,89 @@ type run struct {
 	token int64
 	ctx   context.Context
 	stop  context.CancelCauseFunc
-	done  atomic.Bool // the function has returned, and will not be called again
+	done  bool // the function has returned, and will not be called again
 }
 
-// adjust runs up to share of the owned shards, and stops all others. It returns the claims to release.
-func (rs *runs) adjust(owned tokens, share int) (idle tokens) {
+// adjust handles the shards whose claims have changed, and those whose runs are done. It stops the lost ones, and
+// starts new ones up to the share.
+func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	idle = tokens{}
-	for _, shard := range slices.Sorted(maps.Keys(rs.byShard)) {
+	changed, rs.returned = append(changed, rs.returned...), nil
+	for _, shard := range changed {
 		switch r := rs.byShard[shard]; {
+		case r == nil:
 		case r.token != owned[shard]:
-			r.stop(concurrency.ErrLost)
-			if r.done.Load() {
+			rs.halt(shard, concurrency.ErrLost)
+			if r.done {
 				delete(rs.byShard, shard)
+				delete(rs.idle, shard)
 			}
-		case r.ctx.Err() == nil && share > 0:
-			share--
-		case r.done.Load():
-			idle[shard] = r.token
-		default:
-			r.stop(nil)
+		case r.done:
+			rs.halt(shard, nil)
+			rs.idle[shard] = r.token
 		}
 	}
-	for shard, token := range owned {
-		if rs.byShard[shard] != nil {
+	for _, shard := range changed {
+		token := owned[shard]
+		if token == 0 || rs.byShard[shard] != nil {
 			continue
 		}
 		r := &run{token: token}
 		f := fence.Fence{Token: token, Holds: rs.keys.holds(rs.count, shard, token)}
 		r.ctx, r.stop = context.WithCancelCause(fence.With(rs.ctx, f))
-		if rs.byShard[shard] = r; share > 0 && rs.ctx.Err() == nil {
-			share--
+		if rs.byShard[shard] = r; len(rs.active) < share && rs.ctx.Err() == nil {
+			rs.active[shard] = true
 			rs.running.Go(func() { rs.work(shard, r) })
 		} else {
-			r.stop(nil)
-			r.done.Store(true)
-			idle[shard] = token
+			r.done, rs.idle[shard] = true, token
 		}
 	}
-	return idle
+}
+
+// shrink stops runs until n are active. It stops the failing ones first.
+func (rs *runs) shrink(n int) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, shards := range []map[int]bool{rs.failing, rs.active} {
+		for shard := range shards {
+			if len(rs.active) <= n {
+				return
+			}
+			rs.halt(shard, nil)
+		}
+	}
+}
+
+// halt stops a run. The caller holds rs.mu.
+func (rs *runs) halt(shard int, cause error) {
+	rs.byShard[shard].stop(cause)
+	delete(rs.active, shard)
+	delete(rs.failing, shard)
+}
+
+// failures returns the number of failing shards, and whether one has failed again since the last call.
+func (rs *runs) failures() (n int, again bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	again, rs.failedAgain = rs.failedAgain, false
+	return len(rs.failing), again
+}
+
+// setFailing records whether a run is failing, unless ctx has ended.
+func (rs *runs) setFailing(ctx context.Context, shard int, failing bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if ctx.Err() != nil {
+		return
+	}
+	if failing {
+		rs.failedAgain = rs.failedAgain || rs.failing[shard]
+		rs.failing[shard] = true
+	} else {
+		delete(rs.failing, shard)
+	}
+	rs.changed.raise()
 }
 
 // wait waits for all functions. The caller has seen the end of rs.ctx.
@@ -92,18 +151,28 @@ func (rs *runs) wait() {
 // work calls the function of a shard until the run is stopped.
 func (rs *runs) work(shard int, r *run) {
 	defer rs.changed.raise()
-	defer r.done.Store(true)
+	defer func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		r.done, rs.returned = true, append(rs.returned, shard)
+	}()
 	defer rs.reportIfStuck(shard, r)()
-	for pause := minPause; r.ctx.Err() == nil; pause = min(2*pause, maxPause) {
-		begin := time.Now()
+	for pause, inARow := minPause, 0; r.ctx.Err() == nil; pause = min(2*pause, maxPause) {
+		begin, wasFailing := time.Now(), inARow >= failingAfter
 		ctx, cancel := context.WithCancel(r.ctx) // ends what this call has left running
+		if wasFailing {
+			time.AfterFunc(maxPause, func() { rs.setFailing(ctx, shard, false) }) // a call that lasts has recovered
+		}
 		err := rs.f(ctx, shard)
 		cancel()
-		if err == nil || time.Since(begin) > maxPause {
-			pause = minPause
+		if inARow++; err == nil || time.Since(begin) > maxPause {
+			pause, inARow = minPause, 0
 		}
 		if err != nil && r.ctx.Err() == nil {
 			rs.report(fmt.Errorf("shard %d runs again in %v: %w", shard, pause, err))
+		}
+		if failing := inARow >= failingAfter; failing || wasFailing {
+			rs.setFailing(r.ctx, shard, failing)
 		}
 		_ = backoff.Sleep(r.ctx, pause) // the loop checks the context
 	}

@@ -4,26 +4,51 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/client/cache"
 	"github.com/coordd/coordd/client/concurrency"
+	"github.com/coordd/coordd/internal/base/groupkeys"
 )
 
 // maxBatch is the number of claims in one transaction, unless the cluster permits fewer.
 const maxBatch = 100
 
+// wavePatience is the time for which slow functions delay the next wave of stops.
+const wavePatience = 200 * time.Millisecond
+
 // steps brings the keys and the functions of one session in line with the view. Only one goroutine
 // uses it.
 type steps struct {
 	*instance
-	lease client.LeaseID
-	cache *cache.Cache
+	lease int64
+	ttl   time.Duration
+	began time.Time
+	view  *view
 	runs  *runs
 
-	batch    int
-	outvoted bool // another count applies, and that was reported
+	batch int
+	wake  time.Time // of the next step if nothing changes; zero for never
+	wave  time.Time // when the last wave was stopped
+
+	admitted bool // the roll call has ended
+	yields   *int
+	yielded  time.Time // when yields was last set
+
+	outvoted, unanswered, blocked obstacle
+}
+
+// passed reports whether d has passed since a time. If not, it arranges a step for that moment.
+func (s *steps) passed(since time.Time, d time.Duration) bool {
+	at := since.Add(d)
+	if !time.Now().Before(at) {
+		return true
+	}
+	if s.wake.IsZero() || at.Before(s.wake) {
+		s.wake = at
+	}
+	return false
 }
 
 // loop takes steps until ctx ends, or until an error that needs at least a new session.
@@ -44,7 +69,12 @@ func (s *steps) loop(ctx context.Context, changed signal) error {
 		case wrote:
 			failures = 0
 		default:
+			var alarm <-chan time.Time
+			if !s.wake.IsZero() {
+				alarm = time.After(time.Until(s.wake))
+			}
 			select {
+			case <-alarm:
 			case <-changed:
 			case <-ctx.Done():
 			}
@@ -55,57 +85,96 @@ func (s *steps) loop(ctx context.Context, changed signal) error {
 
 // step sends at most one transaction, and waits until the view includes its effect.
 func (s *steps) step(ctx context.Context) (wrote bool, _ error) {
-	now, err := s.cache.Present(ctx, string(s.keys), client.WithPrefix())
+	changed, err := s.view.update(ctx)
 	if err != nil {
 		return false, err
 	}
-	conditions, ops := s.next(s.keys.view(now.Pairs))
+	s.wake = time.Time{}
+	conditions, ops := s.next(changed)
 	if len(ops) == 0 {
 		return false, nil
 	}
-	r, err := s.c.Txn(ctx).If(conditions...).Then(ops[:min(len(ops), s.batch)]...).Commit()
+	r, err := s.c.Txn(ctx).If(conditions...).Then(ops...).Commit()
 	if err != nil {
 		return false, err
 	}
-	return true, s.cache.WaitForRevision(ctx, r.Header.Revision)
+	return true, s.view.cache.WaitForRevision(ctx, r.Header.Revision)
 }
 
 // next starts and stops functions, and returns the most urgent write. Deletions come first and
 // alone, because a full store refuses a transaction with a put.
-func (s *steps) next(v view) (conditions []client.Cmp, ops []client.Op) {
-	self := owner{int64(s.lease), s.count}
-	key, stored, leaving := s.keys.entry(self.lease), v.entryOf(self.lease), s.runs.ctx.Err() != nil
-	share, take := v.plan(self)
-	if stored == s.entry {
-		s.checkCount(v)
-	} else {
-		share = len(v.claims[self]) // a damaged entry is no reason to stop
+func (s *steps) next(changed []int) (conditions []client.Cmp, ops []client.Op) {
+	v, key, leaving := s.view, s.keys.Entry(s.lease), s.runs.ctx.Err() != nil
+	self, owned := v.instance(s.lease), v.Claims[groupkeys.Owner{Lease: s.lease, Count: s.count}]
+	p, call := v.plan(s.lease), v.rollCall(s.lease)
+	if self.Serves() != s.count {
+		p = plan{share: len(owned)} // a damaged entry is no reason to stop
+	} else if s.count > 0 {
+		s.reportObstacles()
 	}
-	idle := s.runs.adjust(v.claims[self], share)
-	switch {
-	case leaving && stored != "":
+	s.runs.adjust(changed, owned, p.share)
+	s.stopSurplus(p)
+	switch entry := s.entry(p, call); {
+	case leaving && self.KeyValue != nil:
 		ops = append(ops, client.OpDelete(key))
-	case leaving || len(idle) > 0:
-		for shard, token := range idle {
-			ops = append(ops, s.keys.release(s.count, shard, token))
+	case leaving || len(s.runs.idle) > 0:
+		for shard, token := range s.runs.idle {
+			if ops = append(ops, s.keys.release(s.count, shard, token)); len(ops) == s.batch {
+				break
+			}
 		}
-	case stored != s.entry:
-		ops = append(ops, client.OpPut(key, s.entry, client.WithLease(s.lease)))
+	case string(self.GetValue()) != entry || call.asked:
+		conditions = append(conditions, client.ModRevision(key).Less(v.revision+1)) // the request may arrive late
+		ops = append(ops, client.OpPut(key, entry, client.WithLease(client.LeaseID(s.lease))))
 	default:
 		conditions = s.keys.only(s.count)
-		for _, shard := range take {
-			ops = append(ops, s.keys.take(s.count, shard, s.lease))
+		for _, shard := range p.take[:min(len(p.take), s.batch)] {
+			ops = append(ops, s.keys.take(s.count, shard, client.LeaseID(s.lease)))
 		}
 	}
 	return conditions, ops
 }
 
-// checkCount reports when another count than that of this instance begins to apply.
-func (s *steps) checkCount(v view) {
-	count, _ := v.count()
-	outvoted := s.count > 0 && count != s.count
-	if outvoted && !s.outvoted {
+// stopSurplus stops the next wave of the shards above the share, if the last one has found its new owners.
+func (s *steps) stopSurplus(p plan) {
+	switch active := len(s.runs.active); {
+	case active <= p.share:
+	case p.share == 0: // if the count changes, all shards wait for the last of these
+		s.runs.shrink(0)
+	case len(s.runs.idle) > 0 || p.free >= maxBatch:
+	case active == len(s.runs.byShard) || s.passed(s.wave, wavePatience):
+		s.runs.shrink(max(p.share, active-maxBatch))
+		s.wave = time.Now()
+		s.runs.changed.raise() // the next step arranges the next wave
+	}
+}
+
+// obstacle is a reason to wait, which is reported once.
+type obstacle struct {
+	id       int64 // 0 for none
+	since    time.Time
+	reported bool
+}
+
+// lasts records the present obstacle, and returns true once when it has been the same for d.
+func (s *steps) lasts(o *obstacle, id int64, d time.Duration) bool {
+	if o.id != id {
+		*o = obstacle{id: id, since: time.Now()}
+	}
+	if id == 0 || o.reported {
+		return false
+	}
+	o.reported = s.passed(o.since, d)
+	return o.reported
+}
+
+// reportObstacles reports another count than that of this instance, and a foreign key among the claims.
+func (s *steps) reportObstacles() {
+	if count, _ := s.view.Count(); s.lasts(&s.outvoted, int64(count-s.count), 0) {
 		s.report(fmt.Errorf("the group has %d shards, so this instance runs none until most instances have %d", count, s.count))
 	}
-	s.outvoted = outvoted
+	if key, lease := s.view.Blocker(); s.lasts(&s.blocked, lease, s.ttl) {
+		s.report(fmt.Errorf("the key %q with lease %x blocks shards, and is no claim of a listed instance: "+
+			"delete it, unless that lease belongs to an instance that is still stopping", key, lease))
+	}
 }

@@ -1,142 +1,91 @@
 package group
 
 import (
-	"cmp"
-	"encoding/json"
+	"context"
 	"errors"
+	"maps"
 	"slices"
-	"strings"
 
-	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/internal/base/groupkeys"
 )
 
-// view is the state of a group at one revision. Instances with the same view make plans that fit
-// together.
+// viewHistory is the number of revisions by which a view can lag before it is built anew.
+const viewHistory = 128
+
+// view is the state of a group at one revision. Only one goroutine uses it, but another may call follow.
 type view struct {
-	peers  []peer // the oldest first
-	claims map[owner]tokens
-	counts map[int]bool // of all keys below keys.claims, as keys.only sees them
+	*groupkeys.State
+	revision int64
+	prefix   groupkeys.Prefix
+	cache    *cache.Cache
 }
 
-// peer is the entry of an instance. Plans do not depend on the record, whose type may differ
-// between versions of a program.
-type peer struct {
-	*kvpb.KeyValue
-	count   int   // 0 for an instance without shards
-	invalid error // why the value is no entry
+// newView returns an empty view. The caller closes its cache.
+func newView(c *client.Client, k keys) *view {
+	return &view{State: k.Read(nil), prefix: k.Prefix, cache: cache.New(c, string(k.Prefix), cache.History(viewHistory))}
 }
 
-// owner is an instance with the count of its claims.
-type owner struct {
-	lease int64
-	count int
+// after waits for the first changes after a revision.
+func (v *view) after(ctx context.Context, revision int64) (cache.Changes, error) {
+	w, err := v.cache.Watch(revision+1, string(v.prefix), client.WithPrefix())
+	if err != nil {
+		return cache.Changes{}, err
+	}
+	return w.Next(ctx)
 }
 
-// tokens are the tokens of claims by their shards.
-type tokens map[int]int64
-
-// view returns the state that the pairs of the group describe.
-func (k keys) view(pairs []*kvpb.KeyValue) view {
-	v, claims := view{claims: map[owner]tokens{}, counts: map[int]bool{}}, k.claims()
-	for _, kv := range pairs {
-		switch name, isClaim := strings.CutPrefix(string(kv.Key), claims); {
-		case kv.Lease == 0:
-		case isClaim:
-			v.addClaim(name, kv)
-		case name == k.entry(kv.Lease):
-			v.peers = append(v.peers, parsePeer(kv))
+// follow calls f at first and after changes in the cache. It returns nil when f returns false.
+func (v *view) follow(ctx context.Context, f func() bool) error {
+	for seen := int64(0); ctx.Err() == nil; {
+		if _, err := v.after(ctx, seen); err != nil && !errors.Is(err, errs.ErrCompacted) {
+			return err
 		}
-	}
-	slices.SortStableFunc(v.peers, func(a, b peer) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) })
-	return v
-}
-
-func (v view) addClaim(name string, kv *kvpb.KeyValue) {
-	count, shard := parseClaim(name)
-	if v.counts[count] = true; shard < 0 || shard >= count {
-		return
-	}
-	o := owner{kv.Lease, count}
-	if v.claims[o] == nil {
-		v.claims[o] = tokens{}
-	}
-	v.claims[o][shard] = kv.ModRevision
-}
-
-func parsePeer(kv *kvpb.KeyValue) peer {
-	var e entry[json.RawMessage]
-	if err := json.Unmarshal(kv.Value, &e); err != nil || e.Record == nil {
-		return peer{KeyValue: kv, invalid: cmp.Or(err, errors.New("the record is missing"))}
-	}
-	return peer{KeyValue: kv, count: e.Shards}
-}
-
-// entryOf returns the entry of an instance, or "" if it has none.
-func (v view) entryOf(lease int64) string {
-	for _, p := range v.peers {
-		if p.Lease == lease {
-			return string(p.Value)
-		}
-	}
-	return ""
-}
-
-// count returns the number of shards that applies, and the number of instances that serve it.
-func (v view) count() (count, instances int) {
-	votes := map[int]int{}
-	for _, p := range v.peers {
-		votes[p.count]++
-	}
-	for _, p := range v.peers {
-		if n := votes[p.count]; p.count > 0 && (n > instances || n == instances && v.counts[p.count]) {
-			count, instances = p.count, n
-		}
-	}
-	return count, instances
-}
-
-// plan returns the number of shards that an instance should own, and the free ones that it should
-// claim. The oldest instances get the remainder of the division. So no share grows when an instance
-// joins, and none shrinks when one leaves.
-func (v view) plan(self owner) (share int, take []int) {
-	count, instances := v.count()
-	if count == 0 || count != self.count {
-		return 0, nil
-	}
-	free, rank := v.free(count), 0
-	for _, p := range v.peers {
-		if p.count != count {
-			continue
-		}
-		if share = count / instances; rank < count%instances {
-			share++
-		}
-		n := min(len(free), max(0, share-len(v.claims[owner{p.Lease, count}])))
-		if p.Lease == self.lease {
-			return share, free[:n]
-		}
-		free, rank = free[n:], rank+1
-	}
-	return 0, nil
-}
-
-// free returns the shards that can be claimed, in ascending order.
-func (v view) free(count int) (shards []int) {
-	for other := range v.counts {
-		if other != count {
+		if seen = v.cache.Revision(); !f() {
 			return nil
 		}
 	}
-	taken := make([]bool, count)
-	for _, owned := range v.claims {
-		for shard := range owned {
-			taken[shard] = true
+	return context.Cause(ctx)
+}
+
+// update catches up with the cache, and returns the shards whose claims may have changed.
+func (v *view) update(ctx context.Context) (changed []int, _ error) {
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
+	for v.revision > 0 {
+		c, err := v.after(noWait, v.revision)
+		if err == context.Canceled {
+			return changed, nil
+		} else if err != nil {
+			break // the history is too short, or Present returns the error
+		}
+		for _, e := range c.Events {
+			changed = append(changed, v.Apply(e.Kv))
+		}
+		v.revision = c.Revision
+	}
+	now, err := v.cache.Present(ctx, string(v.prefix), client.WithPrefix())
+	if err != nil {
+		return nil, err
+	}
+	for _, owned := range v.Claims {
+		changed = slices.AppendSeq(changed, maps.Keys(owned))
+	}
+	v.State, v.revision = v.prefix.Read(nil), now.Revision
+	for _, kv := range now.Pairs {
+		changed = append(changed, v.Apply(kv))
+	}
+	return changed, nil
+}
+
+// instance returns the instance with a lease, or the zero value.
+func (v *view) instance(lease int64) groupkeys.Instance {
+	for _, in := range v.Instances {
+		if in.Lease == lease {
+			return in
 		}
 	}
-	for shard := range count {
-		if !taken[shard] {
-			shards = append(shards, shard)
-		}
-	}
-	return shards
+	return groupkeys.Instance{}
 }

@@ -22,6 +22,19 @@ const MaxShards = 10_000
 type Entry[T any] struct {
 	Shards int `json:"shards,omitempty"`
 	Record T   `json:"record"`
+	Status
+}
+
+// Status is the part of an entry that release 0.5 neither writes nor reads. Package group describes its use.
+type Status struct {
+	// Answers means that the instance takes part in roll calls, and in yielding shards.
+	Answers bool `json:"answers,omitempty"`
+	// Waits replaces Entry.Shards until the roll call has ended. So release 0.5 does not count the instance either.
+	Waits int `json:"waits,omitempty"`
+	// Failing means that the function of one of its shards keeps returning errors.
+	Failing bool `json:"failing,omitempty"`
+	// Yields is set for a while after it has given up failing shards. It then runs this many below an even share.
+	Yields *int `json:"yields,omitempty"`
 }
 
 // Prefix is the prefix of the keys of a group.

@@ -15,16 +15,30 @@ import (
 type State struct {
 	Instances []Instance // the oldest first
 	Claims    map[Owner]Tokens
-	Counts    map[int]bool // of all keys below Prefix.Claims; only for package group
+
+	prefix Prefix
+	leases map[string]int64 // of all keys below Prefix.Claims that have one
+	junk   map[string]bool  // those of these keys that name no shard
+	counts map[int]*tally   // these keys by their counts
+}
+
+// tally describes the keys of one count.
+type tally struct {
+	keys  int
+	taken []bool // by shard
 }
 
 // Instance is a parsed entry. The type of the record may differ between versions of a program.
 type Instance struct {
 	*kvpb.KeyValue
+	Status
 	Count   int // of all shards; 0 for an instance without shards
 	Record  json.RawMessage
 	Invalid error // why the value is no entry
 }
+
+// Serves returns the count for which the instance votes and gets a share, or 0.
+func (in Instance) Serves() int { return in.Count - in.Waits }
 
 // Owner is an instance with the count of its claims.
 type Owner struct {
@@ -37,34 +51,81 @@ type Tokens map[int]int64
 
 // Read returns the state that the pairs below the prefix describe.
 func (p Prefix) Read(pairs []*kvpb.KeyValue) *State {
-	s := &State{Claims: map[Owner]Tokens{}, Counts: map[int]bool{}}
-	for _, kv := range pairs {
-		switch key := string(kv.Key); {
-		case kv.Lease == 0:
-		case strings.HasPrefix(key, p.Claims()):
-			count, shard := p.parseClaim(key)
-			if s.Counts[count] = true; shard < 0 {
-				continue
-			}
-			o := Owner{kv.Lease, count}
-			if s.Claims[o] == nil {
-				s.Claims[o] = Tokens{}
-			}
-			s.Claims[o][shard] = kv.ModRevision
-		case key == p.Entry(kv.Lease):
-			s.Instances = append(s.Instances, parseInstance(kv))
-		}
+	s := &State{
+		Claims: map[Owner]Tokens{},
+		prefix: p, leases: map[string]int64{}, junk: map[string]bool{}, counts: map[int]*tally{},
 	}
-	slices.SortStableFunc(s.Instances, func(a, b Instance) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) })
+	for _, kv := range pairs {
+		s.Apply(kv)
+	}
 	return s
+}
+
+// Apply records the new pair of a key. The pair of a deleted key has no lease. Apply returns the shard that the key
+// claims, or a negative number. Its time does not depend on the number of shards.
+func (s *State) Apply(kv *kvpb.KeyValue) (shard int) {
+	key := string(kv.Key)
+	if strings.HasPrefix(key, s.prefix.Claims()) {
+		count, shard := s.prefix.parseClaim(key)
+		if lease := s.leases[key]; lease != 0 {
+			s.removeClaim(key, Owner{lease, count}, shard)
+		}
+		if kv.Lease != 0 {
+			s.addClaim(key, Owner{kv.Lease, count}, shard, kv.ModRevision)
+		}
+		return shard
+	}
+	if kv.Version != 1 {
+		s.Instances = slices.DeleteFunc(s.Instances, func(in Instance) bool { return string(in.Key) == key })
+	}
+	if kv.Lease != 0 && key == s.prefix.Entry(kv.Lease) {
+		i, _ := slices.BinarySearchFunc(s.Instances, kv, func(in Instance, kv *kvpb.KeyValue) int {
+			return cmp.Or(cmp.Compare(in.CreateRevision, kv.CreateRevision), slices.Compare(in.Key, kv.Key))
+		})
+		s.Instances = slices.Insert(s.Instances, i, parseInstance(kv))
+	}
+	return -1
+}
+
+func (s *State) addClaim(key string, o Owner, shard int, token int64) {
+	if s.counts[o.Count] == nil {
+		s.counts[o.Count] = &tally{taken: make([]bool, max(0, o.Count))}
+	}
+	s.counts[o.Count].keys++
+	if s.leases[key] = o.Lease; shard < 0 {
+		s.junk[key] = true
+		return
+	}
+	if s.Claims[o] == nil {
+		s.Claims[o] = Tokens{}
+	}
+	s.Claims[o][shard], s.counts[o.Count].taken[shard] = token, true
+}
+
+func (s *State) removeClaim(key string, o Owner, shard int) {
+	delete(s.leases, key)
+	delete(s.junk, key)
+	if delete(s.Claims[o], shard); len(s.Claims[o]) == 0 {
+		delete(s.Claims, o)
+	}
+	t := s.counts[o.Count]
+	if t.keys--; t.keys == 0 {
+		delete(s.counts, o.Count)
+	} else if shard >= 0 {
+		t.taken[shard] = false
+	}
 }
 
 func parseInstance(kv *kvpb.KeyValue) Instance {
 	var e Entry[json.RawMessage]
-	if err := json.Unmarshal(kv.Value, &e); err != nil || e.Record == nil || e.Shards < 0 || e.Shards > MaxShards {
-		return Instance{KeyValue: kv, Invalid: cmp.Or(err, errors.New("the record is missing, or the shards are out of range"))}
+	err := json.Unmarshal(kv.Value, &e)
+	count := max(e.Shards, e.Waits)
+	if err != nil || e.Record == nil {
+		return Instance{KeyValue: kv, Invalid: cmp.Or(err, errors.New("the record is missing"))}
+	} else if min(e.Shards, e.Waits) != 0 || count > MaxShards {
+		return Instance{KeyValue: kv, Invalid: errors.New("the number of shards is not valid")}
 	}
-	return Instance{KeyValue: kv, Count: e.Shards, Record: e.Record}
+	return Instance{KeyValue: kv, Status: e.Status, Count: count, Record: e.Record}
 }
 
 // Shards returns the shards that an instance owns, in ascending order.
@@ -76,10 +137,10 @@ func (s *State) Shards(in Instance) []int {
 func (s *State) Count() (count, instances int) {
 	votes := map[int]int{}
 	for _, in := range s.Instances {
-		votes[in.Count]++
+		votes[in.Serves()]++
 	}
 	for _, in := range s.Instances {
-		if n := votes[in.Count]; in.Count > 0 && (n > instances || n == instances && s.Counts[in.Count]) {
+		if n := votes[in.Count]; in.Serves() > 0 && (n > instances || n == instances && s.counts[in.Count] != nil) {
 			count, instances = in.Count, n
 		}
 	}
@@ -90,18 +151,40 @@ func (s *State) Count() (count, instances int) {
 // shard that moves is among them for a moment.
 func (s *State) Unowned() (shards []int) {
 	count, _ := s.Count()
-	taken := make([]bool, count)
-	for o, owned := range s.Claims {
-		for shard := range owned {
-			if o.Count == count {
-				taken[shard] = true
-			}
-		}
-	}
+	t := s.counts[count]
 	for shard := range count {
-		if !taken[shard] {
+		if t == nil || !t.taken[shard] {
 			shards = append(shards, shard)
 		}
 	}
 	return shards
+}
+
+// Only reports whether there are no claims of other counts, so that shards of this count can be claimed.
+func (s *State) Only(count int) bool {
+	return len(s.counts) == 0 || len(s.counts) == 1 && s.counts[count] != nil
+}
+
+// Blocker returns a key that keeps shards from being claimed and is no claim of a listed instance, or "". Of several,
+// it returns one with the highest lease. An instance that is stopping has such keys until its functions have returned.
+func (s *State) Blocker() (key string, lease int64) {
+	applies, _ := s.Count()
+	for k := range s.junk {
+		if count, _ := s.prefix.parseClaim(k); count != applies && (key == "" || s.leases[k] > lease) {
+			key, lease = k, s.leases[k]
+		}
+	}
+	unlisted := maps.Clone(s.Claims)
+	for _, in := range s.Instances {
+		delete(unlisted, Owner{in.Lease, in.Count})
+	}
+	for o, owned := range unlisted {
+		for shard := range owned {
+			if key != "" && o.Lease <= lease {
+				break
+			}
+			key, lease = s.prefix.Claim(o.Count, shard), o.Lease
+		}
+	}
+	return key, lease
 }
