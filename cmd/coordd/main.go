@@ -14,6 +14,7 @@ import (
 	_ "time/tzdata" // the image has no files of zones
 
 	"github.com/coordd/coordd/cmd/coordd/ctl"
+	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/embed"
 )
 
@@ -35,6 +36,7 @@ const (
 )
 
 func main() {
+	job.Guard()
 	ctx, cancel := context.WithCancelCause(context.Background())
 	interruptIgnored := signal.Ignored(syscall.SIGINT) // a shell script starts background commands like this
 	signals := make(chan os.Signal, 1)

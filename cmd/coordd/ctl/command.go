@@ -10,10 +10,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/coordd/coordd/cmd/coordd/internal/job"
 )
 
 // stopTime is the time that a command has for ending after it was asked to. Then it is killed.
 const stopTime = 10 * time.Second
+
+// killTime is the time after which a process that has survived its kill is reported.
+const killTime = 5 * time.Second
 
 // errStubborn is the reason for killing a command that did not end when it was asked to.
 var errStubborn = fmt.Errorf("it was asked to end, but still ran after %v", stopTime)
@@ -46,74 +51,51 @@ func cannotRun(command []string, err error) error {
 }
 
 // underLock runs a command and returns its exit code as an error. When it returns, no process of
-// the command is left, unless the lock is lost. The command is killed when held ends, which is the
+// the command is left, or it has reported that. The command is killed when held ends, which is the
 // loss of the lock. When ctx ends, which is an interrupt by the user, the command is asked to end.
 func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []string, linger lingering) error {
 	if ctx.Err() != nil {
 		return interrupted(ctx, ctx.Err())
+	} else if held.Err() != nil {
+		return lost(context.Cause(held))
 	}
-	running, kill := context.WithCancelCause(held)
-	defer kill(nil)
-	c := exec.CommandContext(running, command[0], command[1:]...)
+	c := exec.Command(command[0], command[1:]...)
 	c.Env = append(os.Environ(), env...)
 	c.Stdin, c.Stdout, c.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
 	c.WaitDelay = stopTime
-	j, err := startJob(c)
-	if err != nil {
+	r, err := job.Run(ctx, held, c, job.Limits{Linger: linger.limit, Stop: stopTime, Kill: killTime})
+	r.Asked = r.Asked || ctx.Err() != nil
+	switch {
+	case err != nil:
 		return cannotRun(command, err)
-	}
-	defer j.close()
-	stop := context.AfterFunc(ctx, func() {
-		j.askToEnd()
-		time.AfterFunc(stopTime, func() { kill(errStubborn) }) // has no effect on a command that has ended
-	})
-	err = c.Wait()
-	asked := !stop()
-	killed := context.Cause(running)
-	result := exitStatus(command[0], err, killed, ctx.Err() != nil)
-	// On a terminal, ^C reaches neither ctx nor the background processes of a script.
-	if exit, ok := errors.AsType[*ExitError](result); ok && exit.Code == 128+int(syscall.SIGINT) {
-		asked, linger.limit = true, 0
-	}
-	waiting, giveUp := context.WithTimeout(held, linger.limit)
-	defer giveUp()
-	defer context.AfterFunc(ctx, giveUp)()
-	complete := j.awaitRest(waiting)
-	if !complete {
-		j.endRest(held)
-	}
-	if (err != nil || !complete) && held.Err() != nil {
+	case held.Err() != nil && r.Doubt != "":
+		return fmt.Errorf("command %q may still run beside the next holder (%s): %w", command[0], r.Doubt, lost(context.Cause(held)))
+	case held.Err() != nil && (r.Code != 0 || r.Cut):
 		return fmt.Errorf("command %q was killed: %w", command[0], lost(context.Cause(held)))
+	case r.Doubt != "":
+		err = fmt.Errorf("command %q may still run beside the next holder: %s", command[0], r.Doubt)
+	case r.Cut && (!r.Asked || r.Code == 0):
+		err = fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
 	}
-	if !complete && (!asked || err == nil) {
-		cut := fmt.Errorf("processes that %q left behind were ended, so their output may be incomplete: wait for them in the command, or raise --linger", command[0])
-		if err == nil && linger.fails {
-			return cut
+	if err != nil {
+		if r.Code == 0 && linger.fails || !r.Cut {
+			return err
 		}
-		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", cut) //nolint:errcheck // there is no other place to report it
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", err) //nolint:errcheck // there is no other place to report it
 	}
-	return result
+	return exitStatus(command[0], r)
 }
 
-// exitStatus returns an error with the exit code that a shell would report for a command, where err
-// is the result of waiting for it. killed is the reason if this process has killed the command, and
-// asked reports whether it has asked it to end. The error has no text if the command has reported
-// its failure itself, or if the user knows of the signal that ended it.
-func exitStatus(name string, err, killed error, asked bool) error {
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) {
-		return err
-	}
-	status, ok := exit.Sys().(syscall.WaitStatus)
-	if !ok || !status.Signaled() {
-		return &ExitError{Code: exit.ExitCode()}
-	}
-	code := 128 + int(status.Signal())
+// exitStatus returns an error with the exit code that a shell would report for a command. The error has
+// no text if the command has reported its failure itself, or if the user knows of the signal that ended it.
+func exitStatus(name string, r job.Result) error {
 	switch {
-	case killed != nil:
-		return fail(code, "command %q was killed: %w", name, killed)
-	case asked || status.Signal() == syscall.SIGINT || status.Signal() == syscall.SIGPIPE:
-		return &ExitError{Code: code}
+	case r.Code == 0:
+		return nil
+	case r.Signal != 0 && r.Killed:
+		return fail(r.Code, "command %q was killed: %w", name, errStubborn)
+	case r.Signal == 0 || r.Asked || r.Signal == syscall.SIGPIPE:
+		return &ExitError{Code: r.Code}
 	}
-	return fail(code, "command %q was ended by a signal: %v", name, status.Signal())
+	return fail(r.Code, "command %q was ended by a signal: %v", name, r.Signal)
 }

@@ -19,10 +19,12 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/cmd/coordd/internal/job"
 	"github.com/coordd/coordd/embed"
 )
 
 func TestMain(m *testing.M) {
+	job.Guard()
 	flag.Parse()
 	goleak.VerifyTestMain(m)
 }

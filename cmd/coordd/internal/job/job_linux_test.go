@@ -1,0 +1,184 @@
+package job
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/coordd/coordd/internal/test/must"
+)
+
+// TestMain acts as a holder if HOLDER is set. SIGTERM interrupts it, and SIGUSR1 takes its lock.
+func TestMain(m *testing.M) {
+	mode := os.Getenv("HOLDER")
+	if mode != "unguarded" {
+		Guard()
+	}
+	if mode == "" {
+		os.Exit(m.Run())
+	}
+	limits := Limits{Stop: time.Minute, Kill: time.Minute}
+	switch mode {
+	case "hasty":
+		limits = Limits{Kill: time.Minute}
+	case "powerless":
+		limits = Limits{}
+	}
+	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	held, _ := signal.NotifyContext(context.Background(), syscall.SIGUSR1)
+	c := exec.Command("bash", "-c", os.Args[1])
+	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
+	r, err := Run(ctx, held, c, limits)
+	fmt.Printf("%+v %v\n", r, err)
+	syscall.Exit(0)
+}
+
+// holder is a process that runs a job. The job inherits the descriptor 3, which ends with the test.
+type holder struct {
+	*exec.Cmd
+	t     *testing.T
+	out   *bufio.Reader
+	input *os.File // the other end of descriptor 3
+}
+
+// hold starts a holder in a new session, with a shell's words in front of it, and waits for the line "begun".
+func hold(t *testing.T, mode string, onTerminal bool, front, script string) holder {
+	need(t, "bash", "-c", "type timeout setsid")
+	out, outEnd, err := os.Pipe()
+	must.OK(t, err)
+	inputEnd, input, err := os.Pipe()
+	must.OK(t, err)
+	// Without the trap, the end of a terminal's session would end the job.
+	h := holder{exec.Command("bash", "-c", "trap '' HUP; "+front+` "$0" "$1"`, os.Args[0], script), t, bufio.NewReader(out), input}
+	h.Env, h.Stdout, h.Stderr, h.ExtraFiles = append(os.Environ(), "HOLDER="+mode), outEnd, outEnd, []*os.File{inputEnd}
+	h.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: onTerminal}
+	if onTerminal {
+		h.Stdin = terminal(t)
+	}
+	must.OK(t, h.Start(), outEnd.Close(), inputEnd.Close(), out.SetReadDeadline(time.Now().Add(30*time.Second)))
+	t.Cleanup(func() { _, _, _, _ = input.Close(), out.Close(), h.Process.Kill(), h.Wait() })
+	h.await("begun")
+	return h
+}
+
+func need(t *testing.T, command ...string) {
+	if err := exec.Command(command[0], command[1:]...).Run(); err != nil {
+		t.Skipf("needs %q: %v", command, err)
+	}
+}
+
+func terminal(t *testing.T) *os.File {
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		t.Skip(err)
+	}
+	must.OK(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	n := must.Get(unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN))(t)
+	inside := must.Get(os.OpenFile(fmt.Sprint("/dev/pts/", n), os.O_RDWR|syscall.O_NOCTTY, 0))(t)
+	t.Cleanup(func() { must.OK(t, inside.Close(), keyboard.Close()) })
+	return inside
+}
+
+func (h holder) await(want string) {
+	h.t.Helper()
+	for text := ""; !strings.Contains(text, want); {
+		line, err := h.out.ReadString('\n')
+		if text += line; err != nil {
+			h.t.Fatalf("got %q, want %q: %v", text, want, err)
+		}
+	}
+}
+
+// ends waits until no process has the output open.
+func (h holder) ends(want string) {
+	h.t.Helper()
+	if rest, err := io.ReadAll(h.out); err != nil || !strings.Contains(string(rest), want) {
+		h.t.Errorf("got %q, want %q: %v", rest, want, err)
+	}
+}
+
+const (
+	work    = `bash -c 'echo begun; read <&3'`
+	noDoubt = "Doubt:} <nil>"
+)
+
+func TestAllProcessesEnd(t *testing.T) {
+	for name, script := range map[string]string{
+		"group":   "timeout 1h " + work + "; :",
+		"orphan":  "(timeout 1h " + work + " &); read <&3",
+		"stopped": `timeout 1h bash -c 'cat <&3 & kill -STOP $!; echo begun; wait'; :`,
+		"forking": `hop() { ((++n == 20)) && echo begun; read -t0 <&3 || { hop & }; }; set -m; (hop); read <&3`,
+		"session": "exec setsid " + work,
+	} {
+		for s, want := range map[syscall.Signal]string{syscall.SIGUSR1: noDoubt, syscall.SIGTERM: noDoubt, syscall.SIGKILL: ""} {
+			for _, onTerminal := range []bool{false, true} {
+				t.Run(fmt.Sprint(name, ",", s, ",", onTerminal), func(t *testing.T) {
+					h := hold(t, "patient", onTerminal, "exec", script)
+					must.OK(t, h.Process.Signal(s))
+					h.ends(want)
+				})
+			}
+		}
+	}
+}
+
+func TestLingeringProcessIsKilled(t *testing.T) {
+	for _, onTerminal := range []bool{false, true} {
+		h := hold(t, "hasty", onTerminal, "exec", "trap '' TERM; set -m; cat <&3 & echo begun")
+		h.ends("Killed:false Cut:true " + noDoubt)
+	}
+}
+
+// The bystander is a child of the holder, in its group and session.
+func TestDaemonsAndBystandersStay(t *testing.T) {
+	for _, mode := range []string{"patient", "unguarded"} {
+		for _, onTerminal := range []bool{false, true} {
+			h := hold(t, mode, onTerminal, "(read <&3; echo alive) & exec",
+				`timeout 1h bash -c "setsid bash -c 'echo begun; read <&3; echo alive' & sleep 60"; :`)
+			must.OK(t, h.Process.Signal(syscall.SIGUSR1))
+			h.await("Killed:true Cut:false " + noDoubt)
+			must.OK(t, h.input.Close())
+			h.ends("alive\nalive\n")
+		}
+	}
+}
+
+func TestSignalsForTheGuard(t *testing.T) {
+	hold(t, "patient", false, "exec", "echo begun; kill $PPID; read <&3").ends("Code:143")
+	hold(t, "patient", false, "exec", "cat <&3 & echo begun; kill -9 $PPID; wait").ends("guarded it has ended")
+	hold(t, "patient", false, "exec", "set -m; cat <&3 & echo begun; kill -9 0").ends("Cut:true " + noDoubt)
+}
+
+func TestSurvivorKeepsTheLockAndIsReported(t *testing.T) {
+	const powerless, other = "setpriv --bounding-set -kill --inh-caps -kill ", "setpriv --reuid 65534 "
+	need(t, "bash", "-c", powerless+other+"true")
+	h := hold(t, "powerless", false, "exec "+powerless, other+work+"; :")
+	must.OK(t, h.Process.Signal(syscall.SIGTERM))
+	h.await("the lock stays held")
+	must.OK(t, h.Process.Signal(syscall.SIGUSR1))
+	h.await("Doubt:process ")
+}
+
+func TestWithoutProc(t *testing.T) {
+	const hidden = `unshare -m sh -c 'mount -t tmpfs none /proc && exec "$@"' sh`
+	need(t, "bash", "-c", hidden+` "$0" -test.list=none`, os.Args[0])
+	h := hold(t, "patient", false, "exec "+hidden, "exec timeout 1h "+work)
+	must.OK(t, h.Process.Signal(syscall.SIGUSR1))
+	h.ends(unlisted)
+}
+
+func TestCommandThatCannotStart(t *testing.T) {
+	if _, err := Run(t.Context(), t.Context(), exec.Command(os.DevNull), Limits{}); err == nil || !strings.Contains(err.Error(), os.DevNull) {
+		t.Errorf("got %v", err)
+	}
+}
