@@ -3,7 +3,6 @@ package embed
 // This file keeps the record of credentials in a file, and exports their next expiry.
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -73,7 +72,7 @@ func (n *Node) keepRecord() {
 func (n *Node) findReplaced() {
 	s, replaced := n.tls.secret, map[secret.ID]bool{}
 	if used, _ := s.gate.Uses(s.source.Known()); slices.ContainsFunc(used, secret.Use.Due) {
-		used, _ = secret.Reported(n.member.Describe(context.Background()).Members)
+		used, _ = secret.Reported(n.member.Describe(n.front.ending).Members)
 		for _, u := range used {
 			replaced[u.ID] = u.Replaced
 		}
