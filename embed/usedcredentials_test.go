@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -64,6 +65,28 @@ func TestExpiryOutlastsRestartUntilRenewal(t *testing.T) {
 		n.findReplaced()
 		return nextExpiry(t, n) == 0
 	})
+}
+
+func TestReportOfCredentialsIsBounded(t *testing.T) {
+	t.Parallel()
+	secrets := secret.New()
+	n := ready(t, start(t, secretMembers(t, 1, secrets)[0]))
+	putWith(t, n, secrets, newUser(t, n, "shop"))
+	s := n.tls.secret
+	used, _ := s.gate.Uses(s.source.Known())
+	var many secret.Saved
+	for i := range maxReportedUses + 1 {
+		u := used[0]
+		u.Expiry += int64(i)
+		many.Used = append(many.Used, u)
+		u.User, u.Refusal = fmt.Sprint(i), "revoked"
+		many.Refused = append(many.Refused, u)
+	}
+	s.gate.Restore(many)
+	got := n.member.Describe(testContext(t)).Members[0].Report.Setup
+	if len(got.Credentials) != maxReportedUses || len(got.RefusedCredentials) != maxReportedUses {
+		t.Errorf("the report has %d used and %d refused credentials", len(got.Credentials), len(got.RefusedCredentials))
+	}
 }
 
 func TestUnusableRecordStopsNothing(t *testing.T) {

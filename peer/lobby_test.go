@@ -8,8 +8,27 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc/status"
+
+	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
 )
+
+// A long reason still arrives, even if the cut divides a character.
+func TestLobbyCutsItsReason(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, begin := NewLobby(nil), strings.Repeat("x", maxReason-1)
+	l.Reason = func() string { return begin + strings.Repeat("é", 1<<20) }
+	l.Serve(ln)
+	defer l.Close()
+	_, err = FetchInfo(t.Context(), "http://"+ln.Addr().String(), &peerpb.InfoRequest{}, Dialing{})
+	if d := status.Convert(err).Details(); len(d) != 1 || d[0].(*coorddpb.Waiting).Reason != begin+"?" {
+		t.Errorf("wrong details in %v", err)
+	}
+}
 
 // A member without a cluster answers only the question who it is.
 func TestLobby(t *testing.T) {

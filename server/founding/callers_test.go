@@ -3,6 +3,7 @@ package founding
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -78,5 +79,24 @@ func TestCallerIsRemembered(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestCallersAreBounded(t *testing.T) {
+	f := &Formation{founder: &founder{callers: map[string]caller{}}}
+	for i := range 2 * maxCallers {
+		f.called([]string{fmt.Sprint("m", i)}, false)
+	}
+	if n := len(f.askCallers()); n != maxCallers {
+		t.Errorf("%d callers are asked", n)
+	}
+	f.called([]string{"m0", "late"}, true)
+	if got := f.founder.inviters(); len(got) != 1 || got[0].url != "m0" {
+		t.Errorf("at the bound, only a known caller can invite: got %v", got)
+	}
+	f.founder.hearCaller("m1", answer{}, nil)
+	f.called([]string{"late"}, true)
+	if got := f.founder.inviters(); len(got) != 2 {
+		t.Errorf("a caller without data has not made room: got %v", got)
 	}
 }
