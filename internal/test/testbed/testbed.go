@@ -2,6 +2,7 @@
 // members that lag, and waits. It imports neither server nor embed, so their tests can use it.
 //
 // A [Bed] is the network of one test. A host is a name in it, which has any number of addresses.
+// [Links] adds delays, and faults in one direction.
 //
 // # Virtual time
 //

@@ -16,12 +16,13 @@ import (
 // Group is a cluster in memory whose members can stop and start again. Any goroutine may call
 // Node. Only that of the test may call the other methods.
 type Group struct {
-	Bed     *testbed.Bed
-	t       testing.TB
-	places  []testbed.Member
-	configs []*embed.Config
+	Bed       *testbed.Bed
+	t         testing.TB
+	places    []testbed.Member
+	configs   []*embed.Config
+	configure func(*embed.Config)
 
-	mu    sync.Mutex    // guards the elements of nodes
+	mu    sync.Mutex    // guards nodes
 	nodes []*embed.Node // the latest node of each member
 }
 
@@ -29,22 +30,15 @@ type Group struct {
 // test. It calls configure once for each member, in the order of their indexes.
 func StartGroup(t testing.TB, size int, configure func(*embed.Config)) *Group {
 	t.Helper()
-	g := &Group{Bed: testbed.InMemory(t), t: t, nodes: make([]*embed.Node, size)}
+	g := &Group{Bed: testbed.InMemory(t), t: t, configure: configure, nodes: make([]*embed.Node, size)}
 	for i := range size {
 		g.places = append(g.places, g.Bed.Add(Name(i)))
 	}
 	for _, m := range g.places {
-		cfg := newConfig(t.TempDir())
-		// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
-		// virtual clock.
-		cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
-		cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
-		cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(g.places)
-		configure(cfg)
-		g.configs = append(g.configs, cfg)
+		g.addConfig(m, g.places)
 	}
 	t.Cleanup(func() {
-		for i := size - 1; i >= 0; i-- {
+		for i := len(g.nodes) - 1; i >= 0; i-- {
 			g.Stop(i)
 		}
 	})
@@ -53,6 +47,40 @@ func StartGroup(t testing.TB, size int, configure func(*embed.Config)) *Group {
 	}
 	g.awaitReady()
 	return g
+}
+
+// addConfig appends the configuration of a member of the given cluster.
+func (g *Group) addConfig(m testbed.Member, cluster []testbed.Member) *embed.Config {
+	g.t.Helper()
+	cfg := newConfig(g.t.TempDir())
+	// Short timeouts cause elections on a busy machine, and each heartbeat costs time in a
+	// virtual clock.
+	cfg.Heartbeat, cfg.ElectionTimeout = 10*cfg.Heartbeat, 10*cfg.ElectionTimeout
+	cfg.Name, cfg.PeerListeners, cfg.PeerDialer = m.Name, []net.Listener{m.Listener}, m.Dial
+	cfg.AdvertisePeerURLs, cfg.InitialCluster = []string{m.URL}, testbed.InitialCluster(cluster)
+	g.configure(cfg)
+	g.configs = append(g.configs, cfg)
+	return cfg
+}
+
+// Add starts a further member, and returns its index. others are the indexes of the present members.
+// announce must add the peer URL to their cluster. Add does not wait until the member is ready.
+func (g *Group) Add(others []int, announce func(url string)) int {
+	g.t.Helper()
+	m := g.Bed.Add(Name(len(g.places)))
+	g.places = append(g.places, m)
+	cluster := []testbed.Member{m}
+	for _, i := range others {
+		cluster = append(cluster, g.places[i])
+	}
+	cfg := g.addConfig(m, cluster)
+	cfg.ClusterState = "existing"
+	announce(m.URL)
+	n := start(g.t, cfg)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.nodes = append(g.nodes, n)
+	return len(g.nodes) - 1
 }
 
 // AwaitLevel waits until a new cluster has the highest format level that its members accept. The
@@ -97,16 +125,22 @@ func (g *Group) Stop(i int) {
 func (g *Group) Restart(i int) {
 	g.t.Helper()
 	g.Stop(i)
+	g.Start(i)
+	g.awaitReady()
+}
+
+// Start starts a stopped member on its data. It does not wait until the member is ready.
+func (g *Group) Start(i int) {
+	g.t.Helper()
 	g.configs[i].PeerListeners = []net.Listener{g.Bed.Listen(g.places[i].Address)}
 	n := start(g.t, g.configs[i])
 	g.mu.Lock()
 	g.nodes[i] = n
 	g.mu.Unlock()
-	g.awaitReady()
 }
 
 // Quorum returns the nodes that run and reach each other, by index. It returns nil if they are no
-// majority of the members with which the group has started.
+// majority of the members that the group has ever had.
 func (g *Group) Quorum() map[int]*embed.Node {
 	nodes := map[int]*embed.Node{}
 	for i := range g.nodes {
