@@ -14,6 +14,9 @@
 // goroutine waits for a real socket, so do not configure listeners there. Members always have
 // timers, so synctest reports no deadlock: give each wait a deadline.
 //
+// A watch of etcd's client also stops the clock, and so does a wait for one of its locks. Test those in
+// real time.
+//
 // # Goroutines
 //
 // Like t.Fatal, the methods of [Cluster] belong to the goroutine of the test, which they end after
