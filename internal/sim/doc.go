@@ -198,7 +198,7 @@
 // after it, never in the middle. During a pause a member's timers continue, so a request may time
 // out. Its ticks do not continue. So a starved member notices only pauses of several ticks, and
 // shorter ones look like a slow network. A one-way link loses all messages in one direction. A link
-// on which only one member can connect is left to the tests of package peer.
+// on which only one member can connect is left to tests/whole, which uses these checks through a [Record].
 //
 // The data file never loses what bbolt has flushed. It contains a part of a commit only if it was
 // copied during the commit. It is never damaged during a commit. A WAL cannot notice that its

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/mvcc/query"
 	"github.com/coordd/coordd/server"
 )
 
@@ -106,10 +108,21 @@ type result struct {
 	deleted int64 // for delete
 }
 
+// anyMember replaces the index of a member if a real client has chosen the member.
+const anyMember = -1
+
+func memberName(i int) string {
+	if i == anyMember {
+		return "any member"
+	}
+	return fmt.Sprint("m", i+1)
+}
+
 // op is a request of a client and its outcome.
 type op struct {
 	client, member int
 	node           *server.Node // the life of the member
+	via            string       // the name of the real client, if member is anyMember
 	call, back     time.Duration
 	req            request
 	known          bool // an answer was received
@@ -124,7 +137,7 @@ type op struct {
 }
 
 func (o *op) String() string {
-	s := fmt.Sprintf("client %d at m%d, %.4fs to %.4fs: %v", o.client, o.member+1, o.call.Seconds(), o.back.Seconds(), o.req)
+	s := fmt.Sprintf("client %d at %s, %.4fs to %.4fs: %v", o.client, cmp.Or(o.via, memberName(o.member)), o.call.Seconds(), o.back.Seconds(), o.req)
 	switch {
 	case o.refused:
 		return s + fmt.Sprint(" → refused: ", o.err)
@@ -197,8 +210,16 @@ func (c *cluster) record(o *op) {
 	})
 }
 
+// Store runs requests. It is a member, or a client of several members.
+type Store interface {
+	Range(ctx context.Context, r *rpcpb.RangeRequest, visit func(row []byte) error) (query.Result, error)
+	Put(context.Context, *rpcpb.PutRequest) (*rpcpb.PutResponse, error)
+	DeleteRange(context.Context, *rpcpb.DeleteRangeRequest) (*rpcpb.DeleteRangeResponse, error)
+	Txn(context.Context, *rpcpb.TxnRequest) (*rpcpb.TxnResponse, error)
+}
+
 // run calls the method that fits the request.
-func (o *op) run(ctx context.Context, n *server.Node) error {
+func (o *op) run(ctx context.Context, n Store) error {
 	if len(o.req.conds) > 0 || len(o.req.then) > 1 && !o.req.listed {
 		return o.txn(ctx, n)
 	}
@@ -227,7 +248,7 @@ func (o *op) run(ctx context.Context, n *server.Node) error {
 
 // list reads the keys of the request with a single Range. For each row that was not requested or is
 // out of order, it appends an additional result.
-func (o *op) list(ctx context.Context, n *server.Node) error {
+func (o *op) list(ctx context.Context, n Store) error {
 	keys := o.req.then
 	r := &rpcpb.RangeRequest{Key: []byte(keys[0].key), Revision: o.req.at, Serializable: o.req.serializable}
 	if o.req.listed {
@@ -254,7 +275,7 @@ func (o *op) list(ctx context.Context, n *server.Node) error {
 }
 
 // txn runs the request as a transaction.
-func (o *op) txn(ctx context.Context, n *server.Node) error {
+func (o *op) txn(ctx context.Context, n Store) error {
 	r := &rpcpb.TxnRequest{Success: o.ops(o.req.then), Failure: o.ops(o.req.orElse)}
 	for _, cond := range o.req.conds {
 		cmp := &rpcpb.Compare{Key: []byte(cond.key), Result: rpcpb.Compare_EQUAL}

@@ -96,7 +96,7 @@ type claim struct {
 }
 
 func (k *claim) String() string {
-	s := fmt.Sprintf("%s at m%d, %.4fs to %.4fs: %s %s", k.by, k.member+1, k.call.Seconds(), k.back.Seconds(), k.method, k.name)
+	s := fmt.Sprintf("%s at %s, %.4fs to %.4fs: %s %s", k.by, memberName(k.member), k.call.Seconds(), k.back.Seconds(), k.method, k.name)
 	if k.mode.shared {
 		s += " shared"
 	}
@@ -132,7 +132,7 @@ type release struct {
 }
 
 func (x *release) String() string {
-	s := fmt.Sprintf("%s at m%d, %.4fs to %.4fs: release %s with token %d", x.by, x.member+1, x.call.Seconds(), x.back.Seconds(), x.key, x.token)
+	s := fmt.Sprintf("%s at %s, %.4fs to %.4fs: release %s with token %d", x.by, memberName(x.member), x.call.Seconds(), x.back.Seconds(), x.key, x.token)
 	if x.known {
 		return s + fmt.Sprintf(" → done at revision %d", x.rev)
 	}

@@ -69,7 +69,7 @@ func (j *lockChecker) collect() {
 		}
 	}
 	for _, k := range j.b.claims {
-		note(k.known && k.held && k.method != byStream, k.back, k.rev)
+		note(k.known && k.held && k.method != byStream && k.member != anyMember, k.back, k.rev) // see dateClaims
 	}
 	for _, x := range j.b.releases {
 		note(x.known, x.back, x.rev)

@@ -53,7 +53,7 @@ type lockQueue struct {
 func lockQueues(r *replay) map[string]*lockQueue {
 	out := map[string]*lockQueue{}
 	for key, versions := range r.keys {
-		if !inQueue(key) {
+		if !inQueue(key) || strings.Contains(key, ".attempts/") { // our client writes those after a lost answer
 			continue
 		}
 		name := key[:strings.LastIndexByte(key, '/')]

@@ -104,6 +104,9 @@ type Result struct {
 	visual  *porcupine.LinearizationInfo
 }
 
+// linearizeFor is the limit of porcupine's steps for each history. A seed that needs more has failed.
+const linearizeFor = 3_000_000
+
 // Linearize checks the history of the registers and locks with porcupine, for at most the given
 // number of steps per history. It adds a violation if these are not enough.
 func (r *Result) Linearize(atMost int) {
@@ -405,8 +408,13 @@ func (c *cluster) result(plan []Fault, w *workload) *Result {
 // report returns a text with the violations, the plan of faults, and the events before the first
 // violation.
 func (c *cluster) report(broken []Violation, plan []Fault) string {
+	return fmt.Sprintf("seed %d, %d members, slow disk %v, WAL released every %d entries\n\n%s\nfaults:\n%s%s",
+		c.seed, c.shape.members, c.shape.slowDisk, c.shape.snapshotCount, listViolations(broken), describe(plan), c.eventsBefore(broken[0], 8*time.Second))
+}
+
+func listViolations(broken []Violation) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d, %d members, slow disk %v, WAL released every %d entries\n\nviolations:\n", c.seed, c.shape.members, c.shape.slowDisk, c.shape.snapshotCount)
+	b.WriteString("violations:\n")
 	for i, v := range broken {
 		if i == 8 {
 			fmt.Fprintf(&b, "  and %d more\n", len(broken)-i)
@@ -414,9 +422,11 @@ func (c *cluster) report(broken []Violation, plan []Fault) string {
 		}
 		fmt.Fprintf(&b, "  %.4fs %s\n", v.At.Seconds(), v.What)
 	}
-	first := broken[0].At
-	fmt.Fprintf(&b, "\nfaults:\n%s\nevents before the first violation:\n%s", describe(plan), c.timeline.between(first-8*time.Second, first+time.Second, 120))
 	return b.String()
+}
+
+func (c *cluster) eventsBefore(first Violation, span time.Duration) string {
+	return "\nevents before the first violation:\n" + c.timeline.between(first.At-span, first.At+time.Second, 120)
 }
 
 // TempDir creates a directory for the files of a run, and returns it with a function that removes

@@ -33,9 +33,6 @@ var (
 	spoil     = flag.String("sim.spoil", "", "misbehaviour for the tests of series, with -sim.in: break, die or hang")
 )
 
-// linearizeFor is the limit of porcupine's steps for each history. A seed that needs more has failed.
-const linearizeFor = 3_000_000
-
 // TestSeeds runs clusters under faults, each seed in a process of its own (see series). A failure
 // prints the seed, the remaining faults after shrinking, and the events. It also prints the name of
 // a file with the history.

@@ -221,6 +221,8 @@ func (v *opChecker) realTime() {
 	for _, o := range v.c.history.ops {
 		rev, wrote := o.rev, false
 		switch {
+		case o.req.serializable && o.member == anyMember:
+			continue
 		case o.known:
 			wrote = o.writes()
 		case len(v.puts[o]) == 1:
