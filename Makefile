@@ -21,6 +21,8 @@
 #   make fuzz        run each fuzz target for FUZZTIME
 #   make sim         simulate clusters under faults, in virtual time. SEED is the first seed, or 0 for the
 #                    current time. N is the number of seeds. After the time FOR, no new seed starts.
+#   make whole       test whole members with real clients under faults, in virtual time. SEED, N and FOR are
+#                    as for make sim. make test runs the first ten seeds.
 #   make mutations   check that the simulation or a test finds deliberate bugs. On two cores, this takes
 #                    about 20 minutes. ONLY is a pattern for the names of the bugs.
 #   make bench       measure coordd beside etcd and ZooKeeper, and rewrite the table and the plot of
@@ -67,7 +69,7 @@ test_program = COORDD_BINARY=$${COORDD_BINARY:-$(CURDIR)/bin/coordd} $(GO) test 
 # SIGINT, because it runs in the background, so tests of that signal must be in A.
 beside = ($(2)) & ($(1)); failed=$$?; wait $$! && exit $$failed
 
-.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power damage releases check race race-build fuzz sim mutations bench bench-sick gen
+.PHONY: build dist test test-long test-install test-guest cross interop conformance faults power damage releases check race race-build fuzz sim whole mutations bench bench-sick gen
 
 build:
 	$(GO) build -o bin/coordd ./cmd/coordd
@@ -153,6 +155,9 @@ fuzz:
 sim:
 	$(GO) test -vet=off ./internal/sim -run '^TestSeeds$$' -v -count 1 -timeout 0 -args \
 		-sim.seed $(SEED) -sim.n $(N) -sim.budget $(FOR) $(SIMFLAGS)
+
+whole:
+	cd tests && $(GO) test -vet=off ./whole -v -count 1 -timeout 0 -args -seed $(SEED) -n $(N) -budget $(FOR) $(SIMFLAGS)
 
 # Each bug is added to a copy of the source, so this directory does not change.
 mutations:

@@ -9,7 +9,8 @@
 // behind a switch in the environment. Only a bug outside the bodies of functions needs its own build.
 // With each bug, the test runs the simulation until a seed fails or hangs. If the simulation
 // does not find the bug in its first seeds, a test of the mutated package may find it, if that test
-// passes without the bug. That does not count for the bugs of drillMutations.
+// passes without the bug. That does not count for the bugs of drillMutations. For those of
+// wholeMutations, the test runs only the seeds of tests/whole.
 //
 //	make mutations              run all mutations
 //	make mutations ONLY=fsync   run mutations whose names match the pattern

@@ -34,25 +34,25 @@ func TestCaught(t *testing.T) {
 	switched, plain := t.TempDir(), t.TempDir()
 	must.OK(t, copyModule(switched), copyModule(plain))
 	withoutSwitch := addSwitches(t, switched, Mutations()) // all, so that runs with other patterns share the build
-	build(t, switched)
-	for _, drill := range []bool{false, true} {
-		if failed, r := run(switched, 1, quickSeeds, drill); failed {
-			t.Fatalf("seed %s fails without a bug: %s", r.seed, r.saw)
+	selected := slices.DeleteFunc(Mutations(), func(m Mutation) bool { return !pattern.MatchString(m.Name) })
+	for _, s := range []suite{simulation, drills, whole} {
+		if slices.ContainsFunc(selected, func(m Mutation) bool { return m.suite() == s }) {
+			s.build(t, switched)
+			if failed, r := s.run(switched, 1, quickSeeds); failed {
+				t.Fatalf("seed %s of the %s fails without a bug: %s", r.seed, s, r.saw)
+			}
 		}
 	}
 	inSim := must.Get(exec.Command("go", "-C", plain, "list", "-deps", "-test", "./internal/sim").Output())(t)
 	var rows []row
-	for _, m := range Mutations() {
-		if !pattern.MatchString(m.Name) {
-			continue
-		}
+	for _, m := range selected {
 		t.Run(m.Name, func(t *testing.T) {
 			t.Setenv(variable, m.Name)
 			dir, undo := switched, func() { t.Setenv(variable, "") }
 			if slices.Contains(withoutSwitch, m) {
 				dir, undo = plain, m.apply(t, plain)
 				defer undo()
-				build(t, plain)
+				m.suite().build(t, plain)
 			}
 			r := m.catch(t, dir, bytes.Contains(inSim, []byte("/coordd/"+path.Dir(m.File)+"\n")), undo)
 			r.bug = m.Name
@@ -70,13 +70,13 @@ const quickSeeds = 10
 // catch runs the first seeds, the tests of the mutated package and the other seeds in dir, until one of them fails. It
 // runs seeds only if that package is simulated. undo removes the bug.
 func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) row {
-	pkg, drill, first := path.Dir(m.File), slices.Contains(drillMutations(), m), 1
+	pkg, s, first := path.Dir(m.File), m.suite(), 1
 	caught, r := false, row{saw: "does not contain the package"}
-	if simulated && !drill {
-		caught, r = run(dir, 1, min(*seeds, quickSeeds), false)
+	if simulated && s == simulation {
+		caught, r = s.run(dir, 1, min(*seeds, quickSeeds))
 		first += quickSeeds
 	}
-	if !caught && !drill {
+	if !caught && s == simulation {
 		if test, took := runTests(t, dir, pkg, "."); test != "" {
 			undo()
 			if also, _ := runTests(t, dir, pkg, "^"+test+"$"); also != "" {
@@ -85,8 +85,8 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 			return row{by: fmt.Sprintf("`%s` of `%s`", test, pkg), saw: "the simulation: " + r.saw, took: took}
 		}
 	}
-	if !caught && simulated {
-		caught, r = run(dir, first, max(1, *seeds-first+1), drill)
+	if !caught && (simulated || s == whole) {
+		caught, r = s.run(dir, first, max(1, *seeds-first+1))
 	}
 	if !caught {
 		t.Errorf("not caught: %s", r.saw)
@@ -95,7 +95,10 @@ func (m Mutation) catch(t *testing.T, dir string, simulated bool, undo func()) r
 	return r
 }
 
-// copyModule copies the module to dir, with the files that its tests read.
+// neededTests matches the paths that are copied from the module tests.
+var neededTests = regexp.MustCompile(`^(|go\.mod|go\.sum|whole(/.*)?)$`)
+
+// copyModule copies the module to dir, with the files that its tests read, and tests/whole.
 func copyModule(dir string) error {
 	return filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -105,9 +108,9 @@ func copyModule(dir string) error {
 		if err != nil {
 			return err
 		}
-		top, _, _ := strings.Cut(filepath.ToSlash(rel), "/")
+		top, below, _ := strings.Cut(filepath.ToSlash(rel), "/")
 		switch {
-		case top == "tests" || top == "tools" || top == "bin" || top == "dist" || top == "coordd-data" || strings.HasPrefix(top, ".") && top != ".":
+		case top == "tests" && !neededTests.MatchString(below) || top == "tools" || top == "bin" || top == "dist" || top == "coordd-data" || strings.HasPrefix(top, ".") && top != ".":
 			if d.IsDir() {
 				return fs.SkipDir
 			}
@@ -134,14 +137,45 @@ func (m Mutation) apply(t *testing.T, dir string) (undo func()) {
 	return func() { must.OK(t, os.WriteFile(path, data, 0o644)) }
 }
 
-// program is the file name of the compiled simulation.
-const program = "sim.test"
+// suite is a test with seeds.
+type suite string
 
-// build compiles the simulation in dir.
-func build(t *testing.T, dir string) {
+const simulation, drills, whole suite = "simulation", "drills", "whole members"
+
+// suite returns the test that looks for the bug.
+func (m Mutation) suite() suite {
+	switch {
+	case slices.Contains(drillMutations(), m):
+		return drills
+	case slices.Contains(wholeMutations(), m):
+		return whole
+	}
+	return simulation
+}
+
+// program returns the path of the compiled suite in a copy of the module. It is in the directory of its package.
+func (s suite) program(dir string) string {
+	if s == whole {
+		return filepath.Join(dir, "tests", "whole", "whole.test")
+	}
+	return filepath.Join(dir, "internal", "sim", "sim.test")
+}
+
+// flags returns the flags of the program for n seeds.
+func (s suite) flags(first, n int) []string {
+	prefix, flags := "-", []string{"-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0"}
+	if s != whole {
+		prefix, flags = "-sim.", append(flags, "-sim.shrink", "0", fmt.Sprintf("-sim.drill=%t", s == drills))
+	}
+	return append(flags, prefix+"seed", fmt.Sprint(first), prefix+"n", fmt.Sprint(n),
+		prefix+"limit", limit.String(), prefix+"budget", fmt.Sprintf("%ds", *seconds))
+}
+
+// build compiles the suite in dir.
+func (s suite) build(t *testing.T, dir string) {
 	t.Helper()
-	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-c", "-o", program, "./internal/sim")
-	cmd.Dir = dir
+	cmd := exec.Command("go", "test", "-vet=off", "-ldflags=-w", "-c", "-o", s.program(dir))
+	cmd.Dir = filepath.Dir(s.program(dir))
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutated module does not compile: %v\n%s", err, text)
 	}
@@ -150,22 +184,19 @@ func build(t *testing.T, dir string) {
 // Parts of the output of a failed simulation: the failed seed with its error, the first violation
 // or the crash of its process, and the summary.
 var (
-	failedSeed = regexp.MustCompile(`(?m)^\s*seed (\d+) failed: (.*)$`)
+	failedSeed = regexp.MustCompile(`(?m)^\s*(?:panic: )?seed (\d+) failed: (.*)$`)
 	violation  = regexp.MustCompile(`(?m)^\s*violations:\n\s*(.*)$|^\s*((?:panic|fatal error): .*)$`)
 	sum        = regexp.MustCompile(`(?m)^\s*(\d+) seeds from .*$`)
 )
 
-// run runs the simulation until a seed fails, and returns the first violation. A seed that hangs
+// run runs the suite until a seed fails, and returns the first violation. A seed that hangs
 // has failed, too.
-func run(dir string, first, n int, drill bool) (caught bool, r row) {
+func (s suite) run(dir string, first, n int) (caught bool, r row) {
 	begin := time.Now()
-	cmd := exec.Command(filepath.Join(dir, program),
-		"-test.run", "^TestSeeds$", "-test.v", "-test.timeout", "0", "-sim.limit", limit.String(),
-		"-sim.seed", fmt.Sprint(first), "-sim.n", fmt.Sprint(n), "-sim.budget", fmt.Sprintf("%ds", *seconds), "-sim.shrink", "0",
-		fmt.Sprintf("-sim.drill=%t", drill))
+	cmd := exec.Command(s.program(dir), s.flags(first, n)...)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
-	r.by, r.took = "simulation", time.Since(begin)
+	r.by, r.took = string(s), time.Since(begin)
 	found := failedSeed.FindSubmatchIndex(text)
 	switch {
 	case err == nil:
