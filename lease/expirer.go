@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,8 +16,8 @@ import (
 
 // The pace of the Expirer.
 const (
-	// PollInterval is the longest time that [Expirer.Run] sleeps, and the pause before a failed revoke
-	// is tried again.
+	// PollInterval is the longest time that [Expirer.Run] sleeps while it has leases, and the pause before a failed
+	// revoke is tried again.
 	PollInterval = 500 * time.Millisecond
 	// minPause keeps Run from spinning when leases end one by one.
 	minPause = 10 * time.Millisecond
@@ -180,6 +181,9 @@ func (e *Expirer) Observe(changes ...Change) {
 
 // add starts to time a lease, or restarts it. Its time counts from start.
 func (e *Expirer) add(l Lease, owner string, implicit bool, start time.Duration) {
+	if len(e.items) == 0 { // Run may sleep without end
+		wakeup.Send(e.wake)
+	}
 	e.drop(l.ID)
 	left := seconds(l.Left())
 	it := &item{
@@ -351,6 +355,9 @@ func (e *Expirer) pause() time.Duration {
 	defer e.mu.Unlock()
 	if e.inherited.unread > 0 || len(e.granted.turns) > 0 || len(e.implicit.turns) > 0 {
 		return minPause
+	}
+	if len(e.items) == 0 {
+		return math.MaxInt64 // until add or Promote wakes it
 	}
 	wait := PollInterval
 	now := e.clock()

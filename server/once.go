@@ -8,6 +8,7 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/backoff"
@@ -67,7 +68,8 @@ func (k *Keys) awaitLevel(ctx context.Context, level member.Level, patience time
 // so a new leader continues without a delay.
 func (n *Node) endEpochs(ctx context.Context) error {
 	epoch, since := n.data.Outcomes().Epoch, time.Now()
-	for backoff.Sleep(ctx, outcome.Epoch/20) == nil {
+	busy := func() bool { return n.data.Outcomes().Keys > 0 }
+	for next := wakeup.Ticker(ctx, outcome.Epoch/20, n.data.Changed, busy); next(); {
 		switch now := n.data.Outcomes(); {
 		case now.Epoch != epoch:
 			epoch, since = now.Epoch, time.Now()

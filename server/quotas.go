@@ -64,6 +64,6 @@ func newQuotaCounter(n *Node) *quotacount.Counter {
 	return &quotacount.Counter{
 		Due: func() bool { return n.data.Quotas().Due() }, Leads: leaderView{n}.IsSelf,
 		Propose: replicatedLog{n}.Propose, Logger: n.lg,
-		Count: n.data.CountQuotas,
+		Count: n.data.CountQuotas, Changed: n.data.Changed,
 	}
 }

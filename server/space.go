@@ -65,7 +65,7 @@ func (m spaceMember) WALFree() (int64, error) { return m.n.cfg.FS.Free(m.n.cfg.d
 
 func (m spaceMember) WALApart() bool {
 	wal, data := m.n.cfg.dir().WALDir(), m.n.cfg.dir().Snap()
-	return vfs.SameFileSystem(wal, wal) && !vfs.SameFileSystem(wal, data) // the first call fails if it is unknown
+	return !vfs.SameFileSystem(wal, data) && vfs.SameFileSystem(wal, wal) // the second call fails if it is unknown
 }
 
 // defragmenter gives a Node its method Defragment.

@@ -69,6 +69,7 @@ type Backend struct {
 	damage atomic.Pointer[DamagedError]
 	err    atomic.Pointer[error]
 	fatal  chan struct{} // closed with err set
+	noted  chan struct{} // see DamageNoted
 	closed atomic.Bool
 	close  sync.Once
 	closeE error
@@ -98,6 +99,7 @@ func Open(path string, o Options) (_ *Backend, err error) {
 		path: path, o: o, active: newBatch(0),
 		window: window{member: o.Member},
 		jobs:   make(chan *batch, 1), stopped: make(chan struct{}), fatal: make(chan struct{}), defrag: newDefrag(),
+		noted: make(chan struct{}, 1),
 		trims: trimming{calls: make(chan chan<- struct{})},
 	}
 	defer func() {

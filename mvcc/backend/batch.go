@@ -166,6 +166,9 @@ func (b *Backend) Flush(pos Position) (written, next <-chan struct{}, err error)
 	return b.sealed.done, nil, nil
 }
 
+// Idle reports whether no change waits for a commit, and no commit is running. Only the writer may call it.
+func (b *Backend) Idle() bool { return b.active.ops() == 0 && b.settle(false) }
+
 // settle reports whether the committer is idle. It waits for that if wait is set or the tail is too large.
 func (b *Backend) settle(wait bool) bool {
 	if b.sealed == nil {

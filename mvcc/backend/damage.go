@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/mvcc/backend/internal/pages"
 )
 
@@ -65,9 +66,13 @@ func (b *Backend) note(cause error) error {
 	errors.As(cause, &damage) // it may have been noted before
 	if b.damage.CompareAndSwap(nil, damage) {
 		b.o.Logger.Error("the data file of this member is damaged; check its disk", zap.String("path", b.path), zap.Error(damage.Err))
+		wakeup.Send(b.noted)
 	}
 	return damage
 }
+
+// DamageNoted returns a channel that gets a value when Damage begins to return an error. It is for the writer.
+func (b *Backend) DamageNoted() <-chan struct{} { return b.noted }
 
 // Halt is like Damaged for any cause, and also sets [Backend.Err]. It is for damage after which the file must not be
 // written any more. It deletes the saved index, so that the next Open checks everything. Any goroutine.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 )
 
@@ -220,10 +221,12 @@ func (c *Changes) promote(ctx context.Context, id uint64) ([]*rpcpb.Member, erro
 }
 
 // Run promotes learners that are to become voters, while this member is the leader. It returns nil
-// when ctx ends.
+// when ctx ends. Without such learners, it rests until [Membership.UpdatePeers] is called.
 func (c *Changes) Run(ctx context.Context) error {
-	for ctx.Err() == nil {
-		pause(ctx, c.Interval)
+	busy := func() bool {
+		return slices.ContainsFunc(c.State().Members(), func(m *member.Member) bool { return m.AutoPromote })
+	}
+	for next := wakeup.Ticker(ctx, max(c.Interval, 1), c.changed.Next, busy); next(); {
 		if !c.Leader.IsSelf() {
 			continue
 		}

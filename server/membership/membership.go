@@ -34,6 +34,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 )
 
@@ -78,7 +79,8 @@ type Options struct {
 // Membership is the membership as one member sees it. Any goroutine may call its methods.
 type Membership struct {
 	Options
-	ready chan struct{} // closed when Publish is done
+	ready   chan struct{} // closed when Publish is done
+	changed wakeup.Signal // sent by UpdatePeers
 
 	mu    sync.Mutex          // guards found
 	found map[uint64][]string // see Found
@@ -157,6 +159,7 @@ func (m *Membership) Voters() (connected int, missing []*member.Member) {
 // UpdatePeers gives the other members and their URLs to the peer layer. Call it after each change
 // of members.
 func (m *Membership) UpdatePeers() {
+	m.changed.Send()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	urls, set := map[uint64][]string{}, m.State()

@@ -194,7 +194,7 @@ func (k *Keeper) Wake() { wakeup.Send(k.wake) }
 
 // Run decides again and again until ctx ends. It returns an error for the verdict Leave.
 func (k *Keeper) Run(ctx context.Context) error {
-	self := k.Card()
+	self, tick := k.Card(), time.Tick(k.o.Tick)
 	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
 	if listens {
 		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
@@ -215,7 +215,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err := k.conclude(answers); err != nil {
 			return err
 		}
-		k.pause(ctx)
+		k.pause(ctx, tick)
 	}
 	return nil
 }
@@ -455,7 +455,7 @@ func (k *Keeper) report(old, d decision) {
 }
 
 // pause waits until the next round is due.
-func (k *Keeper) pause(ctx context.Context) {
+func (k *Keeper) pause(ctx context.Context, tick <-chan time.Time) {
 	begin, s := time.Now(), k.state.Load()
 	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
 	for s.verdict != Wait {
@@ -470,7 +470,14 @@ func (k *Keeper) pause(ctx context.Context) {
 		case !settled || newTerm || s.decision != (decision{}) || s.answering > 0 || !k.removedAt.IsZero():
 			due = k.o.ElectionTimeout
 		}
-		if time.Since(begin) >= due || sleep(ctx, k.o.Tick, k.wake) {
+		if time.Since(begin) >= due {
+			return
+		}
+		select {
+		case <-tick: // together with that of Raft
+		case <-k.wake:
+			return
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/rpcpb"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 const (
@@ -82,7 +82,7 @@ func (d *Detector) RefusedTxn(r *rpcpb.TxnRequest) {
 // Run checks the suspects and logs sightings, until ctx ends. It returns nil.
 func (d *Detector) Run(ctx context.Context) error {
 	var logged time.Time
-	for backoff.Sleep(ctx, checkInterval) == nil {
+	for next := wakeup.Ticker(ctx, checkInterval, nil, nil); next(); {
 		s := d.check(ctx)
 		if s == nil {
 			if last := d.last.Load(); last != nil && last.watchers > 0 {

@@ -45,8 +45,8 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/peer"
-	"github.com/coordd/coordd/pkg/backoff"
 )
 
 const (
@@ -179,7 +179,7 @@ type contact struct {
 // Run looks at the partners that may be behind, and logs the progress, until ctx ends. It returns nil.
 func (t *Tracker) Run(ctx context.Context) error {
 	var contacts map[uint64]*contact
-	for backoff.Sleep(ctx, lookInterval) == nil {
+	for next := wakeup.Ticker(ctx, lookInterval, nil, nil); next(); {
 		leader, before := t.Leader(), contacts
 		partners := []uint64{leader}
 		if leader == t.ID {

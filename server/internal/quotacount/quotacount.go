@@ -25,6 +25,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/requestpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -39,8 +40,9 @@ const (
 
 // Counter runs the counts that are due. All fields are required.
 type Counter struct {
-	Due   func() bool // reports whether a count is due
-	Leads func() bool // reports whether this member is the leader
+	Due     func() bool            // reports whether a count is due
+	Leads   func() bool            // reports whether this member is the leader
+	Changed func() <-chan struct{} // returns a channel that is closed when a count may have become due
 	// Count reads the data, and returns the requests that store the results.
 	Count func(ctx context.Context) ([]*requestpb.QuotaCountRequest, error)
 	// Propose replicates a request with the rights of a member.
@@ -63,7 +65,7 @@ func (c *Counter) Await(ctx context.Context) {
 
 // Run counts the bytes of quotas while this member leads, until ctx ends.
 func (c *Counter) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, countCheck) == nil {
+	for next := wakeup.Ticker(ctx, countCheck, c.Changed, c.Due); next(); {
 		if !c.Due() || !c.Leads() {
 			continue
 		}

@@ -41,6 +41,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/server/internal/replica"
 )
@@ -71,15 +72,9 @@ type trouble struct {
 
 // Run repairs this member whenever that is necessary, until ctx ends.
 func (r *Repairer) Run(ctx context.Context) error {
-	tick := time.NewTicker(cmp.Or(r.Interval, time.Second))
-	defer tick.Stop()
 	var t trouble
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	busy := func() bool { return r.Data.File().Damage() != nil || r.Data.Trusted() != nil }
+	for next := wakeup.Ticker(ctx, cmp.Or(r.Interval, time.Second), r.Data.Changed, busy); next(); {
 		file := r.Data.File()
 		alarm, diverged := r.Data.Alarms().Diverged(r.Data.ID())
 		damaged := file.Damage() != nil
@@ -107,6 +102,7 @@ func (r *Repairer) Run(ctx context.Context) error {
 				zap.Error(err))
 		}
 	}
+	return nil
 }
 
 // propose raises or clears the alarm for this member. The alarm names no entries, since none has caused the damage.

@@ -18,7 +18,7 @@ import (
 	"github.com/coordd/coordd/raftnode"
 )
 
-// idleTick is the interval of upkeep while there are no new entries.
+// idleTick is the interval of upkeep while there are no new entries, but the loop is busy.
 const idleTick = 20 * time.Millisecond
 
 // Loop applies committed entries, publishes their effects and returns the results to their
@@ -75,9 +75,12 @@ func (l *Loop) Run(ctx context.Context) error {
 	committed := l.o.Raft.Committed()
 	l.origin, l.level = l.state.Members().Origin(), l.state.Members().Level()
 	l.publishTrust()
-	for {
+	for resting := false; ; l.state.changed.Send() {
 		m := l.state.machine.Load()
-		next, fatal := committed, m.Backend.Fatal()
+		next, fatal, ticks := committed, m.Backend.Fatal(), tick.C
+		if resting { // until the next event
+			ticks, resting = nil, false
+		}
 		if l.held {
 			next = nil
 		}
@@ -101,11 +104,14 @@ func (l *Loop) Run(ctx context.Context) error {
 			if l.failed != nil {
 				return l.failed
 			}
-		case <-tick.C:
-			l.publishTrust() // a reader may have found damage
+		case <-m.Backend.DamageNoted():
+		case <-ticks:
+			wasBusy := l.busy(m) // a commit may end too late for this upkeep
+			l.publishTrust()     // a reader may have found damage
 			if err := l.upkeep(m); err != nil {
 				return err
 			}
+			resting = !wasBusy && !l.busy(m)
 		case <-fatal:
 			if err := l.endure(m, m.Backend.Err()); err != nil {
 				return err
@@ -115,6 +121,12 @@ func (l *Loop) Run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// busy reports whether upkeep or publishTrust may get work without another event of the loop.
+func (l *Loop) busy(m *apply.Machine) bool {
+	return l.distrust || m.Backend.Damage() != nil || m.KV.Compacting() || !m.Backend.Idle() ||
+		l.releaser.due(m.Backend.Position().Index)
 }
 
 // applyBatch installs the snapshot, if there is one, and applies the entries in runs, see

@@ -42,9 +42,8 @@ type releaser struct {
 // after the same number or size of such entries, step commits the position alone.
 func (r *releaser) step(m *apply.Machine) error {
 	durable := m.Backend.Position().Index
-	large := r.bytes >= releaseBytes
-	if durable == r.released || durable < r.released+r.count && !large {
-		if large || m.Position().Index >= durable+r.count {
+	if !r.due(durable) {
+		if r.bytes >= releaseBytes || m.Position().Index >= durable+r.count {
 			return m.Commit(false)
 		}
 		return nil
@@ -53,6 +52,11 @@ func (r *releaser) step(m *apply.Machine) error {
 		r.released, r.bytes = durable, 0
 	}
 	return nil
+}
+
+// due reports whether the WAL should be released up to the position of the data file.
+func (r *releaser) due(durable uint64) bool {
+	return durable != r.released && (durable >= r.released+r.count || r.bytes >= releaseBytes)
 }
 
 // releaseWAL is the job that step adds.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/mvcc"
 )
@@ -26,13 +27,13 @@ const (
 // saveLoop completes the check of the data file after the start, and keeps its saved index current,
 // until ctx ends. A failure only makes the next start slower, unless it is damage of the data file.
 func (l *Loop) saveLoop(ctx context.Context) {
-	var rested time.Time // no save begins before it
-	for {
-		select {
-		case <-time.After(saveTick):
-		case <-ctx.Done():
-			return
-		}
+	var rested time.Time  // no save begins before it
+	busy := func() bool { // no event reports a full disk, or a saved index that somebody has deleted
+		b := l.state.machine.Load().Backend
+		_, used := b.Size()
+		return used >= l.o.SaveIndexBytes || b.Damage() != nil || !b.Checked()
+	}
+	for next := wakeup.Ticker(ctx, saveTick, l.state.Changed, busy); next(); {
 		m := l.state.machine.Load()
 		if m.Backend.CheckLeaves(m.Backend.Background(ctx)) != nil {
 			continue // the backend has recorded the damage

@@ -7,6 +7,7 @@ import (
 
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/tables/timeline"
 	"github.com/coordd/coordd/lease"
 	"github.com/coordd/coordd/member"
@@ -27,6 +28,7 @@ type State struct {
 	applied      *wait.WaitTime
 	replacedAt   atomic.Uint64
 	stranded     atomic.Pointer[File] // see SetStranded
+	changed      wakeup.Signal
 }
 
 // NewState returns the state of the member self, which begins with m. The State owns m from now on.
@@ -37,6 +39,10 @@ func NewState(m *apply.Machine, self uint64) *State {
 	s.applied.Trigger(m.Position().Index)
 	return s
 }
+
+// Changed returns a channel that is closed when the state may have changed: after entries, a commit, a step of a
+// compaction, a call of [Loop.Do], new damage, or a new data file.
+func (s *State) Changed() <-chan struct{} { return s.changed.Next() }
 
 // Close closes the data file. The loop must have ended.
 func (s *State) Close() (err error) {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/coordd/coordd/api/coorddpb"
-	"github.com/coordd/coordd/pkg/backoff"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // defaultInterval is the default time between two samples.
@@ -41,7 +41,7 @@ type taken struct {
 
 // Run takes samples until ctx ends. It returns nil.
 func (s *Samples) Run(ctx context.Context) error {
-	for backoff.Sleep(ctx, cmp.Or(s.Every, defaultInterval)) == nil {
+	for next := wakeup.Ticker(ctx, cmp.Or(s.Every, defaultInterval), nil, nil); next(); {
 		s.add(taken{time.Now(), s.Take()})
 	}
 	return nil

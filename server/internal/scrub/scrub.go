@@ -40,7 +40,8 @@ func (s *Scrubber) Run(ctx context.Context) error {
 	var at, tried time.Time // of that verification, and of the last scrub
 	tick := time.NewTicker(cmp.Or(s.Intervals.Check, time.Second))
 	defer tick.Stop()
-	for {
+	for period := cmp.Or(s.Intervals.Scrub, 24*time.Hour); ; {
+		changed := s.Data.Changed()
 		file, finished := s.Data.File(), compacted
 		if file != last && file.Swept() {
 			last, at = file, time.Now()
@@ -49,7 +50,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 			value, _ := file.Get(backend.BucketMeta, []byte(backend.MetaFinishedCompactRev))
 			finished = string(value)
 		}
-		due := file != last || finished != compacted || time.Since(at) >= cmp.Or(s.Intervals.Scrub, 24*time.Hour)
+		due := file != last || finished != compacted || time.Since(at) >= period
 		repairing := file.Damage() != nil && s.Data.Trusted() != nil
 		if due && !repairing && time.Since(tried) >= cmp.Or(s.Intervals.Pause, time.Minute) {
 			err := s.Scrub(ctx, file)
@@ -58,6 +59,13 @@ func (s *Scrubber) Run(ctx context.Context) error {
 				last, compacted, at = file, finished, tried
 			} else if ctx.Err() == nil && s.Data.File() == file && file.Damage() == nil {
 				s.Logger.Warn("failed to verify the data file; will retry", zap.Error(err))
+			}
+		}
+		if !due && file.Damage() == nil {
+			select {
+			case <-changed:
+			case <-time.After(period - time.Since(at)):
+			case <-ctx.Done():
 			}
 		}
 		select {

@@ -13,9 +13,9 @@ import (
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/tables/outcome"
 	"github.com/coordd/coordd/member"
-	"github.com/coordd/coordd/pkg/backoff"
 	"github.com/coordd/coordd/server/internal/replica"
 )
 
@@ -163,7 +163,14 @@ func (q *Quota) setAlarm(ctx context.Context, of uint64, action rpcpb.AlarmReque
 func (q *Quota) Run(ctx context.Context) error {
 	var futile time.Time // end of the last defragmentation that was not enough
 	var raised time.Time // end of the last attempt to raise the alarm
-	for backoff.Sleep(ctx, q.pause()) == nil {
+	usual, tight := wakeup.Ticker(ctx, q.interval(), nil, nil), wakeup.Ticker(ctx, tightInterval, nil, nil)
+	next := func() bool { // no event reports that another program fills the disk
+		if u := q.Reserve.last.Load(); min(u.room(), u.walFree) < tightRoom {
+			return tight()
+		}
+		return usual()
+	}
+	for next() {
 		u, _ := q.Reserve.reclaim(ctx) // other parts report a failed disk
 		if (q.Reserve.short() || q.filledByReplica()) && time.Since(raised) >= q.interval() {
 			q.raise(ctx)
@@ -195,14 +202,6 @@ func (q *Quota) Run(ctx context.Context) error {
 func (q *Quota) filledByReplica() bool {
 	return q.reached(float64(q.Bytes)) && q.Leads() &&
 		slices.ContainsFunc(q.Data.Members().Members(), func(m *member.Member) bool { return m.IsReplica })
-}
-
-// pause returns the time until the next measurement.
-func (q *Quota) pause() time.Duration {
-	if u := q.Reserve.last.Load(); min(u.room(), u.walFree) < tightRoom {
-		return tightInterval
-	}
-	return q.interval()
 }
 
 func (q *Quota) interval() time.Duration { return cmp.Or(q.Interval, time.Second) }
