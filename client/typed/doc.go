@@ -4,17 +4,12 @@
 //	config := typed.NewValue(c, "config", Config{Workers: 4})
 //	_, err := config.Update(ctx, func(cfg *Config) error { cfg.Workers++; return nil })
 //	...
-//	for cfg, err := range config.Watch(ctx) { // the present value, and then each new one
-//		if err != nil {
-//			log.Print(err)
-//			continue // the loop ends by itself if the error is final
-//		}
-//		use(cfg)
-//	}
+//	current := config.Follow(ctx, warn) // once
+//	cfg, err := current(ctx)            // before each piece of work, which must not start after an error
 //
 // Both types only name keys. They hold no values and need no Close, and any number of goroutines may
-// use them. Each call returns values of its own, which the caller may change. Reads ask the cluster,
-// and see every write that finished before them.
+// use them. Each call except Follow returns values of its own, which the caller may change. Get and
+// All ask the cluster, and see every write that finished before them.
 //
 // # Updates
 //
@@ -24,7 +19,7 @@
 //
 // Update writes nothing if the function returns an error, or if one of its conditions is false. With
 // the condition concurrency.Holds, only the holder of a lock can write. After client.ErrUnknownOutcome,
-// the update may or may not have been applied.
+// the update may or may not have been applied. [Value.If] and [Map.If] add conditions to all writes.
 //
 // # Watches
 //
@@ -33,7 +28,7 @@
 // the loop is too far behind, Watch skips to the present state. That is after 64 changes for a Value,
 // and cache.DefaultHistory for a Map. It never goes back, and never misses the latest state.
 //
-// Each running loop has a cache of its own (package cache), with one goroutine, all watched keys, and
+// Each Follow and each loop has a cache of its own (package cache), with one goroutine, all watched keys, and
 // that many changes. The cache ends with the loop. Watch yields a last error when it cannot continue:
 // the cause of its context, client.ErrClosed, or an error of the cluster such as errs.ErrPermissionDenied.
 //
@@ -41,22 +36,29 @@
 //
 // Anybody with the permission can write a value that is no JSON of the type. Such a value is never
 // taken for a missing one, and never replaced by accident. Get, All and Update return a [*DecodeError].
-// Watch yields that error and continues, so a program can keep its last good value. Put replaces the value.
+// Watch yields that error and continues. Put replaces the value.
+//
+// A running process can keep its last valid value, but a restarted one has none. It must not work with
+// its defaults, because it would differ from the others. [Value.Follow] implements that rule. It does not
+// search the history: a version with stricter validation would find a value that no other process uses.
+//
+// # Values that people write
+//
+// A value may begin with a byte order mark. A time.Duration is a string such as "5s", or a number of
+// nanoseconds. Programs write numbers, which every JSON decoder of Go accepts. UTF-16 is refused.
 //
 // # Options for configurations
 //
-// Without options, package encoding/json defines what decodes. Missing fields are zero. Unknown
+// Without options, package encoding/json defines all else. Missing fields are zero. Unknown
 // fields are ignored, so an Update by an older version of a program drops the fields of a newer one.
-// A Value that people edit, or that several versions share, should have options:
+// A value that people edit, or that several versions share, should have options:
 //
 //	config := typed.NewValue(c, "config", Config{Workers: 4}).
-//		WithDefaults().WithValidation(Config.Check).WithUnknownKept(func(err error) { log.Print(err) })
+//		WithDefaults().WithValidation(Config.Check).WithUnknownKept(warn).WithStrictUTF8()
 //
 // With any option, a field that occurs twice does not decode. Neither does null in place of the whole
 // value, except for a type such as a map or a slice. Names match in any case. A field whose type
 // encodes or decodes itself, such as time.Time, counts as one value without fields.
 //
 // With [Value.WithDefaults], Update stores the defaults, so those of a later version of the program do not apply.
-//
-// A Map has no options. To update one of its keys with options, create a Value for that key.
 package typed

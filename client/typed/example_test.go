@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"maps"
+	"time"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/typed"
@@ -13,7 +14,35 @@ import (
 // endpoints are the client addresses of the cluster.
 var endpoints = []string{"127.0.0.1:2379"}
 
-// Follow a configuration.
+// Work with the last valid configuration.
+func ExampleValue_Follow() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	if _, err := c.Put(ctx, "limits", `{"Timeout": "5s"}`); err != nil { // usually a person does this
+		log.Fatal(err)
+	}
+
+	type Limits struct {
+		Workers int
+		Timeout time.Duration
+	}
+	warn := func(err error) { log.Print(err) }
+	current := typed.NewValue(c, "limits", Limits{Workers: 4, Timeout: time.Second}).
+		WithDefaults().WithUnknownKept(warn).WithStrictUTF8().Follow(ctx, warn)
+	limits, err := current(ctx) // before each piece of work
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(limits.Workers, limits.Timeout)
+	// Output: 4 5s
+}
+
+// React to each change of a value.
 func ExampleValue() {
 	c, err := client.New(endpoints)
 	if err != nil {
@@ -24,11 +53,11 @@ func ExampleValue() {
 
 	type Config struct{ Workers int }
 	config := typed.NewValue(c, "config", Config{Workers: 4}).
-		WithDefaults().WithUnknownKept(func(err error) { log.Print(err) })
+		WithDefaults().WithUnknownKept(func(err error) { log.Print(err) }).WithStrictUTF8()
 	for cfg, err := range config.Watch(ctx) {
 		if err != nil {
 			log.Print(err)
-			continue // the loop ends by itself if the error is final
+			return // Follow would keep the last valid value
 		}
 		fmt.Println(cfg.Workers, "workers")
 		if cfg.Workers == 5 {
@@ -61,7 +90,7 @@ func ExampleMap() {
 	for changes, err := range ports.Watch(ctx) {
 		if err != nil {
 			log.Print(err)
-			continue
+			return
 		}
 		maps.Copy(known, changes.Put)
 		for _, name := range changes.Deleted {

@@ -13,9 +13,14 @@ import (
 // pairs are pairs by their keys. Nil stands for a key that was deleted.
 type pairs map[string]*kvpb.KeyValue
 
+// visitor receives the pairs that have changed, and reports whether to continue. skipped means that it may
+// have missed earlier values of these keys.
+type visitor func(changed pairs, skipped bool) bool
+
 // follow calls f with all pairs that key and keys select, and then with those that have changed since the
-// last call. It returns nil when f returns false.
-func follow(ctx context.Context, k *cache.Cache, key string, keys []client.KeysOption, f func(pairs) bool) error {
+// last call. It returns nil when f returns false. It closes k.
+func follow(ctx context.Context, k *cache.Cache, key string, keys []client.KeysOption, f visitor) error {
+	defer k.Close()
 	seen := revisions{}
 	for first := true; ctx.Err() == nil; first = false {
 		present, err := k.Present(ctx, key, keys...)
@@ -26,7 +31,7 @@ func follow(ctx context.Context, k *cache.Cache, key string, keys []client.KeysO
 		if err != nil {
 			return err
 		}
-		if changed := seen.replace(present.Pairs); (first || len(changed) > 0) && !f(changed) {
+		if changed := seen.replace(present.Pairs); (first || len(changed) > 0) && !f(changed, true) {
 			return nil
 		}
 		for ctx.Err() == nil {
@@ -37,7 +42,7 @@ func follow(ctx context.Context, k *cache.Cache, key string, keys []client.KeysO
 			if err != nil {
 				return err
 			}
-			if !f(seen.apply(next.Events)) {
+			if !f(seen.apply(next.Events), false) {
 				return nil
 			}
 		}

@@ -8,15 +8,17 @@ import (
 	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/client/typed/internal/fields"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
-// ErrConditionFailed is returned by Update if one of its conditions is false.
+// ErrConditionFailed is returned by a write if one of its conditions is false.
 var ErrConditionFailed = errors.New("typed: a condition of the update is false")
 
 // DecodeError is the error for a stored value that is no JSON of the expected type, or that an
-// option of its [Value] refuses.
+// option of its [Value] or [Map] refuses.
 type DecodeError struct {
 	// Key is the whole key, with the prefix of a Map.
 	Key string
@@ -53,13 +55,9 @@ func (plain[T]) encode(key string, v T, _ []byte) ([]byte, error) {
 	return data, nil
 }
 
-// decode returns the value of a pair, or the zero value if kv is nil or there is an error.
 func (plain[T]) decode(kv *kvpb.KeyValue) (T, error) {
 	var v, zero T
-	if kv == nil {
-		return zero, nil
-	}
-	if err := json.Unmarshal(kv.Value, &v); err != nil {
+	if err := fields.Unmarshal(kv.Value, &v); err != nil {
 		return zero, &DecodeError{Key: string(kv.Key), Err: err}
 	}
 	return v, nil
@@ -74,21 +72,31 @@ func get(ctx context.Context, c *client.Client, key string) (*kvpb.KeyValue, err
 	return r.Kvs[0], nil
 }
 
-func put[T any](ctx context.Context, c *client.Client, key string, form codec[T], v T, opts []client.PutOption) error {
-	data, err := form.encode(key, v, nil)
-	if err == nil {
-		_, err = c.Put(ctx, key, string(data), opts...)
+// store writes the keys of a Value or a Map.
+type store[T any] struct {
+	c          *client.Client
+	codec      codec[T]
+	conditions []client.Cmp // of each write
+}
+
+func (s store[T]) put(ctx context.Context, key string, v T, opts []client.PutOption) error {
+	data, err := s.codec.encode(key, v, nil)
+	switch {
+	case err != nil:
+	case len(s.conditions) > 0:
+		_, err = s.commit(ctx, key, client.OpPut(key, string(data), opts...))
+	default:
+		_, err = s.c.Put(ctx, key, string(data), opts...)
 	}
 	return err
 }
 
 // update changes the value of a key with f. valueOf returns the value of a pair, which may be nil.
-func update[T any](
-	ctx context.Context, c *client.Client, key string, form codec[T], valueOf func(*kvpb.KeyValue) (T, error),
-	f func(*T) error, conditions []client.Cmp,
+func (s store[T]) update(
+	ctx context.Context, key string, valueOf func(*kvpb.KeyValue) (T, error), f func(*T) error,
 ) (zero T, _ error) {
 	for attempt := 0; ; attempt++ {
-		old, err := get(ctx, c, key)
+		old, err := get(ctx, s.c, key)
 		if err != nil {
 			return zero, err
 		}
@@ -99,11 +107,11 @@ func update[T any](
 		if err != nil {
 			return zero, err
 		}
-		data, err := form.encode(key, v, old.GetValue())
+		data, err := s.codec.encode(key, v, old.GetValue())
 		if err != nil {
 			return zero, err
 		}
-		switch replaced, err := replace(ctx, c, key, old, data, conditions); {
+		switch replaced, err := s.replace(ctx, key, old, data); {
 		case err != nil:
 			return zero, err
 		case replaced:
@@ -116,21 +124,25 @@ func update[T any](
 }
 
 // replace writes a value if the key still has the pair old, and reports whether it has.
-func replace(
-	ctx context.Context, c *client.Client, key string, old *kvpb.KeyValue, value []byte, conditions []client.Cmp,
-) (bool, error) {
+func (s store[T]) replace(ctx context.Context, key string, old *kvpb.KeyValue, value []byte) (bool, error) {
 	var opts []client.PutOption
 	if old.GetLease() != 0 {
 		opts = append(opts, client.WithIgnoreLease())
 	}
 	unchanged := []client.Cmp{client.ModRevision(key).Equal(old.GetModRevision())}
 	write := []client.Op{client.OpPut(key, string(value), opts...)}
-	r, err := c.Txn(ctx).If(conditions...).Then(client.OpTxn(unchanged, write, nil)).Commit()
+	r, err := s.commit(ctx, key, client.OpTxn(unchanged, write, nil))
+	return r.GetResponseTxn().GetSucceeded(), err
+}
+
+// commit runs an operation on a key if the conditions are true.
+func (s store[T]) commit(ctx context.Context, key string, op client.Op) (*rpcpb.ResponseOp, error) {
+	r, err := s.c.Txn(ctx).If(s.conditions...).Then(op).Commit()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	if !r.Succeeded {
-		return false, fmt.Errorf("%w: key %q", ErrConditionFailed, key)
+		return nil, fmt.Errorf("%w: key %q", ErrConditionFailed, key)
 	}
-	return r.Responses[0].GetResponseTxn().GetSucceeded(), nil
+	return r.Responses[0], nil
 }

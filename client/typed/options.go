@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync/atomic"
+	"sync"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client/typed/internal/fields"
@@ -46,10 +46,16 @@ func (v *Value[T]) WithUnknownRefused() *Value[T] {
 	return v.with(func(o *options[T]) { o.unknown, o.report = refuseUnknown, nil })
 }
 
+// WithStrictUTF8 returns a copy of v whose reads return a [*DecodeError] for strings that are not UTF-8.
+// Without it, U+FFFD replaces each invalid byte, such as that of an accented letter in Windows-1252.
+func (v *Value[T]) WithStrictUTF8() *Value[T] {
+	return v.with(func(o *options[T]) { o.strictUTF8 = true })
+}
+
 // with returns a copy of v with changed options.
 func (v *Value[T]) with(change func(*options[T])) *Value[T] {
 	o, _ := v.codec.(options[T])
-	o.reported = new(atomic.Int64)
+	o.reported = &reported{last: revisions{}}
 	change(&o)
 	w := *v
 	if t := reflect.TypeFor[T](); fields.Opaque(t) && (o.defaults != nil || o.unknown != dropUnknown) {
@@ -70,14 +76,15 @@ const (
 	refuseUnknown
 )
 
-// options is the codec of a Value with at least one option.
+// options is the codec of a Value or a Map with at least one option.
 type options[T any] struct {
-	defaults []byte // nil without WithDefaults
-	checks   []func(T) error
-	unknown  unknownRule
-	report   func(error)
-	reported *atomic.Int64 // mod revision of the last reported value
-	err      error         // why the options cannot work
+	defaults   []byte // nil without WithDefaults
+	checks     []func(T) error
+	unknown    unknownRule
+	report     func(error)
+	reported   *reported
+	strictUTF8 bool
+	err        error // why the options cannot work
 }
 
 func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
@@ -85,7 +92,7 @@ func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
 		return zero, o.err
 	}
 	v, unknown, err := o.parse(kv.Value)
-	if len(unknown) > 0 && o.report != nil && o.reported.Swap(kv.ModRevision) != kv.ModRevision {
+	if len(unknown) > 0 && o.report != nil && o.reported.add(kv) {
 		o.report(fmt.Errorf("typed: the value of %q has %s: check the spelling, "+
 			"unless another version of the program uses them", kv.Key, describe(unknown)))
 	}
@@ -100,6 +107,11 @@ func (o options[T]) decode(kv *kvpb.KeyValue) (zero T, _ error) {
 
 // parse decodes and checks a value. It also returns the paths of the unknown fields.
 func (o options[T]) parse(data []byte) (v T, unknown []string, err error) {
+	if o.strictUTF8 {
+		if err := fields.CheckUTF8(data); err != nil {
+			return v, nil, err
+		}
+	}
 	if data, unknown, err = fields.Read(reflect.TypeFor[T](), data, o.defaults); err != nil {
 		return v, nil, err
 	}
@@ -130,6 +142,29 @@ func (o options[T]) encode(key string, v T, old []byte) ([]byte, error) {
 		return nil, fmt.Errorf("typed: cannot write the value for %q: %w", key, err)
 	}
 	return data, nil
+}
+
+// maxReported bounds the keys in a [reported]. With more keys, a value can be reported again.
+const maxReported = 100_000
+
+// reported has the values whose unknown fields were reported.
+type reported struct {
+	mu   sync.Mutex
+	last revisions
+}
+
+// add adds a value, and reports whether it is new.
+func (r *reported) add(kv *kvpb.KeyValue) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.last[string(kv.Key)] == kv.ModRevision {
+		return false
+	}
+	if len(r.last) == maxReported {
+		clear(r.last)
+	}
+	r.last[string(kv.Key)] = kv.ModRevision
+	return true
 }
 
 // describe returns a text with the first unknown fields.

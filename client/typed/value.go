@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/client"
@@ -12,9 +13,8 @@ import (
 
 // Value is one key with a value of type T. Create it with [NewValue].
 type Value[T any] struct {
-	c       *client.Client
+	store[T]
 	key     string
-	codec   codec[T]
 	initial []byte // encoded, so that no two callers share a map or a slice
 	err     error  // of that encoding, or of options that do not fit T
 }
@@ -22,7 +22,7 @@ type Value[T any] struct {
 // NewValue returns the value under a key. While the key does not exist, the value is initial.
 // NewValue does not call the cluster.
 func NewValue[T any](c *client.Client, key string, initial T) *Value[T] {
-	v := &Value[T]{c: c, key: key, codec: plain[T]{}}
+	v := &Value[T]{store: store[T]{c: c, codec: plain[T]{}}, key: key}
 	v.initial, v.err = v.codec.encode(key, initial, nil)
 	return v
 }
@@ -47,15 +47,23 @@ func (v *Value[T]) Get(ctx context.Context) (zero T, _ error) {
 	return v.valueOf(kv)
 }
 
+// If returns a copy of v that writes only if the conditions are true, such as concurrency.Holds.
+// Otherwise its writes return ErrConditionFailed. Earlier conditions of v still apply.
+func (v *Value[T]) If(conditions ...client.Cmp) *Value[T] {
+	w := *v
+	w.conditions = slices.Concat(v.conditions, conditions)
+	return &w
+}
+
 // Put replaces the value, whatever it is. The options are those of [client.Client.Put].
 func (v *Value[T]) Put(ctx context.Context, value T, opts ...client.PutOption) error {
-	return put(ctx, v.c, v.key, v.codec, value, opts)
+	return v.put(ctx, v.key, value, opts)
 }
 
 // Update lets f change the value, and returns what it has written. It calls f again after a
 // conflict. It returns the error of f, or ErrConditionFailed if one of the conditions is false.
 func (v *Value[T]) Update(ctx context.Context, f func(*T) error, conditions ...client.Cmp) (T, error) {
-	return update(ctx, v.c, v.key, v.codec, v.valueOf, f, conditions)
+	return v.If(conditions...).update(ctx, v.key, v.valueOf, f)
 }
 
 // valueHistory is the number of versions that Watch keeps for a slow loop. Each has a copy of the value.
@@ -63,12 +71,10 @@ const valueHistory = 64
 
 // Watch yields the present value, and then each new one. After a deletion of the key, that is the
 // initial value. For a value that does not decode, Watch yields a [*DecodeError] and continues. Any
-// other error is the last one.
+// other error is the last one. For a configuration, prefer [Value.Follow].
 func (v *Value[T]) Watch(ctx context.Context) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		k := cache.New(v.c, v.key, cache.SingleKey(), cache.History(valueHistory))
-		defer k.Close()
-		err := follow(ctx, k, v.key, nil, func(changed pairs) bool {
+		err := v.follow(ctx, func(changed pairs, _ bool) bool {
 			value, err := v.valueOf(changed[v.key])
 			return yield(value, err) && (err == nil || !errors.Is(err, v.err))
 		})
@@ -77,4 +83,8 @@ func (v *Value[T]) Watch(ctx context.Context) iter.Seq2[T, error] {
 			yield(zero, err)
 		}
 	}
+}
+
+func (v *Value[T]) follow(ctx context.Context, f visitor) error {
+	return follow(ctx, cache.New(v.c, v.key, cache.SingleKey(), cache.History(valueHistory)), v.key, nil, f)
 }

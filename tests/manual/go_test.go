@@ -12,6 +12,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/cache"
+	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/concurrency/group"
 	"github.com/coordd/coordd/client/mirror"
 	"github.com/coordd/coordd/client/namespace"
@@ -112,35 +113,29 @@ func Example_typedValue() {
 			}
 			return nil
 		}
-		config = config.WithDefaults().WithValidation(check).WithUnknownKept(func(err error) { log.Print(err) })
-		ctx, stop := context.WithCancel(ctx)
-		defer stop()
-		use := func(cfg Config) {
-			fmt.Println(cfg.Workers, "workers")
-			if cfg.Workers == 6 {
-				stop()
-				return
-			}
-			_, invalid := c.Put(ctx, "config", "six")
-			err = errors.Join(err, invalid, config.Put(ctx, Config{Workers: 6}))
+		if err != nil {
+			return err
 		}
-		for cfg, err := range config.Watch(ctx) {
-			if err != nil {
-				log.Print(err)
-				continue // the loop ends by itself if the error is final
-			}
-			use(cfg)
+		use := func(cfg Config) { fmt.Println(cfg.Workers, "workers") }
+		warn := func(err error) { log.Print(err) }
+		config = config.WithDefaults().WithValidation(check).WithUnknownKept(warn).WithStrictUTF8()
+		current := config.Follow(ctx, warn) // keeps the value in memory until ctx ends
+		cfg, err := current(ctx)
+		if err != nil {
+			return err // do not work with defaults: other processes may have another value
 		}
-		return err
+		use(cfg)
+		return nil
 	})
-	// Output:
-	// 5 workers
-	// 6 workers
+	// Output: 5 workers
 }
 
 func Example_typedMap() {
 	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
-		_, err := c.Put(ctx, "ports/web", "8080")
+		ports := typed.NewMap[int](c, "ports/")
+		err := concurrency.WithLock(ctx, c, "deploy", func(ctx context.Context) error {
+			return ports.If(concurrency.Holds(ctx)).Put(ctx, "web", 8080) // likewise Update and Delete
+		})
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		route := func(known map[string]int) {
@@ -150,12 +145,10 @@ func Example_typedMap() {
 				_, err = c.Delete(ctx, "ports/web")
 			}
 		}
-		ports := typed.NewMap[int](c, "ports/")
 		known := map[string]int{}
 		for changes, err := range ports.Watch(ctx) {
 			if err != nil {
-				log.Print(err)
-				continue
+				return err
 			}
 			maps.Copy(known, changes.Put)
 			for _, name := range changes.Deleted {
@@ -168,6 +161,7 @@ func Example_typedMap() {
 	// Output:
 	// map[web:8080]
 	// map[]
+	// context canceled
 }
 
 func Example_cache() {

@@ -1,7 +1,8 @@
 // Package fields compares JSON with the fields of a Go type. [Read] adds defaults and finds unknown
 // fields. [Write] encodes a value so that no default replaces a zero, and keeps unknown fields.
+// [Unmarshal] decodes JSON as people save it.
 //
-// Both rearrange pieces of JSON text, and leave the conversion of values to encoding/json. So
+// They rearrange pieces of JSON text, and leave the conversion of values to encoding/json. So
 // numbers keep their digits, and no two results share a map or a slice. The package has no state.
 package fields
 
@@ -42,6 +43,11 @@ func (f field) hiddenBy(g field) bool {
 	return len(g.index) < len(f.index) || len(g.index) == len(f.index) && (g.tagged || !f.tagged)
 }
 
+// asNumber has the plain types that encode like durations.
+var asNumber = map[reflect.Type]reflect.Type{
+	durationType: reflect.TypeFor[int64](), reflect.PointerTo(durationType): reflect.TypeFor[*int64](),
+}
+
 // candidates returns the fields of t, including hidden ones. The structs in outer embed t at index.
 func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field) {
 	if slices.Contains(outer, t) {
@@ -64,9 +70,13 @@ func candidates(t reflect.Type, index []int, outer []reflect.Type) (all []field)
 				all = append(all, inner)
 			}
 		} else {
+			quoted := slices.Contains(parts[1:], "string")
+			if quoted { // the string of such a duration has nanoseconds
+				f.Type = cmp.Or(asNumber[f.Type], f.Type)
+			}
 			all = append(all, field{
 				name: cmp.Or(name, f.Name), index: at, typ: f.Type,
-				tagged: name != "", quoted: slices.Contains(parts[1:], "string"),
+				tagged: name != "", quoted: quoted,
 			})
 		}
 	}

@@ -1,19 +1,24 @@
 package fields
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // Read returns stored with the fields of defaults that it lacks, and the paths of the fields that t
 // lacks. defaults is nil, or an encoded value of type t. Read refuses a repeated name, and null in
-// place of the whole value, unless t is a type such as a map or a slice.
+// place of the whole value, unless t is a type such as a map or a slice. The result has no byte
+// order mark, and its durations are numbers.
 func Read(t reflect.Type, stored, defaults []byte) (complete []byte, unknown []string, err error) {
 	var data text
-	if err := json.Unmarshal(stored, &data); err != nil {
+	if err := Unmarshal(stored, &data); err != nil {
 		return nil, nil, err
 	}
 	if isNull(data) && !nullable(target(t)) {
@@ -38,20 +43,41 @@ func (r *reader) value(t reflect.Type, data, defaults text, path string) text {
 	if t = target(t); Opaque(t) {
 		return data
 	}
+	if t == durationType && data[0] == '"' {
+		return r.duration(data, path)
+	}
 	switch t.Kind() {
 	case reflect.Struct:
 		return r.structure(fieldsOf(t), data, defaults, path)
 	case reflect.Map:
-		o, _ := r.object(data, nil, path)
+		o, ok := r.object(data, nil, path)
 		for _, name := range o.names {
-			r.value(t.Elem(), o.values[name], nil, below(path, name))
+			o.set(name, r.value(t.Elem(), o.values[name], nil, below(path, name)))
+		}
+		if ok {
+			return o.text()
 		}
 	case reflect.Slice, reflect.Array:
+		var elements [][]byte
 		for i, element := range elementsOf(data) {
-			r.value(t.Elem(), element, nil, fmt.Sprintf("%s[%d]", path, i))
+			elements = append(elements, r.value(t.Elem(), element, nil, fmt.Sprintf("%s[%d]", path, i)))
+		}
+		if elements != nil { // json.Marshal would change the text of the elements
+			return fmt.Appendf(nil, "[%s]", bytes.Join(elements, []byte(",")))
 		}
 	}
 	return data
+}
+
+// duration converts a string such as "5s" to nanoseconds.
+func (r *reader) duration(data text, path string) text {
+	var s string
+	_ = json.Unmarshal(data, &s) // data is a valid string
+	d, err := time.ParseDuration(strings.TrimSpace(s))
+	if err != nil {
+		r.err = fmt.Errorf(`%.40q in %q is no duration such as "250ms", "5s" or "1h30m"`, s, cmp.Or(path, "."))
+	}
+	return strconv.AppendInt(nil, int64(d), 10)
 }
 
 func (r *reader) structure(known []field, data, defaults text, path string) text {

@@ -16,7 +16,7 @@ func Write(pointer any, defaults, old []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return write(reflect.TypeOf(pointer), data, defaults, bytes.TrimSpace(old), "")
+	return write(reflect.TypeOf(pointer), data, defaults, bytes.TrimSpace(withoutMark(old)), "")
 }
 
 // write completes data, the encoding of a value of type t.
@@ -52,7 +52,7 @@ func write(t reflect.Type, data, defaults, old text, path string) (text, error) 
 // recode returns the encoding of the value that data decodes to, or nil after an error.
 func recode(t reflect.Type, data text) text {
 	v := reflect.New(t).Interface()
-	if json.Unmarshal(data, v) != nil {
+	if Unmarshal(data, v) != nil {
 		return nil
 	}
 	data, _ = json.Marshal(v) // nil after an error

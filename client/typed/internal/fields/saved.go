@@ -1,0 +1,59 @@
+package fields
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+	"unicode/utf8"
+)
+
+var durationType = reflect.TypeFor[time.Duration]()
+
+// Unmarshal is like json.Unmarshal into a zero value. It also accepts a byte order mark and durations
+// such as "5s". Its errors name causes that an editor does not show.
+func Unmarshal(data []byte, pointer any) error {
+	data = withoutMark(data)
+	err := json.Unmarshal(data, pointer)
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && e.Type == durationType {
+		v := reflect.ValueOf(pointer).Elem()
+		v.SetZero()
+		if data, _, err = Read(v.Type(), data, nil); err != nil {
+			return err
+		}
+		return json.Unmarshal(data, pointer)
+	}
+	if e, ok := errors.AsType[*json.SyntaxError](err); ok && !json.Valid(data) {
+		if cause := CheckUTF8(data); cause != nil {
+			return fmt.Errorf("%w (%w)", cause, err)
+		}
+		at := max(int(e.Offset)-1, 0)
+		if r, size := utf8.DecodeRune(data[at:]); size > 1 { // err shows only the first byte
+			return fmt.Errorf("line %d has the character %#U (%w)", lineAt(data, at), r, err)
+		}
+		if line := lineAt(data, at); line > 1 {
+			return fmt.Errorf("line %d: %w", line, err)
+		}
+	}
+	return err
+}
+
+// CheckUTF8 returns an error with the cause if JSON has another encoding than UTF-8.
+func CheckUTF8(data []byte) error {
+	if len(data) >= 2 && (min(data[0], data[1]) == 0 || min(data[0], data[1]) >= 0xfe) {
+		return errors.New("the value is UTF-16, UTF-32 or binary, and must be saved as UTF-8")
+	}
+	for at, r := range string(data) {
+		if r == utf8.RuneError && !bytes.HasPrefix(data[at:], []byte("\ufffd")) {
+			return fmt.Errorf("line %d has the byte %#x of an encoding such as Windows-1252, "+
+				"and must be saved as UTF-8", lineAt(data, at), data[at])
+		}
+	}
+	return nil
+}
+
+func withoutMark(data []byte) []byte { return bytes.TrimLeft(data, "\ufeff") }
+
+func lineAt(data []byte, offset int) int { return 1 + bytes.Count(data[:offset], []byte("\n")) }
