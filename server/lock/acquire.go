@@ -123,6 +123,11 @@ func (s *Service) checkFree(ctx context.Context, r *request) error {
 		return err
 	}
 	q := newQueue(kvs)
+	if first := q.first(); first.isData() {
+		s.mu.Lock()
+		s.warnOfData(string(r.name), first)
+		s.mu.Unlock()
+	}
 	if r.lease != 0 && q.byName[string(keyOf(r.name, r.lease))] != nil {
 		return nil
 	}

@@ -82,6 +82,7 @@ func (s *Service) subscribe(c *queueCopy, key []byte, create int64, count bool) 
 	case k != nil && k.kv.GetCreateRevision() == create && c.queue.index(k) < c.holders:
 		sub.send(update{held: true, rev: c.rev})
 	}
+	s.warnIfBlocked(c)
 	return sub
 }
 

@@ -170,6 +170,7 @@ func (s *Service) applyEvents(d *dispatcher, r *watch.Response) {
 		first, events = kvpb.SplitRevision(events)
 		c.apply(first)
 	}
+	s.warnIfBlocked(c)
 	s.weigh(c)
 }
 
@@ -200,6 +201,7 @@ func (s *Service) reloadCopy(d *dispatcher, id int64) {
 		s.removeCopy(c)
 		return
 	}
+	s.warnIfBlocked(c)
 	s.weigh(c)
 }
 

@@ -43,7 +43,7 @@
 //
 // Everything below name/ is in the queue, so any data can be. The memory for queues is bounded
 // (memory.go). If there is not enough, the calls in the largest queue end with
-// errs.ErrResponseTooLarge.
+// errs.ErrResponseTooLarge. The member logs a warning when such a key blocks a call (data.go).
 //
 // A hand-over is one log entry: the deletion of the holder's key. Waiters read and write nothing.
 // In a long queue, the key of a new waiter is written together with the next release (putter in

@@ -55,6 +55,9 @@ type Service struct {
 	// succeeded are create revisions of owner keys whose call has succeeded, each at its value
 	// modulo the length; see useExisting.
 	succeeded [1 << 10]int64
+
+	warned      map[string]bool // the keys that warnOfData has logged in this period
+	warnedSince time.Time       // start of the period
 }
 
 // New returns a service. It has no goroutines until it is used.
