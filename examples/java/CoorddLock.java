@@ -64,6 +64,7 @@ public final class CoorddLock implements AutoCloseable {
     private final CountDownLatch ended = new CountDownLatch(1);
     private volatile long sent; // time of the last request that has renewed the lease
     private volatile long token; // 0 while waiting
+    private String reported = ""; // the last key that was reported as data
 
     /** The cluster has refused a request or the credentials. The request must not be repeated. */
     public static final class Refused extends IOException {
@@ -194,6 +195,8 @@ public final class CoorddLock implements AutoCloseable {
         Api.call("kv/put", Json.format("{'key':%s,'lease':%s,'value':%s}", key, lease, value));
         String request = Json.format("{'name':%s,'lease':%s,'value':%s}", name, lease, value);
         while (token == 0) {
+            reportData(name);
+            check();
             try {
                 String won = Api.call("election/campaign", request);
                 check();
@@ -204,6 +207,22 @@ public final class CoorddLock implements AutoCloseable {
                 // Another process still holds the lock.
             }
             check();
+        }
+    }
+
+    /** Warns if the first key of the queue is no holder. The key of a holder ends with its lease. */
+    private void reportData(String name) throws InterruptedException {
+        try {
+            String first = Api.call("election/leader", Json.format("{'name':%s}", name));
+            String found = new String(Base64.getDecoder().decode(Json.field(first, "key")), UTF_8);
+            String id = Json.field(first, "lease");
+            boolean holder = !id.isEmpty() && found.endsWith("/" + Long.toString(Long.parseLong(id), 16));
+            if (holder || found.equals(reported)) return;
+            reported = found;
+            System.err.println("the key " + Json.quote(found).replaceAll("\\p{C}", "?")
+                    + " is data, but blocks the lock: use a name that has no keys below it");
+        } catch (IOException error) {
+            // The campaign reports errors.
         }
     }
 

@@ -172,6 +172,7 @@ async function lock(name, onLost, value = '') {
   const ended = new AbortController()
   /** @type {NodeJS.Timeout | undefined} */
   let timer
+  let reported = '' // the last key that was reported as data
 
   /** @param {Error} error */
   function lose(error) {
@@ -208,6 +209,15 @@ async function lock(name, onLost, value = '') {
       if (!result?.TTL) throw new Error('the lease has ended')
     }
   }
+  /** Warns if the first key of the queue is no holder. The key of a holder ends with its lease. */
+  async function reportData() {
+    const { kv } = await call('election/leader', { name: base64(name) })
+    const found = Buffer.from(kv.key, 'base64').toString()
+    if (found === reported || kv.lease && found.endsWith(`/${BigInt(kv.lease).toString(16)}`)) return
+    reported = found
+    const quoted = JSON.stringify(found).replace(/\p{C}/gu, '?')
+    console.warn(`the key ${quoted} is data, but blocks the lock: use a name that has no keys below it`)
+  }
   /** Gives the lock to the next waiter. Stop the work first. */
   async function release() {
     ended.abort(new Error('the lock is released'))
@@ -218,6 +228,8 @@ async function lock(name, onLost, value = '') {
   try {
     await call('kv/put', { key, lease, value: base64(value) }) // keeps the place in the queue between the calls below
     while (!token) {
+      await reportData().catch(() => {}) // the campaign reports errors
+      check()
       const won = await call('election/campaign', { name: base64(name), lease, value: base64(value) })
         .catch(error => { if (error instanceof Refused) throw error })
       check()

@@ -13,6 +13,7 @@ It reads these variables:
 import base64
 import contextlib
 import json
+import logging
 import os
 import signal
 import socket
@@ -184,6 +185,7 @@ class Lock:
         self._name, self._on_lost, self._value = name, on_lost, encode(value)
         self._ended, self._once, self._used = threading.Event(), threading.Lock(), threading.Lock()
         self._cause: Exception | None = None  # of the loss
+        self._reported = b""  # the last key that was reported as data
 
     def __enter__(self) -> "Lock":
         """Waits for the lock."""
@@ -198,6 +200,8 @@ class Lock:
         try:
             call("kv/put", {"key": self._key, **candidate})  # keeps the place in the queue between the calls below
             while not self.token:
+                self._report_data()
+                self.check()
                 with contextlib.suppress(TimeoutError):
                     won = call("election/campaign", {"name": encode(self._name), **candidate})
                     self.check()
@@ -225,6 +229,16 @@ class Lock:
     def put(self, key: str, value: str) -> None:
         """Writes a key, and raises Lost instead if the lock is lost."""
         self._fenced([{"request_put": {"key": encode(key), "value": encode(value)}}])
+
+    def _report_data(self) -> None:
+        """Logs a warning if the first key of the queue is no holder. The key of a holder ends with its lease."""
+        with contextlib.suppress(Refused, TimeoutError):  # the campaign reports errors
+            first = call("election/leader", {"name": encode(self._name)})["kv"]
+            key, lease = base64.b64decode(first.get("key", "")), int(first.get("lease", 0))
+            if key != self._reported and not (lease and key.endswith(b"/%x" % lease)):
+                self._reported = key
+                warning = "the key %r is data, but blocks the lock: use a name that has no keys below it"
+                logging.getLogger(__name__).warning(warning, key.decode(errors="replace"))
 
     def _fenced(self, operations: list[dict[str, Any]]) -> None:
         self.check()

@@ -54,6 +54,7 @@ func TestLockExamples(t *testing.T) {
 		run(e, "paused-holder", holderPauses, shortTTL, healthy)
 		run(e, "deleted-key", keyIsDeleted, longTTL, healthy)
 		if e.portable {
+			run(e, "data-blocks", dataBlocks, shortTTL, healthy)
 			run(e, "holder-moves", holderMoves, longTTL, frozen.ClientURL, killed.ClientURL, healthy)
 			run(e, "waiter-moves", waiterMoves, shortTTL, frozen.ClientURL, killed.ClientURL, healthy)
 		}
@@ -162,6 +163,40 @@ func waiterMoves(h *holder, awaitFaults func()) {
 	}
 	h.must(h.Revoke(h.ctx(), first))
 	h.startUntil(func() error { return h.hasWritten(h.ttl + 2)() })
+}
+
+// A waiter names each key of data when it becomes the obstacle, never names a holder, and keeps waiting.
+func dataBlocks(h *holder, awaitFaults func()) {
+	awaitFaults()
+	log := filepath.Join(h.t.TempDir(), "stderr") // unlike h.output, it can be read while the process runs
+	h.command += " 2>'" + log + "'"
+	first, _ := h.enqueue(h.lock, "")
+	lease, err := h.Grant(h.ctx(), longTTL)
+	h.must(lease, err)
+	h.must(h.Put(h.ctx(), h.lock+"/0", "{}"))
+	h.must(h.Put(h.ctx(), h.lock+"/leased\x1b\u009b", "{}", clientv3.WithLease(lease.ID)))
+	h.startUntil(func() error {
+		if r, err := h.Get(h.ctx(), h.lock+"/", clientv3.WithLastCreate()...); err != nil || r.Kvs[0].Version < 2 {
+			return errors.New("nobody has campaigned")
+		}
+		return nil
+	})
+	h.must(h.Revoke(h.ctx(), first))
+	for _, key := range []string{h.lock + "/0", h.lock + "/leased"} {
+		var text string
+		h.startUntil(func() error {
+			data, _ := os.ReadFile(log) // the next line reports a missing file
+			if text = string(data); !strings.Contains(text, key) {
+				return fmt.Errorf("no warning of %s in %q", key, text)
+			}
+			return nil
+		})
+		if strings.Contains(text, fmt.Sprintf("/%x", first)) || strings.ContainsAny(text, "\x1b\u009b") || len(h.tokens()) > 0 {
+			h.t.Errorf("the warnings are %q, and the writes have the tokens %d", text, h.tokens())
+		}
+		h.must(h.Delete(h.ctx(), key, clientv3.WithPrefix()))
+	}
+	h.startUntil(h.hasWritten(1))
 }
 
 // holder is the process of an example.
