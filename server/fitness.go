@@ -46,5 +46,5 @@ func (n *Node) rank(id uint64) int64 {
 
 // fitToLead reports whether this member knows no reason why it should not lead.
 func (n *Node) fitToLead() bool {
-	return n.Health().Ready() && n.space.Reserve.Shortage() == "" && n.members.QuorumConnected()
+	return n.Health().Ready() && n.disks.Steady() && n.space.Reserve.Shortage() == "" && n.members.QuorumConnected()
 }

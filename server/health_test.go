@@ -37,28 +37,38 @@ type answers struct {
 	reason                string // a part of the errors in the status
 }
 
-// wantAnswers waits until the services of n give the answers. They must be alive and answer Status all the time.
-func (c *cluster) wantAnswers(n *Node, want answers) {
+// serve starts the services of n. ok reports whether an HTTP page has the status 200.
+func (c *cluster) serve(n *Node) (_ *grpc.ClientConn, ok func(path string) bool, stop func()) {
 	t := c.t
 	t.Helper()
 	pages, err1 := httpapi.New(httpapi.Config{Node: n, Gatherer: prometheus.NewRegistry(), RequestTimeout: time.Second})
 	s, err2 := rpc.New(rpc.Config{Node: n, Leases: n.Leases(), Hub: n.Hub(), Credentials: n.Access()})
 	must.OK(t, errors.Join(err1, err2))
 	at := c.bed.Add("service")
-	defer s.Close()
 	g := s.NewServer()
-	defer g.Stop()
 	go func() { _ = g.Serve(at.Listener) }() // ends with Stop
 	conn, err := grpc.NewClient("passthrough:///"+at.Address, grpc.WithContextDialer(at.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
-	ok := func(path string) bool {
+	ok = func(path string) bool {
 		w := httptest.NewRecorder()
 		pages.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 		return w.Code == http.StatusOK
 	}
+	return conn, ok, func() {
+		conn.Close()
+		g.Stop()
+		s.Close()
+	}
+}
+
+// wantAnswers waits until the services of n give the answers. They must be alive and answer Status all the time.
+func (c *cluster) wantAnswers(n *Node, want answers) {
+	t := c.t
+	t.Helper()
+	conn, ok, stop := c.serve(n)
+	defer stop()
 	c.eventually("the answers", func() error {
 		st, err1 := services.NewMaintenanceClient(conn).Status(t.Context(), &rpcpb.StatusRequest{})
 		check, err2 := healthpb.NewHealthClient(conn).Check(t.Context(), &healthpb.HealthCheckRequest{})

@@ -93,9 +93,13 @@ type leaderView struct{ n *Node }
 func (v leaderView) IsSelf() bool { return v.n.Leader() == v.n.id }
 
 func (v leaderView) Promote(ctx context.Context, id uint64) error {
-	leader := v.n.Leader()
-	if leader == 0 {
+	leader := v.n.AwaitLeader(ctx)
+	switch leader {
+	case 0:
 		return errs.ErrNoLeader
+	case v.n.id:
+		_, err := v.n.changes.PromoteAsLeader(ctx, id)
+		return err
 	}
 	_, err := v.n.transport.Promote(ctx, leader, &peerpb.PromoteRequest{MemberId: id})
 	return grpcerr.FromStatus(err)

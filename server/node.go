@@ -299,15 +299,6 @@ func (l replicatedLog) Propose(ctx context.Context, r *requestpb.InternalRaftReq
 	return l.propose(auth.AsMember(ctx), r)
 }
 
-// LinearizableWait fails while a disk of this member hangs. Others take a confirmed list of members as a sign that they
-// can send their clients here.
-func (l replicatedLog) LinearizableWait(ctx context.Context) error {
-	if why, _ := l.disks.Hanging(); why != "" {
-		return errs.Refusal(why)
-	}
-	return l.reads.Wait(ctx)
-}
-
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
 func (n *Node) tickLoop(ctx context.Context) error {
 	tick := time.NewTicker(n.cfg.Tick)
@@ -386,6 +377,18 @@ func (n *Node) Leader() uint64 {
 		return 0
 	}
 	return n.raft.Status().Leader
+}
+
+// AwaitLeader is like [Node.Leader], but waits for the end of a handover or a quick election, for at most one election
+// timeout. It does not wait if no leader has answered for that long already.
+func (n *Node) AwaitLeader(ctx context.Context) uint64 {
+	if leader := n.Leader(); leader != 0 {
+		return leader
+	}
+	if silence, _ := n.raft.Silence(); silence == 0 {
+		n.handover.Await(ctx)
+	}
+	return n.Leader()
 }
 
 // MoveLeader transfers the leadership to the voter target, and returns when target is the leader.

@@ -152,6 +152,9 @@ func (s peerService) Info(ctx context.Context, r *peerpb.InfoRequest) (*peerpb.I
 	if r.Confirmed && !s.n.place.TakesPart() {
 		return nil, peerError(errs.ErrNoLeader)
 	}
+	if why, _ := s.n.disks.Hanging(); r.Confirmed && why != "" { // or the caller would send its clients here
+		return nil, peerError(errs.Refusal(why))
+	}
 	if _, err := s.n.MemberList(ctx, r.Confirmed); err != nil {
 		return nil, peerError(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/server/internal/health"
 )
 
 // healthStatus is the response of /health. As in etcd, Health is the text "true" or "false".
@@ -62,7 +63,7 @@ func (a *API) unhealthyReason(r *http.Request) string {
 		}
 	}
 	serializable := r.URL.Query().Get("serializable") == "true"
-	if !serializable && (a.cfg.Node.Leader() == 0 || a.state().CutOff() != "") {
+	if !serializable && (!health.HasLeader(r.Context(), a.cfg.Node) || a.state().CutOff() != "") {
 		return "RAFT NO LEADER"
 	}
 	if err := a.read(r.Context(), serializable); err != nil {

@@ -39,7 +39,8 @@
 //   - The cluster has no version yet.
 //   - This member is a learner and no replica, and so may not answer the method.
 //   - The metadata "client-api-version" is not valid UTF-8.
-//   - The metadata "hasleader" is "true", and there is no leader.
+//   - The metadata "hasleader" is "true", and there is no leader. Such a call first waits for the end
+//     of a handover, because errs.ErrNoLeader is final for the watches and writes of etcd's client.
 //
 // The wrapper does not recover panics. A panic means a broken invariant, and continuing could
 // damage data.

@@ -79,7 +79,7 @@ func (g *gate) admit(ctx context.Context, m *method, req any) (requireLeader boo
 	if !requiresLeader(ctx) {
 		return false, nil
 	}
-	if g.state.Leader() == 0 {
+	if !health.HasLeader(ctx, g.state) {
 		return true, errs.ErrNoLeader
 	}
 	return true, nil

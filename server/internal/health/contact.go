@@ -43,9 +43,9 @@ func (c Contact) Reason() string {
 
 // ContactProbe derives the [Contact] of a voter. It sends nothing while a leader answers.
 type ContactProbe struct {
-	Silence         func() (timeouts, unheard int) // see raftnode.Node.Silence
-	Isolated        func() bool                    // reports whether the member hears no majority
-	OthersServe     func(context.Context) bool     // asks the other voters for a linearizable read
+	Silence         func() (timeouts, unheard int)           // see raftnode.Node.Silence
+	Isolated        func() bool                              // reports whether the member hears no majority
+	OthersServe     func(context.Context) (serves, fit bool) // asks the other voters for a linearizable read
 	ElectionTimeout time.Duration
 
 	adrift atomic.Bool  // the member was adrift during this silence
@@ -90,5 +90,6 @@ func (p *ContactProbe) Run(ctx context.Context) {
 func (p *ContactProbe) ask(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.ElectionTimeout)
 	defer cancel()
-	return p.OthersServe(ctx)
+	serves, _ := p.OthersServe(ctx)
+	return serves
 }

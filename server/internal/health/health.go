@@ -15,6 +15,7 @@ package health
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -49,6 +50,15 @@ func Of(node any) func() State {
 		return n.Health
 	}
 	return func() State { return State{} }
+}
+
+// HasLeader reports whether a node knows a leader. It waits for the end of a handover, unless the node is one of
+// another program.
+func HasLeader(ctx context.Context, node interface{ Leader() uint64 }) bool {
+	if n, ok := node.(interface{ AwaitLeader(context.Context) uint64 }); ok {
+		return n.AwaitLeader(ctx) != 0
+	}
+	return node.Leader() != 0
 }
 
 // Call is a class of calls.

@@ -88,16 +88,36 @@ func (h *Handover) MoveLeader(ctx context.Context, target uint64) error {
 	}
 }
 
+// Await waits while this member knows no leader, and is connected to enough voters for an election. It waits for at
+// most one election timeout, and leaves half of the caller's time.
+func (h *Handover) Await(ctx context.Context) {
+	ctx, cancel := halfOf(ctx, 2*h.ElectionTimeout)
+	defer cancel()
+	for changed := h.Tracker.Changed(); h.Raft.Status().Leader == 0 && h.QuorumConnected(); changed = h.Tracker.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		case <-h.Ending:
+			return
+		}
+	}
+}
+
 // settle writes the remaining time of leases to the log, for at most half an election timeout. It
 // leaves half of the caller's time for the transfer.
 func (h *Handover) settle(ctx context.Context) {
-	limit := h.ElectionTimeout
+	ctx, cancel := halfOf(ctx, h.ElectionTimeout)
+	defer cancel()
+	h.Leases.Settle(ctx)
+}
+
+// halfOf returns a context that ends after half of limit, or after half of the time of ctx if that is less.
+func halfOf(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline))
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit/2)
-	defer cancel()
-	h.Leases.Settle(ctx)
+	return context.WithTimeout(ctx, limit/2)
 }
 
 // Retire transfers the leadership to the best other voter, if there is one and this member

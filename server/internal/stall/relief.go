@@ -19,11 +19,11 @@ type Relief struct {
 
 // Relieve implements Relieve of [Guard]. If only its data disk hangs, this member may still lead,
 // until package fitness has handed over.
-func (r Relief) Relieve(ctx context.Context) bool {
+func (r Relief) Relieve(ctx context.Context) (serves, fit bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	other := r.servingVoter(ctx)
-	return other != nil && other.Leader != r.ID
+	return other != nil && other.Leader != r.ID, other.GetFit()
 }
 
 // servingVoter returns the answer of the first other voter that completes a linearizable read, or

@@ -23,7 +23,7 @@ func TestRelief(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begin := time.Now()
-			got := Relief{
+			got, _ := Relief{
 				ID: 1, Voters: func() []uint64 { return []uint64{1, 2, 3} }, Timeout: timeout,
 				Info: func(ctx context.Context, to uint64, r *peerpb.InfoRequest) (*peerpb.InfoResponse, error) {
 					if to == 1 || !r.Confirmed {

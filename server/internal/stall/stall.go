@@ -6,6 +6,10 @@
 // The member is relieved while a disk hangs and another member serves. Otherwise it keeps its clients: a slow
 // answer is better than none.
 //
+// Members may share a disk, and see the beginning and the end of its stall at slightly different times. So a member is
+// not fit while a disk is unsteady: from half the limit of an operation on, and for as long again after its end. A
+// member that is not fit gets no leadership, and relieves another one only after it has served for a whole limit.
+//
 // [Guard.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
 // Disk.mu is never held during an operation.
 package stall
@@ -31,6 +35,7 @@ type Disk struct {
 	mu      sync.Mutex      // guards the fields below
 	now     time.Duration   // sum of the intervals of all looks
 	running []time.Duration // now at the beginning of each operation, in ascending order
+	steady  time.Duration   // now from which on the disk is steady again
 }
 
 // Do runs an operation.
@@ -58,15 +63,25 @@ func (d *Disk) hangs(interval time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.now += interval
-	return len(d.running) > 0 && d.now-d.running[0] > d.Limit
+	if len(d.running) == 0 || d.now-d.running[0] <= d.Limit/2 {
+		return false
+	}
+	d.steady = d.now + d.Limit/2
+	return d.now-d.running[0] > d.Limit
+}
+
+func (d *Disk) unsteady() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.now < d.steady
 }
 
 // Guard watches the disks of a member.
 type Guard struct {
 	Disks []*Disk
-	// Relieve reports whether another member serves, under another leader than this member. It is called again and
-	// again while a disk hangs.
-	Relieve  func(ctx context.Context) bool
+	// Relieve reports whether another member serves, under another leader than this member, and whether that member is
+	// fit. It is called again and again while a disk hangs.
+	Relieve  func(ctx context.Context) (serves, fit bool)
 	Interval time.Duration // between two looks, and between two calls of Relieve
 	Logger   *zap.Logger
 
@@ -77,6 +92,7 @@ type Guard struct {
 type hang struct {
 	reason   string
 	since    time.Time
+	limit    time.Duration // of the disk
 	relieved atomic.Bool
 }
 
@@ -87,6 +103,9 @@ func (g *Guard) Hanging() (reason string, relieved bool) {
 	}
 	return "", false
 }
+
+// Steady reports whether no disk has come close to its limit recently. Any goroutine may call it.
+func (g *Guard) Steady() bool { return !slices.ContainsFunc(g.Disks, (*Disk).unsteady) }
 
 // Run watches the disks until ctx ends.
 func (g *Guard) Run(ctx context.Context) error {
@@ -119,6 +138,7 @@ func (g *Guard) look() *hang {
 		h = &hang{
 			reason: fmt.Sprintf("%s hangs: a write has not finished within %v; check that disk", stuck.Name, stuck.Limit),
 			since:  time.Now().Add(-stuck.Limit),
+			limit:  stuck.Limit,
 		}
 		g.current.Store(h)
 		g.Logger.Error("a disk of this member hangs", zap.String("reason", h.reason))
@@ -132,8 +152,17 @@ func (g *Guard) look() *hang {
 
 // ask keeps h.relieved up to date as long as h lasts.
 func (g *Guard) ask(ctx context.Context, h *hang) {
+	var since time.Time // from which on the others have served
 	for g.current.Load() == h {
-		h.relieved.Store(g.Relieve(ctx))
+		serves, fit := g.Relieve(ctx)
+		if !serves {
+			since = time.Time{}
+		} else if since.IsZero() {
+			since = time.Now()
+		}
+		// The operation may have ended since the last look.
+		hangs := slices.ContainsFunc(g.Disks, func(d *Disk) bool { return d.hangs(0) })
+		h.relieved.Store(hangs && serves && (fit || h.relieved.Load() || time.Since(since) >= h.limit))
 		if backoff.Sleep(ctx, g.Interval) != nil {
 			return
 		}

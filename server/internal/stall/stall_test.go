@@ -20,7 +20,7 @@ func TestGuard(t *testing.T) {
 		d := &Disk{Name: "disk a", Limit: 2 * time.Second}
 		g := &Guard{
 			Disks: []*Disk{{Name: "disk b"}, d}, Interval: 100 * time.Millisecond, Logger: zap.New(core),
-			Relieve: func(context.Context) bool { return others.Load() },
+			Relieve: func(context.Context) (bool, bool) { return others.Load(), true },
 		}
 		go func() { _ = g.Run(t.Context()) }() // returns nil
 		write := func(takes time.Duration) { _ = d.Do(func() error { time.Sleep(takes); return nil }) }
@@ -47,4 +47,38 @@ func TestGuard(t *testing.T) {
 			t.Errorf("the log contains %v", logs.All())
 		}
 	})
+}
+
+// The disk hangs from 2.1 s on, and the others serve from 3.05 s on.
+func TestBeginningOfRelief(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		write, want time.Duration // want is 0 for never
+		fit         bool
+	}{
+		"by a fit member":              {write: 9000 * ms, fit: true, want: 3050 * ms},
+		"by another one":               {write: 9000 * ms, want: 5050 * ms},
+		"the stall ends later here":    {write: 4000 * ms},
+		"the stall ends between looks": {write: 3020 * ms, fit: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d, begin := &Disk{Limit: 2 * time.Second}, time.Now()
+			g := &Guard{Disks: []*Disk{d}, Interval: 100 * ms, Logger: zap.NewNop(), Relieve: func(context.Context) (bool, bool) {
+				time.Sleep(3050*ms - time.Since(begin))
+				return true, c.fit
+			}}
+			go func() { _ = g.Run(t.Context()) }() // returns nil
+			go func() { _ = d.Do(func() error { time.Sleep(c.write); return nil }) }()
+			var got time.Duration
+			for ; time.Since(begin) < 11*time.Second; time.Sleep(10 * ms) {
+				synctest.Wait()
+				if _, relieved := g.Hanging(); relieved && got == 0 {
+					got = time.Since(begin)
+				}
+			}
+			if got != c.want || !g.Steady() {
+				t.Errorf("%s: relieved after %v, steady at the end: %t", name, got, g.Steady())
+			}
+		})
+	}
 }
