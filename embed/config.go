@@ -81,6 +81,7 @@ type Config struct {
 	Replica             bool   // whether a member without data joins by Join as a replica, which serves clients and has no vote
 	LeaderPriority      int    // the leader hands over to a healthy voter with a higher priority
 	KeepSlowLeader      bool   // whether only the election timeout replaces a slow or silent leader
+	RefuseWhenSlow      bool   // whether a slow follower refuses clients of other machines, which must know all members
 	KeepPeerURLs        bool   // whether only an operator may change the stored peer URLs of members
 	KeepDamagedMember   bool   // whether a member with damaged files fails to start, instead of returning with a new id
 	StrictReconfigCheck bool   // whether to refuse changes of members that would lose the quorum

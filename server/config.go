@@ -47,6 +47,8 @@ type Config struct {
 	LeaderPriority int
 	// KeepSlowLeader turns off handovers for slowness, and quick elections for a silent leader.
 	KeepSlowLeader bool
+	// RefuseWhenSlow lets a slow follower send the clients of other machines to the other members.
+	RefuseWhenSlow bool
 
 	// ForceNewCluster turns a member with data into a cluster of its own, without the other members. It
 	// has an effect once, and again after a start without it.

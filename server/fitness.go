@@ -15,7 +15,7 @@ func (n *Node) newJudge() *fitness.Judge {
 		heard = t.Heard
 	}
 	j := fitness.New(fitness.Options{
-		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader,
+		ID: n.id, Priority: int64(n.cfg.LeaderPriority), KeepSlowLeader: n.cfg.KeepSlowLeader, RefuseWhenSlow: n.cfg.RefuseWhenSlow,
 		Tick: n.cfg.Tick, ElectionTimeout: n.cfg.electionTimeout(), Logger: n.lg,
 		Peers: n.transport, Flushes: n.cfg.flushes, State: n.fitnessState, Heard: heard, Replace: n.failover.ReportSilent,
 		MoveLeader: n.MoveLeader,

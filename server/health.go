@@ -29,6 +29,7 @@ func (n *Node) Health() health.State {
 		s.Replica, s.Lagging = me.IsReplica, me.IsReplica && n.lag.Lagging()
 	} else if s.Starting == "" && s.Withdrawn() == "" {
 		s.Contact = n.monitor.Contact()
+		s.Slow = n.fitness.Refusal()
 	}
 	return s
 }
@@ -110,6 +111,8 @@ func registerHealth(r *registry, n *Node) {
 		func() float64 { return bit(n.Health().Disk != "") })
 	r.gaugeFunc("coordd_cut_off", "1 while this voter sends its clients away because no leader answers it.",
 		func() float64 { return bit(n.Health().CutOff() != "") })
+	r.gaugeFunc("coordd_refuses_when_slow", "1 while this voter refuses clients of other machines because it is slow.",
+		func() float64 { return bit(n.Health().Slow != "") })
 	r.gaugeFunc("coordd_stands_aside", "1 while this member serves nobody because it may not belong to the real cluster.",
 		func() float64 { return bit(n.Health().Aside != "") })
 }

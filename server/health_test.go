@@ -312,3 +312,22 @@ func TestAllDisksHang(t *testing.T) {
 		})
 	}
 }
+
+// A member that refuses for its slowness is not ready, shows why, and serves the callers in its process.
+func TestAnswersOfSlowMember(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, plan := newCluster(t, 3), &vfs.Plan{}
+		var delay atomic.Int64
+		plan.Add(vfs.Fault{Op: vfs.OpSync, Hook: func(vfs.Op, string) { time.Sleep(time.Duration(delay.Load())) }})
+		c.cfgs[0].FS, c.cfgs[0].RefuseWhenSlow = vfs.WithFaults(vfs.OS(), plan), true
+		n := c.run().nodes[0]
+		delay.Store(int64(200 * time.Millisecond))
+		defer delay.Store(0)
+		writeUntil(t, c.nodes[1], within(t, 4*time.Second).Done())
+		c.wantAnswers(n, answers{healthy: true, reads: true, reason: "--refuse-when-slow, and has noticed a slow disk"})
+		if gathered(t, n.cfg.Registerer.(*prometheus.Registry), "coordd_refuses_when_slow") != 1 {
+			t.Error("the metrics do not show it")
+		}
+	})
+}

@@ -71,6 +71,8 @@ func (a *API) readyz() []check {
 				return errors.New(health.Lag)
 			case s.CutOff() != "":
 				return errors.New(s.CutOff())
+			case s.Slow != "":
+				return errs.Refusal(s.Slow)
 			}
 			err := a.read(ctx, false)
 			if err != nil && a.cfg.Node.Leader() == 0 {

@@ -71,11 +71,11 @@ func (c *cutoff) screen(ctx context.Context, contact health.Contact, m *method, 
 	}
 	defer c.limits.leave(client, m)
 	if contact < from {
-		c.await(ctx, health.CutOffTimeouts*c.electionTimeout, func(now health.Contact) bool { return now != health.Adrift })
+		await(ctx, c.follow, health.CutOffTimeouts*c.electionTimeout, func(s health.State) bool { return s.Contact != health.Adrift })
 	} else if fromEtcdClient(ctx) {
 		least, most := c.delay(ctx, req)
-		c.await(ctx, least, func(now health.Contact) bool { return now < from })
-		c.await(ctx, most-least, func(now health.Contact) bool { return now < from || now == health.LeftOut })
+		await(ctx, c.follow, least, func(s health.State) bool { return s.Contact < from })
+		await(ctx, c.follow, most-least, func(s health.State) bool { return s.Contact < from || s.Contact == health.LeftOut })
 	}
 	s, _ := c.follow()
 	if ctx.Err() != nil || s.Contact < from {
@@ -107,11 +107,11 @@ func (c *cutoff) delay(ctx context.Context, req any) (least, most time.Duration)
 	return least, least
 }
 
-// await waits until done accepts the contact, but no longer than limit.
-func (c *cutoff) await(ctx context.Context, limit time.Duration, done func(health.Contact) bool) {
+// await waits until done accepts the state, but no longer than limit.
+func await(ctx context.Context, follow func() (health.State, <-chan struct{}), limit time.Duration, done func(health.State) bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for s, changed := c.follow(); !done(s.Contact); s, changed = c.follow() {
+	for s, changed := follow(); !done(s); s, changed = follow() {
 		select {
 		case <-changed:
 		case <-ctx.Done():

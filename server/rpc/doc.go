@@ -67,6 +67,17 @@
 //
 // Watches without "hasleader" stay. Their revision may be compacted, so a move could end them.
 //
+// # A member that is slow
+//
+// While [health.State] has Slow, the member refuses unary calls for data from other machines (detour.go). It serves
+// streams, of which etcd's client does not repeat all, and logins and the reads of operators. It also serves
+// connections with locks, since those cannot move.
+//
+// A starved member is as slow to refuse as to answer. So it also dismisses the connection. etcd's client connects
+// again at once, and uses only the other members until the handshake ends. The member therefore delays one handshake
+// from that host. Other connections, such as those of probes and operators, do not wait. A wrong guess delays one of
+// them by detourTime, and costs the client one more refusal.
+//
 // # Permissions
 //
 // The table in permissions.go has a row for each method. A method without a row is refused. The table

@@ -51,6 +51,7 @@ type handlers struct {
 	trace    trace.Start // nil if disabled
 	leader   *leaderWatch
 	cutoff   *cutoff
+	detour   *detour
 	calls    *sync.Pool // of *call
 	activity *activity.Recorder
 }
@@ -138,6 +139,9 @@ func (h *handlers) unary(m *method, next grpc.MethodHandler) grpc.MethodHandler 
 		state := h.gate.health()
 		if c.who = refusalIn(state, m); c.who == nil && state.Contact != health.InTouch {
 			c.who = c.screen(state.Contact, srv, next)
+		}
+		if c.who == nil && state.Slow != "" {
+			c.who = h.detour.refuse(ctx, m, state.Slow)
 		}
 		if c.who == nil && c.users.Enabled {
 			c.ctx, c.who = h.identify(ctx, m)

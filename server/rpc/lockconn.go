@@ -33,8 +33,8 @@ import (
 // delay it until the handshake times out.
 type Connections struct {
 	credentials.TransportCredentials
-	open  *openConns // shared by clones
-	steps *budget.Steps
+	open *openConns // shared by clones
+	of   *Services
 }
 
 // openConns are the open connections. mu is not held while a connection is closed.
@@ -47,7 +47,7 @@ type openConns struct {
 // TrackConnections returns credentials that work like c and track the connections of a server from
 // NewServer.
 func (s *Services) TrackConnections(c credentials.TransportCredentials) *Connections {
-	return &Connections{c, &openConns{all: map[*trackedConn]struct{}{}}, s.steps}
+	return &Connections{c, &openConns{all: map[*trackedConn]struct{}{}}, s}
 }
 
 // Cut closes all connections, and all later ones as soon as they are accepted. Call it before Stop
@@ -71,18 +71,19 @@ func (t *Connections) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 	}
 	tracked := &trackedConn{pingConn: newPingConn(conn), in: t.open, since: time.Now(), host: transport.Origin(conn.RemoteAddr())}
 	tracked.shared = connshare.Of(raw)
-	tracked.long = budget.Sender{Steps: t.steps, Client: tracked.host}
+	tracked.long = budget.Sender{Steps: t.of.steps, Client: tracked.host}
 	tracked.alive, tracked.end = context.WithCancel(context.Background())
 	if !t.open.add(tracked) {
 		_ = tracked.Close()
 		return nil, nil, net.ErrClosed
 	}
+	t.of.handlers.detour.hold(t.of.stopping, tracked)
 	return tracked, info, nil
 }
 
 // Clone implements credentials.TransportCredentials.
 func (t *Connections) Clone() credentials.TransportCredentials {
-	return &Connections{t.TransportCredentials.Clone(), t.open, t.steps}
+	return &Connections{t.TransportCredentials.Clone(), t.open, t.of}
 }
 
 func (o *openConns) add(c *trackedConn) bool {
@@ -180,11 +181,13 @@ func connectionOf(ctx context.Context) (lock.Connection, error) {
 
 // dismiss asks the client of a call to connect again, so that it or its load balancer chooses a member anew. A
 // connection that has asked for locks stays: its end could release a lock without the knowledge of the holder.
-// So does one that is younger than minAge.
-func dismiss(ctx context.Context, minAge time.Duration) {
+// So does one that is younger than minAge. dismiss reports whether this call has dismissed the connection.
+func dismiss(ctx context.Context, minAge time.Duration) bool {
 	if p, ok := peer.FromContext(ctx); ok {
 		if a, ok := p.Addr.(trackedAddr); ok && time.Since(a.conn.since) >= minAge && a.conn.fate.CompareAndSwap(0, dismissed) {
 			a.conn.goAway()
+			return true
 		}
 	}
+	return false
 }

@@ -203,6 +203,7 @@ func newHandlers(cfg *Config, m *metrics, limits *clients) *handlers {
 		trace:    cfg.Trace,
 		leader:   &leaderWatch{state: n, every: cfg.ElectionTimeout},
 		cutoff:   &cutoff{follow: health.Follower(n), limits: limits, electionTimeout: cfg.ElectionTimeout},
+		detour:   &detour{follow: health.Follower(n)},
 		calls:    new(sync.Pool),
 		activity: new(activity.Recorder),
 	}

@@ -161,6 +161,7 @@ coordd_cut_off gauge
 coordd_data_file_lag_entries gauge
 coordd_disk_hangs gauge
 coordd_findings_age_seconds gauge
+coordd_refuses_when_slow gauge
 coordd_stands_aside gauge
 coordd_is_replica gauge
 coordd_replica_lags gauge

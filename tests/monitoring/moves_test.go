@@ -51,6 +51,7 @@ var still = map[string]string{
 	"coordd_backup_failures_total":                          "see package server/backup",
 	"coordd_client_calls_refused_total":                     "see TestClientCalls in package server/rpc",
 	"coordd_disk_hangs":                                     "see TestHangingDisk in package server",
+	"coordd_refuses_when_slow":                              "see TestAnswersOfSlowMember in package server",
 	"coordd_stands_aside":                                   "see TestAnswersAside in package server",
 	"coordd_leader_moves_total":                             "see TestSymptomMetrics in package server",
 	"coordd_symptom":                                        "see TestSymptomMetrics in package server",

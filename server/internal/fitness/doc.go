@@ -63,6 +63,14 @@
 // writes continue. It begins with granted leases, and then takes the keys with a TTL that have aged most. The
 // successor counts the others from their last checkpoint, as after a crash.
 //
+// # Refusing clients
+//
+// With Options.RefuseWhenSlow, a follower refuses clients while it, or its link to the leader, has a lasting symptom.
+// It must hear all voters, and a majority with the leader must have been sound for a second. Otherwise it serves at
+// once. A member that refuses is not fit, so no other one counts on it. The clients may have caused the symptom. So the
+// member returns only 5 s after its end, and each return doubles that pause, up to 64 times.
+// About 20 quiet minutes reset it.
+//
 // # Goroutines and locks
 //
 // [Judge.Run] has the loop, a goroutine that asks earlier releases, and one that hands over. The

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -43,6 +44,7 @@ type Options struct {
 	ID                    uint64 // of this member
 	Priority              int64  // of this member
 	KeepSlowLeader        bool   // slowness and silence move nothing
+	RefuseWhenSlow        bool   // see [Judge.Refusal]
 	Tick, ElectionTimeout time.Duration
 
 	Peers      Peers
@@ -62,6 +64,7 @@ type Judge struct {
 	history  history
 	wake     chan struct{} // holds a token when another voter suspects the leader
 	choices  chan choice   // from the loop to the goroutine that hands over
+	refuses  atomic.Value  // the string that Refusal returns
 
 	mu       sync.Mutex        // guards the fields below
 	leader   uint64            // the last one that was known
@@ -146,6 +149,12 @@ func (j *Judge) Rank(id uint64) int64 {
 
 // Sick reports whether this member is slow. A leader of an earlier release cannot see that itself.
 func (j *Judge) Sick() bool { return sick(j.Report().GetSymptoms(), j.o.ID) }
+
+// Refusal returns why this member refuses the clients of other machines, or "".
+func (j *Judge) Refusal() string {
+	why, _ := j.refuses.Load().(string)
+	return why
+}
 
 // sick reports whether a voter has a symptom that is not one of a single link.
 func sick(symptoms []*coorddpb.Symptom, id uint64) bool {

@@ -23,12 +23,16 @@ type loop struct {
 	awake     time.Time                     // since when this process has not been paused
 	commits   [holdLooks + lostLooks]uint64 // the commit index at the last looks, the newest first
 	sightings sightings
+	refusal   refusal
 	reason    reason    // of the last look
 	since     time.Time // since when each look has had that reason
 }
 
 func newLoop(j *Judge) *loop {
-	return &loop{Judge: j, measured: time.Now(), sightings: sightings{interval: j.interval, logger: j.o.Logger}}
+	return &loop{
+		Judge: j, measured: time.Now(), sightings: sightings{interval: j.interval, logger: j.o.Logger},
+		refusal: refusal{interval: j.interval, logger: j.o.Logger},
+	}
 }
 
 func (l *loop) run(ctx context.Context) {
@@ -61,6 +65,7 @@ func (l *loop) look(s State, now time.Time) {
 	if !slices.Contains(s.Voters, l.o.ID) {
 		l.exchange.update(nil, now)
 		l.setReport(nil)
+		l.refuses.Store("")
 		return
 	}
 	w := l.view(s, now)
@@ -70,6 +75,9 @@ func (l *loop) look(s State, now time.Time) {
 		l.expect(symptom{place{kind: coorddpb.Symptom_SILENT, member: s.Leader}, silence, l.interval})
 	}
 	w.lasting = l.sightings.update(w.symptoms(), s.Commit != l.commits[len(l.commits)-1], now)
+	if l.o.RefuseWhenSlow {
+		l.refuses.Store(l.refusal.update(w.complaint(w.voters[0]), len(w.voters) == len(s.Voters) && w.dispensable(), now))
+	}
 	r := &coorddpb.Fitness{Symptoms: w.lasting}
 	for _, v := range w.voters {
 		if v.measured() {

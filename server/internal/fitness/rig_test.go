@@ -37,6 +37,7 @@ type machine struct {
 	id uint64
 
 	priority      int64
+	refuses       bool
 	keep, old     bool
 	flush, pause  time.Duration
 	hangs, unfit  bool
@@ -58,7 +59,7 @@ func inRig(t *testing.T, size uint64, setUp func(*rig), test func(*rig)) {
 		for id, m := range r.machines {
 			if !m.old {
 				r.judges[id] = New(Options{
-					ID: id, Priority: m.priority, KeepSlowLeader: m.keep, Tick: 100 * ms, ElectionTimeout: time.Second,
+					ID: id, Priority: m.priority, KeepSlowLeader: m.keep, RefuseWhenSlow: m.refuses, Tick: 100 * ms, ElectionTimeout: time.Second,
 					Peers: m, Flushes: new(Flushes), State: m.state, Heard: r.heard, MoveLeader: r.move, Replace: m.replace,
 					Logger: zap.NewNop(),
 				})

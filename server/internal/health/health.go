@@ -9,8 +9,8 @@
 // Monitor.mu is taken before Changes.mu, and before the lock of the watch hub.
 //
 // A voter is cut off when no leader has answered it for three election timeouts. It then sends its clients away. Mere
-// slowness refuses nobody, because some clients have only one endpoint. A replica times reads to find out whether it
-// lags, and has no leader after one election timeout without a message.
+// slowness refuses nobody by default, because some clients have only one endpoint. A replica times reads to find out
+// whether it lags, and has no leader after one election timeout without a message.
 package health
 
 import (
@@ -35,6 +35,7 @@ type State struct {
 
 	Damage   string // it has found damage in its data
 	Split    string // two clusters have both served
+	Slow     string // it refuses the clients of other machines, see package fitness
 	Corrupt  bool   // the whole cluster has the alarm CORRUPT
 	NoLeader bool
 	Contact  Contact // of a voter
@@ -121,7 +122,7 @@ func (s State) Unfit() string { return cmp.Or(s.Refuses(Operation), s.Disk) }
 // Ready reports whether the member should get requests.
 func (s State) Ready() bool {
 	return s.Unfit() == "" && !s.Alarmed(rpcpb.AlarmType_CORRUPT) && !s.Corrupt && !s.NoLeader &&
-		(!s.Learner || s.Replica) && !s.Lagging && s.Contact < CutOff
+		(!s.Learner || s.Replica) && !s.Lagging && s.Contact < CutOff && s.Slow == ""
 }
 
 // Lag is the text for [State.Lagging].
@@ -155,6 +156,9 @@ func (s State) Errors(id uint64) (texts []string) {
 	}
 	if s.CutOff() != "" {
 		texts = append(texts, s.CutOff())
+	}
+	if s.Slow != "" {
+		texts = append(texts, errs.NotReady+s.Slow)
 	}
 	if s.Lagging {
 		texts = append(texts, Lag)
