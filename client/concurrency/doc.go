@@ -4,7 +4,7 @@
 //
 //	err := concurrency.Lead(ctx, c, "scheduler", "10.0.0.1:8080", func(ctx context.Context) error {
 //		return schedule(ctx) // returns when ctx ends, because another process may lead then
-//	})
+//	}, concurrency.WithReport(func(err error) { log.Print(err) }))
 //
 // If the process dies, another one leads 7 to 11 s later; [WithTTL] changes that.
 //

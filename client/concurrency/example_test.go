@@ -32,11 +32,34 @@ func ExampleLead() {
 		}
 		fmt.Println("planned by the leader:", r.Succeeded)
 		return nil // resigns; a server would work until ctx ends
-	})
+	}, concurrency.WithReport(func(err error) { log.Print(err) }))
 	if err != nil {
 		log.Fatal(err)
 	}
 	// Output: planned by the leader: true
+}
+
+// Run a job once an hour, in one of the processes of a service.
+func ExampleEvery() {
+	c, err := client.New(endpoints)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	cleanUp := func(context.Context) error {
+		fmt.Println("the job runs")
+		stop() // a server would go on
+		return nil
+	}
+	err = concurrency.Every(ctx, c, "jobs/cleanup", time.Hour, cleanUp,
+		concurrency.WithJobTimeout(10*time.Minute),
+		concurrency.WithReport(func(err error) { log.Print(err) }))
+	fmt.Println(err)
+	// Output:
+	// the job runs
+	// context canceled
 }
 
 // Run a job that must not run twice at the same time.
@@ -49,7 +72,7 @@ func ExampleWithLock() {
 	err = concurrency.WithLock(context.Background(), c, "jobs/nightly", func(ctx context.Context) error {
 		fmt.Println("the job runs")
 		return ctx.Err() // ends when the lock is lost
-	})
+	}, concurrency.WithReport(func(err error) { log.Print(err) }))
 	if err != nil {
 		log.Fatal(err)
 	}
