@@ -50,7 +50,9 @@ If there is no leader, it prints a message on the standard error.`,
 // campaign campaigns, and leads until the leadership is lost or ctx ends, which is an interrupt by
 // the user.
 func (s *settings) campaign(ctx context.Context, c *client.Client, p *printer, name, value string, ttl int, holder nameFlag) (err error) {
-	session, err := s.session(ctx, c, ttl, holder)
+	warn, end := p.waitWarnings()
+	defer end()
+	session, err := s.session(ctx, c, ttl, holder, concurrency.WithReport(warn))
 	if err != nil {
 		return interrupted(ctx, err)
 	}

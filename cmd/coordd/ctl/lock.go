@@ -64,7 +64,8 @@ func (f *lockFlags) check(s *pflag.FlagSet, command []string) error {
 const lockHelp = `Acquires a lock. Without a command, it prints the key of the lock and holds the lock until it is interrupted.
 With a command, it runs the command and then releases the lock.
 
-The command is killed, with all processes that it has started, as soon as the lock is lost. SIGTERM, SIGINT and SIGHUP
+The command is killed, with all processes that it has started, as soon as the lock is lost or this process dies.
+A process that cannot be killed is reported, and the lock stays held while it runs. SIGTERM, SIGINT and SIGHUP
 are passed on as SIGTERM, and the lock is held until the command has ended. On a terminal, ^C goes to the command alone.
 Processes that the command leaves behind may finish under the lock for the time of --linger. Then they are asked to end,
 with a warning. That is an error if --linger or --once-per is set, except with --linger 0. What still runs 10 s after it

@@ -3,7 +3,9 @@ package ctl
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/internal/test/must"
 )
@@ -31,5 +33,15 @@ func TestLockWarnsAfterAPeriod(t *testing.T) {
 			l.t.Errorf("within the period: %s", out)
 		}
 		l.want("lock --once-per 10s --timeout 11s j true", 75, `Warning: the job "j" has waited`)
+	})
+}
+
+func TestElectWarnsOfData(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.found("m1")
+		l.want("put shop/config {}", 0)
+		c := l.nodes["m1"].Client()
+		time.AfterFunc(5*time.Second, func() { _, _ = c.Delete(l.t.Context(), "shop/", client.WithPrefix()) })
+		l.want("elect shop me", 1, "Warning: the key shop/config is data, but blocks the election")
 	})
 }

@@ -96,7 +96,7 @@ func (s *settings) awaitLock(ctx context.Context, c *client.Client, p *printer, 
 }
 
 // waitWarnings returns a function that prints the warnings of a wait, from any goroutine. After end has returned, it
-// prints nothing, and the caller may use p again.
+// prints nothing.
 func (p *printer) waitWarnings() (warn func(error), end func()) {
 	var mu sync.Mutex
 	out := p.errOut
