@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/coordd/coordd/api/kvpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
-	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -69,7 +70,12 @@ func (s *Session) reportObstacle(ctx context.Context, kind, prefix string) {
 		seen++
 		return isData(kv) || kv.Lease == int64(s.id) || seen == pageSize
 	}, readPage)
-	if kv != nil && isData(kv) && s.obstacles.reported.Swap(kv.CreateRevision) != kv.CreateRevision {
-		s.report(fmt.Errorf("the key %s is data, but blocks the %s: use a name that has no keys below it", keytext.Key(kv.Key), kind))
+	if kv == nil || !isData(kv) || s.obstacles.reported.Swap(kv.CreateRevision) == kv.CreateRevision {
+		return
 	}
+	key := string(kv.Key)
+	if quoted := strconv.Quote(key); strings.ContainsAny(quoted, `\ `) { // as the commands print keys
+		key = quoted
+	}
+	s.report(fmt.Errorf("the key %s is data, but blocks the %s: use a name that has no keys below it", key, kind))
 }

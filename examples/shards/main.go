@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -58,28 +57,25 @@ func main() {
 // serve runs until ctx or the member ends.
 func serve(ctx context.Context, c *client.Client) error {
 	config := typed.NewValue(c, "config", settings{Step: 1}).
-		WithDefaults().WithValidation(settings.check).WithUnknownKept(warn)
-	var step atomic.Int64 // of the last valid configuration; 0 before the first
-	go func() {
-		for s, err := range config.Watch(ctx) {
-			if err != nil {
-				warn(err)
-				continue
-			}
-			step.Store(s.Step)
-		}
-	}()
+		WithDefaults().WithValidation(settings.check).WithUnknownKept(warn).WithStrictUTF8().Follow(ctx, warn)
 	totals := typed.NewMap[int64](c, "totals/")
 	report := func(ctx context.Context) error {
 		all, err := totals.All(ctx)
 		log.Printf("totals: %v, error: %v", all, err)
 		return err
 	}
-	go func() { warn(concurrency.Every(ctx, c, "report", time.Minute, report)) }()
+	timeout := concurrency.WithJobTimeout(30 * time.Second) // or a run that hangs would stop the job for ever
+	go func() {
+		warn(concurrency.Every(ctx, c, "report", time.Minute, report, timeout, concurrency.WithReport(warn)))
+	}()
 	count := func(ctx context.Context, shard int) error { // runs again a second after it returns
-		add := func(n *int64) error { *n += step.Load(); return nil }
+		s, err := config(ctx) // fails if this process has started with an invalid configuration
+		if err != nil {
+			return err
+		}
+		add := func(n *int64) error { *n += s.Step; return nil }
 		// Holds refuses the write if this process was paused, and the shard has moved.
-		_, err := totals.Update(ctx, strconv.Itoa(shard), add, concurrency.Holds(ctx))
+		_, err = totals.Update(ctx, strconv.Itoa(shard), add, concurrency.Holds(ctx))
 		return err
 	}
 	host, _ := os.Hostname() // only for people who list the instances

@@ -77,10 +77,26 @@ func Example_lead() {
 		}
 		err := concurrency.Lead(ctx, c, "scheduler", "10.0.1.1:8080", func(ctx context.Context) error {
 			return schedule(ctx) // must return when ctx ends
-		})
+		}, concurrency.WithReport(func(err error) { log.Print(err) }))
 		return err
 	})
 	// Output: the leader is 10.0.1.1:8080
+}
+
+func Example_every() {
+	withNode(func(ctx context.Context, _ *embed.Node, c *client.Client) error {
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		cleanUp := func(context.Context) error { fmt.Println("cleaned up"); stop(); return nil }
+		err := concurrency.Every(ctx, c, "jobs/cleanup", time.Hour, cleanUp,
+			concurrency.WithJobTimeout(10*time.Minute),
+			concurrency.WithReport(func(err error) { log.Print(err) }))
+		fmt.Println(err)
+		return nil
+	})
+	// Output:
+	// cleaned up
+	// context canceled
 }
 
 func Example_etcdClient() {
