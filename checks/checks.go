@@ -5,8 +5,8 @@
 // docs/monitoring.md describes the metrics and their alerts. They have no names of users or keys.
 //
 // A scrape returns the result of the last evaluation, and starts the next one if none has begun within a minute. So it
-// never waits, and a member that nobody scrapes does no work. Each evaluation has a goroutine, which ends within
-// seconds, and at most one runs at a time. collector.mu guards the result.
+// never waits, and a member that nobody scrapes does no work. Each evaluation has a goroutine, which ends within a
+// minute or with the member, and at most one runs at a time. collector.mu guards the result.
 package checks
 
 import (
@@ -18,12 +18,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/operator/servicelist"
 )
 
 const (
 	interval = time.Minute     // at least, between the starts of two evaluations
 	maxAge   = 5 * time.Minute // of a result whose counts are exported
+
+	searchTime = 30 * time.Second // for jobs and groups
+	callTime   = 5 * time.Second  // for each call of that search
+	restFactor = 50               // the pause after a search is this multiple of its duration
+	maxRest    = 3 * time.Minute
 )
 
 var (
@@ -37,17 +44,31 @@ var (
 
 // Metrics returns the collector of the findings, and is the value for embed.Config.Checks.
 func Metrics(describe func(context.Context) (*coorddpb.DescribeResponse, error)) prometheus.Collector {
-	return &collector{describe: describe, ended: time.Now()}
+	return &collector{describe: describe, life: context.Background(), ended: time.Now()}
 }
 
 type collector struct {
 	describe func(context.Context) (*coorddpb.DescribeResponse, error)
 
 	mu      sync.Mutex
+	life    context.Context // ends with the member
+	client  *client.Client  // nil before Attach
 	running bool
 	began   time.Time           // start of the last evaluation
 	ended   time.Time           // end of the last one that succeeded
 	counts  []prometheus.Metric // its result, which never changes
+
+	// Only the running evaluation uses these.
+	searched   []prometheus.Metric
+	nextSearch time.Time
+}
+
+// Attach sets the client with which jobs and groups are found, and a context that ends with the member. Package embed
+// calls it, because the type of Config.Checks has no place for them.
+func (c *collector) Attach(life context.Context, cl *client.Client) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.life, c.client = life, cl
 }
 
 // Describe implements prometheus.Collector.
@@ -62,7 +83,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.mu.Lock()
 	if !c.running && time.Since(c.began) >= interval {
 		c.running, c.began = true, time.Now()
-		go c.evaluate()
+		go c.evaluate(c.life, c.client)
 	}
 	counts, old := c.counts, time.Since(c.ended)
 	c.mu.Unlock()
@@ -75,11 +96,15 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 }
 
 // evaluate examines the cluster once. After an error, the last result keeps aging.
-func (c *collector) evaluate() {
-	ctx, cancel := context.WithTimeout(context.Background(), interval)
+func (c *collector) evaluate(life context.Context, cl *client.Client) {
+	ctx, cancel := context.WithTimeout(life, interval)
 	defer cancel()
 	d, err := c.describe(ctx)
-	counts := count(doctor.Examine([]doctor.Answer{{Description: d}}, nil))
+	answers := []doctor.Answer{{Description: d}}
+	counts := count(doctor.Examine(answers, nil), false)
+	if now, ok := doctor.LeaderTime(answers); ok && cl != nil {
+		counts = append(counts, c.search(ctx, cl, now)...)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running = false; err == nil {
@@ -87,13 +112,27 @@ func (c *collector) evaluate() {
 	}
 }
 
-// count returns the metrics for some findings.
-func count(found []doctor.Finding) (all []prometheus.Metric) {
+// search returns the counts for jobs and groups. A slow search is repeated less often.
+func (c *collector) search(ctx context.Context, cl *client.Client, now time.Time) []prometheus.Metric {
+	if begin := time.Now(); !begin.Before(c.nextSearch) {
+		s := servicelist.Search{Client: cl, Now: now, Timeout: callTime, Until: begin.Add(searchTime)}
+		_ = s.Prefix(ctx, "") // the report has the error
+		c.searched = count(s.Report().Findings(nil, nil), true)
+		c.nextSearch = time.Now().Add(min(restFactor*time.Since(begin), maxRest))
+	}
+	return c.searched
+}
+
+// count returns the metrics for some findings: those of the checks that need a search, or those of the others.
+func count(found []doctor.Finding, searched bool) (all []prometheus.Metric) {
 	counts := map[[2]string]float64{}
 	for _, f := range found {
 		counts[[2]string{f.Check, string(f.Severity)}]++
 	}
 	for _, check := range doctor.Checks {
+		if check.Searched != searched {
+			continue
+		}
 		total := 0.0
 		for _, severity := range check.Severities {
 			labels := [2]string{check.Name, string(severity)}

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/test/must"
 )
 
@@ -53,5 +55,45 @@ func TestEvaluations(t *testing.T) {
 		scrape(4*time.Minute, 4, false, 301*time.Second) // an old result is not exported
 		results <- nil
 		scrape(0, 4, true, 0)
+	})
+}
+
+// slowStore has no keys, and needs four seconds for each call.
+type slowStore struct{ grpc.ClientConnInterface }
+
+func (slowStore) Invoke(context.Context, string, any, any, ...grpc.CallOption) error {
+	time.Sleep(4 * time.Second)
+	return nil
+}
+
+func TestSlowSearchRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, cl := new(collector), must.Get(client.NewFromConn(slowStore{}))(t)
+		defer cl.Close()
+		for minute, want := range []bool{true, false, false, true} {
+			begin := time.Now()
+			if len(c.search(t.Context(), cl, begin)) == 0 || (time.Since(begin) > 0) != want {
+				t.Errorf("minute %d: want counts, and a search: %v", minute, want)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestStopEndsEvaluation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ended atomic.Bool
+		c := Metrics(func(ctx context.Context) (*coorddpb.DescribeResponse, error) {
+			<-ctx.Done()
+			ended.Store(true)
+			return nil, ctx.Err()
+		}).(*collector)
+		life, stop := context.WithCancel(t.Context())
+		c.Attach(life, nil)
+		c.Collect(make(chan prometheus.Metric, 1))
+		stop()
+		if synctest.Wait(); !ended.Load() {
+			t.Error("the evaluation continues")
+		}
 	})
 }

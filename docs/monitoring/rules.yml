@@ -263,6 +263,22 @@ groups:
           summary: "{{ $labels.instance }} limits a client that sends or reads too much."
           runbook_url: "docs/monitoring.md#coorddclientslimited"
 
+      # The programs that use the cluster. Their findings are advice, so they need rules of their own.
+      - alert: CoorddServiceFails
+        expr: max by (job, check) (coordd_findings{check=~"job-overdue|job-fails|shards-unowned"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: a job or group has the problem {{ $labels.check }}. Run coordd doctor."
+          runbook_url: "docs/monitoring.md#coorddservicefails"
+      - alert: CoorddServicesUnchecked
+        expr: min by (job) (coordd_findings{check="services-unchecked"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: no member can examine all jobs and groups. Run coordd doctor."
+          runbook_url: "docs/monitoring.md#coorddservicesunchecked"
+
       # Whatever coordd doctor finds, unless an alert above fires for the same fault. A pending alert may never fire, so it
       # counts only in the first 15 minutes of a finding. Those for backups are pending for longer.
       - record: job:coordd_findings

@@ -616,3 +616,25 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: coordd}
             exp_annotations: {summary: "coordd: no member has recent findings, so faults can go unnoticed. Run coordd doctor.", runbook_url: "docs/monitoring.md#coorddchecksstale"}
+
+  - name: jobs and groups
+    interval: 1m
+    input_series:
+      - {series: 'coordd_findings{job="coordd", instance="a", check="job-fails", severity="advice"}', values: '1x30'}
+      - {series: 'coordd_findings{job="coordd", instance="b", check="job-fails", severity="advice"}', values: '1x30'}
+      - {series: 'coordd_findings{job="coordd", instance="a", check="shards-unowned", severity="advice"}', values: '0x3 1x3 0x22'}
+      - {series: 'coordd_findings{job="coordd", instance="a", check="services-unchecked", severity="advice"}', values: '1x30'}
+      - {series: 'coordd_findings{job="coordd", instance="b", check="services-unchecked", severity="advice"}', values: '0x9 1x20'}
+    alert_rule_test:
+      - {alertname: CoorddServiceFails, eval_time: 4m}
+      - alertname: CoorddServiceFails
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd, check: job-fails}
+            exp_annotations: {summary: "coordd: a job or group has the problem job-fails. Run coordd doctor.", runbook_url: "docs/monitoring.md#coorddservicefails"}
+      - {alertname: CoorddServicesUnchecked, eval_time: 20m}
+      - alertname: CoorddServicesUnchecked
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: coordd}
+            exp_annotations: {summary: "coordd: no member can examine all jobs and groups. Run coordd doctor.", runbook_url: "docs/monitoring.md#coorddservicesunchecked"}

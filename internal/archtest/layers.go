@@ -75,6 +75,7 @@ var layers = []layer{
 	{"client", 7, "the Go client, which other programs import"},
 	{"proxy", 7, "proxies between clients and servers"},
 	{"internal/operator/history", 7, "the versions of keys, read through the client"},
+	{"internal/operator/servicelist", 7, "periodic jobs and groups with their problems, read through the client"},
 	{"internal/operator/revert", 7, "old states of keys, written through the client"},
 	{"internal/operator/console", 7, "the console for browsers, over a connection to the API"},
 	{"checks", 7, "the findings of doctor as metrics, for programs that embed a member"},
@@ -123,6 +124,7 @@ var alsoAllowed = []edge{
 	{from: []string{"embed"}, to: []string{"client"}, why: "embed provides a client in the same process"},
 	{from: []string{"proxy"}, to: []string{"client"}, why: "a proxy is a client of the servers behind it"},
 	{from: []string{"internal/operator/history"}, to: []string{"client"}, exact: true, why: "the history is read with ranges and watches"},
+	{from: []string{"internal/operator/servicelist", "internal/operator/console", "checks"}, to: []string{"client", "internal/operator/servicelist"}, exact: true, why: "the console and the metrics find jobs and groups as the commands do"},
 	{from: []string{"internal/operator/revert"}, to: []string{"client", "internal/operator/history"}, exact: true, why: "a revert reads the history, and writes with transactions"},
 	{from: []string{"internal/operator/console"}, to: []string{"client", "internal/operator/history", "internal/operator/revert"}, exact: true, why: "the console lists and undoes changes as the commands do"},
 }

@@ -39,17 +39,7 @@ func consoleLocks(s *store, b *tab) {
 
 	s.put("reports/config", "data")
 	s.enqueue("reports", "")
-	const run = `{"state":%q,"error":%q,"holder":"web-1 coordd[4711]","token":"1","period_ms":3600000,"took_ms":42000,
-		"start":"2026-06-15T12:00:00Z","due":"2026-06-15T12:00:00Z"}`
-	s.put("cron/backup.last-run", fmt.Sprintf(run, "succeeded", ""))
-	s.put("cron/mail.last-run", fmt.Sprintf(run, "failed", "exit code 3"))
-	s.put("cron/sweep.last-run", fmt.Sprintf(run, "started", ""))
 	b.see(".queue tr", "Datareports/config blocks the lock")
-	b.fill("[type=search]", "cron/")
-	b.see(".jobs tr", "succeeded", "2026-06-1", "failed exit code 3", "abandoned")
-	b.screenshot("jobs")
-	b.fill("[type=search]", "")
-	b.see(".queue tr", "Data")
 	b.screenshot("lock-data")
 
 	s.enqueue("uploads", lockpb.ModeMark+" limit=3")

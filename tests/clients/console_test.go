@@ -29,6 +29,10 @@ func TestConsole(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) { test.run(&store{t, s.Client, s.console}, newTab(t, browser, s.console)) })
 	}
 	t.Run("foreign page", func(t *testing.T) { consoleForeignPage(t, browser, s.console) })
+	t.Run("services", func(t *testing.T) {
+		s := newStore(t, cluster.New(t, 1, "--unsafe-no-fsync"))
+		consoleServices(s, newTab(t, browser, s.console))
+	})
 	t.Run("users", func(t *testing.T) { consoleUsers(t, browser) })
 	t.Run("names", func(t *testing.T) { consoleNames(t, browser) })
 	t.Run("dead members", func(t *testing.T) { consoleDeadMembers(t, browser) })

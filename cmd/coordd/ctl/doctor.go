@@ -2,6 +2,8 @@ package ctl
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -10,10 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/errs"
 	"github.com/coordd/coordd/cmd/coordd/internal/inspect"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/operator/servicelist"
 )
 
 // doctorPatience is the time for which doctor waits for further endpoints. A starting member needs
@@ -22,19 +26,21 @@ const doctorPatience = 3 * time.Second
 
 func newDoctor(s *settings) *cobra.Command {
 	var dir datadir.Dir
+	var prefix string
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find faults and risks, and show what to do next",
 		Long: "Examines the cluster, and changes nothing. Each finding says what was seen, what it means, and what to do next. One\n" +
 			"endpoint is enough. With several, it also sees members that are cut off, and endpoints of different clusters.\n" +
 			"The exit code is 1 if something is broken or about to break. Advice alone does not change it.\n" +
-			"docs/checks.md lists the checks.\n\n" +
+			"Problems of periodic jobs and groups are advice. docs/checks.md lists the checks.\n\n" +
 			"With --data-dir, it examines the files of a stopped member instead.",
 		Example: "  coordd doctor --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n  coordd doctor --data-dir /var/lib/coordd",
 		Args:    arguments(0, 0, "no arguments; name a directory with --data-dir"),
 	}
 	c.Flags().StringVar(&dir.Root, "data-dir", "", "data directory of a stopped member to examine")
 	c.Flags().StringVar(&dir.WAL, "wal-dir", "", "directory of its WAL (default within the data directory)")
+	c.Flags().StringVar(&prefix, "service-prefix", "", "prefix of the periodic jobs and groups to examine (default all keys)")
 	s.online(c)
 	connect := c.PersistentPreRunE
 	c.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
@@ -50,27 +56,61 @@ func newDoctor(s *settings) *cobra.Command {
 		if dir.Root != "" {
 			return s.examineDirectory(cmd, dir)
 		}
-		return s.examineCluster(cmd)
+		return s.examineCluster(cmd, prefix)
 	}
 	return c
 }
 
-func (s *settings) examineCluster(cmd *cobra.Command) error {
+func (s *settings) examineCluster(cmd *cobra.Command, prefix string) error {
 	deadline := time.Now().Add(doctorPatience)
 	answers, err := s.describeAll(cmd.Context(), 0, func(*coorddpb.DescribeResponse) time.Duration { return time.Until(deadline) })
 	if err != nil {
 		return err
 	}
+	services, denied, err := s.examineServices(cmd.Context(), answers, prefix)
+	if err != nil {
+		return interrupted(cmd.Context(), err)
+	}
+	restricted := slices.ContainsFunc(answers, func(a doctor.Answer) bool { return a.Description.GetRestricted() })
 	result := struct {
 		Findings   []doctor.Finding `json:"findings"`
 		Restricted bool             `json:"restricted"`
-	}{doctor.Examine(answers, s.connectionFlags()), slices.ContainsFunc(answers, func(a doctor.Answer) bool { return a.Description.GetRestricted() })}
+		Denied     bool             `json:"services_denied,omitempty"`
+	}{append(doctor.Examine(answers, s.connectionFlags()), services...), restricted, denied}
 	return s.showFindings(cmd, result.Findings, view{json: result, simple: func(w *lines) {
 		writeFindings(w, result.Findings)
 		if result.Restricted {
 			w.line("Flags, listeners and certificates were not examined: that needs the role root.")
 		}
+		if denied {
+			w.line("Jobs and groups were not examined: set --service-prefix to a prefix that the user may read.")
+		}
 	}})
+}
+
+// examineServices returns the findings about the jobs and groups below a prefix, or reports that the user may not read
+// it. Without one cluster that serves, there is a broken finding already.
+func (s *settings) examineServices(ctx context.Context, answers []doctor.Answer, prefix string) (_ []doctor.Finding, denied bool, _ error) {
+	now, ok := doctor.LeaderTime(answers)
+	if !ok {
+		return nil, false, nil
+	}
+	var endpoints []string
+	for _, a := range answers {
+		if a.Description != nil {
+			endpoints = append(endpoints, a.Endpoint)
+		}
+	}
+	c, err := s.connect(endpoints...)
+	if err != nil {
+		return nil, false, err
+	}
+	defer c.Close() //nolint:errcheck // always returns nil
+	search := servicelist.Search{Client: c, Now: now, Timeout: s.commandTimeout, Until: time.Now().Add(searchTime)}
+	if errors.Is(search.Prefix(ctx, prefix), errs.ErrPermissionDenied) { // other errors are in the report
+		return nil, true, nil
+	}
+	return search.Report().Findings(endpoints, s.connectionFlags()), false, ctx.Err()
 }
 
 func (s *settings) examineDirectory(cmd *cobra.Command, dir datadir.Dir) error {

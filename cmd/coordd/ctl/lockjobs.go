@@ -7,11 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/base/period"
-	"github.com/coordd/coordd/internal/operator/locklist"
+	"github.com/coordd/coordd/internal/operator/servicelist"
 )
 
 // checkJobName returns an error if --once-per is set, and cannot work with a name.
@@ -25,28 +24,8 @@ func (s *settings) checkJobName(ctx context.Context, c *client.Client, name stri
 	return period.CheckName(name, queue.GetKvs())
 }
 
-// findJobs returns at most limit periodic jobs below a prefix, and reports whether there may be more.
-func (s *settings) findJobs(ctx context.Context, c *client.Client, prefix string, limit int64) (jobList, bool, error) {
-	search := locklist.JobSearch{Limit: int(limit), Range: func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.commandTimeout)
-		defer cancel()
-		opts := []client.GetOption{
-			client.WithLimit(r.Limit), client.WithRev(r.Revision), client.WithCreateRevBetween(r.MinCreateRevision, r.MaxCreateRevision),
-		}
-		if r.RangeEnd != nil {
-			opts = append(opts, client.WithRange(string(r.RangeEnd)))
-		}
-		if r.KeysOnly {
-			opts = append(opts, client.WithKeysOnly())
-		}
-		return c.Get(ctx, string(r.Key), opts...)
-	}}
-	err := search.Search(ctx, []byte(cmp.Or(prefix, "\x00")), client.PrefixEnd([]byte(prefix)))
-	return search.Jobs, search.Cut, err
-}
-
 // jobList is the part of the output of locks that describes periodic jobs.
-type jobList []locklist.Job
+type jobList []servicelist.Job
 
 // jobTime returns a time of a job as text, or "" for the zero time.
 func jobTime(t time.Time) string {
@@ -66,6 +45,7 @@ func (l jobList) simple(w *lines) {
 		case period.Failed:
 			w.line("  took %v: %s", j.Took(), keytext.Printable(j.Error))
 		}
+		w.problem(j.Problem)
 	}
 }
 
@@ -80,6 +60,9 @@ func (l jobList) fields(w *lines) {
 		w.field("TookMillis", j.TookMs)
 		w.field("Failure", strconv.Quote(j.Error))
 		w.field("NextDue", strconv.Quote(jobTime(j.NextDue)))
+		w.field("LastSuccess", strconv.Quote(jobTime(j.LastSuccess)))
+		w.field("Failures", j.Failures)
+		w.field("Problem", strconv.Quote(j.Problem.Check))
 	}
 }
 
@@ -88,7 +71,7 @@ func (l jobList) rows() (rows [][]string) {
 	for _, j := range l {
 		rows = append(rows, []string{
 			keytext.Key(j.Name), fmt.Sprint("job once per ", j.Period()), keytext.Printable(string(j.State)), keytext.Printable(j.Holder),
-			"", fmt.Sprint(j.Token), "", keytext.Printable(j.Error), jobTime(j.Start),
+			"", fmt.Sprint(j.Token), "", keytext.Printable(cmp.Or(j.Error, j.Problem.Check)), jobTime(j.Start),
 		})
 	}
 	return rows

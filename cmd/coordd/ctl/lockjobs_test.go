@@ -68,12 +68,10 @@ func TestLockOncePer(t *testing.T) {
 		_, err := tl.node.Client().Txn(t.Context()).Then(puts...).Commit()
 		must.OK(t, err)
 	}
-	if _, errOut, code := tl.run(t.Context(), "", "locks", "--command-timeout=1m"); errOut != "" || code != 0 {
-		t.Errorf("many keys, and no job among the first: exit %d, %s", code, errOut)
+	if out, errOut, code := tl.run(t.Context(), "", "locks", "--command-timeout=1m"); !strings.Contains(out, "job k") || errOut != "" || code != 0 {
+		t.Errorf("many keys, and no job among the first: exit %d, %s%s", code, out, errOut)
 	}
-	tl.want("locks|-w|json", 0, "jobs_cut")
-	tl.wantLock("--once-per=1h|A|true", 0, "")
-	tl.want("locks", 0, "Not all keys")
+	tl.want("locks|--limit=1|-w|json", 0, "jobs_cut")
 	tl.want("locks|--limit=0", 0, "job k")
 }
 

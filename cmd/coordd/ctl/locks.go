@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,26 +16,36 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/internal/base/keytext"
 	"github.com/coordd/coordd/internal/operator/locklist"
+	"github.com/coordd/coordd/internal/operator/servicelist"
 )
 
 // parallelLocks is the number of locks that the command locks reads at the same time.
 const parallelLocks = 8
 
+// searchTime is the time for which the commands locks and doctor search for jobs and groups.
+const searchTime = 10 * time.Second
+
 func newLocks(s *settings) *cobra.Command {
 	var limit, entries int64
+	var forget bool
 	c := &cobra.Command{
 		Use:   "locks [flags] [prefix]",
-		Short: "List locks, semaphores and elections with their holders, and periodic jobs",
+		Short: "List locks, semaphores and elections with their holders, periodic jobs and groups",
 		Long: `Lists the locks, semaphores and elections whose keys begin with the prefix, or all of them. The user must be allowed to
 read all keys with the prefix. Each holder and waiter has its lease, its fencing token, the remaining and the granted TTL,
 and its name, if it has one. A holder has the time at which it got the lock, and a candidate of an election the first 256
 bytes of its value. The role "delay" keeps a lost lock from others for the lock delay, which can end before its TTL.
 
-The last run of each job of "lock --once-per" follows. It is running, succeeded, failed, or abandoned if it has lost the
-lock. Jobs are found among the first 10,000 keys with the prefix, or among all with --limit 0.
+The last run of each job of "lock --once-per" follows. It is running, succeeded, failed, stopped, or abandoned if it has
+lost the lock. Then come the groups, with the lease, the shards and the first 1024 bytes of the record of each instance.
+Both have the problems that doctor reports, by the clock of this machine. The search for them reads the names of all keys
+with the prefix. It ends after 10 s, except with --limit 0.
+
+With --forget, the argument is the name of a job that is no longer used. The record of its last run is deleted, unless
+the job is running or not due yet.
 
 The exit code is 1 if a listed lock could not be read. --command-timeout limits each response, not the whole command.`,
-		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json",
+		Example: "  coordd locks\n  coordd locks jobs/ -w table\n  coordd locks --limit 0 --queue-limit 0 -w json\n  coordd locks --forget jobs/old-report",
 		Args:    arguments(0, 1, "at most a prefix"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 0 || entries < 0 {
@@ -43,22 +54,32 @@ The exit code is 1 if a listed lock could not be read. --command-timeout limits 
 			prefix := ""
 			if len(args) > 0 {
 				prefix = args[0]
+			} else if forget {
+				return fail(exitArguments, "--forget needs the name of a job")
 			}
 			return s.follow(cmd, func(ctx context.Context, c *client.Client, p *printer) error {
+				search := servicelist.Search{Client: c, Now: time.Now(), Timeout: s.commandTimeout, Limit: int(limit)}
+				if forget {
+					return search.Forget(ctx, prefix)
+				}
 				l, err := s.findLocks(ctx, c, prefix, limit, entries)
 				if err != nil {
 					return err
 				}
-				l.jobs, l.jobsCut, err = s.findJobs(ctx, c, prefix, limit)
-				if err != nil {
-					err = fmt.Errorf("cannot list the periodic jobs: %w", err)
+				if limit > 0 {
+					search.Until = time.Now().Add(searchTime)
 				}
+				if err = search.Prefix(ctx, prefix); err != nil {
+					err = fmt.Errorf("cannot list the periodic jobs and groups: %w", err)
+				}
+				l.jobs, l.groups, l.cut = search.Jobs, search.Groups, search.Cut
 				return cmp.Or(l.show(p), err)
 			})
 		},
 	}
-	c.Flags().Int64Var(&limit, "limit", 100, "maximum number of locks to list; 0 for no limit")
+	c.Flags().Int64Var(&limit, "limit", 100, "maximum number of locks, of jobs and of groups to list; 0 for no limit")
 	c.Flags().Int64Var(&entries, "queue-limit", 10, "maximum number of holders, and of waiters, to list for each lock; 0 for no limit")
+	c.Flags().BoolVar(&forget, "forget", false, "delete the record of the job with this name, and list nothing")
 	return c
 }
 
@@ -68,8 +89,9 @@ type lockListing struct {
 	locks  []locklist.Lock
 	more   int64 // number of locks beyond --limit
 
-	jobs    jobList
-	jobsCut bool // whether there may be more jobs
+	jobs   jobList
+	groups groupList
+	cut    string // why the search for jobs and groups is incomplete, or ""
 }
 
 // findLocks returns at most limit locks below a prefix, each with at most entries holders and waiters.
@@ -104,9 +126,9 @@ func (l *lockListing) show(p *printer) error {
 	if l.more > 0 && p.format == "table" {
 		fmt.Fprintln(p.errOut, l.omitted()) //nolint:errcheck // there is no other place to report it
 	}
-	// A script on a large store without jobs would get this note each time.
-	if l.jobsCut && (len(l.jobs) > 0 || p.attended()) && (p.format == "simple" || p.format == "table") {
-		_, _ = fmt.Fprintln(p.errOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.") // only information
+	if l.cut != "" && (p.format == "simple" || p.format == "table") {
+		_, _ = fmt.Fprintf(p.errOut, "Not all keys were searched for periodic jobs: pass a longer prefix, or --limit 0.\n"+
+			"Groups can be missing, too. The reason: %s.\n", keytext.Printable(l.cut)) // only information
 	}
 	for _, lock := range l.locks {
 		if lock.Err != nil {

@@ -103,6 +103,7 @@ func (l *lockListing) simple(w *lines) {
 		w.line("nobody holds a lock that begins with %s", w.key([]byte(l.prefix)))
 	}
 	l.jobs.simple(w)
+	l.groups.simple(w)
 }
 
 func (l *lockListing) fields(w *lines) {
@@ -130,7 +131,8 @@ func (l *lockListing) fields(w *lines) {
 	}
 	w.field("More", l.more)
 	l.jobs.fields(w)
-	if l.jobsCut {
+	l.groups.fields(w)
+	if l.cut != "" {
 		w.field("JobsCut", true)
 	}
 }
@@ -153,7 +155,7 @@ func (l *lockListing) table() [][]string {
 			rows = append(rows, []string{name, kind, "", text, "", "", "", "", ""})
 		}
 	}
-	return append(rows, l.jobs.rows()...)
+	return slices.Concat(rows, l.jobs.rows(), l.groups.rows())
 }
 
 // json returns the JSON form. Its holders and waiters are those of lock list, and bytes are in base64.
@@ -169,11 +171,12 @@ func (l *lockListing) json() any {
 		Error   string                `json:"error,omitempty"`
 	}
 	form := struct {
-		Locks   []lock  `json:"locks"`
-		More    int64   `json:"more"`
-		Jobs    jobList `json:"jobs,omitempty"`
-		JobsCut bool    `json:"jobs_cut,omitempty"`
-	}{[]lock{}, l.more, l.jobs, l.jobsCut}
+		Locks   []lock    `json:"locks"`
+		More    int64     `json:"more"`
+		Jobs    jobList   `json:"jobs,omitempty"`
+		JobsCut bool      `json:"jobs_cut,omitempty"`
+		Groups  groupList `json:"groups,omitempty"`
+	}{[]lock{}, l.more, l.jobs, l.cut != "", l.groups}
 	for _, x := range l.locks {
 		none := []*coorddpb.LockEntry{} // instead of null
 		item := lock{x.Name, x.Kind, x.Limit, x.Holding, x.Waiting, append(none, x.Holders...), append(none, x.Waiters...), ""}

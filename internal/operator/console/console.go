@@ -77,7 +77,7 @@ var routes = map[string]func(*visit, context.Context, *query) (any, error){
 	"session": (*visit).session, "overview": (*visit).overview, "activity": (*visit).activity,
 	"list": (*visit).list, "search": (*visit).search, "history": (*visit).history,
 	"leases": (*visit).leases, "limits": (*visit).leaseLimits, "locks": (*visit).locks, "queues": (*visit).queues,
-	"jobs": (*visit).jobs,
+	"services": (*visit).services, "forget": (*visit).forget,
 }
 
 // streams contains the routes that write lines of JSON. They return an error only before the first line.
@@ -96,6 +96,7 @@ type query struct {
 	Names    [][]byte `json:"names"`
 	Cursor   []byte   `json:"cursor"` // field Next of the previous page
 	Password string   `json:"password"`
+	Endpoint string   `json:"endpoint"`     // field Endpoint of the overview
 	Since    int64    `json:"since,string"` // field Current of an earlier page of the history
 
 	Revision int64  `json:"revision,string"` // to undo

@@ -37,7 +37,8 @@
 //	leases    leases with their keys (leases.go)
 //	locks     the names of locks and elections (locks.go)
 //	queues    their holders and waiters (locks.go)
-//	jobs      the last runs of periodic jobs (locks.go)
+//	services  periodic jobs and groups, with their findings (services.go)
+//	forget    deletes the record of a job (services.go)
 //
 // A route that may have to read much works for a short time, and returns a cursor with which the page
 // continues. A page also ends after about 1 MiB, and a client has a limited time to read it.

@@ -12,15 +12,13 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/kvpb"
-	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/internal/operator/locklist"
 )
 
 const (
 	locksPerPage  = 25
-	ownersPerLock = 10 // maximum number of holders, and of waiters
-	maxJobs       = 100
+	ownersPerLock = 10  // maximum number of holders, and of waiters
 	shownKeyBytes = 512 // of data in a queue; the page shows fewer
 )
 
@@ -76,33 +74,6 @@ func (v *visit) locksOfKeys(ctx context.Context, r readable, from []byte) (any, 
 	})
 	p.Next = keyCursor(next)
 	return p, err
-}
-
-// jobs returns the last runs of the periodic jobs whose keys begin with q.Key.
-func (v *visit) jobs(ctx context.Context, q *query) (any, error) {
-	r, err := v.readable(ctx, prefixSpan(q.Key))
-	if err != nil {
-		return nil, err
-	}
-	search := locklist.JobSearch{Limit: maxJobs, Range: func(ctx context.Context, r *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
-		return v.kv.Range(ctx, r)
-	}}
-	for _, s := range r.from(nil) {
-		from, end := s.bounds()
-		if err := search.Search(ctx, from, end); err != nil {
-			return nil, err
-		}
-	}
-	p := page[locklist.Job]{Cut: search.Cut}
-	var size weight
-	for _, job := range search.Jobs {
-		if size.add(job.Name); size.full() {
-			p.Cut = true
-			break
-		}
-		p.Items = append(p.Items, job)
-	}
-	return p, nil
 }
 
 // queue describes a lock or an election.

@@ -20,6 +20,7 @@ type overview struct {
 	Summary    doctor.Summary     `json:"summary"`
 	Revision   int64              `json:"revision,string"`
 	Findings   []doctor.Finding   `json:"findings,omitempty"`
+	Endpoint   string             `json:"endpoint"`         // in the commands of findings
 	Quotas     []quota            `json:"quotas,omitempty"` // the fullest first
 	Restricted bool               `json:"restricted"`       // whether the user lacks the role root
 	Points     map[string][]point `json:"points"`           // by the id of the member in hex
@@ -64,6 +65,7 @@ func (v *visit) overview(ctx context.Context, q *query) (any, error) {
 			answer.Endpoint = urls[max(slices.IndexFunc(urls, func(u string) bool { return usesTLS(u) == v.tls }), 0)]
 		}
 	}
+	o.Endpoint = answer.Endpoint
 	o.Revision, o.Findings = o.Summary.Revision, doctor.Examine([]doctor.Answer{answer}, v.commandFlags(answer.Endpoint, q.Password != ""))
 	return o, nil
 }

@@ -10,6 +10,7 @@ type Check struct {
 	Section    string     // of the manual, relative to docs
 	Alerts     string     // of rules.yml that fire for the same fault, without "Coordd" and separated by spaces
 	Hides      string     // name of a check whose findings follow from this one, and are left out beside it
+	Searched   bool       // whether its findings come from a search of the keys, see [Services]
 	Meaning    string     // in Markdown
 }
 
@@ -210,6 +211,16 @@ var Checks = []Check{
 		Meaning: "Connections have brought a member near its limit of open files."},
 	{Name: "clients-ahead", Severities: of(Urgent, Advice), Section: "backup.md#undo-a-restore",
 		Meaning: "A client uses a revision more than 10,000 ahead of the cluster. It is urgent while such watchers are open, and then advice for ten minutes."},
+
+	// Jobs and groups.
+	{Name: JobOverdue, Severities: of(Advice), Searched: true, Section: "monitoring.md#jobs-and-groups", Alerts: "ServiceFails",
+		Meaning: "A periodic job is late by half its period, and at least a minute, because nobody starts it or a run hangs. A run with a limit is overdue a minute after that limit."},
+	{Name: JobFails, Severities: of(Advice), Searched: true, Section: "monitoring.md#jobs-and-groups", Alerts: "ServiceFails",
+		Meaning: "A run of a periodic job has failed or lost its lock, and none has succeeded since."},
+	{Name: ShardsUnowned, Severities: of(Advice), Searched: true, Section: "monitoring.md#jobs-and-groups", Alerts: "ServiceFails",
+		Meaning: "A shard of a group has no owner, and had none 10, 20 and 30 s ago."},
+	{Name: ServicesUnchecked, Severities: of(Advice), Searched: true, Section: "monitoring.md#coorddservicesunchecked", Alerts: "ServicesUnchecked",
+		Meaning: "The search for jobs and groups has failed, or has reached a limit."},
 
 	// Only for a stopped member.
 	{Name: "wal-damaged", Severities: of(Broken), Section: "recovery.md#a-member-does-not-start",

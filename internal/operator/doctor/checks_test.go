@@ -24,7 +24,7 @@ same findings. The names never change, so scripts can use them.
 |---|---|---|---|
 | broken | something does not work now | 1 | always |
 | urgent | something is about to break | 1 | if the check says so |
-| advice | a risk that can wait | 0 | if the check says so |
+| advice | a risk that can wait, or a problem of a job or group | 0 | if the check says so |
 
 Findings about rates need up to 15 s after the start of a member. Those about a stopped member come from
 ` + "`coordd doctor --data-dir DIR`" + `.

@@ -23,7 +23,7 @@
 //
 // [Checks] declares each check once, and docs/checks.md is generated from it. Methods of exam produce the findings,
 // and are listed in checks. symptoms.go merges the symptoms that the voters report, for slow.go and links.go. The
-// commands produce the findings about a stopped member.
+// commands produce the findings about a stopped member. Those about jobs and groups come from [Services].
 //
 // # Restarts
 //

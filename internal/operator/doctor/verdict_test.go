@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/api/services"
 	"github.com/coordd/coordd/checks"
 	"github.com/coordd/coordd/cmd/coordd/ctl"
@@ -30,9 +32,10 @@ import (
 	"github.com/coordd/coordd/internal/test/must"
 )
 
-// endpoint is a server that gives one answer to Describe.
+// endpoint is a server that gives one answer to Describe, and has no keys.
 type endpoint struct {
 	services.UnimplementedDiagnosticsServer
+	services.UnimplementedKVServer
 	address string
 	answer  atomic.Pointer[doctor.Answer]
 }
@@ -42,10 +45,15 @@ func (e *endpoint) Describe(context.Context, *coorddpb.DescribeRequest) (*coordd
 	return a.Description, a.Err
 }
 
+func (*endpoint) Range(context.Context, *rpcpb.RangeRequest) (*rpcpb.RangeResponse, error) {
+	return &rpcpb.RangeResponse{Header: &rpcpb.ResponseHeader{}}, nil
+}
+
 func newEndpoint(t *testing.T) *endpoint {
 	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	e, s := &endpoint{address: l.Addr().String()}, grpc.NewServer()
 	services.RegisterDiagnosticsServer(s, e)
+	services.RegisterKVServer(s, e)
 	go s.Serve(l) //nolint:errcheck // ends with Stop
 	t.Cleanup(s.Stop)
 	return e
@@ -76,23 +84,29 @@ func count(findings []doctor.Finding) map[string]int {
 
 // scrape returns the counts in the metrics that are not 0, and the alerts that cover a check.
 func scrape(t *testing.T, d *coorddpb.DescribeResponse, check string) (counts map[string]int, alerts []string) {
-	counts = map[string]int{}
 	synctest.Test(t, func(t *testing.T) {
 		r := prometheus.NewPedanticRegistry()
 		r.MustRegister(checks.Metrics(func(context.Context) (*coorddpb.DescribeResponse, error) { return d, nil }))
-		must.Get(r.Gather())(t)
-		synctest.Wait()
-		for _, f := range must.Get(r.Gather())(t) {
-			for _, m := range f.Metric {
-				switch n := int(m.Gauge.GetValue()); {
-				case f.GetName() == "coordd_findings" && n > 0:
-					counts[m.Label[0].GetValue()+" "+m.Label[1].GetValue()] = n
-				case f.GetName() == "coordd_findings_covered_by" && m.Label[1].GetValue() == check:
-					alerts = append(alerts, strings.TrimPrefix(m.Label[0].GetValue(), "Coordd"))
-				}
+		counts, alerts = gather(t, r, check)
+	})
+	return counts, alerts
+}
+
+// gather is scrape for a registry in virtual time.
+func gather(t *testing.T, r *prometheus.Registry, check string) (counts map[string]int, alerts []string) {
+	counts = map[string]int{}
+	must.Get(r.Gather())(t)
+	time.Sleep(2 * time.Second)
+	for _, f := range must.Get(r.Gather())(t) {
+		for _, m := range f.Metric {
+			switch n := int(m.Gauge.GetValue()); {
+			case f.GetName() == "coordd_findings" && n > 0:
+				counts[m.Label[0].GetValue()+" "+m.Label[1].GetValue()] = n
+			case f.GetName() == "coordd_findings_covered_by" && m.Label[1].GetValue() == check:
+				alerts = append(alerts, strings.TrimPrefix(m.Label[0].GetValue(), "Coordd"))
 			}
 		}
-	})
+	}
 	return counts, alerts
 }
 
@@ -141,6 +155,9 @@ func TestOneVerdict(t *testing.T) {
 			if !strings.Contains(rules, "- alert: Coordd"+alert+"\n") {
 				t.Errorf("%s: there is no alert Coordd%s", c.Name, alert)
 			}
+		}
+		if c.Searched { // see TestOneVerdictOfServices
+			continue
 		}
 		for _, severity := range c.Severities {
 			kind := fmt.Sprint(c.Name, " ", severity)

@@ -1,6 +1,5 @@
 // Package locklist lists locks, semaphores and elections with their holders and waiters. The commands
-// locks and top and the console use it, so that they show the same. It also lists the last runs of
-// periodic jobs.
+// locks and top and the console use it, so that they show the same.
 //
 // Each lock is read at a revision of its own. Only [Read] starts goroutines, and waits for them.
 package locklist
@@ -37,7 +36,7 @@ func Find(ctx context.Context, list Source, prefix, from []byte, limit int64) (n
 	}
 	for {
 		resp, err := list(ctx, r)
-		if codeOf(err) == codes.Unimplemented || err == nil && resp.Found == nil {
+		if CodeOf(err) == codes.Unimplemented || err == nil && resp.Found == nil {
 			return nil, 0, ErrUnsupported
 		}
 		if err != nil {
@@ -121,7 +120,7 @@ func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, 
 		g.Go(func() error {
 			resp, err := list(ctx, &coorddpb.ListLocksRequest{Name: name, Limit: o.Entries, MaxHolders: o.Entries, Since: o.Since})
 			locks[i] = describe(name, resp, o.Entries)
-			if code := codeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
+			if code := CodeOf(err); code == codes.PermissionDenied || code == codes.ResourceExhausted {
 				locks[i].Err, err = err, nil
 			}
 			return err
@@ -133,8 +132,8 @@ func Read(ctx context.Context, list Source, names [][]byte, o Options) ([]Lock, 
 	return locks, nil
 }
 
-// codeOf returns the code of an error of gRPC or of package client.
-func codeOf(err error) codes.Code {
+// CodeOf returns the code of an error of gRPC or of package client.
+func CodeOf(err error) codes.Code {
 	if code := status.Code(err); code != codes.Unknown {
 		return code
 	}

@@ -8,6 +8,7 @@ import { Keys } from "./keys.js";
 import { Leases } from "./leases.js";
 import { Locks } from "./locks.js";
 import { Overview } from "./overview.js";
+import { Services } from "./services.js";
 import { nameLabel, toBytes } from "./text.js";
 import { Dialog, Icon, Outdated, href, html, useLoad } from "./ui.js";
 import { Users } from "./users.js";
@@ -20,6 +21,7 @@ const pages = [
   { path: "leases", title: "Leases", icon: "lease", component: Leases },
   { path: "users", title: "Users and roles", icon: "user", component: Users },
   { path: "activity", title: "Activity", icon: "activity", component: Activity, noQuorum: true },
+  { path: "services", title: "Services", icon: "services", component: Services },
 ];
 
 /** Returns the page and the parameters in the fragment of the address. */

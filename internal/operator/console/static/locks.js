@@ -2,7 +2,7 @@
 
 import { useState } from "./lib/hooks.js";
 import { call } from "./api.js";
-import { duration, label, moment, nameLabel, number, unescaped } from "./text.js";
+import { label, moment, nameLabel, number, unescaped } from "./text.js";
 import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLeft, href, html, useList, useLoad, useSettled } from "./ui.js";
 
 /**
@@ -10,8 +10,6 @@ import { Empty, Failure, Icon, LeaseLink, More, Notice, Progress, Search, TimeLe
  *   value?: string, data?: string, since?: import("./text.js").Moment}} Owner
  * @typedef {{name: string, election: boolean, limit?: number, holders?: Owner[], waiters?: Owner[], holding: number,
  *   waiting: number, error?: string}} Queue
- * @typedef {{name: string, state: string, error?: string, holder: string, period_ms: number, start: string, took_ms: number,
- *   next_due?: string}} Job
  */
 
 /** The number of queues in one request. */
@@ -34,43 +32,10 @@ export function Locks() {
     <${Progress} of=${list.error || !list.data ? list : queues} />
     ${list.data && !list.data.searching && names.length === 0 && html`
       <div class="card"><${Empty} icon="lock" title="Nobody holds a lock">
-        To try one, run <code>coordd lock jobs/nightly sleep 60</code> in two terminals.
+        To try one, run <code>coordd lock jobs/nightly sleep 60</code> in two terminals. For shards and periodic jobs, see <a href=${href("services")}>Services</a>.
       <//></div>`}
     ${queues.data?.map((queue) => html`<${QueueView} key=${queue.name} queue=${queue} />`)}
-    <${More} list=${list} />
-    <${Jobs} prefix=${prefix} />`;
-}
-
-/** The colors of the states of a job. @type {Record<string, string>} */
-const tones = { succeeded: "good", failed: "bad", abandoned: "bad" };
-
-/** @param {{prefix: string}} props */
-function Jobs({ prefix }) {
-  const jobs = useLoad(prefix, (signal) => /** @type {Promise<{items?: Job[], cut?: boolean}>} */ (call("jobs", { key: btoa(prefix) }, signal)),
-    { every: 5000, gentle: true });
-  const time = (/** @type {string} */ text) => moment({ unixMs: Date.parse(text) });
-  /** @param {Job} job */
-  const row = (job) => html`
-    <tr key=${job.name}>
-      <td class="name"><a href=${href("keys", { key: atob(job.name) + ".last-run" })}>${label(atob(job.name))}</a></td>
-      <td data-label="Once per">${duration(job.period_ms / 1000)}</td>
-      <td><span class="badge ${tones[job.state] ?? ""}">${nameLabel(job.state)}</span> ${nameLabel(job.error ?? "")}</td>
-      <td class="name">${nameLabel(job.holder)}</td>
-      <td data-label="Started">${time(job.start)}</td>
-      <td data-label="Took">${["succeeded", "failed"].includes(job.state) ? duration(job.took_ms / 1000) : "–"}</td>
-      <td data-label="Next due">${job.next_due ? time(job.next_due) : tones[job.state] ? "now" : "–"}</td>
-    </tr>`;
-  return html`
-    ${jobs.data?.items && html`
-      <section class="card jobs">
-        <header><h2><${Icon} name="lease" />Periodic jobs</h2></header>
-        <table>
-          <thead><tr><th>Job</th><th>Once per</th><th>Last run</th><th>By</th><th>Started</th><th>Took</th><th>Next due</th></tr></thead>
-          <tbody>${jobs.data.items.map(row)}</tbody>
-        </table>
-      </section>`}
-    ${jobs.error && html`<p class="hint">The periodic jobs cannot be read: ${jobs.error.message}</p>`}
-    ${jobs.data?.cut && html`<p class="hint">Not all keys were searched for periodic jobs. Type the beginning of a name.</p>`}`;
+    <${More} list=${list} />`;
 }
 
 /** A key below the name of a lock that is neither a holder nor a waiter. @param {{name: string}} props */

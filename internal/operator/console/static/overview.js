@@ -20,7 +20,7 @@ import { Bar, Command, Icon, Outdated, Progress, clock, html, useLoad } from "./
  * @typedef {{from: string, to: string, age_seconds: number, evidence: string}} Move
  * @typedef {{check: string, severity: "broken" | "urgent" | "advice", seen: string, means: string, next?: {text: string, command?: string}[]}} Finding
  * @typedef {{unixMs: number, ageMs: number, writes: number, syncMs: number | null}} Point
- * @typedef {{summary: Summary, revision: string, findings?: Finding[], quotas?: Quota[], restricted: boolean, points: Record<string, Point[]>}} State
+ * @typedef {{summary: Summary, revision: string, endpoint: string, findings?: Finding[], quotas?: Quota[], restricted: boolean, points: Record<string, Point[]>}} State
  * @typedef {{rate: number, p99Ms: number | null}} Calls
  */
 
@@ -85,6 +85,7 @@ export function Overview() {
       ${state.outdated ? html`<${Unknown} />` : html`<${Condition} summary=${summary} revision=${revision} />`}
       <${Findings} findings=${findings.filter(isProblem)} title="Problems" />
       <${Members} members=${summary.members} outdated=${state.outdated} serves=${summary.condition !== "unavailable"} />
+      ${summary.condition !== "unavailable" && html`<${ServiceFindings} endpoint=${state.data?.endpoint} />`}
       <${Quotas} quotas=${quotas} />
       <div class="plots">
         <${Plot} title="Writes per second" unit="" series=${lines.writes.all()} />
@@ -93,6 +94,14 @@ export function Overview() {
       </div>
       <${Findings} findings=${findings.filter((f) => !isProblem(f))} title="Advice" />
       ${restricted && html`<p class="muted">Users with the role root also see the calls of clients, and findings about settings and certificates.</p>`}`}`;
+}
+
+/** These findings have a load of their own, because it needs a quorum and reads the names of all keys. @param {{endpoint: string}} props */
+function ServiceFindings({ endpoint }) {
+  const { data, error } = useLoad("", (signal) => /** @type {Promise<{findings?: Finding[]}>} */ (call("services", { endpoint }, signal)),
+    { every: 60_000, gentle: true });
+  return error ? html`<p class="muted">Jobs and groups were not examined: ${error.message}</p>`
+    : html`<${Findings} findings=${data?.findings ?? []} title="Problems of services" />`;
 }
 
 /** Takes the place of an outdated condition. */

@@ -170,6 +170,7 @@ const icons = {
   plus: "M12 5v14M5 12h14",
   theme: "M20 14.5A8.5 8.5 0 1 1 9.5 4 7 7 0 0 0 20 14.5z",
   activity: "M5 20v-7M12 20V4M19 20V9",
+  services: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z",
   exit: "M10 4H5v16h5M15 8l4 4-4 4M9 12h10",
 };
 

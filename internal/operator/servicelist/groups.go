@@ -1,0 +1,138 @@
+package servicelist
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/coordd/coordd/api/errs"
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/groupkeys"
+	"github.com/coordd/coordd/internal/operator/doctor"
+)
+
+const (
+	// A shard without an owner is moving, unless it also had none at each step of the last moveTime.
+	moveTime = 30 * time.Second
+	moveStep = 10 * time.Second
+
+	recordBytes = 1024 // kept of a record
+	namedRanges = 20
+)
+
+// Group describes a group of instances.
+type Group struct {
+	Name      []byte         `json:"name"`
+	Shards    int            `json:"total_shards"`      // the number that applies
+	Unowned   Shards         `json:"unowned,omitempty"` // including those that move
+	Instances []Instance     `json:"instances"`         // the oldest first
+	Problem   doctor.Problem `json:"problem,omitzero"`
+}
+
+// Instance describes an instance of a group.
+type Instance struct {
+	Lease  int64  `json:"lease,string"`
+	Record string `json:"record"` // JSON, unless it is cut and ends with "…"
+	Shards Shards `json:"shards,omitempty"`
+	Note   string `json:"note,omitempty"` // what is unusual about it
+}
+
+// Shards are numbers of shards in ascending order.
+type Shards []int
+
+// String returns the first ranges, as in "0-3,7".
+func (s Shards) String() string {
+	var parts []string
+	for len(s) > 0 && len(parts) < namedRanges {
+		n, part := 1, fmt.Sprint(s[0])
+		for n < len(s) && s[n] == s[0]+n {
+			n++
+		}
+		if n > 1 {
+			part += fmt.Sprint("-", s[n-1])
+		}
+		s, parts = s[n:], append(parts, part)
+	}
+	if len(s) > 0 {
+		parts = append(parts, "…")
+	}
+	return strings.Join(parts, ",")
+}
+
+// addGroup adds a group as it is at a revision.
+func (s *Search) addGroup(ctx context.Context, name string, revision int64) error {
+	state, err := s.readGroup(ctx, name, revision)
+	if err != nil {
+		return err
+	}
+	g := Group{Name: []byte(name), Unowned: state.Unowned(), Instances: []Instance{}}
+	g.Shards, _ = state.Count()
+	for _, in := range state.Instances {
+		item := Instance{Lease: in.Lease, Record: string(in.Record), Shards: state.Shards(in)}
+		if len(item.Record) > recordBytes {
+			item.Record = strings.ToValidUTF8(item.Record[:recordBytes], "") + "…"
+		}
+		switch {
+		case in.Invalid != nil:
+			item.Note = "its entry is invalid"
+		case in.Waits > 0:
+			item.Note = "is joining"
+		case in.Failing:
+			item.Note = "a shard keeps failing"
+		case in.Yields != nil:
+			item.Note = "has given up failing shards"
+		case in.Count > 0 && in.Count != g.Shards:
+			item.Note = fmt.Sprintf("waits until most instances have %d shards", in.Count)
+		}
+		g.Instances, s.bytes = append(g.Instances, item), s.bytes+itemBytes+len(item.Record)+8*len(item.Shards)
+	}
+	stuck, err := s.stuck(ctx, g)
+	if len(stuck) > 0 {
+		g.Problem = doctor.Problem{Check: doctor.ShardsUnowned, Text: fmt.Sprintf(
+			"For at least %s, nobody has owned %d of %d shards (%v).", doctor.Span(moveTime), len(stuck), g.Shards, stuck)}
+	}
+	s.Groups, s.bytes = append(s.Groups, g), s.bytes+8*len(g.Unowned)
+	return err
+}
+
+// readGroup returns the state of a group at a revision.
+func (s *Search) readGroup(ctx context.Context, name string, revision int64) (*groupkeys.State, error) {
+	var pairs []*kvpb.KeyValue
+	prefix, size := groupkeys.Of(name), 0
+	err := s.each(ctx, string(prefix), prefixEnd(string(prefix)), func(kv *kvpb.KeyValue, _ int64) error {
+		if kv.Lease == 0 {
+			return nil
+		}
+		if pairs, size = append(pairs, kv), size+itemBytes+kv.SizeVT(); size > MaxBytes && !s.Until.IsZero() {
+			return errs.ErrResponseTooLarge
+		}
+		return nil
+	}, client.WithRev(revision))
+	return prefix.Read(pairs), err
+}
+
+// stuck returns the shards without an owner that are not moving. A released claim leaves no key, so it reads the history.
+func (s *Search) stuck(ctx context.Context, g Group) (Shards, error) {
+	shards := slices.Clone(g.Unowned)
+	for ago := moveStep; ago <= moveTime && len(shards) > 0; ago += moveStep {
+		limited, cancel := context.WithTimeout(ctx, s.Timeout)
+		revision, err := s.Client.RevisionAt(limited, s.Now.Add(-ago))
+		cancel()
+		if err != nil {
+			return nil, err
+		}
+		then, err := s.readGroup(ctx, string(g.Name), revision)
+		if err != nil {
+			return nil, err
+		}
+		unowned := then.Unowned()
+		shards = slices.DeleteFunc(shards, func(shard int) bool {
+			_, found := slices.BinarySearch(unowned, shard)
+			return !found
+		})
+	}
+	return shards, nil
+}

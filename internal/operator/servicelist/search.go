@@ -1,0 +1,157 @@
+// Package servicelist finds periodic jobs and groups of instances, and decides which of them have a problem. The
+// commands locks and doctor, the console and the metrics use it, so that they show the same.
+//
+// No index has jobs or groups, so a search reads the names of all keys in a range. It makes ordinary calls of a client.
+// So it has the permissions of its user, and works at members of earlier releases and through proxies.
+//
+// Each job and group is read at a revision of its own. A search that leaves anything out sets [Search.Cut]. The package
+// keeps nothing between searches, and has no goroutines and no locks.
+package servicelist
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/coordd/coordd/api/kvpb"
+	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/internal/base/groupkeys"
+	"github.com/coordd/coordd/internal/base/keytext"
+	"github.com/coordd/coordd/internal/base/period"
+	"github.com/coordd/coordd/internal/operator/doctor"
+	"github.com/coordd/coordd/internal/operator/locklist"
+)
+
+const (
+	// MaxBytes limits the memory of the results, and that of the pairs of one group.
+	MaxBytes  = 16 << 20
+	itemBytes = 200 // of a job, a group, an instance or a pair, without its texts
+	pageKeys  = 5000
+)
+
+// errLimit ends a search that has reached one of its limits.
+var errLimit = errors.New("the search has reached its limit")
+
+// Search finds the jobs and groups in ranges of keys.
+type Search struct {
+	Client  *client.Client
+	Now     time.Time     // preferably by the clock of the leader
+	Timeout time.Duration // of each call
+	Until   time.Time     // end of the search; zero for no limit, neither of time nor of memory
+	Limit   int           // maximum number of jobs, and of groups; 0 for no limit
+
+	Jobs   []Job
+	Groups []Group
+	Cut    string // why the result is incomplete, or ""
+
+	bytes int
+}
+
+// Prefix is [Search.Range] for the keys with a prefix.
+func (s *Search) Prefix(ctx context.Context, prefix string) error {
+	return s.Range(ctx, cmp.Or(prefix, "\x00"), prefixEnd(prefix))
+}
+
+func prefixEnd(prefix string) string { return string(kvpb.PrefixEnd([]byte(prefix))) }
+
+// Range adds the jobs and the whole groups in a range. The results so far remain valid after an error. To reach a
+// limit is no error.
+func (s *Search) Range(ctx context.Context, from, end string) error {
+	seen := map[string]bool{}
+	err := s.each(ctx, from, end, func(kv *kvpb.KeyValue, revision int64) error {
+		if name, ok := bytes.CutSuffix(kv.Key, []byte(period.RecordSuffix)); ok && s.hasRoom(len(s.Jobs)) {
+			return s.passOver(name, s.addJob(ctx, string(name)))
+		}
+		if kv.Lease == 0 || !bytes.Contains(kv.Key, []byte(groupkeys.Suffix)) {
+			return nil
+		}
+		name, ok := groupkeys.Name(string(kv.Key), kv.Lease)
+		prefix := string(groupkeys.Of(name))
+		if !ok || seen[name] || prefix < from || end != "\x00" && end < prefixEnd(prefix) || !s.hasRoom(len(s.Groups)) {
+			return nil
+		}
+		seen[name], s.bytes = true, s.bytes+itemBytes+len(name)
+		return s.passOver([]byte(name), s.addGroup(ctx, name, revision))
+	}, client.WithKeysOnly())
+	if err != nil {
+		s.Cut = err.Error()
+	}
+	if errors.Is(err, errLimit) {
+		return nil
+	}
+	return err
+}
+
+// hasRoom reports whether a list with n items may get another one. If not, the result is incomplete.
+func (s *Search) hasRoom(n int) bool {
+	if s.Limit > 0 && n == s.Limit {
+		s.Cut = fmt.Sprintf("there are more than %d", n)
+		return false
+	}
+	return true
+}
+
+// passOver returns err, unless it concerns only the job or group with a name. That must not hide the others.
+func (s *Search) passOver(name []byte, err error) error {
+	switch locklist.CodeOf(err) {
+	case codes.ResourceExhausted, codes.OutOfRange, codes.FailedPrecondition, codes.DataLoss:
+		s.Cut = fmt.Sprintf("cannot examine %.200s: %v", keytext.Key(name), err)
+		return nil
+	}
+	return err
+}
+
+// get makes one call, unless the search has reached a limit.
+func (s *Search) get(ctx context.Context, key string, opts ...client.GetOption) (*rpcpb.RangeResponse, error) {
+	switch {
+	case s.Until.IsZero():
+	case time.Now().After(s.Until):
+		return nil, fmt.Errorf("%w of time at the key %.200s", errLimit, keytext.Key([]byte(key)))
+	case s.bytes > MaxBytes:
+		return nil, fmt.Errorf("%w of memory at the key %.200s", errLimit, keytext.Key([]byte(key)))
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	return s.Client.Get(ctx, key, opts...)
+}
+
+// each calls f for the pairs in a range, with the current revision when their page was read.
+func (s *Search) each(ctx context.Context, from, end string, f func(*kvpb.KeyValue, int64) error, opt client.GetOption) error {
+	for size := int64(pageKeys); ; {
+		page, err := s.get(ctx, from, client.WithRange(end), client.WithLimit(size), opt)
+		if locklist.CodeOf(err) == codes.ResourceExhausted && size > 1 { // the pairs are large, or responses are limited
+			size /= 2
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, kv := range page.Kvs {
+			if err := f(kv, page.Header.GetRevision()); err != nil {
+				return err
+			}
+		}
+		if !page.More || len(page.Kvs) == 0 {
+			return nil
+		}
+		from = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
+	}
+}
+
+// Report returns the result of the search for doctor.
+func (s *Search) Report() *doctor.Services {
+	r := &doctor.Services{Cut: s.Cut}
+	for _, j := range s.Jobs {
+		r.Add(j.Name, j.Problem, j.Idle)
+	}
+	for _, g := range s.Groups {
+		r.Add(g.Name, g.Problem, false)
+	}
+	return r
+}
