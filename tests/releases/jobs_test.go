@@ -9,7 +9,7 @@ import (
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
-	"github.com/coordd/coordd/internal/base/period"
+	job "github.com/coordd/coordd/internal/base/period"
 	"github.com/coordd/coordd/internal/test/must"
 	"github.com/coordd/coordd/tests/cluster"
 )
@@ -34,35 +34,35 @@ func TestJobsBesideTheLastRelease(t *testing.T) {
 	newRuns := func(name string) bool {
 		return must.Get(concurrency.OncePer(t.Context(), c, name, time.Hour, func(context.Context) error { return nil }, ttl))(t)
 	}
-	for _, state := range []period.State{period.Succeeded, period.Failed, period.Stopped, period.Abandoned} {
+	for _, state := range []job.State{job.Succeeded, job.Failed, job.Stopped, job.Abandoned} {
 		name := string(state)
 		ctx, stop := context.WithCancel(t.Context())
 		waiting, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		records := c.Watch(waiting, name+period.RecordSuffix, client.WithRev(1))
+		records := c.Watch(waiting, name+job.RecordSuffix, client.WithRev(1))
 		ended := make(chan error, 1)
 		go func() {
 			ended <- concurrency.Every(ctx, c, name, time.Hour, func(held context.Context) error {
 				switch state {
-				case period.Succeeded:
+				case job.Succeeded:
 					return nil
-				case period.Stopped:
+				case job.Stopped:
 					stop()
-				case period.Abandoned:
+				case job.Abandoned:
 					_, _ = c.Delete(ctx, name+"/", client.WithPrefix())
 				}
 				return errors.New("failed")
 			}, ttl)
 		}()
-		for last := (period.Record{}); last.State != state; {
+		for last := (job.Record{}); last.State != state; {
 			for _, e := range must.Get(records.Next(waiting))(t).Events {
-				last = must.Get(period.Parse(e.Kv.Value))(t)
+				last = must.Get(job.Parse(e.Kv.Value))(t)
 			}
 		}
 		stop()
 		<-ended
 		must.Get(c.Delete(t.Context(), name+"/", client.WithPrefix()))(t) // a busy machine can miss the release
-		if oldRuns(name, "0") != (state != period.Succeeded) || newRuns(name) {
+		if oldRuns(name, "0") != (state != job.Succeeded) || newRuns(name) {
 			t.Errorf("after a run that has %s, the job has not succeeded exactly once", state)
 		}
 	}
