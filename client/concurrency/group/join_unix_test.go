@@ -4,7 +4,6 @@ package group_test
 
 import (
 	"context"
-	"runtime"
 	"strconv"
 	"syscall"
 	"testing"
@@ -52,7 +51,6 @@ func BenchmarkJoin(b *testing.B) {
 		b.Run(strconv.Itoa(count), func(b *testing.B) {
 			var sum float64
 			newWorld(b, 1).joins(b, count, idle, func(join func()) {
-				runtime.GC()
 				before := used()
 				join()
 				sum += used() - before
