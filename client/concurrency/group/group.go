@@ -27,7 +27,7 @@ type Group[T any] struct {
 //
 // Join and Serve call report with each problem after which they continue, such as a lost session or
 // the error of a shard. It should log its argument, and may be called from several goroutines at
-// once. If it is nil, nothing is reported.
+// once. If it is nil, nothing is reported. [concurrency.WithReport] has no effect on a group.
 func New[T any](c *client.Client, name string, report func(error)) *Group[T] {
 	return &Group[T]{c: c, keys: keys{groupkeys.Of(name)}, report: func(err error) {
 		if report != nil {
