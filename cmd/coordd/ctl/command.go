@@ -65,6 +65,9 @@ func underLock(ctx, held context.Context, cmd *cobra.Command, command, env []str
 	c.WaitDelay = stopTime
 	r, err := job.Run(ctx, held, c, job.Limits{Linger: linger.limit, Stop: stopTime, Kill: killTime})
 	r.Asked = r.Asked || ctx.Err() != nil
+	if r.Spared {
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "Warning: processes of %q have their own session (setsid), and go on without the lock\n", command[0])
+	}
 	switch {
 	case err != nil:
 		return cannotRun(command, err)

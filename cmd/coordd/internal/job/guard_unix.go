@@ -117,6 +117,7 @@ func (g *guard) run(c *exec.Cmd) error {
 	if g.poll(linger) || g.poll(g.ask) || g.poll(g.kill) {
 		g.Doubt = ""
 	}
+	g.Spared = (g.Killed || g.Asked) && g.job.walk(func(process) {})
 	if g.Killed && !g.job.adopts {
 		if pids, _ := processTable(); len(pids) == 0 {
 			g.Doubt = unlisted

@@ -40,6 +40,7 @@ type Result struct {
 	Code   int            // of the command, as a shell reports it
 	Signal syscall.Signal // that has ended the command, or 0
 	Asked  bool           // the job was interrupted
+	Spared bool           // the command was ended, but its daemons still run
 	Killed bool           // the command still ran when the job was killed
 	Cut    bool           // processes that the command left behind could not finish
 	Doubt  string         // why processes may still run; empty if all have ended

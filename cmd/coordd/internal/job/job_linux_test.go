@@ -118,7 +118,7 @@ func TestAllProcessesEnd(t *testing.T) {
 		"orphan":  "(timeout 1h " + work + " &); read <&3",
 		"stopped": `timeout 1h bash -c 'cat <&3 & kill -STOP $!; echo begun; wait'; :`,
 		"forking": `hop() { ((++n == 20)) && echo begun; read -t0 <&3 || { hop & }; }; set -m; (hop); read <&3`,
-		"session": "exec setsid " + work,
+		"session": `exec setsid bash -c 'cat <&3 & echo begun; wait'`,
 	} {
 		for s, want := range map[syscall.Signal]string{syscall.SIGUSR1: noDoubt, syscall.SIGTERM: noDoubt, syscall.SIGKILL: ""} {
 			for _, onTerminal := range []bool{false, true} {
@@ -146,11 +146,21 @@ func TestDaemonsAndBystandersStay(t *testing.T) {
 			h := hold(t, mode, onTerminal, "(read <&3; echo alive) & exec",
 				`timeout 1h bash -c "setsid bash -c 'echo begun; read <&3; echo alive' & sleep 60"; :`)
 			must.OK(t, h.Process.Signal(syscall.SIGUSR1))
-			h.await("Killed:true Cut:false " + noDoubt)
+			h.await(fmt.Sprint("Spared:", mode == "patient", " Killed:true Cut:false ", noDoubt))
 			must.OK(t, h.input.Close())
 			h.ends("alive\nalive\n")
 		}
 	}
+}
+
+// The inner job begins when its guard has left the session.
+func TestNestedJobIsAskedOnce(t *testing.T) {
+	t.Setenv("SELF", os.Args[0])
+	t.Setenv("INNER", `until [ "$(cut -d' ' -f6 /proc/$PPID/stat)" = $PPID ]; do :; done
+		trap 'asked+=x' TERM; echo begun; until [ "$asked" ]; do :; done; read -t 0.3 <&3; echo "asked $asked."`)
+	h := hold(t, "patient", false, "exec", `exec "$SELF" "$INNER"`)
+	must.OK(t, h.Process.Signal(syscall.SIGTERM))
+	h.ends("asked x.")
 }
 
 func TestSignalsForTheGuard(t *testing.T) {

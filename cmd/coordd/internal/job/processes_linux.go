@@ -44,7 +44,7 @@ func readProcess(pid int) process {
 	if len(f) < 20 {
 		return process{}
 	}
-	return process{pid, number(f[1]), number(f[2]), number(f[3]), f[0] == "Z", f[19]}
+	return process{pid: pid, parent: number(f[1]), group: number(f[2]), session: number(f[3]), zombie: f[0] == "Z", start: f[19]}
 }
 
 func number(text string) int {

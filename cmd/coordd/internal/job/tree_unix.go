@@ -18,6 +18,8 @@ type process struct {
 	pid, parent, group, session int
 	zombie                      bool
 	start                       string // distinguishes processes with the same id; only on Linux
+
+	nested bool // is below the guard of an inner lock; walk sets this
 }
 
 // tree finds and signals the processes of a job.
@@ -25,6 +27,7 @@ type tree struct {
 	command       int // 0 after it was reaped
 	guard, anchor int // 0 without such a process
 	session       int
+	ownSession    int          // the one that the command may have started, if it has got a signal; or -1
 	adopts        bool         // orphans become children of the guard
 	asked         map[int]bool // nil before askToEnd
 }
@@ -36,7 +39,7 @@ func (t *tree) start(c *exec.Cmd, s setup) error {
 	if err := c.Start(); err != nil {
 		return err
 	}
-	t.command, t.anchor = c.Process.Pid, s.Anchor
+	t.command, t.anchor, t.ownSession = c.Process.Pid, s.Anchor, -1
 	t.session, _ = unix.Getsid(0) //nolint:errcheck // cannot fail for the calling process
 	if t.guard != 0 {
 		unix.Setsid() //nolint:errcheck // only fails for the leader of a group
@@ -57,7 +60,7 @@ func (t *tree) runs(hasChildren bool) bool {
 // walk visits the processes of the job, parents first, and reports whether it has daemons. It begins with the
 // highest id and calls visit at once, so that it catches a process that keeps forking and exiting.
 func (t *tree) walk(visit func(process)) (daemons bool) {
-	type kind struct{ descends, detached bool }
+	type kind struct{ descends, detached, nested bool }
 	known := map[int]kind{t.guard: {descends: true}, t.anchor: {}}
 	known[0] = kind{}
 	pids, read := processTable()
@@ -69,7 +72,12 @@ func (t *tree) walk(visit func(process)) (daemons bool) {
 		known[pid] = kind{}
 		p := read(pid)
 		parent := classify(p.parent)
-		k := kind{parent.descends || p.pid != 0 && pid == t.command || t.anchor != 0 && p.group == t.anchor, p.session != t.session && pid != t.command}
+		p.nested = parent.nested || parent.descends && parent.detached
+		k := kind{
+			descends: parent.descends || p.pid != 0 && pid == t.command || t.anchor != 0 && p.group == t.anchor,
+			detached: p.session != t.session && p.session != t.ownSession,
+			nested:   p.nested,
+		}
 		known[pid], daemons = k, daemons || k.descends && k.detached
 		if k.descends && !k.detached && (!p.zombie || parent.descends && !parent.detached) { // others may never reap
 			visit(p)
@@ -83,14 +91,18 @@ func (t *tree) walk(visit func(process)) (daemons bool) {
 }
 
 // signal sends a signal to all processes, and returns their ids. It stops them first, so that none starts another one
-// unnoticed, or takes the death of its neighbor in a pipeline for the end of its input.
+// unnoticed, or takes the death of its neighbor in a pipeline for the end of its input. An inner lock passes SIGTERM
+// on by itself, and many programs quit at once after a second one.
 func (t *tree) signal(s syscall.Signal) map[int]bool {
+	if t.command != 0 {
+		t.ownSession = t.command
+	}
 	var stopped []process
 	seen := map[int]bool{}
 	for round, before := 0, -1; round < maxRounds && len(stopped) > before; round++ {
 		before = len(stopped)
 		t.walk(func(p process) {
-			if !seen[p.pid] && p.signal(syscall.SIGSTOP) {
+			if !seen[p.pid] && (s != syscall.SIGTERM || !p.nested) && p.signal(syscall.SIGSTOP) {
 				stopped = append(stopped, p)
 			}
 			seen[p.pid] = true
