@@ -71,7 +71,7 @@ func New(endpoints []string, opts ...Option) (*Client, error) {
 // before the call.
 //
 // If conn is that of an embedded node or of another client, also within a namespace, the new client is drained and
-// closed together with the node's client, or with that other client.
+// closed together with that node or client.
 func NewFromConn(conn grpc.ClientConnInterface, opts ...Option) (*Client, error) {
 	if conn == nil {
 		return nil, errors.New("client: NewFromConn needs a connection")

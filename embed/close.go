@@ -25,7 +25,7 @@ func (n *Node) releaseLocks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	drained := make(chan error, 1)
-	go func() { drained <- n.client.Drain(ctx) }()
+	go func() { drained <- n.parent.Drain(ctx) }()
 	select {
 	case err := <-drained:
 		return err

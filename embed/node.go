@@ -51,7 +51,8 @@ type Node struct {
 	conn      *inproc.Conn
 	web       *inproc.Conn // for HTTP clients, which need credentials
 	client    *client.Client
-	front     *front // serves the listeners
+	parent    *client.Client // of all clients of conn; unlike client, the program cannot close it
+	front     *front         // serves the listeners
 	leaders   leaders
 
 	certificates certificateList // for reports
@@ -301,6 +302,9 @@ func (n *Node) assemble() (err error) {
 		Forwards: true, Hold: gateway.Hold,
 	})
 	n.services.Register(n.web)
+	if n.parent, err = client.NewFromConn(n.conn); err != nil {
+		return err
+	}
 	if n.client, err = client.NewFromConn(n.Conn(), client.WithLogger(n.lg.Named("client"))); err != nil {
 		return err
 	}
@@ -383,7 +387,7 @@ func (n *Node) shutdown() error {
 	n.warnOfLocks(n.releaseLocks(context.Background()))
 	n.drain.run()
 	n.services.EndWaits()
-	_ = n.client.Close() // returns nil
+	_, _ = n.client.Close(), n.parent.Close() // return nil
 	n.conn.Shutdown()
 	n.web.Shutdown()
 	n.front.drain(drainTimeout)

@@ -20,6 +20,7 @@ func TestCloseEndsTheCallsOfADerivedClient(t *testing.T) {
 			w, ctx := newWorld(t, 3), t.Context()
 			parent := w.over(namespace.Conn(w.Node(1).Conn(), "a/"))
 			c := w.over(namespace.Conn(parent.Conn(), "b/"))
+			must.OK(t, w.Node(1).Client().Close()) // does not concern the other clients
 			work := func(ctx context.Context) error { return idle(ctx, 0) }
 			calls := []func() error{
 				func() error { return w.group(c).Serve(ctx, "", 4, idle) },
