@@ -120,6 +120,20 @@ func TestBrokenInstanceYieldsForAWhile(t *testing.T) {
 	})
 }
 
+// Each call on one instance runs into the timeout of a connection.
+func TestShardThatFailsSlowlyMoves(t *testing.T) {
+	virtual(t, func(t *testing.T, w *world) {
+		a := w.serve(w.c, 4, idle)
+		w.serve(w.c, 4, func(ctx context.Context, shard int) error {
+			ctx, cancel := context.WithTimeout(ctx, 40*time.Second)
+			defer cancel()
+			return errors.Join(idle(ctx, shard), errBroken)
+		})
+		pass(3 * time.Minute)
+		w.settle(4, a)
+	})
+}
+
 func TestYieldingInstanceThatRemainsRunsAll(t *testing.T) {
 	virtual(t, func(t *testing.T, w *world) {
 		var repaired atomic.Bool

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"slices"
 
+	"go.uber.org/zap"
+
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/client/concurrency"
 	"github.com/coordd/coordd/client/typed"
@@ -27,11 +29,14 @@ type Group[T any] struct {
 //
 // Join and Serve call report with each problem after which they continue, such as a lost session or
 // the error of a shard. It should log its argument, and may be called from several goroutines at
-// once. If it is nil, nothing is reported. [concurrency.WithReport] has no effect on a group.
+// once. If it is nil, they are warnings for the client's logger.
+// [concurrency.WithReport] has no effect on a group.
 func New[T any](c *client.Client, name string, report func(error)) *Group[T] {
 	return &Group[T]{c: c, keys: keys{groupkeys.Of(name)}, report: func(err error) {
 		if report != nil {
 			report(fmt.Errorf("group %q: %w", name, err))
+		} else {
+			c.Logger().Warn("a group has a problem", zap.String("group", name), zap.Error(err))
 		}
 	}}
 }
@@ -58,7 +63,8 @@ func (g *Group[T]) Join(ctx context.Context, record T, opts ...concurrency.Sessi
 //
 // If f returns before its context ends, the instance keeps the shard, and calls f again after a
 // second. An error is reported, and errors in a row extend that pause up to 30 s. From the fourth on,
-// the shard moves to another instance, if there is one without failures. Serve does not recover from a panic of f.
+// the shard moves to another instance, if there is one without failures. A call that lasts for more than five minutes
+// ends the row. Serve does not recover from a panic of f.
 func (g *Group[T]) Serve(
 	ctx context.Context, record T, shards int, f func(ctx context.Context, shard int) error,
 	opts ...concurrency.SessionOption,

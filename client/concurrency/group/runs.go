@@ -18,6 +18,10 @@ const minPause, maxPause = time.Second, 30 * time.Second
 // failingAfter is the number of errors in a row after which a shard is failing.
 const failingAfter = 3
 
+// soundCall is the duration after which a call has worked, even if it ends with an error. It exceeds the usual timeouts
+// of connections.
+const soundCall = 5 * time.Minute
+
 type shardFunc = func(ctx context.Context, shard int) error
 
 // runs are the functions of the shards of one session.
@@ -157,16 +161,20 @@ func (rs *runs) work(shard int, r *run) {
 		r.done, rs.returned = true, append(rs.returned, shard)
 	}()
 	defer rs.reportIfStuck(shard, r)()
+	var took time.Duration // by the last call
 	for pause, inARow := minPause, 0; r.ctx.Err() == nil; pause = min(2*pause, maxPause) {
 		begin, wasFailing := time.Now(), inARow >= failingAfter
 		ctx, cancel := context.WithCancel(r.ctx) // ends what this call has left running
 		if wasFailing {
-			time.AfterFunc(maxPause, func() { rs.setFailing(ctx, shard, false) }) // a call that lasts has recovered
+			time.AfterFunc(took+maxPause, func() { rs.setFailing(ctx, shard, false) }) // a call that lasts has recovered
 		}
 		err := rs.f(ctx, shard)
 		cancel()
-		if inARow++; err == nil || time.Since(begin) > maxPause {
-			pause, inARow = minPause, 0
+		if took = time.Since(begin); err == nil || took > maxPause {
+			pause = minPause
+		}
+		if inARow++; err == nil || took > soundCall {
+			inARow = 0
 		}
 		if err != nil && r.ctx.Err() == nil {
 			rs.report(fmt.Errorf("shard %d runs again in %v: %w", shard, pause, err))
