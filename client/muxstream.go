@@ -34,6 +34,11 @@ func (c *Client) openStream(avoid *endpoint, k call, d *grpc.StreamDesc, longest
 	}
 	s.token = sentToken(out)
 	s.ClientStream, err = e.conn.NewStream(out, d, k.method)
+	if err == nil && e.dialled != nil {
+		// This turns off the retries of gRPC. They would wait for the same endpoint, and hold a mutex
+		// meanwhile, which stops the clock of a test in virtual time.
+		_ = s.Context()
+	}
 	return s, err
 }
 

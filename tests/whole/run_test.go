@@ -125,8 +125,19 @@ func (r *run) connect() {
 	r.t.Cleanup(func() { must.OK(r.t, r.ours.c.Close()) })
 	r.etcds.c = must.Get(clientv3.New(clientv3.Config{
 		Endpoints: r.endpoints(), Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(r.links.Dialer(etcdHost, r.dial))},
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(r.links.Dialer(etcdHost, r.dial)), grpc.WithChainStreamInterceptor(withoutReplay)},
 	}))(r.t)
+}
+
+// withoutReplay keeps gRPC from opening a stream again. It would hold a mutex while it connects, which
+// stops the virtual clock.
+func withoutReplay(ctx context.Context, d *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	s, err := open(ctx, d, conn, method, opts...)
+	if err == nil {
+		_ = s.Context() // has that effect
+	}
+	return s, err
 }
 
 func (r *run) client(host string) remote {

@@ -23,7 +23,7 @@ var (
 	firstSeed = flag.Uint64("seed", 1, "first seed; 0 takes the current time")
 	seeds     = flag.Int("n", 10, "largest number of seeds")
 	budget    = flag.Duration("budget", 0, "real time after which no further seed starts; 0 means no limit")
-	limit     = flag.Duration("limit", 10*time.Minute, "real time after which a seed counts as hanging")
+	limit     = flag.Duration("limit", 5*time.Minute, "real time after which a seed counts as hanging")
 	goOn      = flag.Bool("goon", false, "continue after a failed seed")
 )
 
