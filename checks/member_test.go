@@ -35,6 +35,9 @@ func TestMember(t *testing.T) {
 				return Metrics(f)
 			}
 			n := must.Get(embed.Start(t.Context(), cfg))(t)
+			if want == "no-backup" {
+				must.Get(n.Client().Put(t.Context(), "j.last-run", `{"state":"failed","period_ms":1000,"start":"2000-01-01T00:00:00Z"}`))(t)
+			}
 			var found []string
 			for range 2 {
 				time.Sleep(20 * time.Second)
@@ -48,6 +51,9 @@ func TestMember(t *testing.T) {
 			}
 			if d := must.Get(describe(t.Context()))(t); !slices.Contains(found, want) || d.Restricted || want == "no-backup" && !d.AuthEnabled {
 				t.Errorf("found %v, want %s, in %v", found, want, d)
+			}
+			if slices.Contains(found, "job-fails") != (want == "no-backup") {
+				t.Errorf("the failed job: found %v", found)
 			}
 			closed := n.Close()
 			_, err := describe(t.Context()) // an evaluation may outlast the member

@@ -56,12 +56,18 @@ type Node struct {
 	leaders   leaders
 
 	certificates certificateList // for reports
+	checks       attachable      // or nil
 
 	stop     sync.Once
 	stopping chan struct{} // closed by Close
 	ready    chan struct{}
 	done     chan struct{}
 	err      error // valid when done is closed
+}
+
+// attachable is the collector of package checks, which reads keys and ends with the node.
+type attachable interface {
+	Attach(life context.Context, c *client.Client)
 }
 
 // Open opens the store in the directory dir, which it creates if necessary. It returns when the
@@ -288,11 +294,6 @@ func (n *Node) assemble() (err error) {
 	if err := registerGates(c.Registerer, c.FeatureGates); err != nil {
 		return err
 	}
-	if c.Checks != nil {
-		if err := c.Registerer.Register(c.Checks(n.services.Describe)); err != nil {
-			return fmt.Errorf("embed: registering the metrics of Config.Checks: %w", err)
-		}
-	}
 	n.conn = inproc.New(inproc.Options{
 		Ready: n.front.started, Stream: n.drain.intercept, MaxRequestBytes: int(c.MaxRequestBytes) + requestOverhead,
 	})
@@ -307,6 +308,13 @@ func (n *Node) assemble() (err error) {
 	}
 	if n.client, err = client.NewFromConn(n.Conn(), client.WithLogger(n.lg.Named("client"))); err != nil {
 		return err
+	}
+	if c.Checks != nil {
+		collector := c.Checks(n.services.Describe)
+		n.checks, _ = collector.(attachable)
+		if err := c.Registerer.Register(collector); err != nil {
+			return fmt.Errorf("embed: registering the metrics of Config.Checks: %w", err)
+		}
 	}
 	return n.front.attach(n)
 }
@@ -332,8 +340,13 @@ func (n *Node) run() {
 	following.Go(func() { n.cfg.followAddress(n.member.Ending(), n.cfg.ownAddress, n.member.Advertise) })
 	following.Go(func() { n.tls.secret.closeRevoked(n.member.Ending(), n.tls.clients) })
 	following.Go(n.keepRecord)
+	life, end := context.WithCancel(context.Background())
+	if n.checks != nil {
+		n.checks.Attach(life, n.parent)
+	}
 	n.awaitReady()
 	err := n.wait()
+	end()
 	if err != nil {
 		n.lg.Error("a listener has failed; stopping the member", zap.Error(err))
 	}
