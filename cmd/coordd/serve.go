@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"runtime/debug"
 	"slices"
 	"time"
@@ -53,7 +54,9 @@ func serve(ctx context.Context, args, environ []string, stdout, stderr io.Writer
 	if dir := dataDir(loaded.Config); image.loses(dir) {
 		lg.Warn("the data directory is in no volume, so the data vanish with the container (docs/install.md#image)", zap.String("data-dir", dir))
 	}
-	loaded.Config.OnState = notifySystemd(ctx, lg)
+	if os.Getenv("NOTIFY_SOCKET") != "" { // OnState needs a timer
+		loaded.Config.OnState = notifySystemd(ctx, lg)
+	}
 	memory := newMemoryLimit(loaded.Config.MemoryBytes, cgroupLimit, environ, lg)
 	tune := tuneGC(environ, dataDir(loaded.Config))
 	tune.expectIndex()

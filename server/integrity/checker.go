@@ -15,6 +15,7 @@ import (
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc/backend"
 )
@@ -117,14 +118,7 @@ func (c *Checker) unproven() bool {
 
 // Run compares the changes of the members until ctx ends.
 func (c *Checker) Run(ctx context.Context) error {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	for next := wakeup.Ticker(ctx, interval, nil, nil); next(); {
 		e := c.electorate()
 		if !c.Member.IsLeader() || len(e.all()) < 2 {
 			if c.seen, c.fixed, c.open = nil, nil, nil; c.Alone && c.Member.IsLeader() {
@@ -135,6 +129,7 @@ func (c *Checker) Run(ctx context.Context) error {
 		c.compareWindows(ctx, e)
 		c.endWindow(ctx)
 	}
+	return nil
 }
 
 // electorate returns the members of the cluster.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/disk/pace"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/mvcc"
@@ -35,8 +36,8 @@ func (c *Checker) RunRows(ctx context.Context) error {
 	defer stop()
 	all, stop := ticker(c.RowsInterval)
 	defer stop()
-	proofs := time.NewTicker(interval)
-	defer proofs.Stop()
+	proofs := wakeup.Ticks(ctx, interval)
+	proof := proofs()
 	compared := int64(0) // the last compacted revision that was compared
 	tried := uint64(0)   // index of the last comparison for a member that waits for data
 	last := time.Now()   // end of the last comparison
@@ -51,7 +52,8 @@ func (c *Checker) RunRows(ctx context.Context) error {
 				continue
 			}
 		case <-all:
-		case <-proofs.C:
+		case <-proof:
+			proof = proofs()
 			// Without a majority that agrees about later entries, too, reading all rows again would be in vain.
 			if !c.unproven() || c.Agreed() <= tried {
 				continue

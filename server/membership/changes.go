@@ -226,7 +226,7 @@ func (c *Changes) Run(ctx context.Context) error {
 	busy := func() bool {
 		return slices.ContainsFunc(c.State().Members(), func(m *member.Member) bool { return m.AutoPromote })
 	}
-	for next := wakeup.Ticker(ctx, max(c.Interval, 1), c.changed.Next, busy); next(); {
+	for next := wakeup.Ticker(ctx, c.Interval, c.changed.Next, busy); next(); {
 		if !c.Leader.IsSelf() {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/api/requestpb"
 	"github.com/coordd/coordd/api/rpcpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/internal/forming/ask"
 	"github.com/coordd/coordd/member"
 )
@@ -40,8 +41,7 @@ type Versions struct {
 
 // Run checks the version from time to time while this member is the leader. It returns nil when ctx ends.
 func (v *Versions) Run(ctx context.Context) error {
-	for ctx.Err() == nil {
-		pause(ctx, v.Interval)
+	for next := wakeup.Ticker(ctx, v.Interval, nil, nil); next(); {
 		if !v.IsLeader() {
 			continue
 		}

@@ -55,3 +55,14 @@ func TestRoundsOfATicker(t *testing.T) {
 		})
 	}
 }
+
+func TestLateLoopIsInStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Millisecond)
+		begin, ctx := time.Now(), InStep(t.Context())
+		time.Sleep(1300 * time.Millisecond)
+		if <-Ticks(ctx, time.Second)(); time.Since(begin) != 2*time.Second {
+			t.Errorf("the first tick came after %v", time.Since(begin))
+		}
+	})
+}

@@ -194,7 +194,7 @@ func (k *Keeper) Wake() { wakeup.Send(k.wake) }
 
 // Run decides again and again until ctx ends. It returns an error for the verdict Leave.
 func (k *Keeper) Run(ctx context.Context) error {
-	self, tick := k.Card(), time.Tick(k.o.Tick)
+	self := k.Card()
 	listens := k.o.Listens && (len(voters(self)) == 1 || k.o.Fresh && self.Unused)
 	if listens {
 		// A caller that has connected while the member loaded its data gets the whole time to say who it is.
@@ -215,7 +215,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		if err := k.conclude(answers); err != nil {
 			return err
 		}
-		k.pause(ctx, tick)
+		k.pause(ctx)
 	}
 	return nil
 }
@@ -455,10 +455,10 @@ func (k *Keeper) report(old, d decision) {
 }
 
 // pause waits until the next round is due.
-func (k *Keeper) pause(ctx context.Context, tick <-chan time.Time) {
+func (k *Keeper) pause(ctx context.Context) {
 	begin, s := time.Now(), k.state.Load()
 	sleep(ctx, k.o.Tick, nil) // limits the rounds that callers cause
-	for s.verdict != Wait {
+	for tick := wakeup.Ticks(ctx, k.o.Tick); s.verdict != Wait; {
 		settled, due := k.o.Settled(), quietPauses*k.o.ElectionTimeout
 		if settled {
 			k.settledAt = time.Now()
@@ -474,7 +474,7 @@ func (k *Keeper) pause(ctx context.Context, tick <-chan time.Time) {
 			return
 		}
 		select {
-		case <-tick: // together with that of Raft
+		case <-tick():
 		case <-k.wake:
 			return
 		case <-ctx.Done():

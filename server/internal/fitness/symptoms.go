@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/coordd/coordd/api/coorddpb"
+	"github.com/coordd/coordd/api/peerpb"
 	"github.com/coordd/coordd/member"
 )
 
@@ -55,6 +56,10 @@ func (p place) explains(o place) bool {
 // symptoms returns the voters and links that stand out. A link can occur once for each end.
 func (w view) symptoms() (found []symptom) {
 	for _, v := range w.voters {
+		poor := func(l *peerpb.PulseLink) bool { return !l.Up || micros(l.DelayUs) >= w.floor }
+		if micros(max(v.LateUs, v.DiskUs)) < w.floor && !slices.ContainsFunc(v.Links, poor) {
+			continue // as almost always
+		}
 		var disks, timers, links []int64 // of the others
 		for _, o := range w.voters {
 			if o.id == v.id || !o.measured() {

@@ -2,11 +2,13 @@ package proposal
 
 import (
 	"context"
-	"time"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
-// lullsPerTimeout is the number of the longest lulls that fit into the timeout of a request.
-const lullsPerTimeout = 8
+// lullsPerTimeout is the number of the longest lulls that fit into the timeout of a request. By default, a lull
+// then lasts a second, and ends together with the pauses of other loops.
+const lullsPerTimeout = 7
 
 // lull is a time in which nothing happens that a waiting request must react to, except for its result and its context.
 // One goroutine watches for everything else, on behalf of all requests. So those that get their result in time need
@@ -27,15 +29,14 @@ func (p *Proposer) lullSince(seen *appliedTerm) (<-chan struct{}, bool) {
 
 // RunLulls begins one lull after the other, until ctx ends. Without it, each request watches for all events itself.
 func (p *Proposer) RunLulls(ctx context.Context) error {
-	tick := time.NewTicker(p.Timeout / lullsPerTimeout)
-	defer tick.Stop()
+	tick := wakeup.Ticks(ctx, p.Timeout/lullsPerTimeout)
 	for ctx.Err() == nil {
 		l, withdrawn := &lull{p.applied.Load(), make(chan struct{})}, p.Withdrawal.Wakeup()
 		p.lull.Store(l)
 		select {
 		case <-l.seen.next:
 		case <-withdrawn:
-		case <-tick.C:
+		case <-tick():
 		case <-ctx.Done():
 		}
 		close(l.over)

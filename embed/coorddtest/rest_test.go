@@ -1,0 +1,39 @@
+package coorddtest_test
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/coordd/coordd/client"
+	"github.com/coordd/coordd/embed/coorddtest"
+)
+
+var rest = flag.Duration("rest", time.Minute, "virtual time for which the members of TestRest are idle")
+
+// The loops that rest wake up for a new lease.
+func TestRest(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		c := coorddtest.Start(t, 3).Node(0).Client()
+		time.Sleep(*rest)
+		put(t, c, "k", client.WithTTL(5*time.Second))
+		if time.Sleep(5*time.Second + 50*time.Millisecond); exists(t, c, "k") {
+			t.Error("the key has outlived its TTL")
+		}
+	})
+}
+
+// BenchmarkIdleHour measures a virtual hour of three members. Only tests have virtual time, so it runs one.
+func BenchmarkIdleHour(b *testing.B) {
+	var used time.Duration
+	for b.Loop() {
+		test := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestRest$", "-rest=1h")
+		if out, err := test.CombinedOutput(); err != nil {
+			b.Fatalf("%v: %s", err, out)
+		}
+		used += test.ProcessState.UserTime() + test.ProcessState.SystemTime()
+	}
+	b.ReportMetric(used.Seconds()/float64(b.N), "cpu-s/op")
+}
