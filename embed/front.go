@@ -49,9 +49,10 @@ type front struct {
 
 // service is the part of a front that needs a member.
 type service struct {
-	memory  net.Listener // in-memory listener of Node.Dialer
-	grpc    *grpc.Server
-	conns   *rpc.Connections // connections of grpc
+	memory  net.Listener        // in-memory listener of Node.Dialer
+	dialed  <-chan struct{}     // gets a value when memory has a client
+	grpc    func() *grpc.Server // creates the server at the first call, because it has many workers
+	conns   *rpc.Connections    // connections of grpc
 	pages   *httpapi.API
 	gateway *gateway.Gateway // part of pages; nil if disabled
 	drained chan struct{}    // closed when the gRPC server has no more calls
@@ -146,7 +147,7 @@ func (f *front) serve(what string, serve func(net.Listener) error, ln net.Listen
 // attach serves the member of n. From now on, its state decides what clients get.
 func (f *front) attach(n *Node) error {
 	c := n.cfg
-	s := &service{memory: n.memory, drained: make(chan struct{})}
+	s := &service{memory: n.memory, dialed: n.dialed, drained: make(chan struct{})}
 	pages := c.pages(n.lg)
 	pages.Node, pages.Registerer, pages.Handlers = n.member, c.Registerer, map[string]http.Handler{}
 	pages.Pprof, pages.RequestTimeout = c.Pprof || c.Log.Level == "debug", 5*time.Second+2*c.ElectionTimeout
@@ -167,12 +168,14 @@ func (f *front) attach(n *Node) error {
 		return err
 	}
 	s.conns = n.services.TrackConnections(transport.Credentials())
-	s.grpc = n.services.NewServer(grpc.ChainStreamInterceptor(n.drain.intercept), grpc.Creds(s.conns))
+	s.grpc = sync.OnceValue(func() *grpc.Server {
+		return n.services.NewServer(grpc.ChainStreamInterceptor(n.drain.intercept), grpc.Creds(s.conns))
+	})
 	f.service = s
 	f.pages.set(s.pages.Handler())
 	f.checks.set(s.pages.MetricsHandler())
 	for _, ln := range f.callers {
-		f.serve("gRPC", s.grpc.Serve, ln)
+		f.serve("gRPC", s.grpc().Serve, ln)
 	}
 	f.member.Store(n.member)
 	return nil
@@ -190,7 +193,13 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 // endStart lets the clients continue that wait for the start of the member.
 func (f *front) endStart() {
 	f.start.Do(func() {
-		f.serve("gRPC", f.service.grpc.Serve, f.service.memory)
+		f.serve("gRPC", func(ln net.Listener) error {
+			select {
+			case <-f.service.dialed:
+			case <-f.ending.Done():
+			}
+			return f.service.grpc().Serve(ln)
+		}, f.service.memory)
 		close(f.started)
 	})
 }
@@ -216,7 +225,7 @@ func (f *front) drain(timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	go func() { // ends at the latest in stop
-		f.service.grpc.GracefulStop()
+		f.service.grpc().GracefulStop()
 		close(f.service.drained)
 	}()
 	_ = f.http.Shutdown(ctx)    // fails after the timeout; stop then closes the connections
@@ -234,7 +243,7 @@ func (f *front) stop() {
 	f.refusing.Stop()
 	if s := f.service; s != nil {
 		s.conns.Cut() // because Stop waits for connections without a finished handshake
-		s.grpc.Stop()
+		s.grpc().Stop()
 	}
 	_ = f.http.Close()    // fails only because the listeners are closed already
 	_ = f.metrics.Close() // likewise

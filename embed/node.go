@@ -18,6 +18,7 @@ import (
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/datadir"
 	"github.com/coordd/coordd/embed/inproc"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/verify"
 	"github.com/coordd/coordd/server"
@@ -45,6 +46,7 @@ type Node struct {
 	metrics   *registrations
 	listeners *listeners
 	memory    *bufconn.Listener // listener for connections of Dialer
+	dialed    chan struct{}     // see service
 	member    *server.Node
 	services  *rpc.Services
 	drain     *drain
@@ -122,6 +124,7 @@ func prepare(ctx context.Context, cfg *Config) (_ *Node, err error) {
 	cfg = cfg.withJoinRoute(ctx)
 	n := &Node{
 		cfg: cfg.resolved(), lg: cfg.Logger, closeLog: func() error { return nil }, drain: &drain{}, memory: bufconn.Listen(pipeBytes),
+		dialed:   make(chan struct{}, 1),
 		stopping: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}
 	if n.lg == nil {
@@ -527,6 +530,7 @@ func (n *Node) Dialer() func(ctx context.Context, address string) (net.Conn, err
 		case <-n.done:
 			return nil, errClosed
 		default:
+			wakeup.Send(n.dialed)
 			return n.memory.DialContext(ctx)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/coordd/coordd/api/rpcpb"
 	"github.com/coordd/coordd/apply"
 	"github.com/coordd/coordd/auth"
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/member"
 	"github.com/coordd/coordd/pkg/idutil"
 	"github.com/coordd/coordd/pkg/schedule"
@@ -256,7 +257,7 @@ func (n *Node) newKeys() *Keys {
 
 // start starts all goroutines. The first error of one of them stops the node.
 func (n *Node) start() {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(wakeup.InStep(context.Background()))
 	n.cancel = cancel
 	n.group, ctx = errgroup.WithContext(ctx)
 	runs := n.beginRun()
@@ -301,16 +302,10 @@ func (l replicatedLog) Propose(ctx context.Context, r *requestpb.InternalRaftReq
 
 // tickLoop advances Raft's time by a tick per interval until ctx ends.
 func (n *Node) tickLoop(ctx context.Context) error {
-	tick := time.NewTicker(n.cfg.Tick)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			n.raft.Tick()
-		case <-ctx.Done():
-			return nil
-		}
+	for next := wakeup.Ticker(ctx, n.cfg.Tick, nil, nil); next(); {
+		n.raft.Tick()
 	}
+	return nil
 }
 
 // closeParts closes the parts after all goroutines have ended.

@@ -211,7 +211,7 @@ func (j *Judge) askMute(ctx context.Context) {
 		}
 		return c, err
 	}
-	for backoff.Sleep(ctx, holdLooks*j.interval) == nil {
+	for next := wakeup.Ticker(ctx, holdLooks*j.interval, nil, nil); next(); {
 		if ids := slices.DeleteFunc(j.exchange.mute(time.Now()), j.disconnected); len(ids) > 0 {
 			ask.All(ctx, j.o.ElectionTimeout, ids, info)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/coordd/coordd/api/coorddpb"
 	"github.com/coordd/coordd/api/peerpb"
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // silentPulses is the least number of the leader's intervals after which it is suspected.
@@ -36,12 +37,12 @@ func newLoop(j *Judge) *loop {
 }
 
 func (l *loop) run(ctx context.Context) {
-	tick := time.NewTicker(l.interval)
-	defer tick.Stop()
-	for {
+	ticks := wakeup.Ticks(ctx, l.interval)
+	for tick := ticks(); ; {
 		var due time.Time
 		select {
-		case due = <-tick.C:
+		case due = <-tick:
+			tick = ticks() // before the look, so that a pause in it makes this tick late
 		case <-l.wake:
 		case <-ctx.Done():
 			return

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -78,7 +79,8 @@ func (p *ContactProbe) Contact() Contact {
 
 // Run asks the other voters while this one is cut off or about to be, until ctx ends.
 func (p *ContactProbe) Run(ctx context.Context) {
-	for backoff.Sleep(ctx, p.ElectionTimeout) == nil {
+	next := wakeup.Ticker(ctx, p.ElectionTimeout, nil, nil)
+	for p.served.Load() > 0 && backoff.Sleep(ctx, p.ElectionTimeout) == nil || next() { // a confirmation needs a whole pause
 		if silence, _ := p.Silence(); silence >= CutOffTimeouts-1 && p.ask(ctx) {
 			p.served.Add(1)
 		} else {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/coordd/coordd/internal/base/wakeup"
 )
 
 // Options are what a Monitor needs of its member. All are required, except Probe and OnLeader.
@@ -58,11 +60,10 @@ func (m *Monitor) Run(ctx context.Context) error {
 	if m.o.Probe != nil {
 		probe.Go(func() { m.o.Probe.Run(ctx) })
 	}
-	tick := time.NewTicker(m.o.Tick)
-	defer tick.Stop()
+	tick := wakeup.Ticks(ctx, m.o.Tick)
 	for published := m.o.Published; ; m.Announce() {
 		select {
-		case <-tick.C:
+		case <-tick():
 		case <-published:
 			published = nil
 		case <-ctx.Done():

@@ -24,6 +24,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/coordd/coordd/internal/base/wakeup"
 	"github.com/coordd/coordd/pkg/backoff"
 )
 
@@ -31,6 +32,8 @@ import (
 type Disk struct {
 	Name  string        // for people, such as "the disk with /data"
 	Limit time.Duration // of an operation
+
+	begun atomic.Pointer[wakeup.Signal] // wakes the guard; nil before that runs
 
 	mu      sync.Mutex      // guards the fields below
 	now     time.Duration   // sum of the intervals of all looks
@@ -41,6 +44,9 @@ type Disk struct {
 // Do runs an operation.
 func (d *Disk) Do(operation func() error) error {
 	defer d.end(d.begin())
+	if s := d.begun.Load(); s != nil {
+		s.Send()
+	}
 	return operation()
 }
 
@@ -76,6 +82,13 @@ func (d *Disk) unsteady() bool {
 	return d.now < d.steady
 }
 
+// busy reports whether the time of the disk must advance.
+func (d *Disk) busy() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.running) > 0 || d.now < d.steady
+}
+
 // Guard watches the disks of a member.
 type Guard struct {
 	Disks []*Disk
@@ -107,22 +120,21 @@ func (g *Guard) Hanging() (reason string, relieved bool) {
 // Steady reports whether no disk has come close to its limit recently. Any goroutine may call it.
 func (g *Guard) Steady() bool { return !slices.ContainsFunc(g.Disks, (*Disk).unsteady) }
 
-// Run watches the disks until ctx ends.
+// Run watches the disks until ctx ends. It rests while they are idle and steady.
 func (g *Guard) Run(ctx context.Context) error {
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	tick := time.NewTicker(g.Interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
+	begun := new(wakeup.Signal)
+	for _, d := range g.Disks {
+		d.begun.Store(begun)
+	}
+	busy := func() bool { return g.current.Load() != nil || slices.ContainsFunc(g.Disks, (*Disk).busy) }
+	for next := wakeup.Ticker(ctx, g.Interval, begun.Next, busy); next(); {
 		if h := g.look(); h != nil {
 			asking.Go(func() { g.ask(ctx, h) })
 		}
 	}
+	return nil
 }
 
 // look looks at the disks once. It returns the hang that begins now, or nil.
