@@ -44,9 +44,6 @@ type Disk struct {
 // Do runs an operation.
 func (d *Disk) Do(operation func() error) error {
 	defer d.end(d.begin())
-	if s := d.begun.Load(); s != nil {
-		s.Send()
-	}
 	return operation()
 }
 
@@ -54,6 +51,9 @@ func (d *Disk) begin() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running = append(d.running, d.now)
+	if s := d.begun.Load(); s != nil {
+		s.Send()
+	}
 	return d.now
 }
 

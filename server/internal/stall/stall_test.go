@@ -10,7 +10,36 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/coordd/coordd/pkg/vfs"
 )
+
+type slowFS struct{ vfs.FS }
+
+func (slowFS) Remove(string) error {
+	time.Sleep(3 * time.Second)
+	return nil
+}
+
+// A guard that rests finds a hang at the first look after the limit.
+func TestHangAfterRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &Disk{Limit: 2 * time.Second}
+		g := &Guard{
+			Disks: []*Disk{d}, Interval: 100 * time.Millisecond, Logger: zap.NewNop(),
+			Relieve: func(context.Context) (bool, bool) { return false, false },
+		}
+		go func() { _ = g.Run(t.Context()) }() // returns nil
+		time.Sleep(time.Minute + 50*time.Millisecond)
+		go func() { _ = d.FS(slowFS{}).Remove("f") }() // likewise
+		for i, pause := range []time.Duration{2049 * time.Millisecond, 2 * time.Millisecond, time.Minute} {
+			time.Sleep(pause)
+			if why, _ := g.Hanging(); (why != "") != (i == 1) {
+				t.Errorf("after pause %d: %q", i, why)
+			}
+		}
+	})
+}
 
 // A disk that is always busy does not hang. One that hangs is logged once, and relief follows the other members.
 func TestGuard(t *testing.T) {
