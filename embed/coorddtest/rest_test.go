@@ -1,23 +1,27 @@
 package coorddtest_test
 
 import (
-	"flag"
 	"os"
 	"os/exec"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coordd/coordd/client"
 	"github.com/coordd/coordd/embed/coorddtest"
 )
 
-var rest = flag.Duration("rest", time.Minute, "virtual time for which the members of TestRest are idle")
+// idleHour is the variable of the environment with which TestRest lasts an hour.
+const idleHour = "COORDD_TEST_IDLE_HOUR"
 
 // The loops that rest wake up for a new lease.
 func TestRest(t *testing.T) {
-	virtual(t, func(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
 		c := coorddtest.Start(t, 3).Node(0).Client()
-		time.Sleep(*rest)
+		if time.Sleep(time.Minute); os.Getenv(idleHour) != "" {
+			time.Sleep(59 * time.Minute)
+		}
 		put(t, c, "k", client.WithTTL(5*time.Second))
 		if time.Sleep(5*time.Second + 50*time.Millisecond); exists(t, c, "k") {
 			t.Error("the key has outlived its TTL")
@@ -29,7 +33,8 @@ func TestRest(t *testing.T) {
 func BenchmarkIdleHour(b *testing.B) {
 	var used time.Duration
 	for b.Loop() {
-		test := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestRest$", "-rest=1h")
+		test := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestRest$")
+		test.Env = append(os.Environ(), idleHour+"=1")
 		if out, err := test.CombinedOutput(); err != nil {
 			b.Fatalf("%v: %s", err, out)
 		}
