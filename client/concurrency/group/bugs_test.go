@@ -87,6 +87,28 @@ func TestCrashLoopCostsOneShare(t *testing.T) {
 	}
 }
 
+func TestReturningInstanceMovesTheSameShards(t *testing.T) {
+	virtual(t, func(t *testing.T, w *world) {
+		a := w.serve(w.c, 8, idle)
+		for range 20 { // more runs than the instance remembers
+			w.settle(8, a)
+			w.ok(w.c.Delete(t.Context(), prefix+"claims/8/7"))
+			pass(time.Second)
+		}
+		kept := map[string]bool{}
+		for range 5 {
+			b := w.serve(w.c, 8, idle)
+			w.settle(8, a, b)
+			kept[fmt.Sprint(w.instances(2)[0].Shards)] = true
+			b.stop()
+			w.settle(8, a)
+		}
+		if len(kept) != 1 {
+			t.Errorf("the instance has kept the shards %v", kept)
+		}
+	})
+}
+
 func TestRollCallIsBounded(t *testing.T) {
 	virtual(t, func(t *testing.T, w *world) {
 		w.pretend(`{"waits":20,"record":"","answers":true}`)

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,6 +37,7 @@ type runs struct {
 	byShard map[int]*run
 	active  map[int]bool
 	idle    groupkeys.Tokens // the claims to release
+	started []*run           // in the order of their starts; has all active runs, and at most 2 × count
 
 	mu          sync.Mutex // guards the fields below, run.done, and additions to running
 	returned    []int      // shards whose runs are done since the last adjust
@@ -54,6 +56,7 @@ func newRuns(ctx context.Context, in *instance, patience time.Duration, changed 
 // run is the work under one claim. It is forgotten only when the claim is gone, because a request
 // to release the claim may be on its way.
 type run struct {
+	shard int
 	token int64
 	ctx   context.Context
 	stop  context.CancelCauseFunc
@@ -85,11 +88,14 @@ func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 		if token == 0 || rs.byShard[shard] != nil {
 			continue
 		}
-		r := &run{token: token}
+		r := &run{shard: shard, token: token}
 		f := fence.Fence{Token: token, Holds: rs.keys.holds(rs.count, shard, token)}
 		r.ctx, r.stop = context.WithCancelCause(fence.With(rs.ctx, f))
 		if rs.byShard[shard] = r; len(rs.active) < share && rs.ctx.Err() == nil {
-			rs.active[shard] = true
+			if len(rs.started) >= 2*rs.count {
+				rs.started = slices.DeleteFunc(rs.started, func(r *run) bool { return rs.byShard[r.shard] != r })
+			}
+			rs.active[shard], rs.started = true, append(rs.started, r)
 			rs.running.Go(func() { rs.work(shard, r) })
 		} else {
 			r.done, rs.idle[shard] = true, token
@@ -97,16 +103,21 @@ func (rs *runs) adjust(changed []int, owned groupkeys.Tokens, share int) {
 	}
 }
 
-// shrink stops runs until n are active. It stops the failing ones first.
+// shrink stops runs until n are active. It stops the failing ones first, and then the youngest. So an instance that comes
+// and goes always moves the same shards.
 func (rs *runs) shrink(n int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, shards := range []map[int]bool{rs.failing, rs.active} {
-		for shard := range shards {
-			if len(rs.active) <= n {
-				return
-			}
-			rs.halt(shard, nil)
+	for shard := range rs.failing {
+		if len(rs.active) <= n {
+			return
+		}
+		rs.halt(shard, nil)
+	}
+	for len(rs.active) > n {
+		r := rs.started[len(rs.started)-1]
+		if rs.started = rs.started[:len(rs.started)-1]; rs.byShard[r.shard] == r {
+			rs.halt(r.shard, nil)
 		}
 	}
 }
