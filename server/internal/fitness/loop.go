@@ -76,10 +76,16 @@ func (l *loop) look(s State, now time.Time) {
 		l.expect(symptom{place{kind: coorddpb.Symptom_SILENT, member: s.Leader}, silence, l.interval})
 	}
 	w.lasting = l.sightings.update(w.symptoms(), s.Commit != l.commits[len(l.commits)-1], now)
-	if l.o.RefuseWhenSlow {
-		l.refuses.Store(l.refusal.update(w.complaint(w.voters[0]), len(w.voters) == len(s.Voters) && w.dispensable(), now))
-	}
 	r := &coorddpb.Fitness{Symptoms: w.lasting}
+	if l.o.RefuseWhenSlow {
+		cause := w.complaint(w.voters[0])
+		l.refuses.Store(l.refusal.update(complaints[cause.GetKind()], len(w.voters) == len(s.Voters) && w.dispensable(), now))
+		if cause != nil {
+			l.refusal.cause = cause
+		} else if l.refusal.reason != "" { // or doctor would call the cluster healthy during the pause
+			r.Symptoms = append(slices.Clip(r.Symptoms), l.refusal.cause)
+		}
+	}
 	for _, v := range w.voters {
 		if v.measured() {
 			r.Compared = append(r.Compared, v.id)

@@ -17,15 +17,15 @@ var complaints = map[coorddpb.Symptom_Kind]string{
 	coorddpb.Symptom_SLOW_LINK:    "a slow link to the leader",
 }
 
-// complaint describes a lasting symptom that delays the clients of a voter, or returns "".
-func (w view) complaint(v voter) string {
+// complaint returns a lasting symptom that delays the clients of a voter, or nil.
+func (w view) complaint(v voter) *coorddpb.Symptom {
 	for _, s := range w.lasting {
 		own := s.Member == v.id && (s.Other == 0 || s.Other == v.Leader) || s.Other == v.id && s.Member == v.Leader
-		if text := complaints[s.Kind]; own && text != "" {
-			return text
+		if own && complaints[s.Kind] != "" {
+			return s
 		}
 	}
-	return ""
+	return nil
 }
 
 // dispensable reports whether the sound ones of the other voters are a majority that includes the leader.
@@ -34,7 +34,7 @@ func (w view) dispensable() bool {
 	delay := func(v voter) time.Duration { return v.delay() + micros(v.link(v.Leader).GetDelayUs()) }
 	for _, v := range w.voters[1:] {
 		quick := delay(v) < w.floor || w.slow(delay(self), delay(v)) // if all are slow, none has a symptom
-		if v.measured() && v.Fit && !v.behind && v.Leader == self.Leader && quick && w.complaint(v) == "" {
+		if v.measured() && v.Fit && !v.behind && v.Leader == self.Leader && quick && w.complaint(v) == nil {
 			sound, led = sound+1, led || v.id == self.Leader
 		}
 	}
@@ -50,6 +50,8 @@ type refusal struct {
 	seen    time.Time // the last look at which it has refused with a symptom
 	needed  time.Time // the last look at which it was not dispensable
 	returns int       // recent pauses that have run to their end
+
+	cause *coorddpb.Symptom // the last complaint
 }
 
 // update takes the result of a look, and returns why the member refuses, or "".

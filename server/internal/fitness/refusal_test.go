@@ -54,7 +54,12 @@ func TestWhoRefuses(t *testing.T) {
 					r.wait(100 * ms)
 				}
 				r.with(func() { heal(r) })
-				r.wait(30 * time.Second)
+				for range 30 {
+					if j := r.judges[c.id]; j != nil && j.Refusal() != "" && len(j.Report().Symptoms) == 0 {
+						r.t.Error("the member refuses, and reports no symptom")
+					}
+					r.wait(time.Second)
+				}
 				r.wantRefusal(0, "")
 			})
 		})

@@ -8,7 +8,8 @@
 //
 // Members may share a disk, and see the beginning and the end of its stall at slightly different times. So a member is
 // not fit while a disk is unsteady: from half the limit of an operation on, and for as long again after its end. A
-// member that is not fit gets no leadership, and relieves another one only after it has served for a whole limit.
+// member that is not fit relieves another one only after it has served for a whole limit. Only a leader that stops may
+// hand over to it.
 //
 // [Guard.Run] looks at the disks. During a hang, a second goroutine asks the other members, which takes time.
 // Disk.mu is never held during an operation.
